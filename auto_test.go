@@ -48,7 +48,9 @@ func TestAReplicaThatRegroupsNeedsNoFounder(t *testing.T) {
 	stranger := httptest.NewServer(nil)
 	defer stranger.Close()
 	c := trio(stranger.Listener.Addr().String())
-	c.Nodes, c.Bootstrap, c.WithoutMajority = nil, false, "regroup"
+	c.Nodes = nil
+	c.Bootstrap = false
+	c.WithoutMajority = "regroup"
 	c.Gossip.Term, c.Auto = time.Second, &subak.Auto{RemoveAfter: 3 * time.Second}
 	c.Budgets = []subak.Budget{{Name: "origin", Limit: "3000/s"}}
 	eventually(t, "it admits a request", classOf(t, open(t, c, "a"), "default").Allow)

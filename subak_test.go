@@ -33,7 +33,9 @@ const key = "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="
 func trio(seed string) subak.Config {
 	c := single()
 	c.Single = false
-	c.Gossip.Profile, c.Gossip.Keys, c.Gossip.Seeds = "local", []string{key}, []string{seed}
+	c.Gossip.Profile = "local"
+	c.Gossip.Keys = []string{key}
+	c.Gossip.Seeds = []string{seed}
 	c.Gossip.Term, c.Gossip.Tick = time.Second, 50*time.Millisecond
 	c.Nodes = []subak.Member{{Name: "a"}, {Name: "b"}, {Name: "c"}}
 	c.Budgets[0].Limit = "3000/s"

@@ -87,7 +87,9 @@ func New(s Spec) (*Allocator, error) {
 	a := &Allocator{spec: s, n: n, k: k, s: newScratch(max(n, k+1)), insured: s.InsurancePPM > 0}
 	a.spec.Classes = append([]ClassSpec(nil), s.Classes...)
 	a.weights = scaledWeights(s.Weights)
-	a.spec.Weights, a.spec.Floors, a.spec.Caps = nil, nil, nil
+	a.spec.Weights = nil
+	a.spec.Floors = nil
+	a.spec.Caps = nil
 	a.layOutCells(&s)
 	a.layOutClasses()
 	a.restoreBases()
@@ -120,7 +122,8 @@ func (a *Allocator) layOutCells(s *Spec) {
 	anyFloor, anyCap := false, false
 	for c := range k {
 		for i := range n {
-			floors[c*n+i], limits[c*n+i] = s.floor(c, i), s.limit(c, i)
+			floors[c*n+i] = s.floor(c, i)
+			limits[c*n+i] = s.limit(c, i)
 			anyFloor = anyFloor || floors[c*n+i] > 0
 			anyCap = anyCap || limits[c*n+i] < math.MaxInt64
 		}
@@ -318,7 +321,9 @@ func (a *Allocator) clamp(k int, demand []Rate) (seen uint64) {
 // measureInsurance computes the demand of the insurance, the extra headroom for class 0.
 func (a *Allocator) measureInsurance(demand []Rate) {
 	c := &a.classes[1]
-	c.met, c.unmet, c.spare = 0, 0, 0
+	c.met = 0
+	c.unmet = 0
+	c.spare = 0
 	for i, d := range demand {
 		want := partOf(max(0, d), a.spec.InsurancePPM, math.MaxInt64)
 		if a.limits != nil {

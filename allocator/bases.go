@@ -48,7 +48,8 @@ func splitWithin(out, weights, floors, limits []Rate, total Rate) (park Rate) {
 		case atFloor:
 			out[i] = floors[i]
 		case rising:
-			out[i], shares[i] = 0, weights[i]
+			out[i] = 0
+			shares[i] = weights[i]
 		case atCap:
 			out[i] = limits[i]
 		}
@@ -181,7 +182,9 @@ func (a *Allocator) refreshClasses() {
 	var budget Rate
 	for k, j := range a.classIndex {
 		c := &a.classes[j]
-		c.baseSum, c.floor, c.base = 0, 0, a.row(a.base, k)
+		c.baseSum = 0
+		c.floor = 0
+		c.base = a.row(a.base, k)
 		for _, x := range c.base {
 			c.baseSum += x
 		}

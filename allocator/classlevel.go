@@ -21,7 +21,9 @@ func newMoves(classes int) *moves {
 func (a *Allocator) setQuotas() {
 	for k := range a.classes {
 		c := &a.classes[k]
-		c.lent, c.borrowed, c.quota = 0, 0, c.reserve
+		c.lent = 0
+		c.borrowed = 0
+		c.quota = c.reserve
 	}
 	if a.spec.Mode == Paper {
 		a.lendInProportion()
@@ -158,7 +160,11 @@ func (c *class) unprotected() Rate { return c.reserve - max(c.protect, c.floor) 
 // Spare capacity that a lending class could not use itself, because of its caps, is lent first.
 // Otherwise, feeding the allocation back as demand would change the result (law 5).
 func (a *Allocator) lendInProportion() {
-	can, stuck, want, out, in := a.lendScratch[0], a.lendScratch[1], a.lendScratch[2], a.lendScratch[3], a.lendScratch[4]
+	can := a.lendScratch[0]
+	stuck := a.lendScratch[1]
+	want := a.lendScratch[2]
+	out := a.lendScratch[3]
+	in := a.lendScratch[4]
 	var cans, stucks, wants Rate
 	for k := range a.classes {
 		a.useOwn(k)

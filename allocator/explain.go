@@ -149,9 +149,13 @@ func (a *Allocator) explainLoans(e *Explanation, j int) {
 	// Preemption takes the class's headroom first, and then what its cells had given each other.
 	ofSpare := min(seized, spare)
 	ofGiven := min(seized-ofSpare, a.moves.own[j])
-	uses[0], uses[1], uses[2] = int64(a.moves.own[j]-ofGiven), int64(spare-ofSpare), int64(ofSpare+ofGiven)
+	uses[0] = int64(a.moves.own[j] - ofGiven)
+	uses[1] = int64(spare - ofSpare)
+	uses[2] = int64(ofSpare + ofGiven)
 	parts := shares(e.Base-min(e.Asked, e.Base), uses)
-	e.GivenInClass, e.Idle, e.Yielded = parts[0], parts[1], parts[2]
+	e.GivenInClass = parts[0]
+	e.Idle = parts[1]
+	e.Yielded = parts[2]
 	e.Lent = a.flows(parts[3:])
 }
 

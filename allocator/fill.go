@@ -26,7 +26,10 @@ type fillCell struct {
 // weighted water-filling over the deficits, max(demand-base, 0), whose sum must exceed total.
 func (s *scratch) addDeficits(out, demand, base, weight []Rate, total Rate) {
 	n := len(demand)
-	out, base, weight, list := out[:n], base[:n], weight[:n], s.filling[:n]
+	out = out[:n]
+	base = base[:n]
+	weight = weight[:n]
+	list := s.filling[:n]
 	m, sum := 0, Rate(0)
 	for i, d := range demand {
 		over, w := excess(d, base[i]), weight[i]
@@ -81,7 +84,9 @@ func (s *scratch) lowerToLevel(out []Rate, list []fillCell, total, sum uint64) {
 			kept, taken, weight = sift(list, total, sum)
 		}
 		few = (len(list)-kept)*fewDropped <= kept
-		list, total, sum = list[:kept], total-taken, sum-weight
+		list = list[:kept]
+		total = total - taken
+		sum = sum - weight
 	}
 }
 
@@ -148,7 +153,9 @@ func (s *scratch) roundLevel(out []Rate, list []fillCell, total, sum uint64) (ke
 // rounded down. Pass the results to [rounding.correct].
 func (p *rounding) levels(level []Rate, list []fillCell) (given, overflow uint64) {
 	level, rem := level[:len(list)], p.s.rem[:len(list)]
-	num, den, r := p.num, p.den, p.r
+	num := p.num
+	den := p.den
+	r := p.r
 	for j := range list {
 		w := uint64(list[j].weight)
 		q, _ := bits.Mul64(w, r)

@@ -27,7 +27,9 @@ func TestAllocateEqualsTheSlowReference(t *testing.T) {
 			for _, rule := range bothRules {
 				t.Run(fmt.Sprintf("%v/%v/%v", mode, headroom, rule), func(t *testing.T) {
 					sh := everything(9, 5)
-					sh.modes, sh.headrooms, sh.rules = []Mode{mode}, []Headroom{headroom}, []Rule{rule, rule, Proportional}
+					sh.modes = []Mode{mode}
+					sh.headrooms = []Headroom{headroom}
+					sh.rules = []Rule{rule, rule, Proportional}
 					if mode == Paper && rule == MaxMin {
 						sh.maxClasses, sh.insurance = 2, false // Validate rejects max-min in mode Paper with more classes
 					}
@@ -178,7 +180,9 @@ func TestLaw2NoCellGetsLessThanItNeedsOfItsOwnBase(t *testing.T) {
 
 func TestLaw2BetweennessWhereOwnersKeepTheirHeadroom(t *testing.T) {
 	sh := everything(12, 5)
-	sh.preempt, sh.insurance, sh.headrooms = false, false, []Headroom{HeadroomOwnerKeeps}
+	sh.preempt = false
+	sh.insurance = false
+	sh.headrooms = []Headroom{HeadroomOwnerKeeps}
 	rapid.Check(t, func(t *rapid.T) {
 		sc := sh.draw(t)
 		a := sc.build(t)

@@ -45,7 +45,9 @@ func refRemainder(total *big.Int, v []*big.Int) []*big.Int {
 	left := new(big.Int).Set(total)
 	order := make([]int, len(v))
 	for i := range v {
-		out[i], rem[i], order[i] = new(big.Int), new(big.Int), i
+		out[i] = new(big.Int)
+		rem[i] = new(big.Int)
+		order[i] = i
 		if sum.Sign() > 0 {
 			out[i].DivMod(new(big.Int).Mul(v[i], total), sum, rem[i])
 		}

@@ -209,7 +209,9 @@ func (r *reference) inTurn() {
 				return
 			}
 			x := bigMin(bigMin(missing, positive(offer)), sub(r.classes[v].lendMax, lent[v]))
-			missing, spare[v], lent[v] = sub(missing, x), sub(spare[v], x), plus(lent[v], x)
+			missing = sub(missing, x)
+			spare[v] = sub(spare[v], x)
+			lent[v] = plus(lent[v], x)
 			c.quota, r.classes[v].quota = plus(c.quota, x), sub(r.classes[v].quota, x)
 		}
 		for v, w := range slices.Backward(r.classes) {

@@ -15,7 +15,9 @@ var keepingReserves = []Mode{ClassFirst, Paper}
 // set by protect." It uses only the specification, the demand and the targets.
 func TestLaw11AClassIsServedUpToItsReserve(t *testing.T) {
 	sh := everything(12, 5)
-	sh.modes, sh.cells, sh.ceilings = keepingReserves, false, false
+	sh.modes = keepingReserves
+	sh.cells = false
+	sh.ceilings = false
 	rapid.Check(t, func(t *rapid.T) {
 		sh.preempt = rapid.Bool().Draw(t, "preemption")
 		sc := sh.draw(t)

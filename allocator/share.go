@@ -108,7 +108,9 @@ type rounding struct {
 func (s *scratch) newRounding(total, sum uint64) *rounding {
 	shift := uint(bits.LeadingZeros64(sum)-1) & 63
 	p := &s.round
-	p.num, p.den, p.left = total<<shift, sum<<shift, total
+	p.num = total << shift
+	p.den = sum << shift
+	p.left = total
 	p.r, _ = bits.Div64(total, 0, sum)
 	return p
 }
@@ -117,7 +119,9 @@ func (s *scratch) newRounding(total, sum uint64) *rounding {
 // [rounding.correct].
 func (p *rounding) floors(out, v []Rate) (given, overflow uint64) {
 	out, rem := out[:len(v)], p.s.rem[:len(v)]
-	num, den, r := p.num, p.den, p.r
+	num := p.num
+	den := p.den
+	r := p.r
 	for i, x := range v {
 		q, _ := bits.Mul64(uint64(x), r)
 		rest := uint64(x)*num - q*den
@@ -133,8 +137,12 @@ func (p *rounding) floors(out, v []Rate) (given, overflow uint64) {
 // the cell's deficit, max(demand-base, 0). Pass the results to [rounding.correct].
 func (p *rounding) deficitFloors(out, demand, base []Rate) (given, overflow uint64) {
 	n := len(demand)
-	out, base, rem := out[:n], base[:n], p.s.rem[:n]
-	num, den, r := p.num, p.den, p.r
+	out = out[:n]
+	base = base[:n]
+	rem := p.s.rem[:n]
+	num := p.num
+	den := p.den
+	r := p.r
 	for i, d := range demand {
 		met := min(d, base[i])
 		over := uint64(d - met)

@@ -92,7 +92,9 @@ func (a *Allocator) freeHeadroom(i int, target, demand, second []Rate) {
 			// A cell first serves its lower-priority demand from its own headroom. Only the
 			// remaining headroom is redistributed.
 			own := min(r.want[c], r.free[c])
-			target[c], r.free[c], r.want[c] = target[c]+own, r.free[c]-own, r.want[c]-own
+			target[c] = target[c] + own
+			r.free[c] = r.free[c] - own
+			r.want[c] = r.want[c] - own
 		}
 		class.free += r.free[c]
 		class.want = addSaturating(class.want, r.want[c])
@@ -115,7 +117,8 @@ func (a *Allocator) lendSpare() {
 			from := &classes[v]
 			x := min(want, from.left, from.mayLend)
 			from.left, from.mayLend = from.left-x, from.mayLend-x
-			c.got, want = c.got+x, want-x
+			c.got = c.got + x
+			want = want - x
 		}
 	}
 }

@@ -60,7 +60,10 @@ func TestValidateNamesTheError(t *testing.T) {
 
 func TestValidateReportsAllErrorsAtOnce(t *testing.T) {
 	s := twoClasses()
-	s.Budget, s.Mode, s.Weights[0], s.Classes[1].Lend = 99, 7, -1, 2*Whole
+	s.Budget = 99
+	s.Mode = 7
+	s.Weights[0] = -1
+	s.Classes[1].Lend = 2 * Whole
 	for _, want := range []string{"not to the budget 99", "unknown mode 7", "weight -1", "lend 2000000 ppm"} {
 		if err := s.Validate(); !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is missing in %v", want, err)
@@ -85,7 +88,9 @@ func TestMaxMinSharingIsRefusedWithThreeClassesInPaperMode(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := twoClasses()
-			s.Mode, s.Classes, s.InsurancePPM = c.mode, c.classes, c.insurance
+			s.Mode = c.mode
+			s.Classes = c.classes
+			s.InsurancePPM = c.insurance
 			if err := s.Validate(); (err != nil) != c.refused {
 				t.Errorf("got %v", err)
 			}

@@ -25,7 +25,9 @@ func (c Counter) In(m Mode) bool { return c.Only == nil || slices.Contains(c.Onl
 func Counters(structs ...any) (all []Counter) {
 	for _, s := range structs {
 		for field := range reflect.TypeOf(s).Fields() {
-			must, only, not := field.Tag.Get("must"), field.Tag.Get("only"), field.Tag.Get("not")
+			must := field.Tag.Get("must")
+			only := field.Tag.Get("only")
+			not := field.Tag.Get("not")
 			modes := slices.DeleteFunc(Modes(), func(m Mode) bool {
 				return strings.Contains(not, m.String()) || only != "" && !strings.Contains(only, m.String())
 			})

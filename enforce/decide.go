@@ -35,7 +35,12 @@ type Request struct {
 // copyTo copies r field by field, because a struct copy would stall the CPU until the stores that
 // built r have completed.
 func (r *Request) copyTo(to *admit.Request) *admit.Request {
-	to.Class, to.Cost, to.Tenant, to.Client, to.Name, to.Flow = r.Class, r.Cost, r.Tenant, r.Client, r.Name, uint64(r.Flow)
+	to.Class = r.Class
+	to.Cost = r.Cost
+	to.Tenant = r.Tenant
+	to.Client = r.Client
+	to.Name = r.Name
+	to.Flow = uint64(r.Flow)
 	return to
 }
 

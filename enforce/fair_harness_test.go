@@ -70,7 +70,9 @@ func (g *harness) measure(seconds int64, senders ...*sender) {
 func (g *harness) run(seconds int64, senders ...*sender) {
 	end := g.now + seconds*int64(time.Second)
 	for _, s := range senders {
-		s.sent, s.served, s.next = 0, 0, max(s.next, g.now)
+		s.sent = 0
+		s.served = 0
+		s.next = max(s.next, g.now)
 	}
 	for {
 		s := senders[0]

@@ -195,7 +195,10 @@ func (s *pathSearch) round(now time.Duration, used bool) (paths []string, next t
 	}
 	//mutant:relay-around-cut/failover set false
 	if s.relay != "" && now >= s.relayDue {
-		s.relay, s.likely, s.rounds, s.ranked = "", s.relay, 1, nil
+		s.likely = s.relay
+		s.relay = ""
+		s.rounds = 1
+		s.ranked = nil
 	}
 	if s.relay != "" {
 		return []string{"", s.relay}, min(keepEvery, max(s.relayDue-now, directTimeout))
@@ -217,12 +220,14 @@ func (s *pathSearch) candidates() (relays []string) {
 		s.ranked, s.next = s.rank(), 0
 	}
 	end := min(s.next+rankedPerRound, len(s.ranked))
-	relays, s.next = slices.Clone(s.ranked[s.next:end]), end
+	relays = slices.Clone(s.ranked[s.next:end])
+	s.next = end
 	if !first && len(s.ranked) > 0 {
 		relays = append(relays, s.ranked[s.random(len(s.ranked))])
 	}
 	if s.likely != "" {
-		relays, s.likely = append(relays, s.likely), ""
+		relays = append(relays, s.likely)
+		s.likely = ""
 	}
 	slices.Sort(relays)
 	return slices.Compact(relays)

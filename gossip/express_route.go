@@ -110,7 +110,9 @@ func (e *express) acceptLocked(from target, kind expressKind, packet []byte) (re
 	if len(packet) < relayHeader || len(packet) > relayHeader+MaxPacket {
 		return reasonMalformed
 	}
-	id, inner, content := nodeID(binary.BigEndian.Uint64(packet)), expressKind(packet[8]), packet[relayHeader:]
+	id := nodeID(binary.BigEndian.Uint64(packet))
+	inner := expressKind(packet[8])
+	content := packet[relayHeader:]
 	targets := *e.peers.targets.Load()
 	i := slices.IndexFunc(targets, func(t target) bool { return t.id == id })
 	switch {

@@ -85,7 +85,9 @@ func (m *mesh) receive(from, to string, packet []byte) {
 	if m.seen[id] {
 		m.t.Errorf("a packet from %s has reached %s twice", from, to)
 	}
-	m.seen[id], m.gaps[pair], m.heard[pair] = true, max(m.gaps[pair], time.Since(m.heard[pair])), time.Now()
+	m.seen[id] = true
+	m.gaps[pair] = max(m.gaps[pair], time.Since(m.heard[pair]))
+	m.heard[pair] = time.Now()
 }
 
 // cut blocks traffic for each given (sender, receiver) pair of nodes, and unblocks all other pairs.

@@ -118,7 +118,9 @@ func (g *Gossip) connect() {
 		seen: newSeenTable(maxSeen), resends: make(chan resend, maxResends),
 		relay: newRelayQueue(s.cfg.memberlist().RetransmitMult, func() int { return int(s.peers.members.Load()) + 1 }, s.metrics),
 	}
-	g.pinger, g.streams, g.rotation = pinger{s}, streams{sharedState: s}, rotation{s, &g.membership}
+	g.pinger = pinger{s}
+	g.streams = streams{sharedState: s}
+	g.rotation = rotation{s, &g.membership}
 	g.express, g.reach = newExpress(s), newReach(s, &g.joiner)
 }
 

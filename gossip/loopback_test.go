@@ -132,7 +132,10 @@ func TestNodeFollowsItsAdvertisedName(t *testing.T) {
 		return []netip.Addr{*now.Load()}, nil
 	}
 	b := base
-	b.Name, b.Listen, b.Advertise, b.Seeds = "b", "0.0.0.0:0", "mobile.example", []string{na.Addr()}
+	b.Name = "b"
+	b.Listen = "0.0.0.0:0"
+	b.Advertise = "mobile.example"
+	b.Seeds = []string{na.Addr()}
 	nb := runReal(t, b, lookup)
 	at := func(ip string) func() bool {
 		return func() bool {
@@ -157,7 +160,9 @@ func TestNodeFollowsItsAdvertisedName(t *testing.T) {
 func TestBytesOnTheWireAreCountedBothWays(t *testing.T) {
 	cfg := Config{Cluster: "c", Name: "a", Listen: "127.0.0.31:0", Profile: Local, Fingerprint: 42, Key: rowKey}
 	a := runReal(t, cfg, systemLookup)
-	cfg.Name, cfg.Listen, cfg.Seeds = "b", "127.0.0.32:0", []string{a.Addr()}
+	cfg.Name = "b"
+	cfg.Listen = "127.0.0.32:0"
+	cfg.Seeds = []string{a.Addr()}
 	b := runReal(t, cfg, systemLookup)
 	eventually(t, "they meet", func() bool { return a.Joined().Live == 1 && b.Joined().Live == 1 })
 	bytes := func(n *node, direction, proto string) float64 {

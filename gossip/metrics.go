@@ -100,7 +100,9 @@ func newMetrics() *metrics {
 	m.moves = counter("address_changes_total", "Times this node announced a new address.")
 	m.pathProbes = counter("path_probes_total", "Probes of the direct path and of relays, sent to peers that have stopped answering packets of key limits.")
 	relayed := vec("relayed_key_packets_total", "Packets of key limits that went through a relay, by this node's role: sender, relay or receiver.", "role")
-	m.relayedSent, m.relayedForwarded, m.relayedReceived = relayed.WithLabelValues("sender"), relayed.WithLabelValues("relay"), relayed.WithLabelValues("receiver")
+	m.relayedSent = relayed.WithLabelValues("sender")
+	m.relayedForwarded = relayed.WithLabelValues("relay")
+	m.relayedReceived = relayed.WithLabelValues("receiver")
 	return m
 }
 

@@ -56,7 +56,8 @@ func (n *network) start() error {
 		if err != nil {
 			return err
 		}
-		inner, n.bound = nt, bound
+		inner = nt
+		n.bound = bound
 		if n.adv, err = advertised(n.ctx, n.lookup, n.cfg.Advertise, bound); err != nil {
 			_ = newTransport(nt, bound, n.metrics).Shutdown()
 			return err
@@ -67,7 +68,12 @@ func (n *network) start() error {
 		n.sockets.Store(nt)
 	}
 	d := n.delegate
-	mc.Delegate, mc.Events, mc.Alive, mc.Ping, mc.Conflict, mc.Merge = d, d, d, d, d, d
+	mc.Delegate = d
+	mc.Events = d
+	mc.Alive = d
+	mc.Ping = d
+	mc.Conflict = d
+	mc.Merge = d
 	tr := newTransport(inner, n.adv, n.metrics)
 	tr.serveStream.Store(new(n.streams.serveStream))
 	n.transport.Store(tr)

@@ -173,10 +173,18 @@ func (t *peerTable) joined(n *memberlist.Node, fingerprint uint64, now time.Time
 	}
 	if !p.member || p.state != Alive {
 		p.state, p.since = Alive, now
-		p.rows, p.pings, p.lossPPM, p.isLossy, p.rttCount = rowLoss{}, pingLoss{}, 0, false, 0
+		p.rows = rowLoss{}
+		p.pings = pingLoss{}
+		p.lossPPM = 0
+		p.isLossy = false
+		p.rttCount = 0
 		p.nextPing, p.leftAt = time.Time{}, time.Time{}
 	}
-	p.node, p.successor, p.fingerprint, p.member, p.refused = copyNode(n), nil, fingerprint, true, ""
+	p.node = copyNode(n)
+	p.successor = nil
+	p.fingerprint = fingerprint
+	p.member = true
+	p.refused = ""
 	t.publishLocked()
 	return true
 }
@@ -216,7 +224,9 @@ func (t *peerTable) allGone(now time.Time) {
 	defer t.mu.Unlock()
 	for _, p := range t.byName {
 		if p.member {
-			p.state, p.since, p.member = Dead, now, false
+			p.state = Dead
+			p.since = now
+			p.member = false
 		}
 	}
 	t.publishLocked()
@@ -248,7 +258,9 @@ func (t *peerTable) refuse(name string, n *memberlist.Node, fingerprint uint64, 
 	if first {
 		p.since = now
 	}
-	p.refused, p.refusedAt, p.refusedFP = reason, now, fingerprint
+	p.refused = reason
+	p.refusedAt = now
+	p.refusedFP = fingerprint
 	// The peer has joined another cluster. Record that cluster's fingerprint, so that the peer
 	// stays excluded after the temporary refusal expires.
 	if p.member && p.fingerprint == 0 {
@@ -311,10 +323,12 @@ func (t *peerTable) expire(now time.Time) (forgotten []string) {
 			forgotten = append(forgotten, name)
 		}
 		if p.member && p.refused != "" && now.Sub(p.refusedAt) > refusedFor {
-			p.refused, changed = "", true
+			p.refused = ""
+			changed = true
 		}
 		if p.successor != nil && p.pings.streak() >= suspectAfter {
-			p.successor, changed = nil, true
+			p.successor = nil
+			changed = true
 		}
 	}
 	if changed {
@@ -409,7 +423,9 @@ func (t *peerTable) list(distance func(*coordinate.Coordinate) time.Duration) []
 			Provisional: p.member && p.fingerprint == 0, RTT: p.medianRTT(), LossPPM: p.lossPPM, Lossy: p.isLossy, Relay: p.route.relayName(),
 		}
 		if p.node != nil {
-			m.Addr, m.Greets, m.Held = p.endpoint().Address(), metaGreets(p.endpoint().Meta), parseKeyMeta(p.endpoint().Meta).export()
+			m.Addr = p.endpoint().Address()
+			m.Greets = metaGreets(p.endpoint().Meta)
+			m.Held = parseKeyMeta(p.endpoint().Meta).export()
 		}
 		if p.successor != nil {
 			m.State = Alive

@@ -131,7 +131,11 @@ func (t *peerTable) replace(n *memberlist.Node, now time.Time) (changed bool) {
 		return false
 	}
 	if changed = p.successor == nil || p.successor.Address() != n.Address(); changed {
-		p.rows, p.pings, p.rttCount, p.nextPing, p.since = rowLoss{}, pingLoss{}, 0, time.Time{}, now
+		p.rows = rowLoss{}
+		p.pings = pingLoss{}
+		p.rttCount = 0
+		p.nextPing = time.Time{}
+		p.since = now
 	}
 	p.successor = copyNode(n)
 	t.publishLocked()

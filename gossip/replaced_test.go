@@ -116,7 +116,9 @@ func TestAReplacementIsFoundWheneverItStarts(t *testing.T) {
 					c.net.setRule(func(_, dst string) link { return link{cut: dst == addrOf(4)} }) // the old node's machine is gone
 					time.Sleep(after)
 					c.start(size, func(cfg *Config) {
-						cfg.Name, cfg.Profile, cfg.Fingerprint = nameOf(4), profile, 0
+						cfg.Name = nameOf(4)
+						cfg.Profile = profile
+						cfg.Fingerprint = 0
 						cfg.Seeds = []string{addrOf(4), addrOf(0), addrOf(4)}
 					})
 					c.within(5*time.Second, "everybody speaks to the new one", c.listening(nameOf(4), addrOf(size), size-1))

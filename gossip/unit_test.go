@@ -333,7 +333,9 @@ func TestRelayQueueReplacesByKeyAndIsBounded(t *testing.T) {
 
 func TestCoordinateSurvivesARoundTripAndHostileOnesAreRefused(t *testing.T) {
 	c := coordinate.NewCoordinate(coordinate.DefaultConfig())
-	c.Vec[3], c.Height, c.Adjustment = 0.25, 0.01, -0.002
+	c.Vec[3] = 0.25
+	c.Height = 0.01
+	c.Adjustment = -0.002
 	good := encodeCoord(c)
 	got, err := parseCoord(append(good, "of a later version"...))
 	if err != nil || got.Vec[3] != 0.25 || got.Height != 0.01 || got.Adjustment != -0.002 || got.Error != c.Error {

@@ -78,7 +78,9 @@ func BenchmarkPublish(b *testing.B) {
 			for i := range targets {
 				targets[i] = 10 * unit
 			}
-			targets[0], targets[n-1], targets[n-2] = 2*unit, 15*unit, 13*unit
+			targets[0] = 2 * unit
+			targets[n-1] = 15 * unit
+			targets[n-2] = 13 * unit
 			l.Settle(0, 0, targets)
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
@@ -96,7 +98,9 @@ func BenchmarkSettle(b *testing.B) {
 			for i := range targets {
 				targets[i] = 10 * unit
 			}
-			targets[0], targets[n-1], targets[n-2] = 2*unit, 15*unit, 13*unit
+			targets[0] = 2 * unit
+			targets[n-1] = 15 * unit
+			targets[n-2] = 13 * unit
 			var v View
 			b.ReportAllocs()
 			for b.Loop() {

@@ -156,7 +156,11 @@ func TestACopyEndsTheQuarantineEarly(t *testing.T) {
 	f.meet()
 	f.lendToB(4)
 	s := store(t, f.l)
-	g := startFixture(t, func(c *Config) { c.Inc, c.Stored, c.Durable = incA+1, s, true }, f.dir, f.epoch)
+	g := startFixture(t, func(c *Config) {
+		c.Inc = incA + 1
+		c.Stored = s
+		c.Durable = true
+	}, f.dir, f.epoch)
 	g.confirm(c, incC, 8, g.epoch)
 	seq := g.publish().Seq
 	if !g.l.incarnation.Quarantined() {

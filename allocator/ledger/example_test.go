@@ -16,7 +16,9 @@ func TestTheWorkedExampleOfTheDocs(t *testing.T) {
 	start := func(self NodeID) *fixture {
 		return newFixture(t, func(cfg *Config) {
 			cfg.Self, cfg.Bootstrap = self, true
-			cfg.Term, cfg.EpsPPM, cfg.Guard = 3*time.Second, 10_000, 25*time.Millisecond
+			cfg.Term = 3 * time.Second
+			cfg.EpsPPM = 10_000
+			cfg.Guard = 25 * time.Millisecond
 		}, map[NodeID]allocator.Rate{a: 50, b: 50})
 	}
 	lender, borrower := start(a), start(b)

@@ -244,12 +244,20 @@ func TestMirrorTypesMatchTheComponents(t *testing.T) {
 // shared. TestExplorerClonesAndEncodesEveryField checks that nothing is missed.
 func cloneLedger(l *Ledger) *Ledger {
 	c := *l
-	c.books, c.peers, c.chain, c.incarnation = new(*l.books), new(*l.peers), new(*l.chain), new(*l.incarnation)
-	c.disk, c.tenure, c.voter, c.lending = new(*l.disk), new(*l.tenure), new(*l.voter), new(*l.lending)
+	c.books = new(*l.books)
+	c.peers = new(*l.peers)
+	c.chain = new(*l.chain)
+	c.incarnation = new(*l.incarnation)
+	c.disk = new(*l.disk)
+	c.tenure = new(*l.tenure)
+	c.voter = new(*l.voter)
+	c.lending = new(*l.lending)
 	dropScratch(&c)
 	from, to := mirrorsOf(l), mirrorsOf(&c)
 	lower := lowerParts{to.table.cfg, c.peers, c.chain, c.incarnation, c.books, c.disk}
-	to.tenure.lowerParts, to.voter.lowerParts, to.lending.lowerParts = lower, lower, lower
+	to.tenure.lowerParts = lower
+	to.voter.lowerParts = lower
+	to.lending.lowerParts = lower
 	to.chain.peers, to.incarnation.peers, to.incarnation.chain = c.peers, c.peers, c.chain
 	to.disk.incarnation, to.disk.books, to.voter.tenure, to.lending.tenure = c.incarnation, c.books, c.tenure, c.tenure
 
@@ -297,8 +305,14 @@ func cloneSlices[S ~[]E, E any](list ...*S) {
 
 func dropScratch(l *Ledger) {
 	in := mirrorsOf(l)
-	l.steps, in.chain.scratch, in.tenure.sorted, in.tenure.steps = nil, nil, nil, nil
-	in.lending.market, in.lending.plan, in.lending.loans, in.lending.lenders = lending.Market{}, nil, nil, nil
+	l.steps = nil
+	in.chain.scratch = nil
+	in.tenure.sorted = nil
+	in.tenure.steps = nil
+	in.lending.market = lending.Market{}
+	in.lending.plan = nil
+	in.lending.loans = nil
+	in.lending.lenders = nil
 }
 
 func cloneBook(b *bookMirror) *bookMirror {

@@ -82,7 +82,9 @@ func (x *encoder) key(w *smallWorld, s *worldState) key {
 }
 
 func (x *encoder) encode(w *smallWorld, s *worldState) {
-	x.w, x.s, x.buf = w, s, x.buf[:0]
+	x.w = w
+	x.s = s
+	x.buf = x.buf[:0]
 	x.used, x.heard = [maxNodes][maxIncarnations]uint64{}, [maxNodes][maxIncarnations]uint64{}
 	x.markAll()
 	x.byte(uint8(s.crashes), s.edited, s.greatest)

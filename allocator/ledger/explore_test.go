@@ -130,7 +130,9 @@ func (x *explorer) expand(layer []queuedState, keep bool) [][]newState {
 				}
 				h.expand(&part[i])
 			}
-			found[k], tallies[k], worst[k] = h.found, h.tally, h.worst
+			found[k] = h.found
+			tallies[k] = h.tally
+			worst[k] = h.worst
 		})
 	}
 	all.Wait()

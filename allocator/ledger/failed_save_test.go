@@ -89,7 +89,9 @@ func TestWhileSavesFailARestartedNodeStaysInQuarantineAndUnproved(t *testing.T) 
 	f := fullDisk(t)
 	stored := store(t, f.l)
 	g := startFixture(t, func(cfg *Config) {
-		cfg.Inc, cfg.Durable, cfg.Stored = incA+1, true, stored
+		cfg.Inc = incA + 1
+		cfg.Durable = true
+		cfg.Stored = stored
 	}, f.dir, f.epoch)
 	g.l.Hold(true)
 	g.witnessed(f.epoch, 2)

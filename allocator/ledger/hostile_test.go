@@ -132,7 +132,9 @@ func TestAnyRowIsHandledAndWhatIsPublishedIsWellFormed(t *testing.T) {
 	rapid.Check(t, property)
 	// A short random search may miss an outcome, so use fixed seeds to check that the generator can
 	// produce each one.
-	outcomes, lent, held = map[Outcome]int{}, 0, 0
+	outcomes = map[Outcome]int{}
+	lent = 0
+	held = 0
 	for seed := range 100 {
 		rapid.Custom(func(rt *rapid.T) bool { property(rt); return true }).Example(seed)
 	}

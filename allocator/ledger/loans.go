@@ -29,7 +29,8 @@ type Step struct {
 // Until is math.MaxInt64 (rule "self-expiry"). Apply the steps to the data plane before sending the
 // newest row (rule "lower-first").
 func (l *Ledger) Steps(now int64, b int, dst []Step) []Step {
-	l.steps, dst = l.book(b).Steps(now, l.incarnation.Usable(), l.steps), dst[:0]
+	l.steps = l.book(b).Steps(now, l.incarnation.Usable(), l.steps)
+	dst = dst[:0]
 	for _, s := range l.steps {
 		dst = append(dst, Step(s))
 	}

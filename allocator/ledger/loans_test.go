@@ -268,7 +268,11 @@ func TestRuleQuarantine_ARestartedNodeNeitherUsesNorLendsItsBaseInQuarantine(t *
 	f.settle(0, 20, 10, 10, 10)
 	f.publish() // the entire base is lent to b
 	s := store(t, f.l)
-	g := startFixture(t, func(c *Config) { c.Inc, c.Stored, c.Durable = incA+1, s, true }, f.dir, f.epoch)
+	g := startFixture(t, func(c *Config) {
+		c.Inc = incA + 1
+		c.Stored = s
+		c.Durable = true
+	}, f.dir, f.epoch)
 	seq := g.publish().Seq
 	for i, id := range []NodeID{c, d, e} { // all but b, which may be using the loan
 		g.merge(g.row(id, incC+uint64(i), 1, seq, g.epoch))

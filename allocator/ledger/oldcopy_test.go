@@ -13,7 +13,9 @@ func oldCopy(t *testing.T) *fixture {
 	f := newFixture(t, durable, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
 	stored := store(t, f.l)
 	return startFixture(t, func(cfg *Config) {
-		cfg.Inc, cfg.Durable, cfg.Stored = incA+2, true, stored
+		cfg.Inc = incA + 2
+		cfg.Durable = true
+		cfg.Stored = stored
 	}, f.dir, f.epoch)
 }
 
@@ -107,7 +109,11 @@ func TestTheQuarantineIsNotCutShortAfterAnEpochThatTheStateDoesNotKnow(t *testin
 			f.meet()
 			f.lendToB(2)
 			stored := store(t, f.l)
-			f = startFixture(t, func(cfg *Config) { cfg.Inc, cfg.Durable, cfg.Stored = incA+2, true, stored }, f.dir, f.epoch)
+			f = startFixture(t, func(cfg *Config) {
+				cfg.Inc = incA + 2
+				cfg.Durable = true
+				cfg.Stored = stored
+			}, f.dir, f.epoch)
 			f.confirm(c, incC, 4, f.epoch)
 			ep := f.epoch
 			if adopts {

@@ -24,7 +24,11 @@ func TestBootstrapUsesTheBaseAtOnceAndNeverMore(t *testing.T) {
 func TestBootstrapIsIgnoredWithStateOnDisk(t *testing.T) {
 	f := three(t)
 	s := store(t, f.l)
-	g := startFixture(t, func(c *Config) { c.Inc, c.Stored, c.Bootstrap = incA+1, s, true }, f.dir, f.epoch)
+	g := startFixture(t, func(c *Config) {
+		c.Inc = incA + 1
+		c.Stored = s
+		c.Bootstrap = true
+	}, f.dir, f.epoch)
 	g.wantEnforced(0)
 }
 
@@ -83,7 +87,11 @@ func TestRuleWitnessHasState_StatelessNodesDoNotVouchForOneAnother(t *testing.T)
 func TestRuleWitnessHasState_LostStateStaysLostOverARestart(t *testing.T) {
 	f := newFixture(t, withoutState, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
 	s := store(t, f.l) // saved by an incarnation that was never proved
-	g := startFixture(t, func(c *Config) { c.Inc, c.Stored, c.Durable = incA+1, s, true }, f.dir, f.epoch)
+	g := startFixture(t, func(c *Config) {
+		c.Inc = incA + 1
+		c.Stored = s
+		c.Durable = true
+	}, f.dir, f.epoch)
 	g.l.Control(0)
 	if !g.publish().Recovering || !g.l.incarnation.Quarantined() {
 		t.Errorf("counts as remembering: %+v", g.l.last)
@@ -94,7 +102,11 @@ func TestASingleNodeWithDiskNeedsNoWitness(t *testing.T) {
 	alone := map[NodeID]allocator.Rate{a: 10}
 	f := newFixture(t, bootstrapped, alone)
 	s := store(t, f.l)
-	g := startFixture(t, func(c *Config) { c.Inc, c.Stored, c.Durable = incA+1, s, true }, f.dir, f.epoch)
+	g := startFixture(t, func(c *Config) {
+		c.Inc = incA + 1
+		c.Stored = s
+		c.Durable = true
+	}, f.dir, f.epoch)
 	g.l.Control(0)
 	g.wantEnforced(10) // the node had no borrowers, so it needs no quarantine
 }
@@ -107,7 +119,9 @@ func TestAJoiningNodeCanWitnessTheOnlyMemberOfTheParent(t *testing.T) {
 	wider := epochOf(2, former.epoch, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
 	former.adopt(wider)
 	f := startFixture(t, func(cfg *Config) {
-		cfg.Inc, cfg.Durable, cfg.Stored = incA+1, true, store(t, former.l)
+		cfg.Inc = incA + 1
+		cfg.Durable = true
+		cfg.Stored = store(t, former.l)
 	}, former.dir, wider)
 	f.now = f.l.incarnation.QuarantineEnd()
 	f.l.Control(f.now)
@@ -130,7 +144,9 @@ func TestRuleNoCarryOver_AnEpochThatWasNotActivatedGivesNoCeilingToANewIncarnati
 	next := epochOf(2, former.epoch, five)
 	former.adopt(next)
 	f := startFixture(t, func(cfg *Config) {
-		cfg.Inc, cfg.Durable, cfg.Stored = incA+1, true, store(t, former.l)
+		cfg.Inc = incA + 1
+		cfg.Durable = true
+		cfg.Stored = store(t, former.l)
 	}, former.dir, next)
 	f.now = f.l.incarnation.QuarantineEnd()
 	seq := f.publish().Seq
@@ -251,7 +267,11 @@ func TestRuleWitnessQuorum_OneWitnessWouldNotSurviveALaterForce(t *testing.T) {
 	mine := g.enforced()
 	e2 := g.child(map[NodeID]allocator.Rate{c: 20, d: 20, e: 10})
 	e2.Forced = map[NodeID]uint64{a: incA, b: incB}
-	cc := startFixture(t, func(cfg *Config) { cfg.Self, cfg.Inc, cfg.Bootstrap = c, incC, true }, f.dir, f.epoch)
+	cc := startFixture(t, func(cfg *Config) {
+		cfg.Self = c
+		cfg.Inc = incC
+		cfg.Bootstrap = true
+	}, f.dir, f.epoch)
 	if err := cc.l.Adopt(0, e2); err != nil {
 		t.Fatal(err)
 	}
@@ -294,8 +314,14 @@ func TestRuleShortQuarantine_TheShortQuarantineWaitsForTheNamesLentTo(t *testing
 	s := store(t, f.l)
 	// b has since been removed from the membership roster.
 	e2 := f.child(map[NodeID]allocator.Rate{a: 15, c: 15})
-	s.Epoch, s.Active, s.Wait = e2.ID, e2.ID, []string{"a", "c"}
-	g := startFixture(t, func(c *Config) { c.Inc, c.Stored, c.Durable = incA+1, s, true }, f.dir, e2)
+	s.Epoch = e2.ID
+	s.Active = e2.ID
+	s.Wait = []string{"a", "c"}
+	g := startFixture(t, func(c *Config) {
+		c.Inc = incA + 1
+		c.Stored = s
+		c.Durable = true
+	}, f.dir, e2)
 	g.confirm(c, incC, 4, e2)
 	seq := g.publish().Seq
 	g.merge(g.row(c, incC, 5, seq, e2)) // c is the only other member
@@ -315,7 +341,11 @@ func TestTheShortQuarantineNeedsADisk(t *testing.T) {
 	f := newFixture(t, bootstrapped, map[NodeID]allocator.Rate{a: 10, b: 10})
 	s := store(t, f.l)
 	for _, durable := range []bool{true, false} {
-		g := startFixture(t, func(c *Config) { c.Inc, c.Stored, c.Durable = incA+1, s, durable }, f.dir, f.epoch)
+		g := startFixture(t, func(c *Config) {
+			c.Inc = incA + 1
+			c.Stored = s
+			c.Durable = durable
+		}, f.dir, f.epoch)
 		g.confirm(b, incB, 4, g.epoch)
 		g.witnessed(g.epoch, 1)
 		if got := g.enforced() > 0; got != durable {
@@ -327,7 +357,11 @@ func TestTheShortQuarantineNeedsADisk(t *testing.T) {
 func TestRuleQuarantine_LastsForTheLongestTermOfAFormerLoan(t *testing.T) {
 	f := newFixture(t, bootstrapped, map[NodeID]allocator.Rate{a: 10, b: 10})
 	s := store(t, f.l)
-	shorter := func(c *Config) { c.Inc, c.Stored, c.Term = incA+1, s, term/2 }
+	shorter := func(c *Config) {
+		c.Inc = incA + 1
+		c.Stored = s
+		c.Term = term / 2
+	}
 	g := startFixture(t, shorter, f.dir, f.epoch)
 	if got := g.l.incarnation.QuarantineEnd(); got != leaseWait(g.l, term) {
 		t.Errorf("ends at %d with the longer term on disk", got)

@@ -100,9 +100,18 @@ func (l *Ledger) Status(now int64, s *Status) {
 		x := MemberStatus{Node: m.ID, Self: m.ID == l.cfg.Self, Live: l.Live(now, m.ID), Age: time.Duration(l.Age(now, m.ID))}
 		r := l.PeerRow(m.ID)
 		if x.Self {
-			x.Inc, x.Seq, x.Age, x.Epoch, x.Acked, x.Digest = own.Inc, own.Seq, 0, l.epoch.ID, is.Acked, l.digest
+			x.Inc = own.Inc
+			x.Seq = own.Seq
+			x.Age = 0
+			x.Epoch = l.epoch.ID
+			x.Acked = is.Acked
+			x.Digest = l.digest
 		} else if r != nil {
-			x.Inc, x.Seq, x.Epoch, x.Acked, x.Digest = r.Inc, r.Seq, r.Epoch, r.Acked, r.Digest
+			x.Inc = r.Inc
+			x.Seq = r.Seq
+			x.Epoch = r.Epoch
+			x.Acked = r.Acked
+			x.Digest = r.Digest
 		}
 		s.Members = append(s.Members, x)
 		if x.Self || !x.Live {

@@ -53,7 +53,9 @@ func newVoters(t *testing.T, n int, percent int64) *voters {
 func (v *voters) start(id NodeID, mod func(*Config)) {
 	v.now++
 	cfg := config(v.dir)
-	cfg.Self, cfg.Inc, cfg.Durable = id, uint64(v.now), true
+	cfg.Self = id
+	cfg.Inc = uint64(v.now)
+	cfg.Durable = true
 	mod(&cfg)
 	var err error
 	if v.all[id], err = New(cfg, v.epoch, v.now); err != nil {

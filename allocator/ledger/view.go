@@ -35,7 +35,9 @@ type View struct {
 // demand, as in the rows that it publishes.
 func (l *Ledger) View(now int64, b int, v *View) {
 	bk := l.book(b)
-	v.Self, v.N, v.K = l.chain.Position(), len(l.epoch.Roster), len(bk.Demand)
+	v.Self = l.chain.Position()
+	v.N = len(l.epoch.Roster)
+	v.K = len(bk.Demand)
 	v.Live = model.Sized(v.Live, v.N)
 	v.Ceilings = model.Sized(v.Ceilings, v.N)
 	v.Weights = model.Sized(v.Weights, v.N)

@@ -59,7 +59,9 @@ func (p *Problem) respond(i int, prices, best []float64) {
 	if p.Rate[i] == 0 {
 		return
 	}
-	cheapest, low, high := 0, math.Inf(1), math.Inf(1)
+	cheapest := 0
+	low := math.Inf(1)
+	high := math.Inf(1)
 	for j, price := range prices {
 		if !p.open(i, j) {
 			continue

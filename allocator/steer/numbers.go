@@ -39,7 +39,8 @@ func scaleTo(total float64, x []float64) {
 func Matrix(sources, backends int) [][]float64 {
 	cells, rows := make([]float64, sources*backends), make([][]float64, sources)
 	for i := range rows {
-		rows[i], cells = cells[:backends:backends], cells[backends:]
+		rows[i] = cells[:backends:backends]
+		cells = cells[backends:]
 	}
 	return rows
 }

@@ -84,7 +84,8 @@ func (b *barrier) direction(curved float64) bool {
 		for j, x := range row {
 			if x > 0 {
 				_, price, slope := b.route(i, j, x)
-				gradient[j], compliance[j] = price+prices[j]-b.weight/x, 1/(slope+curved/(x*x))
+				gradient[j] = price + prices[j] - b.weight/x
+				compliance[j] = 1 / (slope + curved/(x*x))
 			}
 		}
 		// Only the differences between gradients matter, so shift them towards zero. Small numbers,

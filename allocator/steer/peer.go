@@ -12,7 +12,8 @@ func (n *Node) Peer(index int, own Source) Plan {
 	s, sent := *reported, 0.0
 	for j := range p.Load {
 		load := sanitize(at(own.Load, j))
-		p.Load[j], sent = max(0, c.load[j]-reported.Load[j])+load, sent+load
+		p.Load[j] = max(0, c.load[j]-reported.Load[j]) + load
+		sent = sent + load
 	}
 	p.rank(c.backends, p.Load, s.Delay)
 	p.Method = Market

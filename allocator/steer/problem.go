@@ -142,7 +142,9 @@ func (p *Problem) Used(source int, x float64) bool { return x > p.Rate[source]/1
 func (p *Problem) Wardrop(flow [][]float64) (spread, margin float64) {
 	margin = math.Inf(1)
 	for i, costs := range p.Costs(flow) {
-		minimum, maximum, unused := math.Inf(1), 0.0, math.Inf(1)
+		minimum := math.Inf(1)
+		maximum := 0.0
+		unused := math.Inf(1)
 		for j, cost := range costs {
 			if p.Used(i, flow[i][j]) {
 				minimum, maximum = min(minimum, cost), max(maximum, cost)

@@ -67,9 +67,13 @@ func newCluster(sources, backends int) cluster {
 		backends: make([]Backend, backends), sources: make([]source, sources),
 		other: make([]float64, backends), load: make([]float64, backends),
 	}
-	load, delay, planned := Matrix(sources, backends), Matrix(sources, backends), Matrix(sources, backends)
+	load := Matrix(sources, backends)
+	delay := Matrix(sources, backends)
+	planned := Matrix(sources, backends)
 	for i := range c.sources {
-		c.sources[i].Load, c.sources[i].Delay, c.sources[i].planned = load[i], delay[i], planned[i]
+		c.sources[i].Load = load[i]
+		c.sources[i].Delay = delay[i]
+		c.sources[i].planned = planned[i]
 	}
 	return c
 }
@@ -77,14 +81,18 @@ func newCluster(sources, backends int) cluster {
 // read copies and sanitizes a View. It reports whether any source started or stopped following
 // prices, or one of this node's routes went down or came up.
 func (c *cluster) read(v View) (changed bool) {
-	c.self, c.stale, c.rate = v.Self, sanitize(v.Stale), 0
+	c.self = v.Self
+	c.stale = sanitize(v.Stale)
+	c.rate = 0
 	for j, b := range v.Backends {
 		c.backends[j] = Backend{sanitize(b.Capacity), sanitize(b.Base), sanitize(b.Queue)}
 		c.other[j] = sanitize(at(v.Other, j))
 	}
 	copy(c.load, c.other)
 	for i, reported := range v.Sources {
-		s, own, routes := &c.sources[i], i == v.Self, 0
+		s := &c.sources[i]
+		own := i == v.Self
+		routes := 0
 		for j, b := range c.backends {
 			delay := math.Inf(1)
 			if d := at(reported.Delay, j); b.up() && finite(d) {
@@ -96,9 +104,12 @@ func (c *cluster) read(v View) (changed bool) {
 			c.load[j] += s.Load[j]
 		}
 		s.Rate = max(sanitize(reported.Rate), floats.Sum(s.Load))
-		s.bid, s.Limit, s.Silent = s.Rate, sanitize(reported.Limit), reported.Silent && !own
+		s.bid = s.Rate
+		s.Limit = sanitize(reported.Limit)
+		s.Silent = reported.Silent && !own
 		moves := routes > 0 && !s.Silent && (own || reported.Delay != nil)
-		changed, s.followsPrices = changed || moves != s.followsPrices, moves
+		changed = changed || moves != s.followsPrices
+		s.followsPrices = moves
 		if moves {
 			c.rate += s.Rate
 		}

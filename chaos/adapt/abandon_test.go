@@ -41,7 +41,9 @@ func TestClientsThatHangUpOnAHealthyOriginLowerNothing(t *testing.T) {
 		"all on long polls, but late": {Origin{Service: 0.1, Spread: halfArePolls}, [2]float64{5, 5}},
 	} {
 		s := steady(name, 100, 60, c.origin)
-		s.Tenants, s.Heavy, s.Patience = 2, 0.9, func(tenant int) float64 { return c.patience[tenant] }
+		s.Tenants = 2
+		s.Heavy = 0.9
+		s.Patience = func(tenant int) float64 { return c.patience[tenant] }
 		expectation{lowered: 1e-9}.check(t, s)
 	}
 }

@@ -133,7 +133,9 @@ func TestFiftyNodesMatchOneNodeAndBeatIndependentRules(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"throttles at 40 %", "loses two thirds of its workers"} {
 		s := named(name)
-		s.Event, s.Recovery, s.End = 5, 45, 45
+		s.Event = 5
+		s.Recovery = 45
+		s.End = 45
 		one, fifty := Run(s, Subak, 1, 1), Run(s, Subak, 50, 1)
 		if math.Abs(one.Used-fifty.Used) > 0.05 || math.Abs(one.Refused-fifty.Refused) > 0.01 || fifty.FactorSpread > 0.03 {
 			t.Errorf("%s: one node %s; fifty %s, %.3f apart", name, one.describe(), fifty.describe(), fifty.FactorSpread)
@@ -165,7 +167,11 @@ func TestFiftyNodesKeepTheLatencyOfOne(t *testing.T) {
 }
 
 func TestALatencySettingFindsAQueueThatWasThereFromTheStart(t *testing.T) {
-	s := usual("a standing queue", func(s *Scenario, o *Origin) { o.Workers, o.Backlog, s.Event = 40, 100, 0 })
+	s := usual("a standing queue", func(s *Scenario, o *Origin) {
+		o.Workers = 40
+		o.Backlog = 100
+		s.Event = 0
+	})
 	s.Latency = 200 * time.Millisecond
 	expectation{used: 0.9, latency: 2}.check(t, s)
 }
@@ -180,7 +186,10 @@ func TestFalseFeedbackHasABoundedEffect(t *testing.T) {
 		"is loaded beyond all":    {Utilization: math.MaxInt64},
 	} {
 		s := usual(name, func(s *Scenario, o *Origin) {
-			o.Feedback, s.Limit, s.Recovery, s.End = &said, 100, 300, 420
+			o.Feedback = &said
+			s.Limit = 100
+			s.Recovery = 300
+			s.End = 420
 			o.Refuses = func(int, *rand.Rand) bool { return strings.HasPrefix(name, "refuses") }
 		})
 		r := Run(s, Subak, 3, 1)

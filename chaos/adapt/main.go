@@ -88,7 +88,10 @@ func printWorst(only string, nodes, seeds int) {
 		w, cut := Result{Used: math.Inf(1)}, 0.0
 		for seed := range uint64(seeds) {
 			r := Run(s, Subak, nodes, seed+1)
-			w.Used, w.Refused, w.Latency, w.RecoveryTime = min(w.Used, r.Used), max(w.Refused, r.Refused), max(w.Latency, r.Latency), max(w.RecoveryTime, r.RecoveryTime)
+			w.Used = min(w.Used, r.Used)
+			w.Refused = max(w.Refused, r.Refused)
+			w.Latency = max(w.Latency, r.Latency)
+			w.RecoveryTime = max(w.RecoveryTime, r.RecoveryTime)
 			w.FactorSpread, w.ReportBytes = max(w.FactorSpread, r.FactorSpread), max(w.ReportBytes, r.ReportBytes)
 			cut = max(cut, r.Lowered)
 		}

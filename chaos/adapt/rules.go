@@ -84,7 +84,9 @@ func (a *aimd) factor(now float64) float64 {
 		} else {
 			a.cut = max(0, a.cut-0.02)
 		}
-		a.next, a.refused, a.latencies = now+1, false, a.latencies[:0]
+		a.next = now + 1
+		a.refused = false
+		a.latencies = a.latencies[:0]
 	}
 	return 1 - a.cut
 }
@@ -115,7 +117,11 @@ func (g *gradient) advance(now float64) {
 	switch {
 	case g.saved > 0:
 	case now >= g.measure || g.updatesAtMin >= 5:
-		g.saved, g.limit, g.began, g.updatesAtMin, g.latencies = max(g.limit, gradientMin), gradientMin, now, 0, g.latencies[:0]
+		g.saved = max(g.limit, gradientMin)
+		g.limit = gradientMin
+		g.began = now
+		g.updatesAtMin = 0
+		g.latencies = g.latencies[:0]
 	case now >= g.update:
 		g.update = now + gradientUpdate
 		if len(g.latencies) == 0 {
@@ -147,7 +153,10 @@ func (g *gradient) onResponse(now float64, r *request) {
 		return
 	}
 	if g.latencies = append(g.latencies, now-r.sent); g.saved > 0 && len(g.latencies) >= gradientSamples {
-		g.unloaded, g.limit, g.saved, g.latencies = median(g.latencies), g.saved, 0, g.latencies[:0]
+		g.unloaded = median(g.latencies)
+		g.limit = g.saved
+		g.saved = 0
+		g.latencies = g.latencies[:0]
 		g.update, g.measure = now+gradientUpdate, now+gradientMeasure*(1+gradientJitter*g.jitter())
 	}
 }

@@ -21,7 +21,11 @@ func steady(name string, limit, length float64, o Origin) Scenario {
 	return Scenario{Name: name, Before: o, During: o, Recovery: length, End: length, Limit: limit, Demand: 1.5}
 }
 
-func throttle(o *Origin) { o.Accepts, o.Depth, o.RetryAfter = 400, 1, true }
+func throttle(o *Origin) {
+	o.Accepts = 400
+	o.Depth = 1
+	o.RetryAfter = true
+}
 
 // model returns a scenario with a language model provider whose token limit is 70 % of the
 // configured limit.
@@ -48,22 +52,40 @@ func Compared() []Scenario {
 func Throttling() []Scenario {
 	return []Scenario{
 		usual("throttles at 10 %", func(_ *Scenario, o *Origin) { throttle(o); o.Accepts = 100 }),
-		usual("throttles at 80/s, traffic is uneven", func(s *Scenario, o *Origin) { throttle(o); s.Limit, s.Demand, o.Accepts = 200, 0.45, 80 }),
+		usual("throttles at 80/s, traffic is uneven", func(s *Scenario, o *Origin) {
+			throttle(o)
+			s.Limit = 200
+			s.Demand = 0.45
+			o.Accepts = 80
+		}),
 		usual("a shallow bucket", func(_ *Scenario, o *Origin) { throttle(o); o.Depth = 0.1 }),
 		usual("a window of a second", func(_ *Scenario, o *Origin) { throttle(o); o.Fixed = true }),
 		usual("a short queue, then 503", func(_ *Scenario, o *Origin) { o.Workers, o.Backlog = 40, 10 }),
 		usual("throttles ten tenants alike", func(s *Scenario, o *Origin) { throttle(o); s.Tenants = 10 }),
 		usual("throttles a heavy tenant and a light one alike", func(s *Scenario, o *Origin) { throttle(o); s.Tenants, s.Heavy = 2, 0.9 }),
-		usual("a window of a second for 100 tenants together", func(s *Scenario, o *Origin) { throttle(o); o.Fixed, s.Tenants = true, 100 }),
+		usual("a window of a second for 100 tenants together", func(s *Scenario, o *Origin) {
+			throttle(o)
+			o.Fixed = true
+			s.Tenants = 100
+		}),
 		usual("throttles, rows mostly lost", func(s *Scenario, o *Origin) { throttle(o); s.RowLoss = 0.6 }),
 		usual("throttles, nodes restart", func(s *Scenario, o *Origin) { throttle(o); s.RestartEvery = 7 }),
 		usual("throttles, in a partition", func(s *Scenario, o *Origin) { throttle(o); s.Split = true }),
 		usual("throttles, three nodes see no answers", func(s *Scenario, o *Origin) { throttle(o); s.Blind = 3 }),
 		usual("throttles, the machine stalls", func(s *Scenario, o *Origin) { throttle(o); s.StallEvery, s.Stall = 11, 0.4 }),
 		usual("throttles at 8/s, after a quiet time", func(s *Scenario, o *Origin) {
-			s.Limit, s.Idle, o.Accepts, o.Depth, s.Recovery, s.End = 20, 17, 8, 0.4, 190, 230
+			s.Limit = 20
+			s.Idle = 17
+			o.Accepts = 8
+			o.Depth = 0.4
+			s.Recovery = 190
+			s.End = 230
 		}),
-		usual("throttles, a fifth of the limit is asked for", func(s *Scenario, o *Origin) { throttle(o); o.Accepts, s.Demand = 100, 0.2 }),
+		usual("throttles, a fifth of the limit is asked for", func(s *Scenario, o *Origin) {
+			throttle(o)
+			o.Accepts = 100
+			s.Demand = 0.2
+		}),
 		usual("refuses everything for a while", func(s *Scenario, o *Origin) { throttle(o); o.Accepts, o.RetryAfter = 1, false }),
 		model("a model at 600 calls a minute", 10, false),
 	}
@@ -81,8 +103,15 @@ func Stating() []Scenario {
 		stating("states a window of ten seconds", func(_ *Scenario, o *Origin) { o.Fixed, o.Depth = true, 10 }),
 		stating("states a bucket that others use too", func(_ *Scenario, o *Origin) { o.Accepts, o.Others = 800, 0.5 }),
 		stating("states a bucket, the machine stalls", func(s *Scenario, _ *Origin) { s.StallEvery, s.Stall = 11, 0.4 }),
-		stating("states one bucket to ten tenants", func(s *Scenario, o *Origin) { o.Depth, s.Tenants = 10, 10 }),
-		stating("states one window to ten tenants", func(s *Scenario, o *Origin) { o.Fixed, o.Depth, s.Tenants = true, 10, 10 }),
+		stating("states one bucket to ten tenants", func(s *Scenario, o *Origin) {
+			o.Depth = 10
+			s.Tenants = 10
+		}),
+		stating("states one window to ten tenants", func(s *Scenario, o *Origin) {
+			o.Fixed = true
+			o.Depth = 10
+			s.Tenants = 10
+		}),
 		model("a model with headers at 600 calls a minute", 10, true),
 		model("a model with headers at 60 calls a minute", 1, true),
 	}
@@ -102,14 +131,31 @@ func Queueing() []Scenario {
 		usual("twelve workers, slower", func(s *Scenario, o *Origin) { small(s, 12, 0.05, logNormal(0.1)); o.Service *= 3 }),
 		usual("a tenth too few workers", func(_ *Scenario, o *Origin) { o.Workers = 90 }),
 		usual("a queue of a second, then 503", func(_ *Scenario, o *Origin) { o.Workers, o.Backlog = 40, 400 }),
-		usual("overloaded from the start", func(s *Scenario, o *Origin) { o.Workers, s.Event = 40, 0 }),
+		usual("overloaded from the start", func(s *Scenario, o *Origin) {
+			o.Workers = 40
+			s.Event = 0
+		}),
 		usual("overloaded for ten minutes", func(s *Scenario, o *Origin) {
 			small(s, 36, 0.1, logNormal(0.5))
-			o.Workers, s.Settle, s.Recovery, s.End = 12, 480, 610, 635
+			o.Workers = 12
+			s.Settle = 480
+			s.Recovery = 610
+			s.End = 635
 		}),
-		usual("loses workers, with load reports", func(s *Scenario, o *Origin) { o.Workers, o.Reports, s.Before.Reports = 40, true, true }),
-		usual("loses workers, the machine stalls", func(s *Scenario, o *Origin) { o.Workers, s.StallEvery, s.Stall = 40, 11, 0.3 }),
-		usual("loses workers, nodes restart", func(s *Scenario, o *Origin) { o.Workers, s.RestartEvery = 40, 7 }),
+		usual("loses workers, with load reports", func(s *Scenario, o *Origin) {
+			o.Workers = 40
+			o.Reports = true
+			s.Before.Reports = true
+		}),
+		usual("loses workers, the machine stalls", func(s *Scenario, o *Origin) {
+			o.Workers = 40
+			s.StallEvery = 11
+			s.Stall = 0.3
+		}),
+		usual("loses workers, nodes restart", func(s *Scenario, o *Origin) {
+			o.Workers = 40
+			s.RestartEvery = 7
+		}),
 	}
 }
 
@@ -123,7 +169,12 @@ func Healthy() []Scenario {
 	stalling.StallEvery, stalling.Stall = 7, 2
 	shift := func(name string, change func(*Scenario, *Origin)) Scenario {
 		return usual(name, func(s *Scenario, o *Origin) {
-			s.Before.Workers, o.Workers, s.Limit, s.Settle, s.Recovery, s.End = 0, 0, 200, 0, 190, 190
+			s.Before.Workers = 0
+			o.Workers = 0
+			s.Limit = 200
+			s.Settle = 0
+			s.Recovery = 190
+			s.End = 190
 			change(s, o)
 		})
 	}
@@ -142,7 +193,8 @@ func Healthy() []Scenario {
 		}),
 		shift("all requests become slow by nature", func(_ *Scenario, o *Origin) { o.Service = 2 }),
 		shift("one tenant of five is refused", func(s *Scenario, o *Origin) {
-			s.Tenants, o.Refuses = 5, func(tenant int, _ *rand.Rand) bool { return tenant == 0 }
+			s.Tenants = 5
+			o.Refuses = func(tenant int, _ *rand.Rand) bool { return tenant == 0 }
 		}),
 		shift("one request in 300 is refused at any rate", func(_ *Scenario, o *Origin) {
 			o.Refuses = func(_ int, r *rand.Rand) bool { return r.IntN(300) == 0 }
@@ -156,13 +208,19 @@ func Healthy() []Scenario {
 // PerCaller returns healthy origins that have a quota for each tenant.
 func PerCaller() []Scenario {
 	each := func(name string, tenants int, heavy float64, o Origin) Scenario {
-		o.Service, o.Network, o.PerTenant, o.RetryAfter = 0.05, 0.01, true, true
+		o.Service = 0.05
+		o.Network = 0.01
+		o.PerTenant = true
+		o.RetryAfter = true
 		s := steady(name, 100, 90, o)
 		s.Tenants, s.Heavy = tenants, heavy
 		return s
 	}
 	tokens := each("a bucket of tokens for each of three models", 3, 0.7, Origin{Service: 2, Accepts: 40_000, Depth: 60, Headers: true})
-	tokens.Cost, tokens.Limit, tokens.Recovery, tokens.End = 1000, 100_000, 150, 150
+	tokens.Cost = 1000
+	tokens.Limit = 100_000
+	tokens.Recovery = 150
+	tokens.End = 150
 	return []Scenario{
 		each("a window for each of 200 users", 200, 0, Origin{Accepts: 1, Depth: 60, Fixed: true, Headers: true}),
 		each("a window of a second for each of 20 users", 20, 0, Origin{Accepts: 10, Depth: 1, Fixed: true, Headers: true}),

@@ -152,7 +152,11 @@ func TestPagesArriveWholeBesideAFloodAtAThrottlingOrigin(t *testing.T) {
 		{"a bucket of 5 s", []int{1}, func(s *site) { s.depth = 5 * time.Second }},
 		{"all nodes flooded", []int{5}, func(s *site) { s.floodsAll = true }},
 		{"first of three classes", []int{1}, func(s *site) { s.classes, s.floodClass = 3, 2 }},
-		{"second of three classes", []int{1}, func(s *site) { s.classes, s.visitorClass, s.floodClass = 3, 1, 2 }},
+		{"second of three classes", []int{1}, func(s *site) {
+			s.classes = 3
+			s.visitorClass = 1
+			s.floodClass = 2
+		}},
 	} {
 		sizes := c.quick
 		if *seeds > 0 {

@@ -229,7 +229,9 @@ func (w *world) fill(n *node) {
 func (w *world) arrive(t float64) {
 	next := t + w.arrivals.ExpFloat64()*w.meanCost()/(w.Demand*w.Limit)
 	w.at(next, func() { w.arrive(next) })
-	n, cost, tenant := w.nodes[w.arrivals.IntN(len(w.nodes))], 1.0, w.arrivals.IntN(max(w.Tenants, 1))
+	n := w.nodes[w.arrivals.IntN(len(w.nodes))]
+	cost := 1.0
+	tenant := w.arrivals.IntN(max(w.Tenants, 1))
 	if w.Heavy > 0 && w.arrivals.Float64() < w.Heavy {
 		tenant = 0
 	}
@@ -252,7 +254,9 @@ func (w *world) arrive(t float64) {
 // receive delivers a request to the origin, which refuses or queues it.
 func (w *world) receive(r *request) {
 	o := w.originAt(w.now)
-	ok, quota, retry := false, adapt.Quota{}, time.Duration(0)
+	ok := false
+	quota := adapt.Quota{}
+	retry := time.Duration(0)
 	if (o.Refuses == nil || !o.Refuses(r.tenant, w.origin)) && (o.Backlog == 0 || len(w.waiting) < o.Backlog) {
 		ok, quota, retry = w.limiterOf(o, r.tenant).take(o, w.now, r.cost)
 	}

@@ -66,7 +66,10 @@ type search struct {
 func newSearch(seed uint64) *search {
 	r := sim.NewRand(seed)
 	s := setup(seed, 1+r.IntN(7))
-	s.RhoPPM, s.ExtremeDrift, s.DuplicatePPM, s.RelayPPM = 4900, true, 10_000, sim.Pick[int64](&r, 0, 100_000)
+	s.RhoPPM = 4900
+	s.ExtremeDrift = true
+	s.DuplicatePPM = 10_000
+	s.RelayPPM = sim.Pick[int64](&r, 0, 100_000)
 	listed := r.IntN(10) == 0
 	takeover := sim.Pick(&r, nil, nil, new(int64(500_000)), new(int64(1_000_000)))
 	s.Amend = func(d *epoch.Document) {

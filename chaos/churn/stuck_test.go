@@ -11,7 +11,9 @@ func TestARemovedNameReturnsWithItsClockSetBack(t *testing.T) {
 	w := newWorld(setup(1, 4))
 	h := w.Hosts[3]
 	h.Kill()
-	h.Durable, h.Disk, h.Wall = false, nil, time.Hour.Milliseconds()
+	h.Durable = false
+	h.Disk = nil
+	h.Wall = time.Hour.Milliseconds()
 	h.Start(false)
 	w.expect(t, "all have their bases", time.Minute, w.settled)
 	h.Kill()

@@ -32,7 +32,10 @@ func TestTheBudgetStaysInUseFromThreeToThirtyToTwo(t *testing.T) {
 	for name, takeover := range map[string]*int64{"plain": nil, "takeover": new(int64(1_000_000))} {
 		t.Run(name, func(t *testing.T) {
 			s := setup(1, 3)
-			s.Limits, s.Classes, s.SingleRequest, s.MaxCost = []int64{rate}, 1, false, 1
+			s.Limits = []int64{rate}
+			s.Classes = 1
+			s.SingleRequest = false
+			s.MaxCost = 1
 			s.Amend = func(d *epoch.Document) { d.Auto, d.Budgets[0].TakeoverPPM = rules(), takeover }
 			w := newWorld(s)
 			w.flood(2*rate, 0)

@@ -32,7 +32,9 @@ func rules() *epoch.Auto {
 
 func setup(seed uint64, nodes int) engine.Setup {
 	s := engine.DefaultSetup(seed, limit, engine.Matrix(nodes, func(int, int) int64 { return 1e6 }))
-	s.SingleRequest, s.RequestInterval, s.TurnLag = true, 200*time.Millisecond, 5e6
+	s.SingleRequest = true
+	s.RequestInterval = 200 * time.Millisecond
+	s.TurnLag = 5e6
 	s.Amend = func(d *epoch.Document) { d.Auto = rules() }
 	return s
 }

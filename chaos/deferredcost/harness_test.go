@@ -59,7 +59,9 @@ func (c *cluster) open(cfg *config.Config, deps envoy.Deps) {
 func withBudget(t *testing.T, nodes int, text string) *cluster {
 	cfg := parse(t, nodes, text)
 	s := engine.DefaultSetup(1, 1, engine.Matrix(nodes, func(int, int) int64 { return int64(time.Millisecond) }))
-	s.Classes, s.RequestInterval, s.TimerMin = 1, time.Hour, s.Tick/5
+	s.Classes = 1
+	s.RequestInterval = time.Hour
+	s.TimerMin = s.Tick / 5
 	s.Amend = func(d *epoch.Document) { d.Budgets, d.Sizes = cfg.Document().Budgets, cfg.Sizes() }
 	w := engine.New(s)
 	for _, h := range w.Hosts {

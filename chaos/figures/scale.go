@@ -50,7 +50,10 @@ type traffic struct {
 func setup(nodes int, limit int64) engine.Setup {
 	d := delays()
 	s := engine.DefaultSetup(5, limit, engine.Matrix(nodes, func(i, j int) int64 { return int64(d[i%len(d)][j%len(d)]) }))
-	s.Jitter, s.JitterPercent, s.RhoPPM, s.TurnLag = int64(2*time.Millisecond), 0, 0, int64(2*time.Millisecond)
+	s.Jitter = int64(2 * time.Millisecond)
+	s.JitterPercent = 0
+	s.RhoPPM = 0
+	s.TurnLag = int64(2 * time.Millisecond)
 	if nodes > 100 {
 		s.TurnLag = int64(10 * time.Millisecond)
 	}
@@ -102,7 +105,9 @@ func scale(nodes int, lossPPM int64, floods int) report.Claim {
 	}
 	w.Start()
 	w.Run(2*term + 1500*time.Millisecond) // wait until start-up no longer affects the size of gossip messages
-	t, since, w.Net.Loss = traffic{}, w.Now, lossPPM
+	t = traffic{}
+	since = w.Now
+	w.Net.Loss = lossPPM
 	w.Run(2400 * time.Millisecond)
 	quiet, quietUDP := mbit()
 	want := (budget.Limit - allocator.Rate(nodes-1)*2000*allocator.Unit) * 99 / 100

@@ -124,7 +124,9 @@ func (r *run) load() {
 	r.trackStateLoss()
 	k := r.keys[r.Rand.IntN(len(r.keys))]
 	for range 1 + r.Rand.IntN(3) {
-		n, req, asked := r.Nodes[r.Rand.IntN(len(r.Nodes))], k.Request, r.Now
+		n := r.Nodes[r.Rand.IntN(len(r.Nodes))]
+		req := k.Request
+		asked := r.Now
 		req.Cost = 1 + r.Rand.Int64N(8)/7
 		incarnation, answers := n.Core, 0
 		r.After(4*healFor, func() { // overlapping pauses can delay a response for most of the fault phase
@@ -232,7 +234,9 @@ func (r *run) fault() {
 		r.note("nothing passes from n%d to n%d", pair[0], pair[1])
 		r.oneWay[pair] = true
 	case kind == 6:
-		r.loss, r.DuplicateRate, r.jitter = 0.3*r.Rand.Float64(), 0.2, r.upTo(300*time.Millisecond)
+		r.loss = 0.3 * r.Rand.Float64()
+		r.DuplicateRate = 0.2
+		r.jitter = r.upTo(300 * time.Millisecond)
 		r.note("%.0f %% are lost, others are repeated or up to %v late", 100*r.loss, r.jitter)
 	case kind == 7:
 		r.changeRoster()
@@ -268,7 +272,10 @@ func (r *run) changeRoster() {
 }
 
 func (r *run) heal() {
-	r.healed, r.loss, r.DuplicateRate, r.jitter = true, 0, 0, 0
+	r.healed = true
+	r.loss = 0
+	r.DuplicateRate = 0
+	r.jitter = 0
 	clear(r.side)
 	clear(r.oneWay)
 	r.After(healFor-time.Second, func() {

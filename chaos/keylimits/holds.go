@@ -36,7 +36,9 @@ func commandOn(op wire.Op, p wire.Part, span time.Duration) wire.Command {
 // succeeded, unless that is nil, with a result that is OK.
 func (r *run) submit(command wire.Command, succeeded func(*wire.Result)) {
 	n := r.Nodes[r.Rand.IntN(len(r.Nodes))]
-	incarnation, asked, answers := n.Core, r.Now, 0
+	incarnation := n.Core
+	asked := r.Now
+	answers := 0
 	r.atEnd = append(r.atEnd, func() {
 		if answers > 1 || answers == 0 && incarnation != nil && n.Core == incarnation {
 			r.Err = cmp.Or(r.Err, fmt.Errorf("a command at %v to %s had %d responses", asked, n.Name, answers))

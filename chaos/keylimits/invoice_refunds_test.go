@@ -24,7 +24,9 @@ func (s *shop) estimate(c *customer, n *Node, cost int64) (settle func(actual in
 	r.Cost, r.Rule.WindowLeft = cost, s.monthEnd-s.Now
 	c.unanswered++
 	n.Request(r, func(v replication.Verdict, _ bool) {
-		tag, c.admitted, c.unanswered = v.Tag, c.admitted+cost, c.unanswered-1
+		tag = v.Tag
+		c.admitted = c.admitted + cost
+		c.unanswered = c.unanswered - 1
 	})
 	return func(actual int64) {
 		r.Cost, r.Rule.WindowLeft = actual-cost, s.monthEnd-s.Now

@@ -98,7 +98,9 @@ func (s agentHost) Core() *core.Core {
 func (s agentHost) Stop(int64) {
 	p := s.p
 	p.w.logf("%s stops its core of %v", p.Name, p.lineage)
-	p.lineage, p.foundAt, p.traffic.readyFrom = nil, 0, 0
+	p.lineage = nil
+	p.foundAt = 0
+	p.traffic.readyFrom = 0
 	p.Kill()
 }
 
@@ -122,7 +124,8 @@ func (p *process) founded(t *lineageState) {
 	switch {
 	case byGroup:
 		t.origin.add(w.plan.policy, true)
-		t.spent, since = p.groupKnownSpend(), w.Now-w.meetWithin()
+		t.spent = p.groupKnownSpend()
+		since = w.Now - w.meetWithin()
 	case p.repeats:
 		t.origin.add(refounded, true)
 	case t.number > 1:

@@ -85,7 +85,8 @@ func (w *world) split(side []*process) {
 	w.faults.side, w.faults.hidesStore = 0, w.rand.Chance(50)
 	var names []string
 	for _, p := range side {
-		w.faults.side, names = w.faults.side|1<<p.ID, append(names, p.Name)
+		w.faults.side = w.faults.side | 1<<p.ID
+		names = append(names, p.Name)
 	}
 	w.logf("%v are cut off, also from the witness: %v", names, w.faults.hidesStore)
 	w.later(func() { w.later(w.healNetwork) })
@@ -194,8 +195,14 @@ func (w *world) loseMachines() {
 
 func (w *world) endFaults() {
 	w.logf("all faults end")
-	w.healing, w.deploy, w.faults = true, nil, faults{}
-	w.Net.Loss, w.Net.Late, w.store.down, w.store.contended, w.store.slow = 0, 0, false, false, 0
+	w.healing = true
+	w.deploy = nil
+	w.faults = faults{}
+	w.Net.Loss = 0
+	w.Net.Late = 0
+	w.store.down = false
+	w.store.contended = false
+	w.store.slow = 0
 	for _, m := range w.machines {
 		m.DiskFull = false
 	}

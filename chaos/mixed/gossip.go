@@ -52,7 +52,8 @@ func (w *world) watchLinks() {
 		for _, q := range w.running[:i] {
 			l, reached := p.link(q), w.reaches(p, q)
 			if !reached || w.Net.Loss > 0 {
-				l.clearFrom, w.disturbedAt = w.Now, w.Now
+				l.clearFrom = w.Now
+				w.disturbedAt = w.Now
 			}
 			if reached {
 				l.reachableAt = w.Now
@@ -118,7 +119,9 @@ func (p *process) meet(q *process) {
 	for i, a := range all {
 		for _, b := range all[:i] {
 			if a != b && p.w.reaches(a, b) {
-				a.link(b).met, a.knew, b.knew = true, a.knew|1<<b.ID, b.knew|1<<a.ID
+				a.link(b).met = true
+				a.knew = a.knew | 1<<b.ID
+				b.knew = b.knew | 1<<a.ID
 			}
 		}
 	}

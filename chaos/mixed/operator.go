@@ -93,7 +93,9 @@ func (w *world) change() {
 // try starts a canary trial that raises the allowances, or gives the tenant its first limit. In
 // some runs the operator never ends the trial.
 func (w *world) try() {
-	p, canary, s := w.anyReady(), w.anyReady(), w.edited()
+	p := w.anyReady()
+	canary := w.anyReady()
+	s := w.edited()
 	s.named = s.named || w.rand.Chance(30)
 	for b := range s.amounts {
 		s.amounts[b] = min(100*s.amounts[b], ample)

@@ -69,7 +69,9 @@ func draw(r *sim.Rand) plan {
 		p.timing = usual()
 	}
 	if p.auto && p.policy != witness {
-		p.keepsFlags, p.oneSeed, p.service = r.Chance(50), r.Chance(30), r.Chance(40)
+		p.keepsFlags = r.Chance(50)
+		p.oneSeed = r.Chance(30)
+		p.service = r.Chance(40)
 	}
 	if p.policy == refuse && r.Chance(40) {
 		p.released, p.fresh = true, false
@@ -98,7 +100,8 @@ func (p *plan) document(s settings, names []string) *epoch.Document {
 	b := epoch.Budget{Name: "api", Unit: "/s", Burst: time.Second, Spec: allocator.Spec{Budget: rate, Classes: []allocator.ClassSpec{class}}}
 	d := &epoch.Document{Cluster: "mixed"}
 	for _, name := range names {
-		d.Nodes, b.Spec.Weights = append(d.Nodes, epoch.Node{Name: name, Weight: 1}), append(b.Spec.Weights, 1)
+		d.Nodes = append(d.Nodes, epoch.Node{Name: name, Weight: 1})
+		b.Spec.Weights = append(b.Spec.Weights, 1)
 	}
 	if p.auto {
 		d.Auto = &epoch.Auto{MaxNodes: 100, JoinsPerSecond: 8, RemoveAfter: p.removeAfter}

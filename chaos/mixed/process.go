@@ -76,7 +76,8 @@ func (m *machine) start(f flags) *process {
 		p.link(q).lost = q.knew>>m.ID&1 == 1
 	}
 	w.started++
-	m.process, w.running = p, append(w.running, p)
+	m.process = p
+	w.running = append(w.running, p)
 	m.Outbox = p
 	w.logf("%s starts: disk %v, persisted state %v, --bootstrap %v, released %v", m.Name, m.Durable, m.Disk != nil, f.bootstrap, m.released)
 	p.open()
@@ -91,7 +92,9 @@ func (p *process) begin(s lineage.Start) {
 	p.lineage, p.proxy.profile = w.lineageOf(s.Record), nil
 	p.cores++
 	p.Configure = func(c *core.Config) {
-		c.Stored, c.File.Sizes, c.Usage.Inherited = s.Stored, epoch.Sizes{"api": {Largest: cost}}, s.Inherited
+		c.Stored = s.Stored
+		c.File.Sizes = epoch.Sizes{"api": {Largest: cost}}
+		c.Usage.Inherited = s.Inherited
 		if !p.released { // this makes the core add its bucket sizes to an epoch that has none
 			c.File.Content = must(epoch.ContentOf(p.file()))
 		}
@@ -228,7 +231,9 @@ func (p *process) depart() {
 
 // needed performs the steps of a graceful stop that are due, and reports whether any steps remain.
 func (p *process) needed() bool {
-	w, d, now := p.w, p.stopping, p.Reading()
+	w := p.w
+	d := p.stopping
+	now := p.Reading()
 	t, waited := w.plan.timing, time.Duration(w.Now-d.from)
 	if p.Core.Obstacle(now) != core.Leaving {
 		p.command(func(now int64) { p.Core.Leave(now, p.WallMillis()) })
@@ -265,7 +270,8 @@ func (p *process) crash() {
 
 func (p *process) end() {
 	w := p.w
-	w.running, p.process = slices.DeleteFunc(w.running, func(q *process) bool { return q == p }), nil
+	w.running = slices.DeleteFunc(w.running, func(q *process) bool { return q == p })
+	p.process = nil
 	p.Kill()
 	if p.stopping != nil && p.stopping.then != nil {
 		w.after(0, p.stopping.then)
@@ -280,7 +286,11 @@ func (m *machine) loseDisk() {
 	}
 }
 
-func (m *machine) emptyDisk() { m.Disk, m.counts, m.saved = nil, nil, knownSpend{} }
+func (m *machine) emptyDisk() {
+	m.Disk = nil
+	m.counts = nil
+	m.saved = knownSpend{}
+}
 
 // ready returns the result of /readyz.
 func (p *process) ready() bool {

@@ -76,7 +76,11 @@ func (s scenario) replaceSecond(name string) {
 	s.restart(s.replicas[1])
 }
 
-func keepFlags(p *plan) { p.fresh, p.keepsFlags, p.oneSeed = true, true, true }
+func keepFlags(p *plan) {
+	p.fresh = true
+	p.keepsFlags = true
+	p.oneSeed = true
+}
 
 func TestRuleFounderWaits_ARestartedFounderJoinsItsCluster(t *testing.T) {
 	s := startScenario(t, 3, refuse, keepFlags)

@@ -93,7 +93,9 @@ func (Runner) Summary(totals []int64) string {
 		fmt.Fprintf(&b, "%8d  %s\n", totals[i], c.Name)
 	}
 	var runs [features][features]int64
-	next, possible, met := len(outcomes), 0, 0
+	next := len(outcomes)
+	possible := 0
+	met := 0
 	for x, y := range pairs {
 		runs[x][y], runs[y][x] = totals[next], totals[next]
 		next++

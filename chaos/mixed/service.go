@@ -23,7 +23,9 @@ func (p *process) checkReadiness() {
 		t.readyFrom = w.Now
 		w.logf("%s is ready", p.Name)
 	}
-	p.diskLost, p.yielded, p.lineage.served = false, false, true
+	p.diskLost = false
+	p.yielded = false
+	p.lineage.served = true
 	if idle := time.Duration(w.Now - max(t.readyFrom, t.admittedAt[api])); idle > w.plan.removeAfter+w.plan.term && !p.spent(api) {
 		w.Fail("readiness", "%s is ready, but has admitted nothing for %v\n%s", p.Name, idle, w)
 	}

@@ -29,7 +29,9 @@ func (p *process) serve() {
 		if !p.traffic.light {
 			n += int(limit * beat / int64(time.Second) / cost)
 		}
-		now, limiter, all := p.Reading(), p.Core.Budgets()[api].Limiter, p.Core.Budgets()
+		now := p.Reading()
+		limiter := p.Core.Budgets()[api].Limiter
+		all := p.Core.Budgets()
 		for i := range n {
 			for tenant := range all {
 				if (tenant == api || i%2 == 0) && limiter.DecideRequest(now, requests[tenant]).OK {

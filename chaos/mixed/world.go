@@ -64,7 +64,9 @@ func newWorld(seed uint64, p plan, log func(string)) *world {
 		World: engine.New(s), plan: p, rand: sim.NewRand(seed ^ 0x6d69786564), crashedAt: -int64(time.Hour),
 		file: settings{limit: limit, named: p.named, amounts: p.amounts},
 	}
-	w.CustomCheck, w.Net.Cut, w.Log = w.checkAfterTurn, w.faults.cut, log
+	w.CustomCheck = w.checkAfterTurn
+	w.Net.Cut = w.faults.cut
+	w.Log = log
 	for range p.nodes {
 		w.replicas = append(w.replicas, w.newMachine())
 	}

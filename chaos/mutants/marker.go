@@ -56,7 +56,8 @@ func patchTree(tree fs.FS, list []Mutant) (map[string]string, error) {
 			if !slices.ContainsFunc(list, func(m Mutant) bool { return m.Name == name }) {
 				return fmt.Errorf("%s: mutant %q is not in chaos/mutants/list.go", path, name)
 			}
-			texts[path], marked[name] = patched, true
+			texts[path] = patched
+			marked[name] = true
 		}
 		return err
 	}, ".go")

@@ -102,7 +102,9 @@ const rowFormat = "%-30s %-52.52s %-10s %6v %8v  %s\n"
 
 // row returns the outcome as a row of the table, and the corresponding exit status.
 func (o outcome) row() (string, int) {
-	by, kept, code := "NOBODY", "0 violations", exitSurvivor
+	by := "NOBODY"
+	kept := "0 violations"
+	code := exitSurvivor
 	if v := o.mutated.Violations; len(v) > 0 {
 		by, code = v[0].Checker, exitOK
 	}
@@ -110,7 +112,9 @@ func (o outcome) row() (string, int) {
 		kept, code = "VIOLATED\n    "+v[0].Checker+": "+v[0].Detail, exitSurvivor
 	}
 	if o.err != nil {
-		by, kept, code = "ERROR", "\n    "+o.err.Error(), exitError
+		by = "ERROR"
+		kept = "\n    " + o.err.Error()
+		code = exitError
 	}
 	return fmt.Sprintf(rowFormat, o.Name, o.Adversary, by, o.mutated.Seeds, fmt.Sprintf("%.2f", o.mutated.Peak), kept), code
 }

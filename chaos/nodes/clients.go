@@ -232,7 +232,9 @@ func (c *clients) record(machine int, k key, a answer) history.Request {
 		var problem struct{ Cause string }
 		_ = json.Unmarshal(a.body, &problem) // a 429 without a readable cause still counts as a refusal
 		seconds, _ := strconv.Atoi(a.header.Get("Retry-After"))
-		r.Outcome, r.Cause, r.RetryAfter = history.Refused, problem.Cause, time.Duration(seconds)*time.Second
+		r.Outcome = history.Refused
+		r.Cause = problem.Cause
+		r.RetryAfter = time.Duration(seconds) * time.Second
 	default:
 		r.Outcome, r.Cause = history.Refused, fmt.Sprintf("status %d", a.status)
 	}

@@ -96,12 +96,16 @@ func (r *run) fillDisk(nodes history.Set, full bool) {
 // corrupts them.
 func (r *run) harmDisk(s Step) (err error) {
 	for machine := range s.Nodes.Each {
-		dir, kind, note := r.cluster.DataDir(machine), history.DiskLost, ""
+		dir := r.cluster.DataDir(machine)
+		kind := history.DiskLost
+		note := ""
 		var image diskImage
 		switch s.Action {
 		case OldDisk:
 			i := s.Choice % uint64(len(r.backups[machine]))
-			image, kind, note = r.backups[machine][i], history.DiskOld, fmt.Sprintf(history.OldDiskNote, i+1)
+			image = r.backups[machine][i]
+			kind = history.DiskOld
+			note = fmt.Sprintf(history.OldDiskNote, i+1)
 		case DamageDisk:
 			if image, err = readDisk(dir); err != nil {
 				return err

@@ -44,7 +44,9 @@ func Generate(seed uint64) *Plan {
 	} else if p.Nodes > 1 && seed%skewEvery == skewEvery-1 { // at the end of a month, a skew would put a request into either month
 		p.Skew = []time.Duration{-15 * time.Minute, 15 * time.Minute, -26 * time.Hour}[seed/skewEvery%3]
 	}
-	g.mostDown, g.members, g.faults = p.Nodes, p.All(), g.kinds()
+	g.faults = g.kinds()
+	g.mostDown = p.Nodes
+	g.members = p.All()
 	if p.Disks {
 		g.disks = some(g.Rand, []Action{LoseDisk, OldDisk, DamageDisk}, g.IntN(3))
 	}
@@ -78,7 +80,9 @@ func Generate(seed uint64) *Plan {
 func GenerateRoutine(seed uint64, length time.Duration) *Plan {
 	g := newGenerator(seed)
 	p := g.plan
-	p.Setup, p.SeedsByName, p.Lasts = history.Setup{Nodes: 5, Auto: true, Mode: history.Refuse, Disks: true}, true, length
+	p.Setup = history.Setup{Nodes: 5, Auto: true, Mode: history.Refuse, Disks: true}
+	p.SeedsByName = true
+	p.Lasts = length
 	g.mostDown, g.members = 1, p.All()
 	g.settle()
 	for range length / (20 * time.Second) { // more rounds than fit
@@ -108,7 +112,8 @@ func (g *generator) scale() {
 		for n := 1 + g.IntN(g.free.Len()); n > 0; {
 			nodes := g.take(min(n, pick(g.Rand, 1, 1, 2)))
 			g.add(Step{Action: ScaleIn, Nodes: nodes, Wait: g.between(0, 2*time.Second)})
-			g.members, n = g.members&^nodes, n-nodes.Len()
+			g.members = g.members &^ nodes
+			n = n - nodes.Len()
 		}
 		g.settle()
 		if g.IntN(3) == 0 {
@@ -188,7 +193,9 @@ func GenerateShort(seed uint64, mixed bool) *Plan {
 	g := newGenerator(seed)
 	p := g.plan
 	p.Setup, p.Mixed = history.Setup{Nodes: 3, Auto: g.IntN(2) == 0, Mode: history.Refuse, Disks: true}, mixed
-	g.mostDown, g.members, g.disks = 2, p.All(), []Action{LoseDisk}
+	g.mostDown = 2
+	g.members = p.All()
+	g.disks = []Action{LoseDisk}
 	if mixed {
 		g.mostDown = 1
 	}

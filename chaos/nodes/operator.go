@@ -58,7 +58,8 @@ func (o *operator) exchangeWithin(timeout time.Duration, method, address, path s
 	if err != nil {
 		return answer{err: err}
 	}
-	request.Header, a.Sent = header, time.Now()
+	request.Header = header
+	a.Sent = time.Now()
 	response, err := o.cluster.Transport().RoundTrip(request)
 	a.err = err
 	if err == nil {

@@ -43,7 +43,9 @@ func (c *clients) attempts(r *rand.Rand, first history.Set) iter.Seq[int] {
 
 // batch starts a batch, and polls it until a node responds.
 func (c *clients) batch(r *rand.Rand, first history.Set) {
-	id, machine, attempts := fmt.Sprint("batch_", c.serial.Add(1)), c.operator.anyMember(r), c.attempts(r, first)
+	id := fmt.Sprint("batch_", c.serial.Add(1))
+	machine := c.operator.anyMember(r)
+	attempts := c.attempts(r, first)
 	c.sessions.Go(func() {
 		header := http.Header{"X-Key": {id}, "Content-Type": {"application/json"}}
 		a := c.operator.exchange(http.MethodPost, c.operator.cluster.Listener(machine), batchesPath, header, strings.NewReader(`{"input_file_id": "file-1"}`))
@@ -95,7 +97,8 @@ func (c *clients) callAPI(machine int, route, body string) (r reply, span histor
 		http.Header{"Content-Type": {"application/json"}}, strings.NewReader(body))
 	answered = a.err == nil && a.status == http.StatusOK && json.Unmarshal(a.body, &r) == nil
 	if a.err == nil && !answered && a.status != http.StatusServiceUnavailable {
-		r.Cause, answered = fmt.Sprintf("status %d: %s", a.status, a.body), true
+		r.Cause = fmt.Sprintf("status %d: %s", a.status, a.body)
+		answered = true
 	}
 	return r, a.Span, !errors.Is(a.err, syscall.ECONNREFUSED), answered
 }
@@ -108,7 +111,9 @@ func (c *clients) decide(machine int, k key, more string) (request history.Reque
 	case r.Allowed:
 		request.Outcome = history.Admitted
 	case answered:
-		request.Outcome, request.Cause, request.RetryAfter = history.Refused, r.Cause, time.Duration(r.RetryAfter)*time.Millisecond
+		request.Outcome = history.Refused
+		request.Cause = r.Cause
+		request.RetryAfter = time.Duration(r.RetryAfter) * time.Millisecond
 	}
 	return request, r.Hold, reached
 }

@@ -269,7 +269,8 @@ func (r *run) foundAgain(nodes history.Set, choice uint64) error {
 	r.kill(r.running)
 	note := ""
 	if choice>>8%2 == 0 {
-		r.keys, note = []string{r.newKey()}, "with a new gossip key"
+		r.keys = []string{r.newKey()}
+		note = "with a new gossip key"
 	}
 	r.log.event(history.FoundedAgain, nodes, note)
 	for machine := range (nodes | r.log.scaledIn()).Each {

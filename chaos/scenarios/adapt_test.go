@@ -218,7 +218,9 @@ func TestProbesStandInForRequestsThatNobodySees(t *testing.T) {
 func TestARetryAfterPausesAllNodesForABoundedTime(t *testing.T) {
 	t.Parallel()
 	w := newAdaptWorld(t, nil)
-	w.capacity, w.retryAfter, w.offered = 0, 365*24*time.Hour, [2]float64{30, 100}
+	w.capacity = 0
+	w.retryAfter = 365 * 24 * time.Hour
+	w.offered = [2]float64{30, 100}
 	w.until(10*time.Second, "no node admits anything", func() bool { return w.sums["origin"] == 0 })
 	w.run(2 * time.Second)
 	for _, h := range w.hosts {

@@ -52,7 +52,9 @@ func TestLoansStopWithAPeerWhoseClockIsProvenWrong(t *testing.T) {
 func TestClocksWithinEpsRaiseNoAlarm(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 71, fiveNodes)
-	w.delay, w.jitter, w.loss = 5*time.Millisecond, 300*time.Millisecond, 0.2
+	w.delay = 5 * time.Millisecond
+	w.jitter = 300 * time.Millisecond
+	w.loss = 0.2
 	for i, h := range w.hosts { // the fastest and the slowest clock differ by 0.9 %
 		h.Clock.SetRate(w.Now, int64(i)*2200-4400)
 	}

@@ -70,10 +70,14 @@ func TestNodesThatDisagreeAboutATenantsCreditsUseTheWholeClassSteadily(t *testin
 func classWorld(t *testing.T, classes int, protect allocator.PPM, span time.Duration) *tenantWorld {
 	return newTenantWorld(t, 4, 600, func(d *epoch.Document) {
 		b := &d.Budgets[0]
-		b.Tenants, b.Credits, b.Spec.Classes = nil, span, slices.Repeat(b.Spec.Classes, classes)
+		b.Tenants = nil
+		b.Credits = span
+		b.Spec.Classes = slices.Repeat(b.Spec.Classes, classes)
 		for k := range b.Spec.Classes {
 			c := &b.Spec.Classes[k]
-			c.Name, c.Reservation, c.Protect = fmt.Sprint("c", k), b.Spec.Budget/allocator.Rate(classes), protect
+			c.Name = fmt.Sprint("c", k)
+			c.Reservation = b.Spec.Budget / allocator.Rate(classes)
+			c.Protect = protect
 		}
 	})
 }

@@ -83,7 +83,9 @@ func TestTwinsThatTheNetworkKeepsApartExceedTheBudgetByNoMoreThanTheirBase(t *te
 	w.hosts[0].load[1] = 20_000
 	w.run(5 * time.Second)
 	old := w.hosts[1]
-	old.cut, w.lenient, w.peak = true, true, 0
+	old.cut = true
+	w.lenient = true
+	w.peak = 0
 	duplicate := w.duplicateOf(old, true)
 	w.run(30 * time.Second)
 	t.Logf("apart, the sum is at most %.3f of the budget; the base is %.3f", float64(w.peak)/float64(w.limit), float64(old.base())/float64(w.limit))

@@ -274,7 +274,9 @@ func TestAfterAnyFaultsTheWholeBudgetIsServedWithinSeconds(t *testing.T) {
 	var worst time.Duration
 	for seed := range seeds(30) {
 		w := newWorld(t, 500+seed, fiveNodes)
-		w.delay, w.jitter, w.poisson = 5*time.Millisecond, 60*time.Millisecond, seed%2 == 0
+		w.delay = 5 * time.Millisecond
+		w.jitter = 60 * time.Millisecond
+		w.poisson = seed%2 == 0
 		w.start()
 		for range 40 {
 			w.randomFault()

@@ -182,7 +182,9 @@ func TestEnvoysAndNodesTogetherKeepTheBudgetWhileDemandMoves(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newWorld(t, 400+seed, twoBudgets)
 			p := populate(w, seed)
-			w.delay, w.jitter, w.loss = 40*time.Millisecond, 30*time.Millisecond, 0.05*float64(seed%2)
+			w.delay = 40 * time.Millisecond
+			w.jitter = 30 * time.Millisecond
+			w.loss = 0.05 * float64(seed%2)
 			w.start()
 			for range 9 {
 				w.flip()
@@ -205,7 +207,9 @@ func TestEnvoysAndNodesTogetherKeepTheBudgetUnderFaults(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newWorld(t, 420+seed, twoBudgets)
 			p := populate(w, 10+seed)
-			w.delay, w.jitter, w.loss = 20*time.Millisecond, 60*time.Millisecond, 0.1*float64(seed%3)/2
+			w.delay = 20 * time.Millisecond
+			w.jitter = 60 * time.Millisecond
+			w.loss = 0.1 * float64(seed%3) / 2
 			w.start()
 			for range 10 {
 				w.flip()

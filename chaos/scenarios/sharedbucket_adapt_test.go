@@ -66,7 +66,9 @@ func TestJointBucketFollowsAProviderThatTakesLessThanIsWritten(t *testing.T) {
 				w.flood(0, "batch", c.size)
 				w.trickle(1, "search", 200, 2*time.Second)
 				w.Run(settle)
-				p.calls, p.refused, p.tokens = 0, 0, 0
+				p.calls = 0
+				p.refused = 0
+				p.tokens = 0
 				w.Run(minutes * time.Minute)
 				used, refused := p.tokens/(minutes*p.accepts), p.refused/p.calls
 				t.Logf("used %.3f, refused %.3f", used, refused)

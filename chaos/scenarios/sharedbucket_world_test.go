@@ -62,7 +62,10 @@ func newSharedBucketWorld(t *testing.T, seed uint64, tokens string) *sharedBucke
 		t.Fatal(err)
 	}
 	setup := engine.DefaultSetup(seed, 1, engine.Matrix(3, func(int, int) int64 { return int64(60 * time.Millisecond) }))
-	setup.Budgets, setup.Classes, setup.Limits, setup.RequestInterval = 2, 1, []int64{1, 1}, time.Minute
+	setup.Budgets = 2
+	setup.Classes = 1
+	setup.Limits = []int64{1, 1}
+	setup.RequestInterval = time.Minute
 	setup.Amend = func(d *epoch.Document) { d.Budgets = cfg.Document().Budgets }
 	w := &sharedBucketWorld{World: engine.New(setup), t: t, rand: rand.New(rand.NewPCG(seed, 1)), teams: map[string]*team{}}
 	for _, h := range w.Hosts {
@@ -112,7 +115,9 @@ func (w *sharedBucketWorld) admit(node int, name string, tokens int64) bool {
 		return w.answers(h, &bill, typical, tokens)
 	}
 	minutes := time.Duration(w.Now - w.providerAt).Minutes()
-	w.providerAt, w.calls, w.tokens = w.Now, max(w.calls-minutes*providerCalls, 0)+1, max(w.tokens-minutes*providerTokens, 0)+float64(tokens)
+	w.providerAt = w.Now
+	w.calls = max(w.calls-minutes*providerCalls, 0) + 1
+	w.tokens = max(w.tokens-minutes*providerTokens, 0) + float64(tokens)
 	if drawn := max(w.calls/providerCalls, w.tokens/providerTokens); drawn > 1 {
 		w.overdrawn, w.peak = w.overdrawn+1, max(w.peak, drawn)
 	}
@@ -127,7 +132,9 @@ func (w *sharedBucketWorld) call(node int, name string, tokens int64, patience t
 	try = func() {
 		switch team, waited := w.team(name), time.Duration(w.Now-began); {
 		case w.admit(node, name, tokens):
-			team.served, team.tokens, team.longest = team.served+1, team.tokens+tokens, max(team.longest, waited)
+			team.served = team.served + 1
+			team.tokens = team.tokens + tokens
+			team.longest = max(team.longest, waited)
 		case waited < patience:
 			w.after(50*time.Millisecond, try)
 			return

@@ -162,7 +162,9 @@ func TestAQuietClassThatWakesGetsItsReservationBack(t *testing.T) {
 func TestViewsAgreeUnderNoiseAndDelayAndDisagreeWhenRowsAreMissing(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 17, fiveNodes)
-	w.delay, w.jitter, w.poisson = 60*time.Millisecond, 40*time.Millisecond, true
+	w.delay = 60 * time.Millisecond
+	w.jitter = 40 * time.Millisecond
+	w.poisson = true
 	w.start()
 	for _, h := range w.hosts {
 		h.load[0], h.load[1] = 900, 1500

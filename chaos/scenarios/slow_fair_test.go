@@ -19,7 +19,10 @@ import (
 func slowFairWorld(t *testing.T, seed uint64, perMinute int64) *tenantWorld {
 	s := engine.DefaultSetup(seed, 1+perMinute/60, engine.Matrix(3, func(int, int) int64 { return 30e6 }))
 	s.Tick = max(s.Tick, min(time.Minute/time.Duration(4*perMinute), 5*time.Second))
-	s.Classes, s.RequestInterval, s.Term, s.TimerMin = 1, time.Minute, 15*s.Tick, s.Tick/4
+	s.Classes = 1
+	s.RequestInterval = time.Minute
+	s.Term = 15 * s.Tick
+	s.TimerMin = s.Tick / 4
 	s.Amend = func(d *epoch.Document) {
 		b, rate := &d.Budgets[0], allocator.Rate(perMinute)*allocator.Unit/60
 		b.Spec.Budget, b.Spec.Classes[0].Reservation = rate, rate

@@ -25,7 +25,10 @@ func TestNoNodeOfAHealthyClusterEverSeesASumOverTheLimit(t *testing.T) {
 			takeoverOf(takeover)(d)
 			return d
 		})
-		w.delay, w.jitter, w.loss, w.poisson = 20*time.Millisecond, 60*time.Millisecond, 0.1, true
+		w.delay = 20 * time.Millisecond
+		w.jitter = 60 * time.Millisecond
+		w.loss = 0.1
+		w.poisson = true
 		w.start()
 		board, looks, full := status.NewReporter(nil), 0, 0
 		w.during = func() {

@@ -177,7 +177,9 @@ func (w *steeredWorld) run(seconds float64) traffic {
 		w.t.Fatal(w.Err())
 	}
 	s := w.seen
-	s.admitted, s.noCapacity, s.latency = [2]float64{s.admitted[0] / seconds, s.admitted[1] / seconds}, s.noCapacity/seconds, s.latency/s.answers
+	s.admitted = [2]float64{s.admitted[0] / seconds, s.admitted[1] / seconds}
+	s.noCapacity = s.noCapacity / seconds
+	s.latency = s.latency / s.answers
 	for j := range s.load {
 		s.load[j] /= seconds
 	}

@@ -241,7 +241,9 @@ func (w *world) idleFor(d time.Duration, loss float64) (rows, rowBytes, lapses i
 	}
 	w.start()
 	w.run(10 * time.Second)
-	w.loss, w.hosts[0].published, rowBytes = loss, 0, math.MaxInt
+	w.loss = loss
+	w.hosts[0].published = 0
+	rowBytes = math.MaxInt
 	w.hosts[1].seen = func(packet []byte) { rowBytes = min(rowBytes, len(packet)) }
 	for _, h := range w.hosts {
 		h.Expired = func() { lapses++ }

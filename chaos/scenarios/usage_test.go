@@ -29,7 +29,9 @@ type tenantWorld struct {
 // change the budget, and add tenants' limits to the document.
 func newTenantWorld(t *testing.T, nodes int, limit int64, amend func(*epoch.Document), configure ...func(*core.Config)) *tenantWorld {
 	s := engine.DefaultSetup(1, limit, engine.Matrix(nodes, func(int, int) int64 { return 30e6 }))
-	s.Classes, s.LossPPM, s.RequestInterval = 1, 10_000, time.Second
+	s.Classes = 1
+	s.LossPPM = 10_000
+	s.RequestInterval = time.Second
 	s.Amend = func(d *epoch.Document) {
 		d.Budgets = d.Budgets[:1]
 		d.Budgets[0].Tenants = []epoch.Tenants{{Class: "c0", Keys: 4096, Fair: &epoch.Fair{}}}

@@ -49,7 +49,9 @@ func wanSteps(b *testing.B, loss float64, steps int) (took []float64) {
 		weights[i] = int64(20 + i*37%75)
 	}
 	w := newWorld(b, 7, func() *epoch.Document { return testDocument(100_000, weights...) })
-	w.delay, w.jitter, w.poisson = 20*time.Millisecond, 100*time.Millisecond, true
+	w.delay = 20 * time.Millisecond
+	w.jitter = 100 * time.Millisecond
+	w.poisson = true
 	w.start()
 	for _, h := range w.hosts {
 		h.load[0], h.load[1] = quiet/2, quiet/2

@@ -66,7 +66,10 @@ func testDocument(limit int64, weights ...int64) *epoch.Document {
 		d.Nodes[i].Name = fmt.Sprint("n", i)
 	}
 	b := &d.Budgets[0]
-	d.Cluster, b.Name, b.Spec.Classes[0].Name, b.Spec.Classes[1].Name = "test", "origin", "confirmed", "uncleared"
+	d.Cluster = "test"
+	b.Name = "origin"
+	b.Spec.Classes[0].Name = "confirmed"
+	b.Spec.Classes[1].Name = "uncleared"
 	return d
 }
 
@@ -122,7 +125,9 @@ func (w *world) addNode(name string) *host {
 func (w *world) wrap(e *engine.Host) *host {
 	h := &host{Host: e, w: w, drops: map[string]int{}}
 	w.hosts = append(w.hosts, h)
-	h.Outbox, h.Clock, h.Wall = h, sim.NewClock(0, 0), 1
+	h.Outbox = h
+	h.Clock = sim.NewClock(0, 0)
+	h.Wall = 1
 	h.Intercept = func(p engine.Packet) bool { return p.From != nil && h.cut }
 	h.Receiving = func(p engine.Packet) {
 		if h.seen != nil {
@@ -219,7 +224,9 @@ func (w *world) follow() {
 			w.adoptions.Note(h.Name, h.Core.Epoch())
 		}
 		if id := h.Core.Active(); w.inForce.Less(id) {
-			w.inForce, w.limit, w.limits = id, w.docs[id].Budgets[0].Spec.Budget, map[string]allocator.Rate{}
+			w.inForce = id
+			w.limit = w.docs[id].Budgets[0].Spec.Budget
+			w.limits = map[string]allocator.Rate{}
 			for _, b := range w.docs[id].Budgets {
 				w.limits[b.Name] = b.Spec.Budget
 			}

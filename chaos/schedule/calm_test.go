@@ -11,7 +11,9 @@ import (
 // calmWorld returns a world of the plain mode in which every node has a disk.
 func calmWorld(seed uint64) (*world, *sim.Rand) {
 	p, _ := ByName("mixed")
-	p.Disks, p.Budget, p.Exact = []int{100}, []int{0}, []int{0}
+	p.Disks = []int{100}
+	p.Budget = []int{0}
+	p.Exact = []int{0}
 	ad := Options{}.newAdversary(seed, chaos.Plain, &p, nil)
 	ad.w.calm = true
 	return ad.w, &ad.rng

@@ -198,7 +198,9 @@ func placeOf(e *ledger.Epoch, name string) int {
 
 // control runs the control step of p's ledger, and counts the resulting state changes.
 func (w *world) control(p *process) {
-	s, act, now := p.l.Standing(), p.l.Active(), p.clock.At(w.t)
+	s := p.l.Standing()
+	act := p.l.Active()
+	now := p.clock.At(w.t)
 	p.l.Control(now)
 	n := p.l.Standing()
 	if s.Quarantine && !n.Quarantine {

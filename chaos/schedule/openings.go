@@ -18,13 +18,18 @@ func openings(b Profile) []Profile {
 		// A borrower hangs and is replaced by another process of its name.
 		b.with("ghosts", 6, func(p *Profile) {
 			p.Weights[replaces], p.Weights[demands] = 20, 60
-			p.Nodes, p.Members, p.Unsent, p.Force = []int{3, 3, 4, 4, 5}, []int{100}, []int{0}, []int{0}
+			p.Nodes = []int{3, 3, 4, 4, 5}
+			p.Members = []int{100}
+			p.Unsent = []int{0}
+			p.Force = []int{0}
 			p.Budget, p.Heal = []int{0}, []int{0}
 		}),
 		// A node acknowledges an epoch and then loses its state (rule "stale-ack").
 		b.with("stale-ack", 2, func(p *Profile) {
 			p.Opening = staleAck
-			p.Nodes, p.Members, p.Disks = []int{5, 5, 6, 7}, []int{100}, []int{0}
+			p.Nodes = []int{5, 5, 6, 7}
+			p.Members = []int{100}
+			p.Disks = []int{0}
 			p.Weights[waitsLong] = 0
 		}),
 		// A node receives gossip rows of a config epoch that it has stored but not adopted (rule
@@ -38,28 +43,39 @@ func openings(b Profile) []Profile {
 		// (rule "no-carry-over").
 		b.with("outside-word", 2, func(p *Profile) {
 			p.Opening = outsideWord
-			p.Nodes, p.Members, p.Disks = []int{4, 5, 5, 6}, []int{66}, []int{100}
+			p.Nodes = []int{4, 5, 5, 6}
+			p.Members = []int{66}
+			p.Disks = []int{100}
 		}),
 		// The only peer that has confirmed a restart dies (rule "witness-quorum").
 		b.with("lone-witness", 2, func(p *Profile) {
 			p.Opening = loneWitness
-			p.Nodes, p.Members, p.Disks = []int{5, 5, 6}, []int{100}, []int{100}
+			p.Nodes = []int{5, 5, 6}
+			p.Members = []int{100}
+			p.Disks = []int{100}
 		}),
 		// The only node that knows the active epoch dies (rule "force-by-member").
 		b.with("sole-heir", 2, func(p *Profile) {
 			p.Opening = soleMember
-			p.Nodes, p.Members, p.Disks = []int{3}, []int{100}, []int{100}
+			p.Nodes = []int{3}
+			p.Members = []int{100}
+			p.Disks = []int{100}
 		}),
 		// A node is removed from the roster while it still uses borrowed capacity (rule
 		// "short-quarantine").
 		b.with("moved-out", 2, func(p *Profile) {
 			p.Opening = movedOut
-			p.Nodes, p.Members, p.Disks, p.PassMax = []int{3, 4, 5}, []int{100}, []int{100}, []int{30, 100}
+			p.Nodes = []int{3, 4, 5}
+			p.Members = []int{100}
+			p.Disks = []int{100}
+			p.PassMax = []int{30, 100}
 		}),
 		// One edit builds on another that is not active (rule "active-parent").
 		b.with("chained-edits", 2, func(p *Profile) {
 			p.Opening = chainedEdits
-			p.Nodes, p.Members, p.Disks = []int{4, 4, 5}, []int{100}, []int{100}
+			p.Nodes = []int{4, 4, 5}
+			p.Members = []int{100}
+			p.Disks = []int{100}
 		}),
 	}
 }
@@ -96,7 +112,9 @@ func outsideWord(ad *adversary) {
 	if len(m) < 3 {
 		return
 	}
-	a, b, x := m[0], m[1], m[2]
+	a := m[0]
+	b := m[1]
+	x := m[2]
 	staying := ad.w.members &^ (1 << x)
 	ad.meet(ad.everybody(), 3)
 	ad.do(Action{Kind: Edit, Node: a, Arg: int64(ad.rng.Uint64() >> 1), Then: joiner})
@@ -183,7 +201,9 @@ func (ad *adversary) meetForATerm(who uint64) {
 // acknowledgement.
 func staleAck(ad *adversary) {
 	s := ad.shuffledNodes()
-	m, x, rest := s[0], s[1], ad.everybody()&^(1<<s[0]|1<<s[1])
+	m := s[0]
+	x := s[1]
+	rest := ad.everybody() &^ (1<<s[0] | 1<<s[1])
 	ad.meet(ad.everybody(), 3)
 	old := ad.sendRow(m, x) // m's last row under the first epoch
 	ad.do(Action{Kind: Edit, Node: m, Arg: int64(ad.rng.Uint64() >> 1)})
@@ -245,7 +265,9 @@ func loneWitness(ad *adversary) {
 // restarts, and as the sole member it needs no confirmation from a peer.
 func soleMember(ad *adversary) {
 	s := ad.shuffledNodes()
-	a, b, c := s[0], s[1], s[2]
+	a := s[0]
+	b := s[1]
+	c := s[2]
 	ad.meet(ad.everybody(), 2)
 	ad.do(Action{Kind: Edit, Node: b, Ref: Roster, Arg: removal(ad, 1<<b|1<<c)})
 	ad.sendRow(b, c)

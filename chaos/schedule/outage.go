@@ -17,7 +17,9 @@ const outageEvery = 16
 func outageProfile(b Profile) Profile {
 	return b.with("outage", 0, func(p *Profile) {
 		p.Opening = outage
-		p.Nodes, p.Members, p.Budgets = []int{3, 3, 3, 4, 5, 5}, []int{100, 100, 100, 66}, []int{2, 2, 3}
+		p.Nodes = []int{3, 3, 3, 4, 5, 5}
+		p.Members = []int{100, 100, 100, 66}
+		p.Budgets = []int{2, 2, 3}
 		p.Disks, p.Regress = []int{100, 100, 100, 50}, []int{0}
 	})
 }

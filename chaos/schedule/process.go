@@ -65,7 +65,9 @@ func (p *process) refuses(e *ledger.Epoch) bool {
 
 func (p *process) noteRefusal(e *ledger.Epoch) {
 	if cur := p.l.Epoch(); p.refusedBy != cur {
-		p.refusedBy, p.refused, p.refusals = cur, [4]*ledger.Epoch{}, 0
+		p.refusedBy = cur
+		p.refused = [4]*ledger.Epoch{}
+		p.refusals = 0
 	}
 	p.refused[p.refusals%4] = e
 	p.refusals++
@@ -92,7 +94,8 @@ func (w *world) follow(p *process) {
 		}
 		w.sum[u] += rate - pl.rate
 		w.committed[u] += committed - p.committed[u]
-		pl.rate, p.committed[u] = rate, committed
+		pl.rate = rate
+		p.committed[u] = committed
 	}
 }
 

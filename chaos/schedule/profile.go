@@ -132,12 +132,22 @@ func Profiles() []Profile {
 		// Most kinds of fault, each at a low frequency.
 		b.with("mixed", 20, func(p *Profile) {
 			w := &p.Weights
-			w[crashes], w[bounces], w[edits], w[scenes], w[amnesias], w[loses], w[shuffles], w[fills] = 8, 4, 12, 2, 1, 1, 1, 6
+			w[crashes] = 8
+			w[bounces] = 4
+			w[edits] = 12
+			w[scenes] = 2
+			w[amnesias] = 1
+			w[loses] = 1
+			w[shuffles] = 1
+			w[fills] = 6
 		}),
 		// Loans start and end, and rows arrive late and out of order. No node crashes.
 		b.with("loans", 15, func(p *Profile) {
 			w := &p.Weights
-			w[demands], w[edits], w[replays], w[waitsLong] = 60, 2, 30, 8
+			w[demands] = 60
+			w[edits] = 2
+			w[replays] = 30
+			w[waitsLong] = 8
 			p.Nodes = []int{3, 3, 4, 5}
 			p.Old = []int{0, 5, 20, 40}
 			p.Idle = []int{30, 60}
@@ -145,15 +155,25 @@ func Profiles() []Profile {
 		// Concurrent edits of rosters and budgets, few crashes.
 		b.with("edits", 10, func(p *Profile) {
 			w := &p.Weights
-			w[edits], w[crashes], w[bounces], w[wakes] = 45, 2, 2, 30
+			w[edits] = 45
+			w[crashes] = 2
+			w[bounces] = 2
+			w[wakes] = 30
 			p.Members = []int{66, 40}
-			p.Roster, p.Budget, p.ConcurrentEdit = []int{50, 90}, []int{0, 20}, []int{50, 90}
+			p.Roster = []int{50, 90}
+			p.Budget = []int{0, 20}
+			p.ConcurrentEdit = []int{50, 90}
 			p.Links = []int{40, 70, 100}
 		}),
 		// Immediate restarts, while the previous incarnation's loans are in use.
 		b.with("bounces", 15, func(p *Profile) {
 			w := &p.Weights
-			w[bounces], w[edits], w[waits], w[waitsLong], w[loses], w[fills] = 40, 12, 60, 3, 1, 6
+			w[bounces] = 40
+			w[edits] = 12
+			w[waits] = 60
+			w[waitsLong] = 3
+			w[loses] = 1
+			w[fills] = 6
 			p.PassMax = []int{30, 100}
 			p.Back = []int{100}
 			p.Disks = []int{50, 100, 100}
@@ -162,7 +182,10 @@ func Profiles() []Profile {
 		// Few or no disks, so restarted nodes depend on confirmation by their peers.
 		b.with("memoryless", 10, func(p *Profile) {
 			w := &p.Weights
-			w[bounces], w[crashes], w[edits], w[scenes] = 14, 8, 20, 3
+			w[bounces] = 14
+			w[crashes] = 8
+			w[edits] = 20
+			w[scenes] = 3
 			p.Disks = []int{0, 0, 30}
 			p.Roster, p.ConcurrentEdit = []int{50, 80}, []int{0, 50}
 			p.Nodes = []int{3, 4, 5, 5, 6, 7}
@@ -170,7 +193,10 @@ func Profiles() []Profile {
 		// Operators force out dead nodes, which later restart.
 		b.with("forces", 15, func(p *Profile) {
 			w := &p.Weights
-			w[crashes], w[edits], w[scenes], w[waitsLong] = 16, 16, 4, 16
+			w[crashes] = 16
+			w[edits] = 16
+			w[scenes] = 4
+			w[waitsLong] = 16
 			p.Nodes = []int{3, 4, 5, 5, 6, 7}
 			p.Disks = []int{50, 100, 100}
 			p.Force = []int{60, 100}
@@ -180,14 +206,24 @@ func Profiles() []Profile {
 		// Partitions during which nodes restart and operators edit, and which then heal.
 		b.with("scenes", 15, func(p *Profile) {
 			w := &p.Weights
-			w[scenes], w[edits], w[crashes], w[bounces] = 30, 6, 4, 4
+			w[scenes] = 30
+			w[edits] = 6
+			w[crashes] = 4
+			w[bounces] = 4
 			p.Nodes = []int{3, 4, 4, 5, 5, 6}
 			p.Force = []int{0, 40}
 		}),
 		// Racing edits, restarts around those edits, and crashes of lenders.
 		b.with("plots", 40, func(p *Profile) {
 			w := &p.Weights
-			w[races], w[lenderDeaths], w[earlyEdits], w[lapses], w[comebacks], w[namesakes], w[leavers], w[rounds] = 12, 8, 8, 8, 6, 6, 6, 20
+			w[races] = 12
+			w[lenderDeaths] = 8
+			w[earlyEdits] = 8
+			w[lapses] = 8
+			w[comebacks] = 6
+			w[namesakes] = 6
+			w[leavers] = 6
+			w[rounds] = 20
 			w[publishes], w[delivers] = 100, 150
 			p.Nodes = []int{3, 4, 5, 5, 6}
 			p.Members = []int{50, 66, 100}
@@ -198,7 +234,9 @@ func Profiles() []Profile {
 		// these cases need at least five nodes.
 		b.with("oblivion", 8, func(p *Profile) {
 			w := &p.Weights
-			w[lapses], w[oblivions], w[races] = 12, 4, 4
+			w[lapses] = 12
+			w[oblivions] = 4
+			w[races] = 4
 			w[publishes], w[delivers] = 100, 150
 			p.Nodes = []int{5, 5, 6, 7}
 			p.Members = []int{100}
@@ -209,14 +247,20 @@ func Profiles() []Profile {
 		// Restarts with the bootstrap flag, which are valid only before the first edit.
 		b.with("amnesia", 3, func(p *Profile) {
 			w := &p.Weights
-			w[amnesias], w[demands], w[crashes] = 20, 40, 4
+			w[amnesias] = 20
+			w[demands] = 40
+			w[crashes] = 4
 			p.Disks = []int{0}
 			p.Force = []int{0}
 		}),
 		// Many nodes, with faults at a low frequency.
 		b.with("wide", 1, func(p *Profile) {
 			w := &p.Weights
-			w[crashes], w[bounces], w[edits], w[rounds], w[scenes] = 8, 8, 10, 30, 0
+			w[crashes] = 8
+			w[bounces] = 8
+			w[edits] = 10
+			w[rounds] = 30
+			w[scenes] = 0
 			p.Nodes = []int{8, 8, 10, 12, 16, 24, 60}
 			p.Budgets = []int{1, 2, 5}
 			p.Links = []int{60, 100}

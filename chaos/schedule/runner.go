@@ -33,7 +33,9 @@ type Runner struct {
 func New(o Options) *Runner {
 	r := &Runner{Options: o, profiles: Profiles(), forcing: witnessProfiles(base())}
 	if p, ok := ByName(o.Profile); ok {
-		r.profiles, r.shares, r.forcing = []Profile{p}, []int{1}, nil
+		r.profiles = []Profile{p}
+		r.shares = []int{1}
+		r.forcing = nil
 		return r
 	}
 	r.outage = new(outageProfile(base()))

@@ -154,10 +154,14 @@ func race(ad *adversary) {
 		if p == nil {
 			return
 		}
-		joiner, deaf, only := one, second, first
+		joiner := one
+		deaf := second
+		only := first
 		flags := int32(Heavy)
 		if turn == 1 {
-			joiner, deaf, only = two, sim.Pick(&ad.rng, first, first, ad.some()), second
+			joiner = two
+			deaf = sim.Pick(&ad.rng, first, first, ad.some())
+			only = second
 			flags |= sim.Pick[int32](&ad.rng, OnTop, 0)
 		}
 		if ad.rng.IntN(3) == 0 {

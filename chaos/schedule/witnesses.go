@@ -12,8 +12,12 @@ import (
 // witnessProfiles returns the profiles in which the peers that confirmed a restart (its witnesses)
 // lose their state. Half of the seeds use them in the mode forced-removal.
 func witnessProfiles(b Profile) []Profile {
-	b.Nodes, b.Members, b.Budgets = []int{3, 3, 4, 5, 5, 5, 5, 6, 7}, []int{100, 100, 66}, []int{1}
-	b.Disks, b.Force, b.Roster = []int{0, 50, 100}, []int{70}, []int{0, 0, 50}
+	b.Nodes = []int{3, 3, 4, 5, 5, 5, 5, 6, 7}
+	b.Members = []int{100, 100, 66}
+	b.Budgets = []int{1}
+	b.Disks = []int{0, 50, 100}
+	b.Force = []int{70}
+	b.Roster = []int{0, 0, 50}
 	return []Profile{
 		// The scripted hiddenRestart scene, with all its details chosen at random.
 		b.with("lost-witnesses", 0, func(p *Profile) {

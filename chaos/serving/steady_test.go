@@ -23,7 +23,9 @@ type steadySite struct {
 func newSteadySite(t *testing.T, seed uint64, limit int64) *steadySite {
 	five := topology.Five()
 	setup := engine.DefaultSetup(seed, limit, engine.Matrix(5, func(i, j int) int64 { return int64(five.OneWay[i][j]) }))
-	setup.Weights, setup.Burst, setup.InsurancePPM = five.Weights(), time.Second/2, 100_000
+	setup.Weights = five.Weights()
+	setup.Burst = time.Second / 2
+	setup.InsurancePPM = 100_000
 	s := &steadySite{World: engine.New(setup), setup: setup, random: sim.NewRand(seed)}
 	s.Start()
 	s.Run(5 * time.Second)

@@ -36,12 +36,16 @@ func (s site) trial(seed uint64, span time.Duration) service.Trial {
 	flooded := len(nodes) / 2
 	switch {
 	case s.fair:
-		t.Setup.Classes, flood.Class, flood.Tenant = 1, 0, "flood"
+		t.Setup.Classes = 1
+		flood.Class = 0
+		flood.Tenant = "flood"
 		t.Setup.Amend = func(d *epoch.Document) {
 			d.Budgets[0].Tenants = []epoch.Tenants{{Class: "c0", Keys: 1024, Fair: &epoch.Fair{}}}
 		}
 	case s.oneClass:
-		t.Setup.Classes, flood.Class, nodes[flooded] = 1, 0, 0
+		t.Setup.Classes = 1
+		flood.Class = 0
+		nodes[flooded] = 0
 	}
 	traffic := visitors.Traffic{Pages: s.pages, Rate: 0.3 * float64(s.limit), Nodes: nodes}
 	for i, v := range traffic.Visits(seed, span) {
@@ -127,7 +131,9 @@ func TestPagesArriveWholeAsAtOneNode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s.delay, s.limit, s.pages = nearby(7), 200, visitors.Typical()
+			s.delay = nearby(7)
+			s.limit = 200
+			s.pages = visitors.Typical()
 			got, central := s.compare(t, seeds(9))
 			if want := max(97, central.visitors.WholePercent()-1); got.visitors.WholePercent() < want {
 				t.Errorf("want %.0f %% of the pages whole", want)

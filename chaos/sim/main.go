@@ -80,7 +80,9 @@ func parse(args []string, errs io.Writer) (c *campaign, err error) {
 		return nil, err
 	}
 	if *one != 0 {
-		c.first, c.seeds, c.explainSeed = *one, 1, c.verbose || *file != ""
+		c.first = *one
+		c.seeds = 1
+		c.explainSeed = c.verbose || *file != ""
 	}
 	if *mode != "all" {
 		c.modes = c.modes[:1]

@@ -35,7 +35,10 @@ func (w *world) heal(f Fault) {
 		w.finish(w.active[0])
 	}
 	for _, h := range w.hosts {
-		h.Slow, h.DiskFull, h.stage, h.armed = 0, false, -1, -1
+		h.Slow = 0
+		h.DiskFull = false
+		h.stage = -1
+		h.armed = -1
 		clear(h.targets)
 		if h.Up && h.Core.Duplicate().Yielded { // an operator would restart a process that has yielded to a duplicate
 			h.kill()
@@ -45,7 +48,9 @@ func (w *world) heal(f Fault) {
 			w.freeze(h, false)
 		}
 	}
-	w.healedAt, w.unhealed, w.wrong = w.Now, w.Now, ""
+	w.healedAt = w.Now
+	w.unhealed = w.Now
+	w.wrong = ""
 	clear(w.sums)
 	w.recoveryEnd = w.Now + f.For - 1 // just before the next fault
 	w.rewire()

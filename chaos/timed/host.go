@@ -66,8 +66,13 @@ func (h *host) kill() {
 	if lends, borrows := h.Loans(); lends || borrows {
 		h.w.seen.CrashedWithLoans++
 	}
-	h.dying, h.leaving, h.stage, h.armed = false, false, -1, -1
-	h.inbox, h.pending, h.old = h.inbox[:0], nil, h.old[:0]
+	h.dying = false
+	h.leaving = false
+	h.stage = -1
+	h.armed = -1
+	h.inbox = h.inbox[:0]
+	h.pending = nil
+	h.old = h.old[:0]
 	h.diedAt = h.w.Now
 	h.Kill()
 }

@@ -91,10 +91,24 @@ func TestTheSameSeedGivesTheSameTrace(t *testing.T) {
 // fast returns the setup of a three-node cluster with short delays and no packet loss.
 func fast(seed uint64) Setup {
 	s, _, _ := draw(seed, chaos.Plain)
-	s.Nodes, s.Budgets, s.Classes, s.Limits = 3, 1, 2, []int64{9000}
-	s.Weights, s.Disk, s.Delay = []int64{1, 1, 1}, []bool{true, true, false}, engine.Matrix(3, func(int, int) int64 { return 50_000 })
-	s.Jitter, s.LossPPM, s.DuplicatePPM, s.Pull, s.RelayPPM, s.EdgePPM, s.MaxCost = 0, 0, 0, 0, 0, 0, 1
-	s.EpsPPM, s.RhoPPM, s.Guard, s.Term = 10_000, 0, 0, 2*time.Second
+	s.Nodes = 3
+	s.Budgets = 1
+	s.Classes = 2
+	s.Limits = []int64{9000}
+	s.Weights = []int64{1, 1, 1}
+	s.Disk = []bool{true, true, false}
+	s.Delay = engine.Matrix(3, func(int, int) int64 { return 50_000 })
+	s.Jitter = 0
+	s.LossPPM = 0
+	s.DuplicatePPM = 0
+	s.Pull = 0
+	s.RelayPPM = 0
+	s.EdgePPM = 0
+	s.MaxCost = 1
+	s.EpsPPM = 10_000
+	s.RhoPPM = 0
+	s.Guard = 0
+	s.Term = 2 * time.Second
 	s.Burst = 100 * time.Millisecond
 	return s
 }

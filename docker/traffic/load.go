@@ -75,7 +75,8 @@ func collectLatency(ch chan<- prometheus.Metric, s *load.StreamReport) {
 	var p50, p99 [2]time.Duration
 	for i := range s.Cells {
 		for o, l := range [2]load.Latency{s.Cells[i].AdmittedLatency, s.Cells[i].RefusedLatency} {
-			p50[o], p99[o] = max(p50[o], l.P50), max(p99[o], l.P99)
+			p50[o] = max(p50[o], l.P50)
+			p99[o] = max(p99[o], l.P99)
 		}
 	}
 	for o, outcome := range [2]string{"admitted", "refused"} {

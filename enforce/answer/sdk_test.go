@@ -24,7 +24,9 @@ func TestAnSDKRetriesAShortWaitOnTimeAndFailsAtOnceOnALongOne(t *testing.T) {
 		"never":       {enforce.Binding{Cause: cause.Blocked}, "false", "", "rate_limit_exceeded", "waiting does not help"},
 		"spent month": {enforce.Binding{Cause: cause.Allowance, Name: "month", Renews: true, Reset: 72 * time.Hour}, "false", "", "insufficient_quota", `"b" has spent its allowance of 9 tokens/month; it renews in 3d`},
 	} {
-		tc.limit.Unit, tc.limit.Quota, tc.limit.Window = "tokens", 9, time.Second
+		tc.limit.Unit = "tokens"
+		tc.limit.Quota = 9
+		tc.limit.Window = time.Second
 		w, plain := httptest.NewRecorder(), httptest.NewRecorder()
 		answer.WithError.NewClass("b", "c").Refuse(w, answer.Refusal{Binding: tc.limit})
 		answer.NewClass("b", "c").Refuse(plain, answer.Refusal{Binding: tc.limit})

@@ -33,7 +33,9 @@ type tickets = billstate.State
 // bucket (one bucket divided among the nodes), which must hold the entire estimate.
 func (b *Bill) Admit(now, bodyBytes int64) bool {
 	ts := b.writeTickets()
-	b.Verdicts, b.Meters, b.paid = make([]enforce.Verdict, len(b.Charges)), make([]*Meter, len(ts)), make([]int64, len(ts))
+	b.Verdicts = make([]enforce.Verdict, len(b.Charges))
+	b.Meters = make([]*Meter, len(ts))
+	b.paid = make([]int64, len(ts))
 	for i, t := range b.Tariffs {
 		r := &ts[i].Request
 		b.paid[i] = r.Cost

@@ -20,7 +20,9 @@ type reportedCost struct {
 }
 
 func (r *reportedCost) init(rule *Rule) {
-	r.rule, r.values, r.scan.Found = rule, make([]int64, len(rule.Fields)), r.found
+	r.values = make([]int64, len(rule.Fields))
+	r.rule = rule
+	r.scan.Found = r.found
 }
 
 func (r *reportedCost) found(path, head []byte, _ int64) {

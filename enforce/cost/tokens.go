@@ -36,7 +36,9 @@ func (m *Meter) llmRequest() *llm.Request {
 
 // endTokens returns the final charge to the budget (paid), and the charge to the caller (spent).
 func (m *Meter) endTokens(e Ending) (paid, spent int64, o Outcome) {
-	rule, a, call := &m.tariff.rule, m.response, billstate.CallOf(&m.bill.tickets)
+	rule := &m.tariff.rule
+	a := m.response
+	call := billstate.CallOf(&m.bill.tickets)
 	a.Trailer(e.Trailer)
 	complete := e.Whole || a.Ended() && m.status != 0
 	if unserved, outage := m.unserved(e.Sent, complete); unserved {
@@ -56,7 +58,9 @@ func (m *Meter) endTokens(e Ending) (paid, spent int64, o Outcome) {
 		}
 	}
 	t.Usage.Tier = a.Tier()
-	call.Usage, call.Outage, spent = t.Usage, false, paid // clear any outage recorded for an earlier backend
+	call.Usage = t.Usage
+	call.Outage = false // clear any outage recorded for an earlier backend
+	spent = paid
 	if req != nil {
 		paid = max(paid, m.counted(req, &t, o))
 	}
@@ -65,7 +69,9 @@ func (m *Meter) endTokens(e Ending) (paid, spent int64, o Outcome) {
 	// charged, because it can still fetch the result.
 	queued := call.Request != nil && call.Request.Background
 	if o == Broken && call.Interrupted && !a.HasText() && (m.bytes == 0 || m.streams && !queued) {
-		call.Usage, call.Outage, spent = llm.Usage{}, true, 0
+		call.Usage = llm.Usage{}
+		call.Outage = true
+		spent = 0
 	}
 	return paid, spent, o
 }

@@ -203,7 +203,9 @@ func TestTheEstimateAdaptsToTheOutputAndTheProvider(t *testing.T) {
 	if got := x.run(9).reserved; got != 7000 {
 		t.Errorf("reserved %d at Azure, want 7000", got)
 	}
-	x.req, x.body, x.whole = nil, sse(text(4)), false
+	x.req = nil
+	x.body = sse(text(4))
+	x.whole = false
 	if x.run(9).Spent != 10+defaultOutput {
 		t.Error("cheap calls have lowered the price of hanging up")
 	}

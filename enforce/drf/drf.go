@@ -62,7 +62,9 @@ func Divisible(capacity []int64, tenants []Tenant) ([]*big.Rat, error) {
 			}
 		}
 		for r := range capacity {
-			left, slope, user := rat(capacity[r]), new(big.Rat), -1
+			left := rat(capacity[r])
+			slope := new(big.Rat)
+			user := -1
 			for i, t := range tenants {
 				if got[i] != nil {
 					left.Sub(left, times(got[i], t.Cost[r]))

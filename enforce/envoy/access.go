@@ -48,14 +48,18 @@ func (c *call) explain(e *accesslog.Entry) {
 		return
 	}
 	if len(c.results) == 0 {
-		e.Decision, e.Cause, e.Detail = accesslog.Refused, accesslog.BadRequest, "too many descriptors"
+		e.Decision = accesslog.Refused
+		e.Cause = accesslog.BadRequest
+		e.Detail = "too many descriptors"
 		return
 	}
 	j := c.decisive()
 	e.Decision, e.Cause = c.decision(j)
 	for i := 0; i < len(c.results) && e.Decision != accesslog.Refused; i++ {
 		if d, why := c.decision(&c.results[i]); d != accesslog.Admitted && d != e.Decision {
-			j, e.Decision, e.Cause = &c.results[i], d, why
+			j = &c.results[i]
+			e.Decision = d
+			e.Cause = why
 		}
 	}
 	if c.keyCheck.Log(e) && e.Decision != accesslog.Refused {
@@ -66,7 +70,10 @@ func (c *call) explain(e *accesslog.Entry) {
 	}
 	if j.ticket >= 0 {
 		r := &c.tickets[j.ticket].Request
-		e.Budget, e.Class, e.Tenant, e.Cost = j.class.budget, j.class.name, r.Name, cmp.Or(j.done, r.Cost)
+		e.Budget = j.class.budget
+		e.Class = j.class.name
+		e.Tenant = r.Name
+		e.Cost = cmp.Or(j.done, r.Cost)
 	}
 }
 

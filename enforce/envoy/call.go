@@ -86,8 +86,10 @@ func (s *Service) evaluate(ctx context.Context, c *call) bool {
 	allowed, afterwards := true, false
 	for i := range c.descriptors {
 		j := s.classify(c, &c.descriptors[i])
-		allowed, j.denied = allowed && j.ok, !j.ok
-		c.results, afterwards = append(c.results, j), afterwards || j.afterwards
+		allowed = allowed && j.ok
+		j.denied = !j.ok
+		c.results = append(c.results, j)
+		afterwards = afterwards || j.afterwards
 	}
 	// Skip the budgets if OnUnknown or a key limit refuses the call. Such a call must not count as
 	// demand, because giving this node a larger share of the budget would not admit it.
@@ -154,7 +156,9 @@ func (s *Service) classify(c *call, d *descriptor) result {
 	}
 	j := result{class: p.class, ticket: -1, ok: true, afterwards: afterwards}
 	if p.class != nil {
-		j.answers, j.label, j.tenant = p.class.answers, p.class.label, p.tenant.name
+		j.answers = p.class.answers
+		j.label = p.class.label
+		j.tenant = p.tenant.name
 	}
 	switch {
 	case p.class == nil:

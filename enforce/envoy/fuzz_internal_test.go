@@ -105,7 +105,9 @@ func FuzzStrings(f *testing.F) {
 	s := fuzzService(f)
 	f.Fuzz(func(t *testing.T, domain, key, value string, hits uint64, shape byte) {
 		c := &call{}
-		c.domain, c.hits, c.count = domain, uint64(uint32(hits>>3)), int(shape%5)
+		c.domain = domain
+		c.hits = uint64(uint32(hits >> 3))
+		c.count = int(shape % 5)
 		for i := range c.count {
 			from := len(c.pairs)
 			c.pairs = append(c.pairs, Pair{key, value}, Pair{"remote_address", value})

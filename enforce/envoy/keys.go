@@ -52,7 +52,9 @@ func (c *call) probeClasses(refusal *keyapi.Result) (longer bool) {
 			continue
 		}
 		if limit := t.Binding(c.now); refusal.OutlastedBy(&limit) {
-			j.ok, j.reason, longer = false, enforce.Reason(t.Cause().Reason()), true
+			j.ok = false
+			j.reason = enforce.Reason(t.Cause().Reason())
+			longer = true
 		}
 	}
 	return longer
@@ -71,7 +73,11 @@ func (c *call) applyKeyLimits(ok bool) {
 		}
 		binding.Or(keyapi.Result{Answers: j.answers, Limit: j.limit, Cost: j.cost})
 		if binding.Name != "" {
-			j.answers, j.label, j.limit, j.cost, j.ofKey = binding.Answers, binding.Name, binding.Limit, binding.Cost, true
+			j.answers = binding.Answers
+			j.label = binding.Name
+			j.limit = binding.Limit
+			j.cost = binding.Cost
+			j.ofKey = true
 			j.ok = binding.Limit.Cause == cause.None
 		}
 	}

@@ -110,7 +110,10 @@ func TestEnvoyGetsAResponseBeforeItsDeadline(t *testing.T) {
 
 func TestEnvoyTakesNoSlotAndCountsEveryCallWithoutTheHeader(t *testing.T) {
 	l := keylimittest.Limit(2)
-	l.Concurrent, l.CountStatus, l.Ban, l.Match.WithoutHeaders = 1, []int{401}, time.Hour, []string{"Cookie"}
+	l.Concurrent = 1
+	l.CountStatus = []int{401}
+	l.Ban = time.Hour
+	l.Match.WithoutHeaders = []string{"Cookie"}
 	s := newFixture(t, 100, 100).keyed(envoy.Config{Name: "envoys", OnUnknown: gate.UnknownAllow}, keylimittest.New(t, true, l))
 	wantCodes(t, ask(t, s, edge(key("a"))), "+ +")
 	wantCodes(t, ask(t, s, edge(key("a"), describe(entry("cookie", " ")))), "+ ++")

@@ -27,7 +27,8 @@ func (s *Service) addOverridden(c *call, d descriptor) {
 			}
 		}
 		if to, _ := s.matcher.Find(c.domain, other); !slices.Contains(charged, to) {
-			charged, d.from = append(charged, to), len(c.pairs)
+			charged = append(charged, to)
+			d.from = len(c.pairs)
 			c.pairs = append(c.pairs, other...)
 			d.to = len(c.pairs)
 			c.descriptors = append(c.descriptors, d)

@@ -105,7 +105,10 @@ func (s *Service) serveAny(ctx context.Context, c *call) error {
 
 func (c *call) forTree() *ratelimit.Call {
 	t := &c.tree
-	t.Domain, t.Hits, t.Descriptors, t.entries = c.domain, c.hits, t.Descriptors[:0], t.entries[:0]
+	t.Domain = c.domain
+	t.Hits = c.hits
+	t.Descriptors = t.Descriptors[:0]
+	t.entries = t.entries[:0]
 	for _, p := range c.pairs {
 		t.entries = append(t.entries, tree.Entry(p))
 	}

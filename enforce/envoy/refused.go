@@ -21,7 +21,9 @@ func (s *Service) afterTreeRefusal(ctx context.Context, c *call) (waitsLonger bo
 	if !hasCosts && s.cfg.Shadow {
 		return false
 	}
-	c.results, c.tickets, c.decided = c.results[:0], c.tickets[:0], false
+	c.results = c.results[:0]
+	c.tickets = c.tickets[:0]
+	c.decided = false
 	for i := range c.descriptors {
 		c.results = append(c.results, s.classify(c, &c.descriptors[i]))
 	}

@@ -135,7 +135,10 @@ func TestHeadersAndBodyMatchThoseOfTheGate(t *testing.T) {
 func TestQuietModesLeaveOutWhatIsNotNeeded(t *testing.T) {
 	w := newFixture(t, 5, 5)
 	cfg := rules()
-	cfg.QuietAdmitted, cfg.NoBody, cfg.Metadata, cfg.RetryJitter = true, true, true, 4*time.Second
+	cfg.QuietAdmitted = true
+	cfg.NoBody = true
+	cfg.Metadata = true
+	cfg.RetryJitter = 4 * time.Second
 	deps := w.deps()
 	deps.Rand = func() uint64 { return 3 }
 	s, err := envoy.New(cfg, deps)

@@ -67,7 +67,9 @@ var errWire = errors.New("not a RateLimitRequest")
 // decode parses raw. Unlike proto.Unmarshal it accepts invalid UTF-8: otherwise a client
 // could bypass the limit at an Envoy that fails open by sending such bytes in a header.
 func (q *request) decode() error {
-	q.domain, q.hits, q.count = "", 0, 0
+	q.domain = ""
+	q.hits = 0
+	q.count = 0
 	q.descriptors, q.pairs = q.descriptors[:0], q.pairs[:0]
 	return fields(q.raw, func(f field) bool {
 		switch {

@@ -68,7 +68,10 @@ func (g *Gate) logAccess(w *recorder, r *http.Request, c *call) {
 		f.Read(r, &g.trust)
 	}
 	e.Challenged = c.visitor.challenged
-	e.Client, e.Method, e.Host, e.Path = f.Client, f.Method, f.Host, f.Path
+	e.Client = f.Client
+	e.Method = f.Method
+	e.Host = f.Host
+	e.Path = f.Path
 	if agents := r.Header["User-Agent"]; len(agents) > 0 {
 		e.UserAgent = agents[0]
 	}
@@ -86,7 +89,10 @@ func (c *call) explain(e *accesslog.Entry, problem *proxy.Problem) {
 	e.Tenant = c.Parsed.Team
 	if !c.bill.Free() {
 		charge, ticket := c.bill.PrimaryForLog()
-		e.Budget, e.Class, e.Tenant, e.Cost = charge.To.Budget, charge.To.Name, ticket.Request.Name, ticket.Request.Cost
+		e.Budget = charge.To.Budget
+		e.Class = charge.To.Name
+		e.Tenant = ticket.Request.Name
+		e.Cost = ticket.Request.Cost
 		if why := ticket.Cause(); why != cause.None && !c.keyRefused {
 			e.Cause = why.String()
 		}

@@ -175,7 +175,9 @@ func TestAProbeCountsOnlyWhileRequestsPassUnseen(t *testing.T) {
 			}
 			w.WriteHeader(http.StatusServiceUnavailable)
 		})))}).Prober()
-		p.Path, p.Always, p.Interval = "/healthz", true, time.Millisecond
+		p.Path = "/healthz"
+		p.Always = true
+		p.Interval = time.Millisecond
 		p.Run(ctx)
 		if got := controller().Throttled; got != want {
 			t.Errorf("with %d admitted: %d ppm throttled, want %d", admitted, got, want)

@@ -54,7 +54,9 @@ func (z *zone) set(addresses ...string) { z.addresses.Store(&addresses) }
 
 func (z *zone) answer(m dnsmessage.Message) []byte {
 	q, addresses := m.Questions[0], *z.addresses.Load()
-	m.Response, m.Authoritative, m.Additionals = true, true, nil
+	m.Response = true
+	m.Authoritative = true
+	m.Additionals = nil
 	if len(addresses) == 0 {
 		m.RCode = dnsmessage.RCodeServerFailure
 	}
@@ -233,7 +235,9 @@ func TestAStickyKeyKeepsItsAddressOnEveryNode(t *testing.T) {
 // probing runs a gate's prober until the test ends or stop is called.
 func probing(t *testing.T, g *gate.Gate, edit func(*gate.Prober)) (stop func()) {
 	p := g.Prober()
-	p.Interval, p.Always, p.Path = 5*time.Millisecond, true, "/healthz"
+	p.Interval = 5 * time.Millisecond
+	p.Always = true
+	p.Path = "/healthz"
 	edit(p)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})

@@ -46,7 +46,10 @@ func (a *admitter) admit(w http.ResponseWriter, r *http.Request, c *call) {
 // refuses, the slot is released, and the caller may try again.
 func (a *admitter) admitOnce(r *http.Request, c *call) {
 	c.keyCheck.Close()
-	c.keyCheck, c.keyRefused, c.budgetWaitsLonger, c.verdict = nil, false, false, 0
+	c.keyCheck = nil
+	c.keyRefused = false
+	c.budgetWaitsLonger = false
+	c.verdict = 0
 	if c.visitor.overloaded { // it needs no slot, and must get its challenge even if none is free
 		c.verdict = a.decide(r.Context(), c, r)
 		return
@@ -125,7 +128,9 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 	if c.keyCheck = a.keys.Open(); c.keyCheck == nil {
 		return http.StatusOK
 	}
-	c.keyCheck.WillRetry, c.keyCheck.Remote, c.keyCheck.MayChallenge = c.wait.mayWait, true, c.visitor.mayChallenge
+	c.keyCheck.WillRetry = c.wait.mayWait
+	c.keyCheck.Remote = true
+	c.keyCheck.MayChallenge = c.visitor.mayChallenge
 	if proxied != nil {
 		c.keyCheck.HoldFor = keycheck.RenewedTTL
 	}

@@ -43,7 +43,9 @@ func TestATeamsKeyReachesTheBackendInNoPlace(t *testing.T) {
 			fill := strings.NewReplacer("KEY", copied, "ESCAPED", url.QueryEscape(copied)).Replace
 			r, w := httptest.NewRequest("POST", fill(tc.target), nil), httptest.NewRecorder()
 			if name, value, _ := strings.Cut(fill(tc.header), ": "); name == "Trailer" && shown != "" {
-				r.Body, r.ContentLength, r.Trailer = io.NopCloser(strings.NewReader("{}")), -1, http.Header{value: {copied}}
+				r.Body = io.NopCloser(strings.NewReader("{}"))
+				r.ContentLength = -1
+				r.Trailer = http.Header{value: {copied}}
 			} else if name != "" {
 				r.Header.Set(name, value)
 			}

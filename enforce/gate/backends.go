@@ -47,7 +47,8 @@ func (s *ruleSet) compileBackendSets() error {
 		for i := 0; haveBudgets(backends) && i < len(backends); i++ {
 			b := cmp.Or(backends[i].Budgets, &BackendBudgets{})
 			own, err := s.compileCharges(b.Target, b.Charges, tenant)
-			w.Charges, errs = append(w.Charges, own), append(errs, err)
+			w.Charges = append(w.Charges, own)
+			errs = append(errs, err)
 			if own != nil {
 				w.Eligible = append(w.Eligible, i)
 			}

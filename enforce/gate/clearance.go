@@ -74,7 +74,8 @@ func (g *Gate) checkCookies(c *call) {
 	}
 	if clearance.MayContain(f.Header["Cookie"]) {
 		found, presented := g.findClearance(keys, f)
-		f.Clearance, c.visitor.issued = found.ID, found.Issued
+		f.Clearance = found.ID
+		c.visitor.issued = found.Issued
 		if found.ID != 0 {
 			g.counters.clearance.valid.Add(1)
 			return
@@ -90,7 +91,9 @@ func (g *Gate) checkCookies(c *call) {
 
 // findClearance checks the host's own cookies, and if none is valid, those of its site.
 func (g *Gate) findClearance(keys clearance.Keys, f *match.Request) (found clearance.Clearance, presented bool) {
-	lines, now, ttl := f.Header["Cookie"], time.Now(), g.cfg.Clearance.TTL
+	lines := f.Header["Cookie"]
+	now := time.Now()
+	ttl := g.cfg.Clearance.TTL
 	if found, presented = keys.Check(lines, visitorOf(f), now, ttl); found.ID != 0 {
 		return found, true
 	}

@@ -48,7 +48,9 @@ func newWebEdge(w *fixture, cfg gate.Config, limits ...policy.Limit) *webEdge {
 	if limits != nil {
 		deps.Keys = &keylimittest.New(w.t, true, limits...).Service
 	}
-	cfg.Name, cfg.TrustedHops, cfg.Default = "edge", 1, gate.Target{Budget: "origin", Class: "low"}
+	cfg.Name = "edge"
+	cfg.TrustedHops = 1
+	cfg.Default = gate.Target{Budget: "origin", Class: "low"}
 	if cfg.Clearance == nil {
 		cfg.Clearance = &clearance.Config{TTL: time.Hour, Challenge: true}
 	}

@@ -72,7 +72,9 @@ func TestRequestsThatCannotGetTheirKeyInTimeAreRefusedAtOnce(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				row.limit.Name, row.limit.Per, row.limit.Default.Amounts = "per-key", []policy.Source{{From: policy.Header, Name: "X-Team"}}, row.amounts
+				row.limit.Name = "per-key"
+				row.limit.Per = []policy.Source{{From: policy.Header, Name: "X-Team"}}
+				row.limit.Default.Amounts = row.amounts
 				for i, m := range keylimittest.Three(t, 250*time.Microsecond) { // at the node that owns the key, and at the other nodes
 					m.Set(keylimit.NewLimits([]policy.Limit{row.limit}, keylimit.Environment{Counter: m.Counter, Wall: time.Now}))
 					cfg := gate.Config{Name: "edge", Wait: 10 * time.Second, OnUnknown: gate.UnknownAllow, Backends: to(&url.URL{Scheme: "http", Host: "backend"})}

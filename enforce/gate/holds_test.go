@@ -66,7 +66,9 @@ type holdCluster struct {
 func withHoldCluster(t *testing.T, cfg gate.Config, l policy.Limit, test func(*holdCluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &holdCluster{t: t, members: keylimittest.Three(t, time.Millisecond)}
-		cfg.Name, cfg.OnUnknown, cfg.Backends = "edge", gate.UnknownAllow, to(mustURL("http://backend"))
+		cfg.Name = "edge"
+		cfg.OnUnknown = gate.UnknownAllow
+		cfg.Backends = to(mustURL("http://backend"))
 		for _, m := range c.members {
 			deps := newFixture(t, 1, 1).deps()
 			deps.Keys, deps.Transport = &m.Service, scriptedBackend{}

@@ -77,7 +77,10 @@ func newJobCluster(t *testing.T, o jobOptions) *jobCluster {
 		tokens.limits[0].Name = "tokens"
 		w.limits = append(w.limits, tokens.limits...)
 		deps := w.deps()
-		deps.Keys, deps.Prices, deps.Spending, deps.Transport = &m.Service, prices, c.bill, c
+		deps.Keys = &m.Service
+		deps.Prices = prices
+		deps.Spending = c.bill
+		deps.Transport = c
 		cfg := gate.Config{
 			Name: "gateway", Teams: new(teams.Keys), Backends: to(&url.URL{Scheme: "http", Host: "127.0.0.1:1"}), Rules: o.rules,
 			Default: gate.Target{Budget: "origin", Class: "low"}, Charges: []gate.Charge{tokenCharge(cost.Tokens)},
@@ -149,7 +152,9 @@ func (c *jobCluster) expect(node int, want jobTotals) {
 	var got jobTotals
 	_, lines := c.bill.Team(time.Now(), "search")
 	for _, l := range lines {
-		got.billed, got.pending, got.unpriced = got.billed+l.Cost().Micro, got.pending+l.Pending, got.unpriced+l.Unpriced
+		got.billed = got.billed + l.Cost().Micro
+		got.pending = got.pending + l.Pending
+		got.unpriced = got.unpriced + l.Unpriced
 	}
 	for i, used := range []*int64{&got.money, &got.tokens} {
 		if limits := c.members[node].Limits(); limits == nil {

@@ -26,7 +26,9 @@ type distantEdge struct {
 
 func withDistantEdge(t *testing.T, rate int64, cfg gate.Config, test func(*testing.T, *distantEdge)) {
 	cfg.Backends = to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") })))
-	cfg.Name, cfg.OnUnknown, cfg.Clearance = "edge", gate.UnknownAllow, &clearance.Config{TTL: time.Hour, Challenge: true}
+	cfg.Name = "edge"
+	cfg.OnUnknown = gate.UnknownAllow
+	cfg.Clearance = &clearance.Config{TTL: time.Hour, Challenge: true}
 	site := siteLimit(policy.Match{Cleared: new(true)})
 	site.Default.Amounts[0].Units = rate
 	synctest.Test(t, func(t *testing.T) {

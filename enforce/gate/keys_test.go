@@ -39,7 +39,9 @@ func newKeyedAt(t *testing.T, n *keylimittest.Node, cfg gate.Config) *keyed {
 	t.Cleanup(k.log.Close)
 	deps := k.deps()
 	deps.Access = k.log
-	deps.Keys, cfg.Name, cfg.Default = &n.Service, "edge", gate.Target{Budget: "origin", Class: "low"}
+	deps.Keys = &n.Service
+	cfg.Name = "edge"
+	cfg.Default = gate.Target{Budget: "origin", Class: "low"}
 	cfg.Check = gate.Check{Enabled: true, AdmittedFields: true}
 	if cfg.Backends == nil {
 		cfg.Backends = to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { w.Header().Set("X-Cost", r.Header.Get("X-Cost")) })))

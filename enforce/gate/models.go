@@ -33,7 +33,8 @@ func (g *Gate) newModels(log *slog.Logger) *modelcall.Listener {
 	}
 	plain := l.Objects == nil && !l.SharedAccount
 	for _, set := range l.BackendSets {
-		l.Charges, plain = append(l.Charges, slices.Concat(set.Charges...)...), plain && set.Charges == nil
+		plain = plain && set.Charges == nil
+		l.Charges = append(l.Charges, slices.Concat(set.Charges...)...)
 	}
 	if plain {
 		return nil

@@ -50,7 +50,9 @@ func newAllowed(t *testing.T, backend http.HandlerFunc, changes ...func(*gate.Co
 	calls, tokens := keylimittest.Limit(0), keylimittest.Limit(0)
 	calls.Default.Amounts = []policy.Amount{{Units: monthlyCalls, Calendar: calendar.Month}}
 	tokens.Default.Amounts = []policy.Amount{{Units: monthlyTokens, Calendar: calendar.Month}}
-	tokens.Name, tokens.CostOf, tokens.Unit = "tokens", "tokens", "tokens"
+	tokens.Name = "tokens"
+	tokens.CostOf = "tokens"
+	tokens.Unit = "tokens"
 	deps := a.bucket.deps()
 	deps.Keys = &keylimittest.New(t, true, calls, tokens).Service
 	deps.Spending = spending.New(spending.Config{Node: "a", Random: rand.Uint64})

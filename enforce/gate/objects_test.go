@@ -31,7 +31,9 @@ type objectGateway struct {
 func newObjectGateway(t *testing.T, cfg gate.Config) *objectGateway {
 	o, deps := &objectGateway{t: t}, newFixture(t, 1e9, 1e9).deps()
 	o.keys.Store(&objects.Keys{List: []*objects.Key{objects.NewKey([]byte("secret"))}, AllStrip: true})
-	cfg.Teams, cfg.Default, deps.TagKeys = twoTeams(t), gate.Target{Budget: "origin", Class: "low"}, &o.keys
+	cfg.Teams = twoTeams(t)
+	cfg.Default = gate.Target{Budget: "origin", Class: "low"}
+	deps.TagKeys = &o.keys
 	cfg.Charges = []gate.Charge{{Budget: "origin", Class: "high", AskUsage: true, Rule: cost.Rule{Cost: 100, Max: 1e7, Estimate: cost.ByModel, Measure: cost.Tokens}}}
 	g, err := gate.New(cfg, deps)
 	if err != nil {
@@ -233,7 +235,9 @@ func TestARefusedResponsesWebSocketMakesTheClientUseHTTP(t *testing.T) {
 		"no price for an unnamed model": nil,
 		"rules only for models": func(cfg *gate.Config) {
 			cfg.Rules = []gate.Rule{{Match: gate.Match{Model: "lark"}, Target: cfg.Default, Charges: cfg.Charges}}
-			cfg.Default, cfg.Charges, cfg.OnUnknown = gate.Target{}, nil, gate.UnknownDeny
+			cfg.Default = gate.Target{}
+			cfg.Charges = nil
+			cfg.OnUnknown = gate.UnknownDeny
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {

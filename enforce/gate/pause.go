@@ -102,7 +102,9 @@ func (c *call) refusedBy(request *http.Request) (r httpserver.Refusal) {
 			break
 		}
 		r.Limit = httpserver.LimitID{Budget: charge.To.Budget, Class: charge.To.Name}
-		r.Fill, r.Withheld, r.Cost = t.Limiter.FillTime(), t.Withheld(), t.Request.Cost
+		r.Fill = t.Limiter.FillTime()
+		r.Withheld = t.Withheld()
+		r.Cost = t.Request.Cost
 		if t.Cause().OfTenant() || t.Limiter.Fair(t.Request.Class) { // the refusal of another tenant says nothing of this one's tokens
 			r.Limit.Key, r.Retry = t.Request.Tenant, t.RetryAfter(c.bill.Decided)
 		}

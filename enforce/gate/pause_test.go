@@ -52,7 +52,10 @@ func withSite(t *testing.T, cfg gate.Config, test func(*site)) {
 			}
 			io.Copy(io.Discard, r.Body)
 		})).transport(t, true)
-		cfg.Name, cfg.Backends, cfg.OnUnknown, cfg.RetryBy = "edge", to(mustURL("http://origin")), gate.UnknownDeny, gate.RetryOff
+		cfg.Name = "edge"
+		cfg.Backends = to(mustURL("http://origin"))
+		cfg.OnUnknown = gate.UnknownDeny
+		cfg.RetryBy = gate.RetryOff
 		cfg.Rules = []gate.Rule{
 			{Match: gate.Match{Path: "/busy"}, Allow: true},
 			{Match: gate.Match{Path: "/queued"}, Target: gate.Target{Budget: "origin", Class: "low", Cost: 50}, Wait: time.Minute},

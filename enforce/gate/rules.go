@@ -42,7 +42,8 @@ func (s *ruleSet) chargesFor(c *call) (charges []charging.Charge) {
 		c.Backends = &s.backendSets[rules[0]]
 	}
 	for _, i := range rules {
-		charges, c.Exempt = charging.Merge(charges, s.charges[i]), c.Exempt && s.cfg.Rules[i].Allow
+		charges = charging.Merge(charges, s.charges[i])
+		c.Exempt = c.Exempt && s.cfg.Rules[i].Allow
 	}
 	c.unmatched, c.matchedRule = unmatched, len(rules) > 0
 	if unmatched {
@@ -64,10 +65,13 @@ func (s *ruleSet) addOverrides(c *call, charges []charging.Charge) []charging.Ch
 	for _, method := range s.patterns.OtherMethods(&c.Parsed) {
 		rules, unmatched := s.patterns.MatchAs(&c.Parsed, method, nil)
 		for _, i := range rules {
-			charges, c.Exempt = charging.Merge(charges, s.charges[i]), c.Exempt && s.cfg.Rules[i].Allow
+			charges = charging.Merge(charges, s.charges[i])
+			c.Exempt = c.Exempt && s.cfg.Rules[i].Allow
 		}
 		if unmatched {
-			charges, c.Exempt, c.unmatched = charging.Merge(charges, s.fallback), false, true
+			charges = charging.Merge(charges, s.fallback)
+			c.Exempt = false
+			c.unmatched = true
 		}
 	}
 	return charges
@@ -114,7 +118,8 @@ func (s *ruleSet) compileRules() error {
 			errs = append(errs, fmt.Errorf("rules[%d]: %w", i, err))
 		}
 		s.readsMethods = s.readsMethods || len(r.Match.Methods) > 0
-		patterns[i], s.charges = match.Compile(match.Pattern(r.Match)), append(s.charges, charges)
+		patterns[i] = match.Compile(match.Pattern(r.Match))
+		s.charges = append(s.charges, charges)
 	}
 	if s.cfg.OnUnknown == UnknownDefault {
 		var err error
@@ -210,6 +215,8 @@ func (s *ruleSet) class(t Target) (*charging.Class, error) {
 }
 
 func (t TenantSource) canonical() charging.TenantSource {
-	t.Header, t.Key, t.Priority = http.CanonicalHeaderKey(t.Header), http.CanonicalHeaderKey(t.Key), http.CanonicalHeaderKey(t.Priority)
+	t.Header = http.CanonicalHeaderKey(t.Header)
+	t.Key = http.CanonicalHeaderKey(t.Key)
+	t.Priority = http.CanonicalHeaderKey(t.Priority)
 	return charging.TenantSource(t)
 }

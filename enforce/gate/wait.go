@@ -143,7 +143,9 @@ func (a *admitter) waitAfterRefusal(w http.ResponseWriter, r *http.Request, c *c
 func (a *admitter) prepareClassWait(c *call) {
 	first := a.rules.cfg.Clearance != nil && !c.wait.never && !c.wait.mayWait && !c.wait.retrying
 	queued := c.wait.forClass && c.wait.mayWait
-	c.keyCheck.MayQueue, c.keyCheck.Queued, c.keyCheck.Behind = first || queued, queued, int(c.wait.behind)
+	c.keyCheck.MayQueue = first || queued
+	c.keyCheck.Queued = queued
+	c.keyCheck.Behind = int(c.wait.behind)
 }
 
 // prepareStatusWait lets a request without a Wait setting wait for the statuses of its key's earlier
@@ -200,7 +202,9 @@ func (a *admitter) waitInQueue(w http.ResponseWriter, r *http.Request, c *call, 
 	}
 	c.bill.NoRepeat()
 	in := c.queueEntry()
-	in.Most, in.Stop, in.Needs = limit-time.Since(began), httpserver.Leaving(r.Context()), c.needs()
+	in.Most = limit - time.Since(began)
+	in.Stop = httpserver.Leaving(r.Context())
+	in.Needs = c.needs()
 
 	a.proxy.Depart() // a waiting request puts no load on the backends
 	a.counters.waits.current.Add(1)

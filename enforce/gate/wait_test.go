@@ -42,7 +42,9 @@ func newWaitingGate(t *testing.T, limiter enforce.LimiterConfig, cfg gate.Config
 	limiter.Classes, limiter.Cores = 1, 1
 	p := &waitingGate{limiter: enforce.NewLimiter(limiter, 0), began: time.Now()}
 	p.share()
-	cfg.Name, cfg.Backends, cfg.Default = "edge", to(&url.URL{Scheme: "http", Host: "backend"}), gate.Target{Budget: "origin", Class: "all"}
+	cfg.Name = "edge"
+	cfg.Backends = to(&url.URL{Scheme: "http", Host: "backend"})
+	cfg.Default = gate.Target{Budget: "origin", Class: "all"}
 	cfg.Tenant.Header = "X-Team"
 	g, err := gate.New(cfg, gate.Deps{Limits: p.budgets(), Now: p.now, Transport: p})
 	if err != nil {

@@ -30,7 +30,9 @@ func (s *set) victim(at int, c Terms) (victim *Bucket, key uint64) {
 			return b, 0
 		case k == busy:
 		case victim == nil || idle > maximum:
-			victim, key, maximum = b, k, idle
+			victim = b
+			key = k
+			maximum = idle
 		}
 	}
 	return victim, key

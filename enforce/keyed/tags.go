@@ -87,7 +87,9 @@ func (t *Tags) Insert(key, value uint64, worth func(*Tag) int64) *Tag {
 				break
 			}
 			if w := worth(slot); victim == nil || w < minimum {
-				victim, was, minimum = slot, id, w
+				victim = slot
+				was = id
+				minimum = w
 			}
 		}
 		if victim.id.CompareAndSwap(was, fingerprint<<32) {

@@ -68,7 +68,9 @@ func (c *Class) BeginRequest(call Call, r Request) Attempt {
 	a := Attempt{call: origin.Begin(), index: target.class, cost: max(call.Cost, 1)}
 	if origin.Adapts() {
 		origin.Follow(a.cost)
-		a.class, a.began, a.caller = c, c.now(), adapt.HashCaller(call.Tenant, call.Key)
+		a.class = c
+		a.began = c.now()
+		a.caller = adapt.HashCaller(call.Tenant, call.Key)
 		a.scope = (&adapt.Request{
 			Tenant: call.Tenant, Key: call.Key, Method: r.Method, Host: r.Host, Path: r.Path, Query: r.Query, Header: r.Header,
 		}).Scope()

@@ -125,7 +125,9 @@ func (c *Class) fill(r *admit.Request, call *Call) {
 	if call.Tenant != "" {
 		r.Tenant = c.set.cfg.Tenant(call.Tenant)
 	}
-	r.Cost, r.Client, r.Name = call.Cost, call.Client, call.Tenant
+	r.Cost = call.Cost
+	r.Client = call.Client
+	r.Name = call.Tenant
 	if r.Cost == 0 {
 		r.Cost = 1
 	}
@@ -161,7 +163,9 @@ func (c *Class) Decide(call Call) (d Decision) {
 func (c *Class) Probe(call Call) (d Decision) {
 	b := c.target.Load()
 	c.fill(&d.request, &call)
-	d.request.Class, d.admitter, d.now = b.class, b.admitter, c.now()
+	d.request.Class = b.class
+	d.admitter = b.admitter
+	d.now = c.now()
 	t := admit.Ticket{Limiter: d.admitter, Request: d.request}
 	t.Probe(d.now, nil)
 	d.Verdict, d.why = enforce.Verdict{OK: t.OK(), Reason: enforce.Reason(t.Cause().Reason()), From: -1}, t.Cause()

@@ -47,11 +47,14 @@ func try(call Call, uses []Use, decide func(now int64, tickets []admit.Ticket) (
 	w := &Work{uses: append([]Use(nil), uses...), tickets: make([]admit.Ticket, n), costs: make([]int64, n)}
 	bounds, now := make([]*target, n), int64(0)
 	for i, u := range uses {
-		bounds[i], now, call.Cost = u.Class.target.Load(), u.Class.now(), u.Estimate
+		bounds[i] = u.Class.target.Load()
+		now = u.Class.now()
+		call.Cost = u.Estimate
 		w.tickets[i].Limiter = bounds[i].admitter
 		r := &w.tickets[i].Request
 		u.Class.fill(r, &call)
-		r.Class, w.costs[i] = bounds[i].class, r.Cost
+		r.Class = bounds[i].class
+		w.costs[i] = r.Cost
 		if typical := bounds[i].typical; typical > 1 && r.Cost <= enforce.MaxCost {
 			r.Cost = min(r.Cost, typical)
 		}

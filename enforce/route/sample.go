@@ -90,8 +90,10 @@ func (t *Table) Collect(dst []Sample) (refused int) {
 	defer t.mu.Unlock()
 	for j := range t.routes {
 		r := &t.routes[j]
-		dst[j], r.Sample = r.Sample, Sample{Health: r.Health}
+		dst[j] = r.Sample
+		r.Sample = Sample{Health: r.Health}
 	}
-	refused, t.refused = t.refused, 0
+	refused = t.refused
+	t.refused = 0
 	return refused
 }

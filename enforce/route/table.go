@@ -76,7 +76,9 @@ type state struct {
 // the same names map a sticky key to the same backend. A capacity of 0 means unknown.
 func NewTable(names []string, capacities []float64) *Table {
 	const unbounded = 1e12
-	t, shares, total := &Table{plan: Plan{Burst: time.Second}}, Shares(capacities), 0.0
+	t := &Table{plan: Plan{Burst: time.Second}}
+	shares := Shares(capacities)
+	total := 0.0
 	for _, share := range shares {
 		total += share
 	}
@@ -226,7 +228,9 @@ func (t *Table) byKey(key uint64) int {
 func (t *Table) Home(key string, except Set) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	hash, best, earliest := xxhash.Sum64String(key), -1, math.Inf(1)
+	hash := xxhash.Sum64String(key)
+	best := -1
+	earliest := math.Inf(1)
 	for j := range t.routes {
 		if draw := t.routes[j].draw(hash, t.routes[j].capacity); draw < earliest && !except.Has(j) {
 			best, earliest = j, draw

@@ -61,7 +61,8 @@ func (f *Files) logDir(log *slog.Logger, before map[string]bool) map[string]bool
 			logged[problem] = before[problem]
 			if !before[problem] && count < maxLogged {
 				log.Warn(message, "problem", problem)
-				logged[problem], count = true, count+1
+				logged[problem] = true
+				count = count + 1
 			}
 		}
 	}

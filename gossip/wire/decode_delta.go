@@ -72,7 +72,8 @@ func (d *Decoder) changes(row *ledger.Row, f *rowFrame) error {
 			continue
 		}
 		if shared {
-			row.Sections, shared = slices.Clone(row.Sections), false
+			row.Sections = slices.Clone(row.Sections)
+			shared = false
 		}
 		row.Sections[at] = s
 	}

@@ -47,7 +47,10 @@ func (h *history) note(r *ledger.Row) {
 }
 
 func (h *history) restart(r *ledger.Row) {
-	h.last, h.seq, h.first, h.seqs = r, r.Seq, r.Seq, h.seqs[:0]
+	h.last = r
+	h.seq = r.Seq
+	h.first = r.Seq
+	h.seqs = h.seqs[:0]
 	h.changed = slices.Grow(h.changed[:0], len(r.Sections))[:len(r.Sections)]
 	for i := range h.changed {
 		h.changed[i] = changeSeqs{r.Seq, r.Seq, r.Seq, r.Seq}

@@ -132,7 +132,9 @@ func (s *side) named(r *ledger.Row) namedRow {
 		}
 		out.Ceilings = append(out.Ceilings, sec.Ceiling)
 		out.Demands = append(out.Demands, sec.Demand)
-		out.Loans, out.CapSeqs, out.CapTo = append(out.Loans, loans), append(out.CapSeqs, seqs), append(out.CapTo, amounts)
+		out.Loans = append(out.Loans, loans)
+		out.CapSeqs = append(out.CapSeqs, seqs)
+		out.CapTo = append(out.CapTo, amounts)
 	}
 	return out
 }

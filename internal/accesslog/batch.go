@@ -53,8 +53,13 @@ func (b *batch) size() int { return len(b.records)*recordBytes + len(b.text) }
 
 func (b *batch) add(e *Entry) {
 	r := record{time: e.Time, took: e.Took, client: e.Client, cost: e.Cost, bytes: e.Bytes, status: e.Status, cut: e.Cut, omitted: e.Omitted}
-	r.keyID, r.keyRemaining, r.waited, r.challenged = e.KeyID, e.KeyRemaining, e.Waited, e.Challenged
-	r.keyUnits, r.keyPeriod, r.blocked = e.KeyAmount.Units, e.KeyAmount.Period, e.KeyBlocked
+	r.keyID = e.KeyID
+	r.keyRemaining = e.KeyRemaining
+	r.waited = e.Waited
+	r.challenged = e.Challenged
+	r.keyUnits = e.KeyAmount.Units
+	r.keyPeriod = e.KeyAmount.Period
+	r.blocked = e.KeyBlocked
 	for i, field := range e.texts() {
 		s := *field
 		if s == "" { // as most are
@@ -63,7 +68,8 @@ func (b *batch) add(e *Entry) {
 		if i > 0 && len(s) > keptMax {
 			s = s[:keptMax]
 		}
-		b.text, r.lengths[i] = append(b.text, s...), int32(len(s))
+		b.text = append(b.text, s...)
+		r.lengths[i] = int32(len(s))
 	}
 	b.records = append(b.records, r)
 }
@@ -75,11 +81,24 @@ func (b *batch) entries() iter.Seq[*Entry] {
 		text, fields := string(b.text), e.texts()
 		for i := range b.records {
 			r := &b.records[i]
-			e.Time, e.Took, e.Client, e.Cost, e.Bytes, e.Status, e.Cut = r.time, r.took, r.client, r.cost, r.bytes, r.status, r.cut
-			e.KeyID, e.KeyRemaining, e.Waited, e.Omitted, e.Challenged = r.keyID, r.keyRemaining, r.waited, r.omitted, r.challenged
-			e.KeyAmount.Units, e.KeyAmount.Period, e.KeyBlocked = r.keyUnits, r.keyPeriod, r.blocked
+			e.Time = r.time
+			e.Took = r.took
+			e.Client = r.client
+			e.Cost = r.cost
+			e.Bytes = r.bytes
+			e.Status = r.status
+			e.Cut = r.cut
+			e.KeyID = r.keyID
+			e.KeyRemaining = r.keyRemaining
+			e.Waited = r.waited
+			e.Omitted = r.omitted
+			e.Challenged = r.challenged
+			e.KeyAmount.Units = r.keyUnits
+			e.KeyAmount.Period = r.keyPeriod
+			e.KeyBlocked = r.blocked
 			for k, n := range r.lengths {
-				*fields[k], text = text[:n], text[n:]
+				*fields[k] = text[:n]
+				text = text[n:]
 			}
 			if !yield(&e) {
 				return

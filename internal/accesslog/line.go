@@ -226,7 +226,10 @@ func parseTraceparent(s string) (trace, span string) {
 	if len(s) < length || s[2] != '-' || s[35] != '-' || s[52] != '-' {
 		return "", ""
 	}
-	version, trace, span, flags := s[:2], s[3:35], s[36:52], s[53:length]
+	version := s[:2]
+	trace = s[3:35]
+	span = s[36:52]
+	flags := s[53:length]
 	if version == "ff" || len(s) > length && (version == "00" || s[length] != '-') ||
 		!isHex(version) || !isHex(flags) || !isID(trace) || !isID(span) {
 		return "", ""

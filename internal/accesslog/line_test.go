@@ -53,7 +53,13 @@ func FuzzClientTextIsAlwaysEscaped(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, s string) {
 		e := usual()
-		e.Method, e.Host, e.Path, e.Domain, e.UserAgent, e.Tenant, e.Traceparent = s, s, s, s, s, s, s
+		e.Method = s
+		e.Host = s
+		e.Path = s
+		e.Domain = s
+		e.UserAgent = s
+		e.Tenant = s
+		e.Traceparent = s
 		line, _ := strings.CutSuffix(lineOf(e, &Config{TenantID: lengthAsID, Names: true}), "\n")
 		if !utf8.ValidString(line) || strings.ContainsFunc(line, func(r rune) bool { return !unicode.IsPrint(r) }) {
 			t.Fatalf("a terminal would not show %q", line)

@@ -242,7 +242,8 @@ func (w *writer) flush() {
 	w.batch.reset()
 	w.mu.Lock()
 	next := w.next
-	w.batch, w.pending, w.next = w.pending, w.batch, nil
+	w.batch, w.pending = w.pending, w.batch
+	w.next = nil
 	w.mu.Unlock()
 	if next != nil {
 		w.out.close()

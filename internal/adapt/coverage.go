@@ -106,7 +106,10 @@ func (c *coverage) covers(s *statement) bool {
 // refusedSome records that the origin rejected a request under a quota that applies to only some
 // requests.
 func (c *coverage) refusedSome(now int64) {
-	c.spentRun, c.ranOut, c.sawRefusal, c.refusedAt = 0, false, true, now
+	c.spentRun = 0
+	c.ranOut = false
+	c.sawRefusal = true
+	c.refusedAt = now
 }
 
 // contradicted reports whether the rate limit headers are being ignored because they recently
@@ -114,7 +117,10 @@ func (c *coverage) refusedSome(now int64) {
 func (c *coverage) contradicted(now int64) bool { return c.ignoredFor > 0 && now < c.ignoredUntil }
 
 func (c *coverage) restart(s *statement) {
-	c.reference, c.window, c.refilled, c.ranOut = s.reference, s.Reset, 0, false
+	c.reference = s.reference
+	c.window = s.Reset
+	c.refilled = 0
+	c.ranOut = false
 }
 
 // contradicts reports whether the quota in s and the earlier one in c.reference cannot both come

@@ -71,7 +71,9 @@ func (e *Estimator) State(now, stepped int64, set Settings) State {
 	s := State{Factor: e.factor(set), Throttled: e.throttled, Latency: duration(e.latency), Baseline: duration(e.baseline)}
 	reason := Reason(e.reason)
 	if time.Duration(now-stepped) < duration(e.pause) && set.minFactor() < One {
-		s.Factor, s.Until, reason = 0, stepped+int64(duration(e.pause)), Paused
+		s.Factor = 0
+		s.Until = stepped + int64(duration(e.pause))
+		reason = Paused
 	} else if reason == Paused || reason == Unlimited {
 		reason = Throttling
 	}
@@ -151,7 +153,9 @@ func (e *Estimator) Step(sums *Sums, set Settings) {
 	}
 	e.cut, e.reason = One-clamp(factor, set.minFactor(), One), int64(best.reason)
 	if e.cut == 0 || s.Limit <= 0 || best.rate >= s.Limit {
-		e.cut, e.cutFor, e.growth = 0, 0, 0
+		e.cut = 0
+		e.cutFor = 0
+		e.growth = 0
 	}
 	e.length, e.written = s.length.Microseconds(), 0
 	if e.cut > 0 {

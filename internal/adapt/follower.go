@@ -85,7 +85,9 @@ func (d *decision) take(sums *Sums, set Settings, author int64) {
 	if wasCalm && e.phase == draining {
 		steps = 4
 	}
-	d.step, d.responses, d.author = (d.step+steps)&stepMask, min(sums.responses(), maxField), author
+	d.step = (d.step + steps) & stepMask
+	d.responses = min(sums.responses(), maxField)
+	d.author = author
 }
 
 func (d *decision) supersedes(old *decision) bool {

@@ -9,7 +9,9 @@ import (
 func stepAt(e *Estimator, sent, refused int64, preferred preferredCounts) (rate int64) {
 	set := Settings{Limit: 400 * One}
 	sums := Sums{length: time.Second, sent: sent * One, served: (sent - refused) * One, throttled: refused * One, preferred: preferred}
-	sums.counts[begun], sums.counts[served], sums.counts[throttled] = sent, sent-refused, refused
+	sums.counts[begun] = sent
+	sums.counts[served] = sent - refused
+	sums.counts[throttled] = refused
 	sums.counts[servedCost] = sent - refused
 	e.Step(&sums, set)
 	return Scale(400, e.factor(set))

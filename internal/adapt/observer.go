@@ -89,7 +89,9 @@ func (o *Observer) Admitted(requests int64) {
 
 // End counts how a request ended.
 func (o *Observer) End(out Outcome) {
-	cost, ours, other := clamp(out.Cost, 1, maxStated), out.Signals.Requests, out.Signals.Tokens
+	cost := clamp(out.Cost, 1, maxStated)
+	ours := out.Signals.Requests
+	other := out.Signals.Tokens
 	if o.tokens {
 		ours, other = other, ours
 	}
@@ -163,7 +165,9 @@ func (q Quota) spent() bool { return q.Known && q.Remaining <= q.Limit/10 }
 
 // covers reports whether a quota from the response headers applies to all of the budget's traffic.
 func (o *Observer) covers(q Quota, out *Outcome) bool {
-	q.Limit, q.Remaining, q.Reset = clamp(q.Limit, 0, maxStated), clamp(q.Remaining, 0, maxStated), clamp(q.Reset, 0, maxReset)
+	q.Limit = clamp(q.Limit, 0, maxStated)
+	q.Remaining = clamp(q.Remaining, 0, maxStated)
+	q.Reset = clamp(q.Reset, 0, maxReset)
 	after := Mark{ended: o.responses.ended, served: o.responses.served + o.inFlight}
 	return o.coverage.covers(&statement{
 		reference: reference{Quota: q, sent: o.now - int64(clamp(out.Latency, 0, longest)), answered: o.now, after: after},
@@ -261,7 +265,8 @@ func (o *Observer) read(now int64, r *Report) (minLatency time.Duration) {
 	if o.coverage.contradicted(now) {
 		r.partial = 1
 	}
-	minLatency, o.minLatency = o.minLatency, 0
+	minLatency = o.minLatency
+	o.minLatency = 0
 	return minLatency
 }
 

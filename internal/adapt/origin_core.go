@@ -25,7 +25,9 @@ func (o *Origin) CountBy(admitted func() int64) { o.admitted = admitted }
 func (o *Origin) Observe(observer *Observer) {
 	o.observer.Store(observer)
 	o.unobserved.Store(false)
-	o.counted.admitted, o.counted.calls, o.counted.paid = o.admitted(), o.calls.Load(), o.paid.Load()
+	o.counted.admitted = o.admitted()
+	o.counted.calls = o.calls.Load()
+	o.counted.paid = o.paid.Load()
 }
 
 // Tally reports to the observer how many requests were admitted since the last call. Frontends that

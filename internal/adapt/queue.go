@@ -60,7 +60,12 @@ type queueState struct {
 	lastServed            int64
 }
 
-func (e *Estimator) enter(phase int64) { e.phase, e.steps, e.rising, e.highSteps = phase, 0, 0, 0 }
+func (e *Estimator) enter(phase int64) {
+	e.phase = phase
+	e.steps = 0
+	e.rising = 0
+	e.highSteps = 0
+}
 
 // tolerated returns the delay above the baseline at which latency counts as high.
 func (e *Estimator) tolerated(s *step) time.Duration {
@@ -103,7 +108,9 @@ func (e *Estimator) queueRule(s *step) (p proposal) {
 	case maintaining:
 		p = e.maintain(s)
 	}
-	e.latency, e.lastMinLatency, e.lastServed = s.latency().Microseconds(), s.fastestLatency().Microseconds(), min(s.served, maxField)
+	e.latency = s.latency().Microseconds()
+	e.lastMinLatency = s.fastestLatency().Microseconds()
+	e.lastServed = min(s.served, maxField)
 	return p
 }
 
@@ -145,7 +152,9 @@ func (e *Estimator) watch(s *step) proposal {
 		e.updateBaseline(s)
 		return proposal{}
 	}
-	e.before, e.suspect, e.growth = e.factor(s.Settings), min(e.latency, s.latency().Microseconds()), 0
+	e.before = e.factor(s.Settings)
+	e.suspect = min(e.latency, s.latency().Microseconds())
+	e.growth = 0
 	// When traffic falls, the remaining responses are the slow ones from earlier steps, so they are
 	// no sign of a queue.
 	e.highSteps, e.steps = e.highSteps+1, min(e.steps+s.length.Microseconds(), maxField)
@@ -203,7 +212,9 @@ func (e *Estimator) try(s *step) proposal {
 // latency became high.
 func (e *Estimator) acceptLatency(s *step, trust time.Duration) proposal {
 	e.enter(calm)
-	e.baseline, e.floor, e.trusted = s.latency().Microseconds(), s.fastestLatency().Microseconds(), min(max(trust, minTrust).Microseconds(), maxField)
+	e.baseline = s.latency().Microseconds()
+	e.floor = s.fastestLatency().Microseconds()
+	e.trusted = min(max(trust, minTrust).Microseconds(), maxField)
 	return proposal{Scale(s.Limit, min(e.before, One)), Recovering}
 }
 

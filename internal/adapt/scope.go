@@ -40,7 +40,9 @@ func (r *Request) Scope() (s Scope) {
 	if r.Client.Is6() {
 		clear(address[8:]) // one site owns an entire /64
 	}
-	s[byTenant], s[byKey], s[byModel] = hash(0, r.Tenant), hash(0, r.Key), hash(0, r.Model)
+	s[byTenant] = hash(0, r.Tenant)
+	s[byKey] = hash(0, r.Key)
+	s[byModel] = hash(0, r.Model)
 	s[byClient], s[byPath] = hash(0, string(address[:])), hash(0, r.Path)
 	s[byRoute] = hash(hash(0, r.Method), r.Host)
 	for segment := range strings.SplitSeq(r.Path, "/") {

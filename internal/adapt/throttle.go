@@ -146,7 +146,9 @@ func (e *Estimator) beyondBackground(n, all int64) int64 {
 func (e *Estimator) isBackground(s *step) bool {
 	accepted := min(s.accepted, s.rate, maxField)
 	if e.runAccepted == 0 || e.throttled > maxBackground {
-		e.runAccepted, e.runFalls, e.runThrottled = accepted, 0, e.throttled
+		e.runAccepted = accepted
+		e.runFalls = 0
+		e.runThrottled = e.throttled
 		return false
 	}
 	e.runThrottled = (3*e.runThrottled + e.throttled) / 4
@@ -155,7 +157,9 @@ func (e *Estimator) isBackground(s *step) bool {
 	case e.runFalls == 0:
 		e.runAccepted, e.runFalls = accepted, 1
 	default:
-		e.background, e.runAccepted, e.accepted = min(e.runThrottled, maxBackground), 0, 0
+		e.background = min(e.runThrottled, maxBackground)
+		e.runAccepted = 0
+		e.accepted = 0
 		return true
 	}
 	return false
@@ -178,6 +182,8 @@ func (e *Estimator) pauseRule(s *step) (proposal, bool) {
 		wait < time.Second || s.callers.someSpared(true) {
 		return proposal{}, false
 	}
-	e.pause, e.unpaused, e.resume = wait.Microseconds(), wait.Microseconds(), e.factor(s.Settings)/2
+	e.pause = wait.Microseconds()
+	e.unpaused = wait.Microseconds()
+	e.resume = e.factor(s.Settings) / 2
 	return proposal{0, Paused}, true
 }

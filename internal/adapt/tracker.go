@@ -67,10 +67,14 @@ func (t *Tracker) Tick(now int64, y Tally, set Settings) {
 	f, e := t.follower, &t.follower.decision.estimator
 	t.count(y)
 	if t.opened != f.opened {
-		t.all, t.reported, t.opened = 0, 0, f.opened
+		t.all = 0
+		t.reported = 0
+		t.opened = f.opened
 	}
 	t.all, t.reported = min(t.all+y.Load, maxValue), min(t.reported+y.Reported, maxValue)
-	set.slack, set.trialDelay, set.weight = max(y.Slack, 1), trackTrialDelay, ratio(t.all, t.reported)
+	set.slack = max(y.Slack, 1)
+	set.trialDelay = trackTrialDelay
+	set.weight = ratio(t.all, t.reported)
 	delay := y.Least - duration(e.floor)
 	set.hurry = y.Timed > 0 && e.phase == calm && e.baseline > 0 && delay > y.Slack/2 && e.highSteps <= 2*risingSteps
 

@@ -35,7 +35,9 @@ func (w *throttleWatch) Throttled(units int64) {
 // small for an alarm.
 func (w *throttleWatch) Tick(now, admitted int64) (fraction, since int64) {
 	if !w.started || admitted < w.admitted {
-		w.started, w.from, w.admitted = true, now, admitted
+		w.started = true
+		w.from = now
+		w.admitted = admitted
 	}
 	// At a low rate, the interval is extended until it has enough samples.
 	if age := time.Duration(now - w.from); age >= watchLasts || age >= watchStep && (w.throttled.Load() == 0 || w.throttled.Load() >= watchThrottles) {

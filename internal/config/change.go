@@ -43,7 +43,10 @@ func (k *checker) change(roster []Node) {
 	}
 	k.c.droppedCosts, k.c.droppedRateLimit = k.c.frontendCosts(), k.c.HasRateLimit()
 	k.c.droppedLimitAPI = k.c.LimitAPI != nil
-	k.c.Listeners, k.c.Envoy, k.c.LimitAPI = nil, nil, nil // frontends are per node, and no part of a change
+	// Frontends are per node, and no part of a change.
+	k.c.Listeners = nil
+	k.c.Envoy = nil
+	k.c.LimitAPI = nil
 	if k.Given("cluster.name") {
 		k.name("cluster.name", k.c.Cluster.Name)
 	}

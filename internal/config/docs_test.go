@@ -108,7 +108,11 @@ func TestTheExampleSetsDefaults(t *testing.T) {
 	d.Gossip.Seeds, d.Gossip.Keys = c.Gossip.Seeds, c.Gossip.Keys
 	d.Admin.Hosts = []string{} // none, written as []
 	d.KeyLimits, d.secretSources = c.KeyLimits, c.secretSources
-	d.Nodes, d.Budgets, d.Listeners, d.Envoy, d.warnings = c.Nodes, c.Budgets, c.Listeners, c.Envoy, c.warnings
+	d.Nodes = c.Nodes
+	d.Budgets = c.Budgets
+	d.Listeners = c.Listeners
+	d.Envoy = c.Envoy
+	d.warnings = c.warnings
 	if diff := cmp.Diff(d, c, compareAddresses(), cmp.AllowUnexported(Config{}, Backend{})); diff != "" {
 		t.Error(diff)
 	}

@@ -122,7 +122,9 @@ func nonEmptyPaths(pairs ...string) (paths []string) {
 // tenantWiring warns about mismatches between the budgets' tenant settings and the tenants that the
 // frontends identify.
 func (d *linter) tenantWiring() {
-	ways, tenants, named := d.c.chargePaths(), map[Target]*Tenants{}, map[Target]naming{}
+	ways := d.c.chargePaths()
+	tenants := map[Target]*Tenants{}
+	named := map[Target]naming{}
 	for _, w := range ways {
 		named[w.Target] = max(named[w.Target], w.naming)
 	}

@@ -59,7 +59,8 @@ func (c *Config) PriceList(table *pricing.Table) *pricing.List {
 	} else if d != nil {
 		if like := l.Lookup(d.Like); like != nil {
 			unnamed := *like
-			unnamed.Name, l.Default = "", &unnamed
+			l.Default = &unnamed
+			unnamed.Name = ""
 		}
 	}
 	return l

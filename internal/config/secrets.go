@@ -46,7 +46,8 @@ func (c *Config) Secrets() (Secrets, error) {
 	}
 	tokens := func(field, file string) []string {
 		found, warnings, fs := readTokens(field, file)
-		s.Warnings, faults = append(s.Warnings, warnings...), append(faults, fs...)
+		s.Warnings = append(s.Warnings, warnings...)
+		faults = append(faults, fs...)
 		return found
 	}
 	s.Tokens, s.ReadTokens = tokens("admin.token_file", c.Admin.TokenFile), tokens("admin.read_token_file", c.Admin.ReadTokenFile)

@@ -80,7 +80,9 @@ func (c *Config) Summary() *Summary {
 		s.Budgets = append(s.Budgets, c.Budgets[i].summary(&spec))
 		s.Budgets[i].BurstSeconds, s.Budgets[i].Details = c.storedDuration(&c.Budgets[i]).Seconds(), c.budgetDetails(i)
 	}
-	s.KeyLimits, s.Prices, s.LimitAPI = c.keySummaries(), c.priceWords(), c.LimitAPI.summary()
+	s.KeyLimits = c.keySummaries()
+	s.Prices = c.priceWords()
+	s.LimitAPI = c.LimitAPI.summary()
 	if c.countAllowances() > 0 || c.anyKeyAmount(func(a policy.Amount) bool { return a.Calendar != "" }) || c.anyClass(func(t *Tenants) bool { return t.Fair }) {
 		s.Calendar = c.Cluster.calendarWords()
 	}

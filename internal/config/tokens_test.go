@@ -29,7 +29,9 @@ func TestEveryLineOfATokenFileCountsOrIsNamed(t *testing.T) {
 func TestAKeysTokenIsNoOtherToken(t *testing.T) {
 	const admin, read, keys, caller = "0123456789abcdef-1", "0123456789abcdef-2", "0123456789abcdef-3", "0123456789abcdef-4"
 	c := Default()
-	c.Admin.TokenFile, c.Admin.ReadTokenFile, c.LimitAPI = write(t, admin), write(t, read), &LimitAPI{TokenFile: write(t, caller)}
+	c.Admin.TokenFile = write(t, admin)
+	c.Admin.ReadTokenFile = write(t, read)
+	c.LimitAPI = &LimitAPI{TokenFile: write(t, caller)}
 	for _, token := range []string{admin, read, keys, caller} {
 		c.Admin.KeysTokenFile = write(t, token)
 		if s, err := c.Secrets(); slices.Equal(s.KeysTokens, []string{token}) != (token == keys) {

@@ -143,7 +143,8 @@ func (b *Budget) limitedTenants() (list []*limitedTenant) {
 				t.limit = Limit{Amount: Amount{Rate: epoch.BlockedRate}}
 			}
 			if byName[n.Name] == nil {
-				byName[n.Name], list = t, append(list, t)
+				byName[n.Name] = t
+				list = append(list, t)
 			}
 			first := byName[n.Name]
 			first.classes = append(first.classes, class.Name)

@@ -104,10 +104,14 @@ func ParseAmount(s string) (Amount, error) {
 // scale / divisor. whole is the entire text, for messages.
 func unitOf(word, whole string) (unit Unit, scale, divisor int64, err error) {
 	written := word
-	unit, divisor, word = Requests, 1, plainUnit(word)
+	unit = Requests
+	divisor = 1
+	word = plainUnit(word)
 	switch named := namedUnit.FindStringSubmatch(word); {
 	case strings.HasSuffix(word, "bit"):
-		unit, divisor, word = Bytes, 8, strings.TrimSuffix(word, "bit")
+		unit = Bytes
+		divisor = 8
+		word = strings.TrimSuffix(word, "bit")
 	case strings.HasSuffix(word, "B"):
 		unit, word = Bytes, strings.TrimSuffix(word, "B")
 	case requestWord.MatchString(word):

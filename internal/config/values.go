@@ -84,7 +84,9 @@ func ValuesOf(name string, data []byte, env []string) (Values, error) {
 	if !strings.Contains(string(data), "${") {
 		return nil, nil
 	}
-	values, local, r := Values{}, localSources(env), newReport(name)
+	values := Values{}
+	local := localSources(env)
+	r := newReport(name)
 	r.Sources = yamlfile.Sources{Needed: isClusterWide, Read: func(source string) (_ string, err error) {
 		values[source], err = local.Read(source)
 		return values[source], err

@@ -30,9 +30,13 @@ func (c *Config) warnSize(warnf func(string, ...any)) {
 		own := len(c.Budgets[i].limitedTenants()) // each tenant limit is a budget with one class
 		budgets, classes = budgets+1+own, classes+max(len(c.Budgets[i].Classes), 1)+own
 	}
-	what, n, most := "budgets", budgets, maxNodeBudgets
+	what := "budgets"
+	n := budgets
+	most := maxNodeBudgets
 	if nodes*n <= most {
-		what, n, most = "classes", classes, maxNodeClasses
+		what = "classes"
+		n = classes
+		most = maxNodeClasses
 	}
 	if budgets > len(c.Budgets) {
 		what += " (tenants with a limit count too)"

@@ -79,9 +79,12 @@ func (s *AdaptiveBudgets) replace(now int64, rec *epoch.Record, budgets []*share
 		}
 		if at := slices.IndexFunc(before, same); at >= 0 {
 			o := before[at]
-			s.budgets, before = append(s.budgets, o), slices.Delete(before, at, at+1)
+			s.budgets = append(s.budgets, o)
+			before = slices.Delete(before, at, at+1)
 			set := o.settings()
-			o.budget, set.Written, set.Min = b, int64(b.Doc.Spec.Budget), b.Adapt.MinPPM
+			o.budget = b
+			set.Written = int64(b.Doc.Spec.Budget)
+			set.Min = b.Adapt.MinPPM
 			s.enforce(o, o.follower.State(now, set))
 		} else {
 			o := s.newBudget(now, b)

@@ -47,7 +47,8 @@ func (g *quotaGuard) reserveKnown(now int64, former map[string]FormerQuotas, ttl
 		f := former[b.Name]
 		f.Delegated = max(0, min(f.Delegated, g.node.Base(b.Index)))
 		f.Own = max(0, min(f.Own, f.Delegated))
-		r.former[b.Name], own[b.Name] = f, f.Own
+		r.former[b.Name] = f
+		own[b.Name] = f.Own
 		b.Limiter.Reserve(now, f.Delegated, r.until)
 	}
 	g.resumed = r

@@ -44,7 +44,9 @@ func variedBudgets() *epoch.Document {
 	d := documentWith(3, 18)()
 	for i := range d.Budgets {
 		b := &d.Budgets[i]
-		b.Spec.Budget, b.Spec.Classes, b.Revocable = 120*allocator.Unit, slices.Clone(b.Spec.Classes), i%2 == 0
+		b.Spec.Budget = 120 * allocator.Unit
+		b.Spec.Classes = slices.Clone(b.Spec.Classes)
+		b.Revocable = i%2 == 0
 		b.Spec.Classes[0].Reservation, b.Spec.Classes[1].Reservation = 90*allocator.Unit, 30*allocator.Unit
 		switch i % 6 {
 		case 1:
@@ -204,7 +206,9 @@ func (b *testNode) restart() {
 	stored, dir, cfg := b.stored, ledger.NewDirectory(), b.core.cfg
 	rec, err := epoch.Decode(stored.Epoch, stored.Body, dir)
 	if err == nil {
-		cfg.Inc, cfg.Bootstrap, cfg.Stored = b.core.Ledger().HighestOwn()+1, false, &stored
+		cfg.Inc = b.core.Ledger().HighestOwn() + 1
+		cfg.Bootstrap = false
+		cfg.Stored = &stored
 		b.core.Retire(b.p.now)
 		b.core, err = New(cfg, b, dir, rec.Epoch, rec.Doc, b.p.now)
 	}
@@ -267,7 +271,9 @@ func TestAFloodCausesNoWorkForAThousandIdleBudgets(t *testing.T) {
 			// counts of the flood, and pass them to the missing allocator.
 			for _, budget := range b.core.Budgets() {
 				if budget.Asleep() {
-					budget.Alloc, budget.Plane, budget.Limiter = nil, nil, p.boxes[0].core.Budgets()[flooded].Limiter
+					budget.Alloc = nil
+					budget.Plane = nil
+					budget.Limiter = p.boxes[0].core.Budgets()[flooded].Limiter
 				}
 			}
 		}

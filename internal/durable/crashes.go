@@ -152,7 +152,9 @@ func (t *tracker) extendCrash(now time.Time, g Gap) {
 	}
 	for name, p := range t.peers {
 		if s := p.observation(name, g.Kind); s != nil && strings.HasPrefix(g.ID, crashIDPrefix(name)) && !s.continues(g.Missing[0]) {
-			g.To, g.Missing, g.Fatal = later(now, g.To.Add(time.Millisecond)), nil, 0
+			g.To = later(now, g.To.Add(time.Millisecond))
+			g.Missing = nil
+			g.Fatal = 0
 			t.gaps.add(g)
 			return
 		}

@@ -126,7 +126,9 @@ func (d *Driver) Load(kinds ...Kind) error {
 		for _, g := range before.gaps {
 			t.gaps.add(g)
 		}
-		d.tracker, d.kinds, d.quickUntil = t, kinds, now.Add(discoveryTime)
+		d.tracker = t
+		d.kinds = kinds
+		d.quickUntil = now.Add(discoveryTime)
 	})
 	if damaged != nil {
 		d.Report(Gap{
@@ -255,7 +257,9 @@ func (d *Driver) step() (active bool) {
 		}
 		// Send up to half a step early, since timers are not exact.
 		if r := t.report(now); d.reportAt.Sub(now) < stepEvery/2 || r.differs(d.lastReport) || len(view.Live) > d.lastLive {
-			d.reportAt, d.lastReport, packet = now.Add(reportEvery(len(view.Live))), r, encode(reportMessage, r)
+			d.reportAt = now.Add(reportEvery(len(view.Live)))
+			d.lastReport = r
+			packet = encode(reportMessage, r)
 		}
 		d.lastLive = len(view.Live)
 	})
@@ -354,7 +358,8 @@ func (d *Driver) HandOver() {
 		for i, k := range t.kinds {
 			d.handedOver(t, k, errs[i], saved)
 		}
-		t.stage, gaps = left, slices.Clone(t.gaps)
+		t.stage = left
+		gaps = slices.Clone(t.gaps)
 	})
 	for _, name := range live {
 		d.sendGaps(name, gaps)

@@ -29,7 +29,9 @@ type gapLog []Gap
 // disk or the wire does not change it.
 func normalized(g Gap) Gap {
 	cut := func(s string, limit int) string { return strings.ToValidUTF8(s[:min(len(s), limit)], "") }
-	g.ID, g.Kind, g.Cause = cut(g.ID, maxName), cut(g.Kind, maxName), cut(g.Cause, maxCause)
+	g.ID = cut(g.ID, maxName)
+	g.Kind = cut(g.Kind, maxName)
+	g.Cause = cut(g.Cause, maxCause)
 	for _, t := range []*time.Time{&g.From, &g.To, &g.Expires, &g.Accepted, &g.Recovered} {
 		switch {
 		case t.Year() < 1970:
@@ -72,7 +74,9 @@ func mergeGaps(a, b Gap) Gap {
 		a, b = b, a
 	}
 	a.From, a.Crash = earlier(a.From, b.From), a.Crash || b.Crash
-	a.Expires, a.Accepted, a.Recovered = later(a.Expires, b.Expires), later(a.Accepted, b.Accepted), later(a.Recovered, b.Recovered)
+	a.Expires = later(a.Expires, b.Expires)
+	a.Accepted = later(a.Accepted, b.Accepted)
+	a.Recovered = later(a.Recovered, b.Recovered)
 	return a
 }
 

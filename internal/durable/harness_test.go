@@ -71,7 +71,10 @@ func (k *fileKind) Progress() Progress {
 		p.Until, p.Expected = time.Time{}, true
 	}
 	if k.billed {
-		p.Billed, p.Copied, p.HandedOver, p.Flushed = true, k.hasPeers(), k.moved.Load(), k.moved.Load()
+		p.Billed = true
+		p.Copied = k.hasPeers()
+		p.HandedOver = k.moved.Load()
+		p.Flushed = k.moved.Load()
 	}
 	if k.waiting.Load() {
 		p.Waiting = "fetching"

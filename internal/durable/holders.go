@@ -88,9 +88,16 @@ func (h *holders) observe(now time.Time, s *observation) {
 	for i := range h.list {
 		switch x := &h.list[i]; {
 		case s.continues(x.Copy) && (s.lacksEndOf(x.Copy) || !x.Unsaved.IsZero()):
-			x.Node, x.Unsaved, x.restartedAs, x.replaced = s.node, cmp.Or(x.Unsaved, s.unsaved), s.started, false
+			x.Node = s.node
+			x.Unsaved = cmp.Or(x.Unsaved, s.unsaved)
+			x.restartedAs = s.started
+			x.replaced = false
 		case s.continues(x.Copy):
-			x.Node, x.Version, x.lastSeen, x.replaced, listed = s.node, max(x.Version, s.Version), now, false, true
+			x.Node = s.node
+			x.Version = max(x.Version, s.Version)
+			x.lastSeen = now
+			x.replaced = false
+			listed = true
 		case x.Node == s.node:
 			x.replaced = true
 		}
@@ -101,7 +108,8 @@ func (h *holders) observe(now time.Time, s *observation) {
 	i := slices.IndexFunc(h.candidates, func(x holder) bool { return x.Node == s.node })
 	wanted := !listed && s.holds && !s.handedOver
 	if i >= 0 && (!wanted || !s.continues(h.candidates[i].Copy)) {
-		h.candidates, i = slices.Delete(h.candidates, i, i+1), -1
+		h.candidates = slices.Delete(h.candidates, i, i+1)
+		i = -1
 	}
 	if wanted && i < 0 {
 		h.candidates = append(h.candidates, holder{Node: s.node, Copy: s.Copy, lastSeen: now, caughtUp: now})

@@ -75,7 +75,9 @@ type trackedKind struct {
 func newTracker(now time.Time, self string, m *manifest) *tracker {
 	t := &tracker{self: self, began: now, loaded: m.Version, started: max(now.UnixMilli(), m.Version+1), peers: map[string]receivedReport{}}
 	t.senders = map[string]sender{}
-	t.version, t.since, t.silence = t.loaded, cmp.Or(m.Since, now.UnixMilli()), silentReports*reportEvery(0)
+	t.version = t.loaded
+	t.since = cmp.Or(m.Since, now.UnixMilli())
+	t.silence = silentReports * reportEvery(0)
 	for _, g := range m.Gaps {
 		t.gaps.add(g)
 	}
@@ -129,7 +131,10 @@ func (t *tracker) loadLists(k *trackedKind, saved manifestKind) {
 	if k.origin == 0 && len(k.list) > 0 {
 		k.origin = t.since // all nodes of an older release agree on that
 	}
-	k.returned, k.whole, k.copied, k.savedAt = saved.HandedOver, saved.Whole, t.began, t.began
+	k.returned = saved.HandedOver
+	k.whole = saved.Whole
+	k.copied = t.began
+	k.savedAt = t.began
 	beforeStart := t.began.Add(-time.Nanosecond)
 	for i, x := range k.list {
 		k.list[i].lastSeen, k.list[i].saved = beforeStart, true
@@ -362,7 +367,9 @@ func (t *tracker) manifest(now time.Time, cluster string) *manifest {
 			HandedOver: k.returned && !slices.ContainsFunc(k.list, func(x holder) bool { return x.Node == t.self }),
 		}
 		if next := t.successors(k); len(next) > 0 {
-			x.Holders, x.HandedOver, x.Writers = next, true, nil
+			x.Holders = next
+			x.HandedOver = true
+			x.Writers = nil
 		}
 		if x.HandedOver {
 			x.Whole = earlier(k.whole, cmp.Or(x.Unsaved, Forever))

@@ -95,7 +95,10 @@ func (t *tracker) recoverGaps(now time.Time) {
 		i := slices.IndexFunc(t.kinds, func(k *trackedKind) bool { return k.Name == g.Kind })
 		if i >= 0 && len(lost) >= g.Fatal && !g.Crash {
 			rest := t.gapOf(t.kinds[i], lost, g.Fatal)
-			rest.From, rest.To, rest.Expires, rest.Accepted = earlier(cmp.Or(g.From, rest.From), rest.From), g.To, g.Expires, g.Accepted
+			rest.From = earlier(cmp.Or(g.From, rest.From), rest.From)
+			rest.To = g.To
+			rest.Expires = g.Expires
+			rest.Accepted = g.Accepted
 			t.gaps.add(rest)
 		}
 	}

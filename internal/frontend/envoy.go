@@ -86,7 +86,9 @@ func (d *envoyFrontend) prepare(c *config.Envoy, at int) (r renewal, err error) 
 			limits.follow(c.RateLimit)
 		}
 		d.limits = limits
-		d.cfg, d.rates, d.quota = *c, rates, quotas
+		d.cfg = *c
+		d.rates = rates
+		d.quota = quotas
 		if rates != nil {
 			rates.Swap(service)
 		}

@@ -194,7 +194,11 @@ func (m *Manager) apply(cfg *config.Config) error {
 	if hasAPITokens(m.cfg) && !hasAPITokens(cfg) {
 		m.apiTokens.Store(nil) // or they would be valid again if a later token file is unreadable
 	}
-	m.cfg, m.listeners, m.envoys, m.jsons, m.apis = cfg, listeners, envoys, jsons, apis
+	m.cfg = cfg
+	m.listeners = listeners
+	m.envoys = envoys
+	m.jsons = jsons
+	m.apis = apis
 	for _, gone := range e.do(m.start) {
 		m.retire(gone)
 	}

@@ -73,7 +73,10 @@ func (d *listener) prepare(l *config.Listener, at int) (renewal, error) {
 		return renewal{}, fmt.Errorf("node: listener %q: %w", l.Name, err)
 	}
 	r := renewal{restart: "TLS, limits, proxies or mode", discard: g.Close, commit: func() {
-		d.cfg, d.keys, d.keepsBodies, d.page = *l, keys, gc.KeepsBodies(), gc.RefusalHTML
+		d.cfg = *l
+		d.keys = keys
+		d.keepsBodies = gc.KeepsBodies()
+		d.page = gc.RefusalHTML
 		d.gate.Store(g)
 		if before != nil {
 			before.Close()

@@ -55,7 +55,9 @@ func (e *changeSet) planPrices(cfg *config.Config) error {
 	e.steps = append(e.steps, func(starter) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.cfg, p.watch, p.problem = cfg, watch, problem
+		p.cfg = cfg
+		p.watch = watch
+		p.problem = problem
 		p.setLocked(table)
 		if watch != nil && len(p.fileNamed) == 0 {
 			p.fileNamed <- struct{}{}
@@ -72,7 +74,8 @@ func (p *prices) setLocked(table *pricing.Table) {
 		// The digest is compared between nodes. The providers here are derived from this node's
 		// backends, which may differ between nodes on purpose, so exclude them.
 		written := *list
-		written.Providers, list = nil, &written
+		list = &written
+		written.Providers = nil
 	}
 	p.digest = list.Digest()
 }

@@ -80,7 +80,8 @@ func (s *steeringWorkers) follow(cfg *config.Config, listeners []*frontend[*list
 		}
 		s.listeners = append(s.listeners, steeredListener(cfg, l, g.Routes()))
 		for _, e := range exporters(l, g.Routes()) {
-			s.exporters, workers = append(s.exporters, e), append(workers, e)
+			s.exporters = append(s.exporters, e)
+			workers = append(workers, e)
 		}
 	}
 	select {
@@ -96,7 +97,10 @@ func prober(l *config.Listener, g *gate.Gate) *gate.Prober {
 	// need the probes' latency measurements.
 	p.Always = l.Probe != nil || l.Steering.On() && (l.ExportWeights != nil || l.Sticky != nil)
 	if c := l.Probe; c != nil {
-		p.Path, p.Interval, p.Host, p.Headers = c.Path, c.Interval, c.Host, c.Headers
+		p.Path = c.Path
+		p.Interval = c.Interval
+		p.Host = c.Host
+		p.Headers = c.Headers
 	}
 	return p
 }

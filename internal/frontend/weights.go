@@ -69,7 +69,9 @@ func (e *weightExporter) Run(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
-		weights, anyUp, lost := e.Weights(), false, false
+		weights := e.Weights()
+		anyUp := false
+		lost := false
 		for j, w := range weights {
 			anyUp, lost = anyUp || w > 0, lost || w == 0 && servers[j].Weight > 0
 		}

@@ -85,7 +85,9 @@ type haproxyWeights struct{ Network, Address, Backend string }
 func (h haproxyWeights) Apply(ctx context.Context, servers []weightedServer) error {
 	var raise, lower []string
 	for _, s := range servers {
-		name, have, want := h.Backend+"/"+s.Name, 0, s.scaled(256)
+		name := h.Backend + "/" + s.Name
+		have := 0
+		want := s.scaled(256)
 		reply, err := h.command(ctx, "get weight "+name)
 		if err != nil {
 			return err

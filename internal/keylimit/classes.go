@@ -87,7 +87,8 @@ func (c *Counter) classRefuses(charges []Charge) (refused bool) {
 		ch.Verdict = replication.Unknown()
 		if ch.InClass() && !ch.Entry.Shadow {
 			if v, no := c.core.RefuseClass(now, &ch.Request, ch.classRule(), ch.claim); no {
-				ch.Verdict, refused = v, true
+				ch.Verdict = v
+				refused = true
 			}
 		}
 	}

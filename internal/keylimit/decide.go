@@ -127,7 +127,8 @@ func (c *Counter) probeLocked(ctx context.Context, now int64, charges []Charge) 
 		if ch := &charges[i]; ch.Remaining < 0 && !ch.Entry.Shadow {
 			var decided bool
 			ch.Verdict, decided = c.core.Probe(now, &ch.Request)
-			ch.pending, waits = !decided, waits || !decided
+			ch.pending = !decided
+			waits = waits || !decided
 		}
 	}
 	if waits {
@@ -212,7 +213,9 @@ func (c *Counter) awaitLocked(ctx context.Context, now int64, charges []Charge, 
 			if !completed {
 				c.endWaitLocked(ctx, ch, &w.slots[i].Waiter, probe)
 			}
-			ch.Verdict, ch.paid, ch.pending = w.slots[i].verdict, w.slots[i].verdict.OK && !probe, false
+			ch.Verdict = w.slots[i].verdict
+			ch.paid = w.slots[i].verdict.OK && !probe
+			ch.pending = false
 			if ch.paid {
 				c.addTotalLocked(&ch.Rule, ch.Cost)
 			}

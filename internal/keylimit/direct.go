@@ -69,7 +69,9 @@ func mergeDirect(a, b *directState) *directState {
 		return b
 	}
 	if b != nil {
-		a.banID, a.ban, a.ttl = max(a.banID, b.banID), max(a.ban, b.ban), max(a.ttl, b.ttl)
+		a.banID = max(a.banID, b.banID)
+		a.ban = max(a.ban, b.ban)
+		a.ttl = max(a.ttl, b.ttl)
 	}
 	return a
 }
@@ -104,7 +106,10 @@ func (m *command) accepts(key, id uint64) bool {
 
 func newCommand(op wire.Op, key uint64) *command {
 	m := &command{}
-	m.Op, m.Key, m.Parts, m.charges = op, key, m.firstPart[:0], m.firstCharge[:0]
+	m.Op = op
+	m.Key = key
+	m.Parts = m.firstPart[:0]
+	m.charges = m.firstCharge[:0]
 	return m
 }
 
@@ -132,7 +137,9 @@ func commandsFor(op wire.Op, charges []Charge, selected func(*Charge) bool) (com
 func (ch *Charge) part() wire.Part {
 	p := wire.Part{ID: ch.ID, Rule: ch.debtRule(), Cost: ch.Cost, Tag: ch.Tag}
 	if d := ch.direct; d != nil {
-		p.Concurrent, p.TTL, p.Ticket = d.slot, d.ttl, d.ticket
+		p.Concurrent = d.slot
+		p.TTL = d.ttl
+		p.Ticket = d.ticket
 		if d.slot {
 			p.Cost = min(p.Cost, 1)
 			p.TTL *= time.Duration(p.Cost)
@@ -181,7 +188,8 @@ func (c *Counter) run(ctx context.Context, commands []*command, maxWait time.Dur
 			c.core.GiveUp(c.nowLocked(), &m.Call)
 		}
 	}
-	waiting, w.open = false, 0
+	waiting = false
+	w.open = 0
 	if len(w.done) > 0 {
 		<-w.done
 	}
@@ -210,9 +218,13 @@ func (m *command) apply() {
 		}
 		switch v := m.verdict(i); {
 		case !ch.Rule.Strict:
-			ch.Verdict, ch.paid, ch.pending = v, taken, false
+			ch.Verdict = v
+			ch.paid = taken
+			ch.pending = false
 		case m.Op == wire.Take && !v.OK, !ch.OK && ch.Cause == wire.Spent && v.Cause == wire.Held:
-			ch.OK, ch.Cause, ch.Retry = false, v.Cause, v.Retry
+			ch.OK = false
+			ch.Cause = v.Cause
+			ch.Retry = v.Retry
 		case !ch.OK && ch.Cause == wire.Spent && ch.wantsReservation() && v.OK && m.result != nil: // a call has ended since the refusal
 			ch.Cause, ch.Retry = wire.Held, replication.HeldRetry
 		}
@@ -310,7 +322,9 @@ func (c *Counter) refundDirect(ctx context.Context, charges []Charge, maxWait ti
 	for _, m := range commands {
 		for _, ch := range m.charges {
 			ch.Remaining = min(ch.Remaining+ch.Cost, ch.Rule.Capacity())
-			ch.Cost, ch.paid, ch.direct.ticket = 0, false, count.Ticket{}
+			ch.Cost = 0
+			ch.paid = false
+			ch.direct.ticket = count.Ticket{}
 		}
 	}
 	c.run(ctx, commands, maxWait)

@@ -80,7 +80,11 @@ func (l *Limits) correctParts(ctx context.Context, parts []heldPart, receipt uin
 			byCommand.parts = append(byCommand.parts, p)
 		} else if p.Actual != p.Cost && (keep == 0 || l.winsVote(ctx, &p.Part, receipt)) {
 			ch := Charge{Entry: &Entry{env: l.env}, paid: true, renewed: true}
-			ch.ID, ch.Rule, ch.Cost, ch.Tag, ch.Amount.Calendar = p.ID, p.Rule, p.Cost, p.Tag, p.calendar
+			ch.ID = p.ID
+			ch.Rule = p.Rule
+			ch.Cost = p.Cost
+			ch.Tag = p.Tag
+			ch.Amount.Calendar = p.calendar
 			l.Correct(&ch, p.Actual)
 		}
 	}

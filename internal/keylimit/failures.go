@@ -65,7 +65,9 @@ func (c *Counter) banOnFailures(ctx context.Context, refused *command) {
 		return
 	}
 	for _, ch := range refused.charges {
-		ch.OK, ch.Cause, ch.Retry = false, wire.Banned, max(ch.Retry, check.Span)
+		ch.OK = false
+		ch.Cause = wire.Banned
+		ch.Retry = max(ch.Retry, check.Span)
 	}
 }
 

@@ -195,7 +195,11 @@ func (e *Entry) overrideUnderAll(key Key) (Override, bool) {
 	o, found := overrides.Find(key.ID)
 	//mutant:later-across-secrets set false
 	if isLater(former, formerStamp, o, stamp) {
-		o.Allowed, o.Unit, o.Ends, found, misplaced = former.Allowed, former.Unit, former.Ends, true, true
+		o.Allowed = former.Allowed
+		o.Unit = former.Unit
+		o.Ends = former.Ends
+		found = true
+		misplaced = true
 	}
 	if misplaced {
 		history.Move(e, key)

@@ -78,8 +78,12 @@ func (ch *Charge) addFormerBan() {
 	switch {
 	case !ch.mayBeBanned():
 	case ch.former.ban > 0:
-		ch.OK, ch.Cause, ch.Retry = false, wire.Banned, max(ch.Retry, ch.former.ban)
+		ch.OK = false
+		ch.Cause = wire.Banned
+		ch.Retry = max(ch.Retry, ch.former.ban)
 	case ch.OK:
-		ch.OK, ch.Cause, ch.Retry = false, wire.Unreachable, time.Second
+		ch.OK = false
+		ch.Cause = wire.Unreachable
+		ch.Retry = time.Second
 	}
 }

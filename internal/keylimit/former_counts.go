@@ -135,7 +135,9 @@ func withLoweredRules(charges []Charge, decide func(lowered []Charge, refused bo
 		ch := &charges[i]
 		refused = refused || ch.mayBeBanned() && !ch.Entry.Shadow
 		if v, fails := ch.refusedByFormerCounts(); fails {
-			ch.Verdict, ch.paid, ch.pending = v, false, false
+			ch.Verdict = v
+			ch.paid = false
+			ch.pending = false
 			refused = refused || ch.Refuses()
 			continue
 		}
@@ -145,7 +147,9 @@ func withLoweredRules(charges []Charge, decide func(lowered []Charge, refused bo
 	}
 	decide(lowered, refused)
 	for i, ch := range originals {
-		ch.Verdict, ch.paid, ch.pending = lowered[i].Verdict, lowered[i].paid, false
+		ch.Verdict = lowered[i].Verdict
+		ch.paid = lowered[i].paid
+		ch.pending = false
 		ch.addFormerToVerdict()
 	}
 	for i := range charges {
@@ -338,5 +342,7 @@ func (u *usageCache) put(now int64, ch *Charge) {
 	slot := &u[ch.ID>>1%uint64(len(u))]
 	slot.mu.Lock()
 	defer slot.mu.Unlock()
-	slot.id, slot.readAt, slot.usage = ch.ID, now, ch.former.usage
+	slot.id = ch.ID
+	slot.readAt = now
+	slot.usage = ch.former.usage
 }

@@ -187,7 +187,9 @@ func TestNoSlotLeaksWhenCallersHangUp(t *testing.T) {
 
 func TestOnlyFailedLoginsCount(t *testing.T) {
 	for _, l := range []policy.Limit{{}, {Sliding: true}, {Burst: 5}} {
-		l.Default.Amounts, l.CountStatus, l.Ban = []policy.Amount{{Units: 5, Period: 15 * time.Minute}}, []int{401}, time.Hour
+		l.Default.Amounts = []policy.Amount{{Units: 5, Period: 15 * time.Minute}}
+		l.CountStatus = []int{401}
+		l.Ban = time.Hour
 		onThree(t, []policy.Limit{l}, func(c threeNodes) {
 			for i := range 30 {
 				c.wantOpen(c.at(i).SettleStatus(c.Context(), c.parallel(1, 1, time.Second)[0], 200))
@@ -207,7 +209,9 @@ func TestOnlyFailedLoginsCount(t *testing.T) {
 
 func TestRuleBanOnFailures_OnlyKnownFailuresStartABan(t *testing.T) {
 	for _, l := range []policy.Limit{{}, {Sliding: true}, {Burst: 5}} {
-		l.Default.Amounts, l.CountStatus, l.Ban = []policy.Amount{{Units: 5, Period: 30 * time.Second}}, []int{401}, time.Hour
+		l.Default.Amounts = []policy.Amount{{Units: 5, Period: 30 * time.Second}}
+		l.CountStatus = []int{401}
+		l.Ban = time.Hour
 		onThree(t, []policy.Limit{l}, func(c threeNodes) {
 			want := func(cause wire.Cause) {
 				c.Helper()

@@ -102,7 +102,8 @@ func (e *Entry) PossibleCharges(key Key, reset uint64) (charges []Charge) {
 		e.addFormerCounts(amounts, key, allowed)
 		for _, ch := range amounts {
 			if !seen[ch.ID] {
-				seen[ch.ID], charges = true, append(charges, ch)
+				seen[ch.ID] = true
+				charges = append(charges, ch)
 			}
 		}
 	}

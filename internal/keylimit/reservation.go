@@ -140,7 +140,8 @@ type ticketPool []count.Ticket
 
 func (p *ticketPool) next() (t count.Ticket) {
 	if n := len(*p); n > 0 {
-		t, *p = (*p)[n-1], (*p)[:n-1]
+		t = (*p)[n-1]
+		*p = (*p)[:n-1]
 	}
 	if t.Tag == 0 || t.Generation > count.MaxGeneration/2 { // the other half lasts for months of renewals
 		t = count.Ticket{Tag: max(2, rand.Uint32()&^1)}
@@ -149,4 +150,7 @@ func (p *ticketPool) next() (t count.Ticket) {
 	return t
 }
 
-func (p *ticketPool) release(r *reservation) { *p, r.ticket = append(*p, r.ticket), count.Ticket{} }
+func (p *ticketPool) release(r *reservation) {
+	*p = append(*p, r.ticket)
+	r.ticket = count.Ticket{}
+}

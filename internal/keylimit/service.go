@@ -142,7 +142,9 @@ func NewLimits(limits []policy.Limit, s Environment) *Limits {
 	l := &Limits{Counter: s.Counter, env: s}
 	for _, limit := range limits {
 		e := &Entry{Limit: limit, Counts: s.Registry.Of(limit.Name), env: s, keys: map[uint64]*policy.Allowed{}, plans: map[string]*policy.Allowed{}}
-		e.unknownPlans, e.total, e.classes = s.Registry.UnknownPlans(limit.Name), totalNumber(&limit), classesOf(&limit)
+		e.unknownPlans = s.Registry.UnknownPlans(limit.Name)
+		e.total = totalNumber(&limit)
+		e.classes = classesOf(&limit)
 		e.hasher, e.former = s.Secret.hasher(limit.Name, limit.Unit), s.Former.hashers(limit.Name, limit.Unit)
 		e.useFiles(s.Files)
 		for text, allowed := range limit.Keys {
@@ -266,12 +268,16 @@ func (e *Entry) appendCharges(to []Charge, key Key, allowed *policy.Allowed, res
 
 // prepare initializes the fields of a zero charge that do not depend on the key.
 func (e *Entry) prepare(ch *Charge, allowed *policy.Allowed, a *policy.Amount, reset uint64) {
-	ch.ID, ch.Entry, ch.Amount = scramble(e.rule(&ch.Rule, allowed, a)+reset+e.unit), e, *a
+	ch.ID = scramble(e.rule(&ch.Rule, allowed, a) + reset + e.unit)
+	ch.Entry = e
+	ch.Amount = *a
 }
 
 // fillIn adds the key and the cost to a prepared charge.
 func (ch *Charge) fillIn(key uint64, cost int64) {
-	ch.ID, ch.Cost, ch.Key = countID(key, ch.ID), min(cost, count.MaxLimit+1), key
+	ch.ID = countID(key, ch.ID)
+	ch.Cost = min(cost, count.MaxLimit+1)
+	ch.Key = key
 }
 
 // countID returns the ID of the count for one amount of a key, such as 10/s. The ID's top bits,
@@ -284,7 +290,9 @@ func countID(key, amount uint64) uint64 {
 // rule fills the zero rule r with the counting rule for an amount. The returned value is mixed into
 // the count's ID, so that incompatible rules never share a count.
 func (e *Entry) rule(r *count.Rule, allowed *policy.Allowed, a *policy.Amount) (kind uint64) {
-	r.Strict, r.Limit, r.Period = e.Strict, a.Units, a.Period
+	r.Strict = e.Strict
+	r.Limit = a.Units
+	r.Period = a.Period
 	kind = uint64(a.Period)
 	switch {
 	case a.Calendar != "":
@@ -302,13 +310,15 @@ func (e *Entry) rule(r *count.Rule, allowed *policy.Allowed, a *policy.Amount) (
 	}
 	kind = kind*8 + uint64(r.Kind)
 	if r.Strict {
-		*r, kind = r.Counted(), kind+4
+		*r = r.Counted()
+		kind = kind + 4
 	}
 	if len(e.CountStatus) > 0 {
 		kind += statusKind
 	}
 	if e.Sum {
-		r.Sum, kind = true, kind+sumKind
+		r.Sum = true
+		kind = kind + sumKind
 	}
 	return kind
 }

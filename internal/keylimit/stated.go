@@ -114,7 +114,10 @@ func (s *Stated) newEntry(l *statedLimit, allowed policy.Allowed) *Entry {
 		env.Refusals = nil // it keeps a table for each name
 	}
 	e := NewLimits([]policy.Limit{{Name: l.Name, Default: allowed, Sliding: l.Sliding}}, env).Entries[0]
-	e.Counts, e.Sum, e.Stated, e.statement = counts, l.CountsRefused, true, l
+	e.Counts = counts
+	e.Sum = l.CountsRefused
+	e.Stated = true
+	e.statement = l
 	return e
 }
 
@@ -177,7 +180,9 @@ func (t *statedNames) add(name string, frequent bool, now time.Time) *statedName
 // yields reports whether a new name may replace this one.
 func (n *statedName) yields(toFrequent bool, now time.Time) bool {
 	if calls := totalOf(&n.counts); calls != n.calls {
-		n.calls, n.usedAt, n.frequent = calls, now, n.frequent || calls >= frequentCalls
+		n.usedAt = now
+		n.frequent = n.frequent || calls >= frequentCalls
+		n.calls = calls
 	}
 	return toFrequent && !n.frequent || now.Sub(n.usedAt) >= statedIdle
 }

@@ -109,7 +109,9 @@ type keyCalls [keyCallSlots]atomic.Uint64
 
 func (t *keyCalls) slot(key, statement uint64) (slot *atomic.Uint64, check uint64) {
 	hash := scramble(key + statement)
-	slot, other, check := &t[hash%keyCallSlots], &t[hash%keyCallSlots^1], hash>>32<<32
+	slot = &t[hash%keyCallSlots]
+	other := &t[hash%keyCallSlots^1]
+	check = hash >> 32 << 32
 	if a, b := slot.Load(), other.Load(); a>>32<<32 != check && (b>>32<<32 == check || uint32(b) < uint32(a)) {
 		slot = other
 	}
@@ -206,7 +208,9 @@ func (l *Limits) WithUses(uses []StatedUse) *Limits {
 
 func statedEntry(env Environment, use StatedUse) *Entry {
 	e := NewLimits([]policy.Limit{{Name: use.Name, Default: use.Allowed, Sliding: use.Sliding}}, env).Entries[0]
-	e.Sum, e.Stated, e.Use = use.CountsRefused, true, &use
+	e.Sum = use.CountsRefused
+	e.Stated = true
+	e.Use = &use
 	return e
 }
 

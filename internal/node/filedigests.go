@@ -64,7 +64,9 @@ func (n *Node) compareFiles(ctx context.Context) error {
 		}
 		message, now := encodeDigests(own), time.Now()
 		if len(own) > 0 && len(peers) > 0 && (!bytes.Equal(message, sent) || !slices.Equal(peers, sentTo) || now.Sub(sentAt) >= repeatDigestsEvery) {
-			sent, sentTo, sentAt = message, peers, now
+			sent = message
+			sentTo = peers
+			sentAt = now
 			n.calls.Send(ctx, func(t loop.Turn) {
 				for _, peer := range peers {
 					t.Core.Chunked().SendNow(peer, chunked.FileDigests, message)

@@ -84,7 +84,9 @@ func (n *Node) swapFile(t loop.Turn, cfg *config.Config, changeBudgets func()) e
 	if err := n.setFrontends(cfg); err != nil {
 		return err
 	}
-	n.loadedConfig, n.tagsObjects, n.hasClearance = cfg, cfg.TagsObjects(), cfg.HasClearance()
+	n.loadedConfig = cfg
+	n.tagsObjects = cfg.TagsObjects()
+	n.hasClearance = cfg.HasClearance()
 	n.followKeys(t) // a new frontend may need the key counter
 	return t.Core.SetFile(t.Now, epoch.FileOf(cfg.Document()))
 }

@@ -54,7 +54,9 @@ func (s *keysSource) limits(inForce *keylimits.InForce) keylimits.Setting {
 
 func (n *Node) newKeys(secrets config.Secrets) *keylimits.Keys {
 	deps := keylimits.Deps{Cluster: n.cfg.Cluster.Name, Name: n.cfg.Node.Name, DataDir: n.keysDir(), Log: n.log, Now: n.clock.Relaxed, Mux: &n.mux, Gaps: n.durable}
-	deps.Wall, deps.ClockSpread, deps.Awake = n.opts.Host.wall, n.clocks.Spread, n.opts.Host.Awake
+	deps.Wall = n.opts.Host.wall
+	deps.ClockSpread = n.clocks.Spread
+	deps.Awake = n.opts.Host.Awake
 	if m := n.cfg.Membership; m.WithoutMajority.Recovers() {
 		deps.Recovery = keylimits.Recovery{Mode: string(m.WithoutMajority), After: m.RemoveAfter, Partitions: m.WithoutMajority == config.Regroup}
 	}
@@ -97,12 +99,23 @@ func (n *Node) followKeys(t loop.Turn) {
 	}
 	n.keysFrom = from
 	s := from.limits(n.keys.InForce)
-	s.Sums, s.Stated, s.Members, s.Tuning = from.sums, from.stated, n.keys.Members(), from.tuning
-	s.Lineage, s.Regroups, s.Bootstrapped = from.lineage, from.regroups, from.bootstrapped
-	s.Merges, s.Unconfirmed, s.Group, s.Tags, s.Clearance = from.merges, from.unconfirmed, n.group, from.tags, from.clearance
+	s.Sums = from.sums
+	s.Stated = from.stated
+	s.Members = n.keys.Members()
+	s.Tuning = from.tuning
+	s.Lineage = from.lineage
+	s.Regroups = from.regroups
+	s.Bootstrapped = from.bootstrapped
+	s.Merges = from.merges
+	s.Unconfirmed = from.unconfirmed
+	s.Group = n.group
+	s.Tags = from.tags
+	s.Clearance = from.clearance
 	switch {
 	case n.opts.Replica != nil:
-		s.Members, s.Lineage, s.Unconfirmed = members, replicaLineage, false
+		s.Members = members
+		s.Lineage = replicaLineage
+		s.Unconfirmed = false
 	case members != nil || from.provisional || from.starting && newLineage:
 		s.Members = members
 	case from.active == from.adopted:

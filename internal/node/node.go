@@ -200,7 +200,9 @@ func Run(ctx context.Context, cfg *config.Config, opts Options) error {
 
 // run starts all components, waits for ctx to end or a component to fail, and stops them.
 func (n *Node) run(ctx context.Context) error {
-	opts, admin, epochName := n.opts, "none", "not known yet"
+	opts := n.opts
+	admin := "none"
+	epochName := "not known yet"
 	if n.web != nil {
 		admin = n.web.Addr()
 	}

@@ -30,7 +30,10 @@ func TestEachSettingThatVoidsStoredStateIsNamed(t *testing.T) {
 	)
 	for want, edit := range map[string]func(*doc, *limit){
 		"": func(d *doc, l *limit) { // none of these changes affects stored state
-			l.Default.Amounts[0], l.Default.Amounts[1].Units, l.Per[0].Name, l.Ban = policy.Amount{Units: 1, Period: time.Minute}, 7, "X-Other", time.Minute
+			l.Default.Amounts[0] = policy.Amount{Units: 1, Period: time.Minute}
+			l.Default.Amounts[1].Units = 7
+			l.Per[0].Name = "X-Other"
+			l.Ban = time.Minute
 			d.KeyLimits = append(d.KeyLimits, limit{Name: "more"})
 		},
 		"cluster has the time zone UTC":                                 func(d *doc, _ *limit) { d.Calendar.Zone = "Asia/Tokyo" },

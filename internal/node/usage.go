@@ -37,9 +37,13 @@ func (n *Node) usage(ctx context.Context, month string) (api.Usage, error) {
 	all.Tenants = tenants
 	if restoring {
 		const gap = "this node has not restored the snapshot at the witness yet; ask again once it is ready"
-		all.Complete, all.Gaps, all.Missing = false, append(all.Gaps, gap), n.bills.MonthSoFar(all.Month)
+		all.Complete = false
+		all.Gaps = append(all.Gaps, gap)
+		all.Missing = n.bills.MonthSoFar(all.Month)
 		if tenants != nil {
-			tenants.Complete, tenants.Gaps, tenants.Missing = false, append(tenants.Gaps, gap), all.Missing
+			tenants.Complete = false
+			tenants.Gaps = append(tenants.Gaps, gap)
+			tenants.Missing = all.Missing
 		}
 	}
 	return all, errors.Join(err, tenantsErr)

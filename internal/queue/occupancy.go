@@ -43,7 +43,9 @@ func (s occupancy) victim(w *waiter) (other *waiter) {
 	}
 	for who, calls := range s {
 		if who.class > class || who.class == class && calls.Len() > maximum {
-			other, class, maximum = calls.Back().Value.(*waiter), who.class, calls.Len()
+			other = calls.Back().Value.(*waiter)
+			class = who.class
+			maximum = calls.Len()
 		}
 	}
 	return other

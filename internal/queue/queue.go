@@ -223,7 +223,10 @@ func (q *Queue) enter(w *waiter) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.lanes == nil {
-		q.lanes, q.turns, q.short, q.occupancy = map[LaneKey]*lane{}, map[LaneKey]*turn{}, map[uint64]int{}, occupancy{}
+		q.lanes = map[LaneKey]*lane{}
+		q.turns = map[LaneKey]*turn{}
+		q.short = map[uint64]int{}
+		q.occupancy = occupancy{}
 	}
 	if l := q.lanes[w.LaneKey]; l != nil && l.forecast.misses(w, l.forecast.needed, time.Now()) {
 		return false

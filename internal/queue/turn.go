@@ -67,7 +67,9 @@ func (q *Queue) contendLocked(l *lane) {
 	l.contends = true
 	q.setShortLocked(l, true)
 	if t := l.turn; t.holder == nil {
-		t.holder, t.clock, l.tag = l, 0, 0
+		t.holder = l
+		t.clock = 0
+		l.tag = 0
 		clear(t.last)
 	} else {
 		t.enqueue(l)

@@ -147,7 +147,10 @@ func (c *Call) apply(i int, m tree.Match) {
 	if d.HasHits {
 		hits = d.Hits
 	}
-	st.match, st.Limit, st.hits, st.refund = m, m.Limit, int64(min(hits, keylimit.MaxAdd)), d.Refund
+	st.match = m
+	st.Limit = m.Limit
+	st.hits = int64(min(hits, keylimit.MaxAdd))
+	st.refund = d.Refund
 }
 
 // setOverallCode marks the call as over the limit in two cases: if any descriptor with an ordinary

@@ -61,8 +61,12 @@ func (s *Service) Log(c *Call, st *Status, e *accesslog.Entry) {
 	if st == nil || !s.identify(c, st, st.match) {
 		return
 	}
-	e.KeyLimit, e.KeyID, e.KeyRemaining = st.rule.Name, st.key.ID, int64(st.Remaining)
-	e.KeyAmount, e.KeyBlocked, e.KeySource = amountOf(st.Limit), st.Limit.Requests == 0, string(st.rule.Source(st.key, ""))
+	e.KeyLimit = st.rule.Name
+	e.KeyID = st.key.ID
+	e.KeyRemaining = int64(st.Remaining)
+	e.KeyAmount = amountOf(st.Limit)
+	e.KeyBlocked = st.Limit.Requests == 0
+	e.KeySource = string(st.rule.Source(st.key, ""))
 	if st.rule.public {
 		e.Key = string(c.name)
 	}

@@ -39,7 +39,8 @@ func (s *Service) count(ctx context.Context, c *Call) error {
 	for i := range c.Statuses {
 		if st := &c.Statuses[i]; st.Limit != nil {
 			cl := &c.claims[st.claim]
-			st.ahead, cl.Cost = cl.Cost, min(cl.Cost+st.adds, keylimit.MaxAdd)
+			st.ahead = cl.Cost
+			cl.Cost = min(cl.Cost+st.adds, keylimit.MaxAdd)
 		}
 	}
 	sums.Add(ctx, by, c.claims)
@@ -73,7 +74,8 @@ func (c *Call) claim(sums *keylimit.Sums, now time.Time) {
 		cl := sums.NewCharge(c.name, int64(st.Limit.Requests), length, left+expiryGrace)
 		var shared bool
 		if st.claim, shared = c.claimOf[cl.ID]; !shared {
-			st.claim, c.claimOf[cl.ID] = len(c.claims), len(c.claims)
+			st.claim = len(c.claims)
+			c.claimOf[cl.ID] = len(c.claims)
 			c.claims = append(c.claims, cl)
 		}
 	}

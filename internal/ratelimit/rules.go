@@ -189,7 +189,8 @@ func (r *Rule) entriesOf(key string) (entries []tree.Entry) {
 	}
 	for _, step := range r.steps {
 		if step.Open {
-			step.Value, parts = unescape(strings.TrimPrefix(parts[0], step.Key+"=")), parts[1:]
+			step.Value = unescape(strings.TrimPrefix(parts[0], step.Key+"="))
+			parts = parts[1:]
 		}
 		entries = append(entries, step.Entry)
 	}

@@ -83,7 +83,9 @@ func (w *cluster) configure(n *node, own int64) {
 		Buckets: n.limiter.Savings(), Self: n.name, Incarnation: n.life, Budget: "tokens", Classes: []string{"default"}, Period: period,
 		PeriodLimit: sharedbucket.Amount(all, period), ClusterRate: all * n.factor / 100, Rates: []int64{own * n.factor / 100}, MinSize: unit,
 	}
-	t.Burst, t.Entitled, n.own = w.burst, own, own
+	t.Burst = w.burst
+	t.Entitled = own
+	n.own = own
 	for _, peer := range w.nodes {
 		if peer != n {
 			t.Peers = append(t.Peers, sharedbucket.Peer{Name: peer.name, Rate: base})

@@ -148,7 +148,8 @@ func (p *overflowBuffer) take(now int64, class int, maximum int64) (taken int64)
 	for i := range p.batches {
 		if l := &p.batches[i]; l.class == class && now < l.until {
 			n := min(l.tokens, maximum-taken)
-			l.tokens, taken = l.tokens-n, taken+n
+			l.tokens = l.tokens - n
+			taken = taken + n
 		}
 	}
 	p.batches = slices.DeleteFunc(p.batches, func(l batch) bool { return l.tokens == 0 || now >= l.until })

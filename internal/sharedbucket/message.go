@@ -82,14 +82,19 @@ func Parse(b []byte) (n Message, ok bool) {
 	r := varint.Reader{Rest: b}
 	amount := func() int64 { return int64(r.Uint(amountMax)) }
 	n.Kind, n.ID = Kind(r.Uint(math.MaxUint8)), ID{r.Uint(math.MaxUint64), int64(r.Uint(math.MaxUint64))}
-	n.Tokens, n.Capacity, n.Urgency = amount(), amount(), Urgency(r.Uint(uint64(NoShortage)))
-	n.InUse, n.Goal, n.Since = amount(), amount(), r.Uint(math.MaxUint64)
+	n.Tokens = amount()
+	n.Capacity = amount()
+	n.Urgency = Urgency(r.Uint(uint64(NoShortage)))
+	n.InUse = amount()
+	n.Goal = amount()
+	n.Since = r.Uint(math.MaxUint64)
 	for _, name := range [...]*string{&n.Budget, &n.Class} {
 		size := int(r.Uint(nameMax))
 		if r.Failed || size > len(r.Rest) {
 			return Message{}, false
 		}
-		*name, r.Rest = string(r.Rest[:size]), r.Rest[size:]
+		*name = string(r.Rest[:size])
+		r.Rest = r.Rest[size:]
 	}
 	return n, true
 }

@@ -71,7 +71,10 @@ func (d *peerState) deadline() int64 { return d.requestedAt + Term }
 // whether the exchange with the peer is idle: nothing is pending, borrowed or lent.
 func (d *peerState) expire(now int64) (closed bool) {
 	if d.pending && now >= d.deadline() {
-		d.pending, d.needsAck, d.unresponsive, d.due = false, false, true, now+unresponsiveFor
+		d.pending = false
+		d.needsAck = false
+		d.unresponsive = true
+		d.due = now + unresponsiveFor
 	}
 	return !d.pending && d.inUse(now) == 0 && now >= d.lent.until
 }
@@ -120,8 +123,16 @@ func (a *Account) beginRequest(now int64, d *peerState, n Message, surplus int64
 	returned = min(surplus, d.inUse(now))
 	d.borrowed.Amount = d.inUse(now) - returned
 	a.lastRequestID = max(now, a.lastRequestID+1)
-	n.Kind, n.Budget, n.ID, n.InUse, n.Since = Request, a.Budget, ID{a.Incarnation, a.lastRequestID}, d.borrowed.Amount, a.since
-	d.request, d.pending, d.offered, d.repeatAt, d.requestedAt = n, true, false, now, now
+	n.Kind = Request
+	n.Budget = a.Budget
+	n.ID = ID{a.Incarnation, a.lastRequestID}
+	n.InUse = d.borrowed.Amount
+	n.Since = a.since
+	d.request = n
+	d.pending = true
+	d.offered = false
+	d.repeatAt = now
+	d.requestedAt = now
 	return returned
 }
 

@@ -63,7 +63,9 @@ func readSheet(month string, data []byte) (b *Totals, warning, err error) {
 func (s *csvParser) skipHeader(text []byte) *csv.Reader {
 	for _, separator := range ",;\t|" {
 		rows := csv.NewReader(bytes.NewReader(text))
-		rows.Comma, rows.FieldsPerRecord, rows.LazyQuotes = separator, -1, true
+		rows.Comma = separator
+		rows.FieldsPerRecord = -1
+		rows.LazyQuotes = true
 		for range 20 { // skip up to this many title rows
 			row, _ := rows.Read()
 			s.columns = map[string]int{}
@@ -120,7 +122,8 @@ func (s *csvParser) read(line int, row []string) error {
 	case !isPlainName(c.Budget) || !isPlainName(c.Name):
 		return fmt.Errorf("budget and class are %q and %q, which are no names", c.Budget, c.Name)
 	case !known:
-		id, s.warning = Other, cmp.Or(s.warning, fmt.Errorf("line %d: the tenant's id has become the number %s, so it counts as other", line, tenant))
+		id = Other
+		s.warning = cmp.Or(s.warning, fmt.Errorf("line %d: the tenant's id has become the number %s, so it counts as other", line, tenant))
 	case s.seen[c][id]:
 		return fmt.Errorf("tenant %s has two lines in one class", tenant)
 	}

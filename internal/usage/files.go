@@ -81,7 +81,8 @@ func (f *files) load() (b *Totals, exist bool, err error) {
 	}
 	f.inParts = false
 	if b == nil {
-		b, f.recordLost = unbounded(f.month), export != nil && sealed
+		b = unbounded(f.month)
+		f.recordLost = export != nil && sealed
 		if _, err := os.Lstat(f.path(baselinePath)); export == nil && (sealed || f.torn != nil || err == nil) {
 			f.notifyf(true, "neither %s nor %s is left, so this node counts %s from 0", f.path(recordPath), f.path(exportPath), f.month)
 		}

@@ -152,9 +152,14 @@ func (g *Sender) Handle(now int64, from string, l Message) {
 	}
 	if g.Totals == nil {
 		if l.Kind == ready && (!l.Leaving || now-g.began >= skipLeavingFor) {
-			g.Receiver, g.ticket, g.Totals, g.PeerIsOlder = from, l.Ticket, g.offer.Detach(), !l.Parts
+			g.Receiver = from
+			g.ticket = l.Ticket
+			g.Totals = g.offer.Detach()
+			g.PeerIsOlder = !l.Parts
 			p := g.Totals.pack()
-			g.payload, g.began, g.next = mustMarshal(Message{Kind: counts, ID: l.ID, Ticket: l.Ticket, Counts: &p, Parts: true}), now, now
+			g.payload = mustMarshal(Message{Kind: counts, ID: l.ID, Ticket: l.Ticket, Counts: &p, Parts: true})
+			g.began = now
+			g.next = now
 			g.Step(now)
 		}
 		return

@@ -113,7 +113,8 @@ func (r *partReader) bytes(n int64) (data []byte) {
 		r.failed = true
 		return nil
 	}
-	data, r.rest = r.rest[:n], r.rest[n:]
+	data = r.rest[:n]
+	r.rest = r.rest[n:]
 	return data
 }
 

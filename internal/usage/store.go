@@ -230,7 +230,9 @@ func (s *Store) Detach(name string, scope Scope) *Totals {
 	defer s.mu.Unlock()
 	out := m.unsaved
 	if scope == AllCounts {
-		out, m.saved, m.dirty = m.totals, out.blank(), true
+		m.saved = out.blank()
+		out = m.totals
+		m.dirty = true
 	}
 	m.totals, m.unsaved = m.saved.Clone(), out.blank()
 	return out

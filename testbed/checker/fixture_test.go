@@ -75,11 +75,16 @@ func constant(weight float64) evidence.Series {
 	each := uint32(weight) // requests per bin
 	var n evidence.Series
 	n.Demand = make([][]float64, 2)
-	n.Offered, n.Admitted, n.Refused, n.Errors = make([][]uint32, 2), make([][]uint32, 2), make([][]uint32, 2), make([][]uint32, 2)
+	n.Offered = make([][]uint32, 2)
+	n.Admitted = make([][]uint32, 2)
+	n.Refused = make([][]uint32, 2)
+	n.Errors = make([][]uint32, 2)
 	for b := range bins {
 		n.Up, n.Ready = append(n.Up, 1), append(n.Ready, 1)
 		n.Share, n.Target = append(n.Share, 10*weight), append(n.Target, 10*weight)
-		n.Live, n.Digest, n.Epoch = append(n.Live, 5), append(n.Digest, "d"), append(n.Epoch, 1)
+		n.Live = append(n.Live, 5)
+		n.Digest = append(n.Digest, "d")
+		n.Epoch = append(n.Epoch, 1)
 		n.RSS, n.CPU = append(n.RSS, 20_000_000), append(n.CPU, int64(b)*1_000_000) // 1 % of a core
 		n.GossipSent = append(n.GossipSent, int64(b)*100)
 		n.Demand[0], n.Demand[1] = append(n.Demand[0], 11*weight), append(n.Demand[1], 0)

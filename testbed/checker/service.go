@@ -89,7 +89,9 @@ const minRefusedForSilence = 3
 // silences returns the longest periods in which node i was running but admitted no request: one for
 // normal operation, and one for periods that begin with a process start.
 func (j *checker) silences(i int) (longest, afterStart time.Duration) {
-	classes, run, asked := j.classes(""), 0, 0.0
+	classes := j.classes("")
+	run := 0
+	asked := 0.0
 	restart := false
 	end := func() {
 		worst := &longest

@@ -98,7 +98,9 @@ func (j *checker) side(nodes []int, w span) side {
 	if s.could > 0 {
 		s.reached = served / s.could
 	}
-	s.base, s.share, s.could = s.base/n, s.share/n, s.could/n
+	s.base = s.base / n
+	s.share = s.share / n
+	s.could = s.could / n
 	return s
 }
 

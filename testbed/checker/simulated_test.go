@@ -31,7 +31,10 @@ claims: [{kind: simulated, class: confirmed, most: 4%%}]
 		t.Fatal(err)
 	}
 	r := healthy()
-	r.Nodes, r.Weights, r.Limit, r.Series = net.Names(), net.Weights(), 1000, nil
+	r.Nodes = net.Names()
+	r.Weights = net.Weights()
+	r.Limit = 1000
+	r.Series = nil
 	for range r.Nodes {
 		r.Series = append(r.Series, constant(50))
 	}

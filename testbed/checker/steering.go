@@ -43,7 +43,9 @@ func ejected(j *checker, c *scenario.Expectation) report.Claim {
 	stmt := statement{"requests to the dead backend stop until it is back", "within " + duration(c.Within)}
 	f, _ := j.s.FaultNamed(c.Fault)
 	band, _ := j.band(c.Fault)
-	dead, before, after := j.spanOf(band.From, band.To), 0.0, 0.0
+	dead := j.spanOf(band.From, band.To)
+	before := 0.0
+	after := 0.0
 	var last time.Duration
 	for _, b := range j.r.Backends {
 		if !slices.Contains(f.Nodes, b.Name) {

@@ -35,7 +35,9 @@ func takenOver(j *checker, c *scenario.Expectation) (out []report.Claim) {
 		soft = 1
 	}
 	for _, nodes := range sides {
-		limit, want, served := j.limit(rest.from), 0.0, 0.0
+		limit := j.limit(rest.from)
+		want := 0.0
+		served := 0.0
 		for _, i := range nodes {
 			want += (1 - soft) * j.base(i, rest.from) / limit
 			served += total(j.r.Series[i].Admitted, j.classes(""), rest) / j.seconds(rest) / limit

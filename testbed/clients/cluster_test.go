@@ -123,7 +123,9 @@ func run(t *testing.T, env []string, command ...string) error {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
-	cmd.Dir, cmd.Env, cmd.WaitDelay = installed(t, "."), append(rig.CleanEnv(), env...), time.Second
+	cmd.Dir = installed(t, ".")
+	cmd.Env = append(rig.CleanEnv(), env...)
+	cmd.WaitDelay = time.Second
 	out, err := cmd.CombinedOutput()
 	t.Logf("%s", out)
 	return err

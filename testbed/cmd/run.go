@@ -175,7 +175,10 @@ func (o *options) runAll(ctx context.Context, out io.Writer, picked []scenario.S
 // runOne runs one variant and checks the result. An incomplete run counts as a failed expectation.
 func (o *options) runOne(ctx context.Context, s *screen, sc *scenario.Scenario, opt run.Options) evidence.Outcome {
 	var verdicts []report.Claim
-	opt.Seed, opt.Say, opt.Progress, opt.Logs = o.seed, s.say, s.progress, filepath.Join(o.out, "logs")
+	opt.Seed = o.seed
+	opt.Say = s.say
+	opt.Progress = s.progress
+	opt.Logs = filepath.Join(o.out, "logs")
 	opt.Keep = func(r *evidence.Run) bool {
 		verdicts = checker.Check(sc, r)
 		broken := evidence.Outcome{Verdicts: verdicts}
@@ -184,7 +187,10 @@ func (o *options) runOne(ctx context.Context, s *screen, sc *scenario.Scenario, 
 	r, err := run.Run(ctx, sc, opt)
 	if err != nil {
 		if r.Scenario == "" {
-			r.Scenario, r.Title, r.Variant, r.Started = sc.Name, sc.Title, opt.Variant, time.Now()
+			r.Scenario = sc.Name
+			r.Title = sc.Title
+			r.Variant = opt.Variant
+			r.Started = time.Now()
 		}
 		verdicts = append(verdicts, report.Claim{Claim: runCompleted, Measured: err.Error(), Bound: "no failure"})
 	}
@@ -213,8 +219,13 @@ func (o *options) simulate(sc *scenario.Scenario, outcome *evidence.Outcome) err
 // simulation configures the simulator with the same budget, trace and seed as the real run.
 func (o *options) simulation(s scenario.Scenario) (c contention.Simulation, err error) {
 	c = contention.DefaultSimulation()
-	c.Scenario, c.Limit, c.Seed = s.Trace.Name, int64(s.Limit()), cmp.Or(o.seed, scenario.Seed)
-	c.Cycle, c.Cycles, c.First, c.Speedup = s.Trace.Cycle, s.Trace.Cycles, s.Trace.First, max(1, s.Trace.Hasten)
+	c.Scenario = s.Trace.Name
+	c.Limit = int64(s.Limit())
+	c.Seed = cmp.Or(o.seed, scenario.Seed)
+	c.Cycle = s.Trace.Cycle
+	c.Cycles = s.Trace.Cycles
+	c.First = s.Trace.First
+	c.Speedup = max(1, s.Trace.Hasten)
 	c.InsurancePPM = int64(s.Budget.Insurance)
 	c.Topology, err = s.Net()
 	return c, err

@@ -44,7 +44,9 @@ func (u *user) sh(dir, commands string) string {
 	u.t.Helper()
 	var stderr strings.Builder
 	cmd := exec.Command("bash", "-euo", "pipefail", "-c", commands)
-	cmd.Dir, cmd.Env, cmd.Stderr = filepath.Join(u.home, dir), u.env, &stderr
+	cmd.Dir = filepath.Join(u.home, dir)
+	cmd.Env = u.env
+	cmd.Stderr = &stderr
 	u.must(os.MkdirAll(cmd.Dir, 0o755))
 	out, err := cmd.Output()
 	if err != nil {

@@ -213,7 +213,9 @@ func (p *pod) start(args ...string) *rig.Process {
 		path = command[0].String()
 	}
 	return must(processes.Start(rig.Launch{Name: p.name, Path: path, Args: args, Env: env, Start: func(cmd *exec.Cmd) error {
-		cmd.Dir, cmd.SysProcAttr.Chroot, cmd.SysProcAttr.Credential = "/", p.root, user
+		cmd.Dir = "/"
+		cmd.SysProcAttr.Chroot = p.root
+		cmd.SysProcAttr.Credential = user
 		cmd.WaitDelay = 0 // a delay would turn exit status 0 into an error on a busy machine
 		return p.host.Start(cmd)
 	}}))

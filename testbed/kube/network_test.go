@@ -104,7 +104,9 @@ func (n *network) serveDNS(conn net.PacketConn) {
 			var m dnsmessage.Message
 			check(m.Unpack(packet[:size]))
 			q := m.Questions[0]
-			m.Response, m.Authoritative, m.Additionals = true, true, nil
+			m.Response = true
+			m.Authoritative = true
+			m.Additionals = nil
 			if q.Type == dnsmessage.TypeA {
 				for _, ip := range n.resolve(q.Name.String()) {
 					m.Answers = append(m.Answers, dnsmessage.Resource{

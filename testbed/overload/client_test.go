@@ -47,10 +47,14 @@ func (s *site) sender() sender {
 		header := http.Header{"X-Api-Key": {key}, "X-Tenant": {key}}
 		switch s.job {
 		case "gateway":
-			method, path, body = http.MethodPost, "/v1/chat/completions", `{"model":"gpt-4o-mini","max_tokens":20,"messages":[{"role":"user","content":"Hello"}]}`
+			method = http.MethodPost
+			path = "/v1/chat/completions"
+			body = `{"model":"gpt-4o-mini","max_tokens":20,"messages":[{"role":"user","content":"Hello"}]}`
 			header = http.Header{"Authorization": {"Bearer " + teamKey}, "Content-Type": {"application/json"}}
 		case "api":
-			method, path, body = http.MethodPost, "/v1/limit", fmt.Sprintf(`{"name":"per-user","key":%q}`, key)
+			method = http.MethodPost
+			path = "/v1/limit"
+			body = fmt.Sprintf(`{"name":"per-user","key":%q}`, key)
 			header = http.Header{"Content-Type": {"application/json"}}
 		case "nginx", "haproxy", "caddy", "traefik":
 			path = "/v1/check"

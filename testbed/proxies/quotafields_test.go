@@ -11,7 +11,9 @@ func TestAProxyWithQuotasKeepsTheTighterSetOfQuotaFields(t *testing.T) {
 	eachQuotaProxy(t, func(t *testing.T, name string) {
 		backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if left := r.Header.Get("X-Left"); left != "" {
-				w.Header()["X-RateLimit-Limit"], w.Header()["X-RateLimit-Remaining"], w.Header()["X-RateLimit-Used"] = []string{"900"}, []string{left}, []string{"7"}
+				w.Header()["X-RateLimit-Limit"] = []string{"900"}
+				w.Header()["X-RateLimit-Remaining"] = []string{left}
+				w.Header()["X-RateLimit-Used"] = []string{"7"}
 			}
 			if r.URL.Path == "/api/refused" {
 				w.WriteHeader(http.StatusTooManyRequests)

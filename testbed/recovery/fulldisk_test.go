@@ -20,7 +20,9 @@ const diskOfC = "the disk of c is full"
 // also taken the space that c had reserved.
 func withFullDiskAtC(t *testing.T, roster string, flags ...string) (v voters, a, b, c *fleet.Node) {
 	v = newVoters(t, roster)
-	a, b, c = v.Node("a"), v.Node("b"), v.Node("c")
+	a = v.Node("a")
+	b = v.Node("b")
+	c = v.Node("c")
 	fill := smallDisk(t, c.DataDir)
 	v.AwaitShared(v.Start(fleet.Options{Disk: true, Flags: flags}, "a", "b", "c")...)
 	v.awaitQuorum(a, b, c)

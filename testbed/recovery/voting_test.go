@@ -83,7 +83,9 @@ func lossWith(n *fleet.Node, words string) bool {
 // limit while node c is paused.
 func (v voters) spendWhileThirdIsPaused() (a, b, c *fleet.Node, left int) {
 	nodes := v.Start(fleet.Options{Disk: true, Flags: []string{"--bootstrap"}}, "a", "b", "c")
-	a, b, c = nodes[0], nodes[1], nodes[2]
+	a = nodes[0]
+	b = nodes[1]
+	c = nodes[2]
 	v.awaitQuorum(a, b, c)
 	v.must(c.Process().Pause())
 	v.awaitQuorum(a, b)

@@ -108,7 +108,9 @@ func idle(r *evidence.Run) float64 {
 		offered.add(r.Series[i].Offered...)
 		admitted.add(r.Series[i].Admitted...)
 	}
-	asked, used, steps := offered.window(second), admitted.window(second), limits(r)
+	asked := offered.window(second)
+	used := admitted.window(second)
+	steps := limits(r)
 	var whole, got float64
 	for i, v := range asked.values {
 		if budget := level(steps, asked.end(i)); v >= budget && i < len(used.values) {

@@ -32,7 +32,12 @@ func hostile() []string {
 func spoilt(name string) (evidence.Outcome, About) {
 	o := outcome(synthetic("x", evidence.Subak, 2, 12*time.Second))
 	r := &o.Run
-	r.Scenario, r.Title, r.Why, r.Variant, r.Version, r.Topology = name, name, name, evidence.Variant(name), name, name
+	r.Scenario = name
+	r.Title = name
+	r.Why = name
+	r.Variant = evidence.Variant(name)
+	r.Version = name
+	r.Topology = name
 	for i := range r.Nodes {
 		r.Nodes[i] = name
 	}

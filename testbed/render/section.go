@@ -32,7 +32,10 @@ func scenarioSections(g []evidence.Outcome) []report.Section {
 		paragraphs = append(paragraphs, sentence(variant+"the machine was too slow for reliable timing:", g[i].Run.Busy),
 			sentence(variant+"failed in an earlier attempt, on a machine that was too slow:", g[i].Run.Discarded))
 		for k, s := range runSections(&g[i].Run) {
-			s.Title, s.Minor, s.PageOnly, s.Folded = variant+s.Title, true, true, i+k > 0
+			s.Title = variant + s.Title
+			s.Minor = true
+			s.PageOnly = true
+			s.Folded = i+k > 0
 			details = append(details, s)
 		}
 	}

@@ -192,7 +192,9 @@ func (r *session) newLoad() error {
 	for k, class := range r.classNames() {
 		for i := range r.nodes {
 			s := load.NewClassStream(r.name(i), class, r.at(i, proxyPort))
-			s.Rates, s.Every, s.Dial = rates[k*r.nodes+i], r.spec.Every(), r.host(i).DialContext
+			s.Rates = rates[k*r.nodes+i]
+			s.Every = r.spec.Every()
+			s.Dial = r.host(i).DialContext
 			s.Conns = connsFor(s.Rates)
 			if k := r.spec.Keys; k != nil {
 				s.Draw, s.OnResponse = drawFrom(k.Sums(i, r.nodes)), r.keys.answered
@@ -204,7 +206,9 @@ func (r *session) newLoad() error {
 				s.Arrivals = load.Uniform
 			}
 			if class == r.spec.Visitors {
-				s.Visits, s.Rates, s.Conns = load.DrawVisits(r.seed, i, cfg.Phases, s.Rates), nil, 0
+				s.Visits = load.DrawVisits(r.seed, i, cfg.Phases, s.Rates)
+				s.Rates = nil
+				s.Conns = 0
 			}
 			cfg.Streams = append(cfg.Streams, s)
 		}

@@ -48,7 +48,9 @@ func TestTheRelayThatCoordinatesChooseIsNearerThanARandomOne(t *testing.T) {
 			for _, relay := range relays {
 				chosen = append(chosen, w.roundTrip(a, relay)+w.roundTrip(relay, b))
 			}
-			monitor, best, random = append(monitor, w.roundTrip(a, b)), append(best, all[0]), append(random, all...)
+			monitor = append(monitor, w.roundTrip(a, b))
+			best = append(best, all[0])
+			random = append(random, all...)
 			for i := range all { // expected minimum of two random relays; the list is sorted
 				randomPair = append(randomPair, slices.Repeat(all[i:i+1], len(all)-1-i)...)
 			}

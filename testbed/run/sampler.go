@@ -151,12 +151,17 @@ func (n *sampledNode) take(s *api.Status, got time.Time) {
 	switch {
 	case k >= 0:
 		b := &s.Budgets[k]
-		p.Share, p.Target, p.Ceiling = b.Share, b.Target, b.Ceiling
+		p.Share = b.Share
+		p.Target = b.Target
+		p.Ceiling = b.Ceiling
 		for _, class := range b.Classes {
 			p.Demand = append(p.Demand, class.Demand)
 		}
 	case !s.Provisional: // the node's event loop was too busy to report its budgets
-		p.Share, p.Target, p.Ceiling, p.Demand = last.Share, last.Target, last.Ceiling, last.Demand
+		p.Share = last.Share
+		p.Target = last.Target
+		p.Ceiling = last.Ceiling
+		p.Demand = last.Demand
 	}
 	n.points = append(n.points, p)
 }

@@ -71,7 +71,11 @@ func blank(bins, classes int) evidence.Series {
 }
 
 func enter(s *evidence.Series, b int, p *Point, up bool) {
-	s.Share[b], s.Target[b], s.Ceiling[b], s.Live[b], s.Epoch[b] = p.Share, p.Target, p.Ceiling, p.Live, p.Epoch
+	s.Share[b] = p.Share
+	s.Target[b] = p.Target
+	s.Ceiling[b] = p.Ceiling
+	s.Live[b] = p.Live
+	s.Epoch[b] = p.Epoch
 	for k := range s.Demand {
 		if k < len(p.Demand) {
 			s.Demand[k][b] = p.Demand[k]

@@ -29,14 +29,17 @@ const (
 // requests that arrive at that node with one of the keys 0 to k.
 func (k *Keys) Sums(node, nodes int) []float64 {
 	local := float64(k.Local) / float64(config.Whole)
-	sums, here, all := make([]float64, k.Count), 0.0, 0.0
+	sums := make([]float64, k.Count)
+	here := 0.0
+	all := 0.0
 	for key := range sums {
 		weight := math.Pow(float64(key+1), -zipfExponent)
 		here += weight * (1 - local) / float64(nodes)
 		if key%nodes == node {
 			here += weight * local
 		}
-		sums[key], all = here, all+weight
+		sums[key] = here
+		all = all + weight
 	}
 	for key := range sums {
 		sums[key] /= all

@@ -27,7 +27,9 @@ func (s *Scenario) Sized(percent int) Scenario {
 	}
 	out.Dropped = s.spareNodes(percent)
 	scale(&out.Budget.Limit)
-	out.Load, out.Phases, out.Faults = scaled(s.Load), slices.Clone(s.Phases), slices.Clone(s.Faults)
+	out.Load = scaled(s.Load)
+	out.Phases = slices.Clone(s.Phases)
+	out.Faults = slices.Clone(s.Faults)
 	for i := range out.Phases {
 		out.Phases[i].Load = scaled(out.Phases[i].Load)
 	}

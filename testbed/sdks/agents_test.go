@@ -59,7 +59,10 @@ func (m *team) runAgent(program string, settings func(url string) (env, args []s
 	defer cancel()
 	var log bytes.Buffer
 	cmd := exec.CommandContext(ctx, "node", append([]string{program}, args...)...)
-	cmd.Dir, cmd.Env, cmd.Stderr, cmd.WaitDelay = dir, append(env, "HOME="+home, "TMPDIR="+t.TempDir(), "PATH="+os.Getenv("PATH")), &log, time.Minute
+	cmd.Dir = dir
+	cmd.Env = append(env, "HOME="+home, "TMPDIR="+t.TempDir(), "PATH="+os.Getenv("PATH"))
+	cmd.Stderr = &log
+	cmd.WaitDelay = time.Minute
 	out, err := cmd.Output()
 	if err != nil || !bytes.Contains(out, []byte(contents[0])) || !bytes.Contains(out, []byte(contents[1])) {
 		t.Fatalf("the agent ends with %v, and answers %s\n%s", err, out, &log)

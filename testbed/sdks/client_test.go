@@ -71,7 +71,9 @@ func (g *gateway) run(all ...traffic) []outcome {
 	commands, out := make([]*exec.Cmd, len(all)), make([]bytes.Buffer, 2*len(all))
 	for i, tr := range all {
 		commands[i] = exec.CommandContext(ctx, "node", "calls.mjs", g.plan(i, tr))
-		commands[i].Env, commands[i].Stdout, commands[i].Stderr = rig.CleanEnv(), &out[2*i], &out[2*i+1]
+		commands[i].Env = rig.CleanEnv()
+		commands[i].Stdout = &out[2*i]
+		commands[i].Stderr = &out[2*i+1]
 		if err := commands[i].Start(); err != nil {
 			g.t.Fatalf("%v; make sdk-test installs what is needed", err)
 		}

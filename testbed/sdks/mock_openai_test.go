@@ -161,7 +161,10 @@ func (d *deployment) completeFileBatch(batch object, lines []object) {
 	for _, line := range lines {
 		body := at[object](line, "body")
 		w := d.generate(body, "batches")
-		sum.input, sum.cached, sum.output, batch["model"] = sum.input+w.input, sum.cached+w.cached, sum.output+w.output, body["model"]
+		sum.input = sum.input + w.input
+		sum.cached = sum.cached + w.cached
+		sum.output = sum.output + w.output
+		batch["model"] = body["model"]
 		response := object{"status_code": http.StatusOK, "body": d.completeResponse(d.queueResponse(body), w)}
 		results += encode(d.store("batch_req_", object{"custom_id": line["custom_id"], "response": response, "error": nil})) + "\n"
 	}

@@ -259,7 +259,9 @@ func (d *deployment) store(prefix string, o object) object {
 	if prefix == "resp_" || prefix == "conv_" {
 		id = fmt.Sprintf("%s%x", prefix, rand.Text()[:25])
 	}
-	o["id"], d.objects[id], d.newest[prefix] = id, o, id
+	d.objects[id] = o
+	o["id"] = id
+	d.newest[prefix] = id
 	return o
 }
 

@@ -145,7 +145,9 @@ func sampleLimits(ctx context.Context, c *rig.Cluster, scenarios []*scenario) {
 func (s *scenario) send(ctx context.Context, client *http.Client, x stream, began time.Time) {
 	c, method, body := call{stream: x.name, at: time.Since(began), cost: 1}, http.MethodGet, ""
 	if x.cost > 0 {
-		c.cost, method, body = float64(x.cost/2+rand.N(x.cost+1)), http.MethodPost, `{"model":"m","messages":[]}`
+		c.cost = float64(x.cost/2 + rand.N(x.cost+1))
+		method = http.MethodPost
+		body = `{"model":"m","messages":[]}`
 	}
 	url := fmt.Sprintf("http://%s/%s?cost=%.0f&no-repeat=%d", s.listeners[rand.N(nodes)], x.name, c.cost, c.at)
 	req, _ := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))

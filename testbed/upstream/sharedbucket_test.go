@@ -51,13 +51,17 @@ func (a *account) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	minutes := time.Since(a.at).Minutes()
-	a.at, a.calls, a.tokens = time.Now(), max(a.calls-minutes*perMinute, 0), max(a.tokens-minutes*tokensMin, 0)
+	a.at = time.Now()
+	a.calls = max(a.calls-minutes*perMinute, 0)
+	a.tokens = max(a.tokens-minutes*tokensMin, 0)
 	if a.calls+1 > perMinute || a.tokens+float64(prompt+output) > tokensMin {
 		a.refused++
 		http.Error(w, "{}", http.StatusTooManyRequests)
 		return
 	}
-	a.calls, a.tokens, a.served = a.calls+1, a.tokens+float64(prompt+output), append(a.served, served{a.at, prompt + output})
+	a.calls = a.calls + 1
+	a.tokens = a.tokens + float64(prompt+output)
+	a.served = append(a.served, served{a.at, prompt + output})
 	w.Header().Set("Content-Type", "application/json")
 	fmt.Fprintf(w, `{"choices":[{"message":{"content":"ok"}}],"usage":{"prompt_tokens":%d,"completion_tokens":%d,"total_tokens":%d}}`, prompt, output, prompt+output)
 }

@@ -142,7 +142,8 @@ func (c *core) next(now int64) (dst int, packet []byte, wait int64, ok bool) {
 func (c *core) keep(packet []byte) []byte {
 	var b []byte
 	if n := len(c.free); n > 0 {
-		b, c.free = c.free[n-1], c.free[:n-1]
+		b = c.free[n-1]
+		c.free = c.free[:n-1]
 	} else {
 		b = make([]byte, mtu)
 	}

@@ -90,7 +90,9 @@ func startInit(user bool) (*exec.Cmd, error) {
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
 	cmd.Args[0] = os.Args[0]
 	cmd.Env = append(os.Environ(), stageVariable+"="+stageInit)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	cmd.Stdin = os.Stdin
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	cmd.ExtraFiles = []*os.File{teller} // becomes outcomeFD
 	cmd.SysProcAttr = newNamespaces(user)
 	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL

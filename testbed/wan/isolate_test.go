@@ -112,7 +112,9 @@ func program(t *testing.T, role string, args ...string) *exec.Cmd {
 func TestStreamsArgumentsAndStatusPassThrough(t *testing.T) {
 	cmd := program(t, "streams", "one", "two")
 	var out, trouble bytes.Buffer
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader("input"), &out, &trouble
+	cmd.Stdin = strings.NewReader("input")
+	cmd.Stdout = &out
+	cmd.Stderr = &trouble
 	if err := cmd.Run(); status(err) != 7 {
 		t.Errorf("ended with %v, want status 7", err)
 	}

@@ -49,7 +49,10 @@ func setSums(b []byte) {
 	header := int(b[0]&15) * 4
 	data := b[header:]
 	at := map[byte]int{protocolTCP: 16, protocolUDP: 6}[b[9]]
-	b[10], b[11], data[at], data[at+1] = 0, 0, 0, 0
+	b[10] = 0
+	b[11] = 0
+	data[at] = 0
+	data[at+1] = 0
 	binary.BigEndian.PutUint16(b[10:], ^fullSum(b[:header]))
 	pseudo := append(bytes.Clone(b[12:20]), 0, b[9], byte(len(data)>>8), byte(len(data)))
 	sum := ^fullSum(append(pseudo, data...))

@@ -58,7 +58,8 @@ func (c *checker) batchCharges() (charges []charge) {
 		}
 		switch i, polled := index[r.Key]; {
 		case !polled:
-			index[r.Key], charges = len(charges), append(charges, x)
+			index[r.Key] = len(charges)
+			charges = append(charges, x)
 		case charges[i].least == 0:
 			charges[i].merge(x)
 		}

@@ -209,7 +209,9 @@ func (k *counter) oldDiskSince(from, to time.Time) bool { return k.faults.saw(Di
 // atMost returns an upper bound on the key's usage in the month of t, up to t. It excludes the
 // request except, if that is not nil.
 func (k *counter) atMost(t time.Time, except *Request) int {
-	month, used, before := monthOf(t), 0, 0
+	month := monthOf(t)
+	used := 0
+	before := 0
 	for _, q := range k.requests {
 		if q.Sent.After(t) || except != nil && q == *except {
 			continue

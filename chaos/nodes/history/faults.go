@@ -61,7 +61,9 @@ func (d *damage) apply(e Event, s Setup) {
 	case Ready:
 		d.unready &^= e.Nodes
 	case Separated, Paused:
-		d.touched, d.separated, d.cut = d.touched|e.Nodes, d.separated|e.Nodes, d.cut || e.Kind == Separated
+		d.touched = d.touched | e.Nodes
+		d.separated = d.separated | e.Nodes
+		d.cut = d.cut || e.Kind == Separated
 		d.separations++
 	case ScaledIn:
 		d.members, d.scaled = d.members&^e.Nodes, true
@@ -84,7 +86,9 @@ func (d *damage) apply(e Event, s Setup) {
 			d.old |= e.Nodes
 		}
 	case FoundedAgain:
-		d.refounded, d.destroyed, d.lastErasure = true, d.members, e.At
+		d.refounded = true
+		d.destroyed = d.members
+		d.lastErasure = e.At
 	default:
 	}
 	d.mostAway = max(d.mostAway, (d.members &^ d.serving()).Len())
@@ -152,7 +156,10 @@ func newFaults(h *History) *faults {
 		case Noted, LossAlarm, LossAccepted, SnapshotFailed, ExportFailed, NoClockAlarm:
 		case Settled:
 			if open != nil {
-				open.end, open, calmSince, d = e.At, nil, e.At, damage{members: d.members, running: d.members}
+				open.end = e.At
+				open = nil
+				calmSince = e.At
+				d = damage{members: d.members, running: d.members}
 			}
 		default:
 			if open == nil {

@@ -27,7 +27,9 @@ func (c *checker) checkSlots() {
 		}
 		// The backend has certainly begun an admitted request SlotTime before its response, and
 		// not finished it SlotTime after it was sent.
-		begun, working, possible := r.Done.Add(-SlotTime), 0, 0
+		begun := r.Done.Add(-SlotTime)
+		working := 0
+		possible := 0
 		for _, q := range k.requests {
 			if q.Outcome == Admitted && !q.Done.Add(-SlotTime).After(begun) && q.Sent.Add(SlotTime).After(begun) {
 				working++

@@ -167,7 +167,8 @@ func (c *checker) charges(l Limit) map[string][]charge {
 		if i, retried := calls[r.Call]; retried && r.Call != "" {
 			byKey[r.Key][i].merge(x)
 		} else {
-			calls[r.Call], byKey[r.Key] = len(byKey[r.Key]), append(byKey[r.Key], x)
+			calls[r.Call] = len(byKey[r.Key])
+			byKey[r.Key] = append(byKey[r.Key], x)
 		}
 	}
 	return byKey

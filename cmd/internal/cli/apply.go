@@ -94,7 +94,8 @@ cannot be applied by accident. To change only a limit, use "subak limit".`,
 				return &failure{exitUsage, errors.New("--trial needs a canary"), "add --canary NODE"}
 			}
 			if r.Canary != "" {
-				r.CanarySeconds, c.trial = trial.Seconds(), trial
+				r.CanarySeconds = trial.Seconds()
+				c.trial = trial
 			}
 			return c.change(cmd.Context(), r)
 		},
@@ -280,7 +281,9 @@ func planPage(c *api.Change) *page {
 // follow prints the progress of a change until the change finishes or the time limit passes. It
 // keeps polling while the node is unreachable.
 func (c *changeRunner) follow(ctx context.Context, client *api.Client, now *api.Change) error {
-	began, printed, kept := time.Now(), "", *now
+	began := time.Now()
+	printed := ""
+	kept := *now
 	for {
 		if key := progressKey(now); key != printed {
 			if err := c.printLine("%6s  %s", formatSeconds(time.Since(began).Seconds()), progressWords(now)); err != nil {

@@ -143,7 +143,8 @@ func (e *routesExplanation) compare(l *api.SteeredListener, j int) {
 		e.addLine("It would send less if %s were that much closer, or %s.", other.Backend, tippingPoint(&l.Backends[j], -gap))
 	default:
 		if r.Latency > other.Latency {
-			r, other, j = other, r, k
+			r, other = other, r
+			j = k
 		}
 		e.addLine("%s. %s is %s closer than %s, but at %s utilization its price is %s, against %s.", sends,
 			r.Backend, millis(other.Latency-r.Latency), other.Backend, percent(l.Backends[j].Utilization, 1), millis(r.Price), millis(other.Price))

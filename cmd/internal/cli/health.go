@@ -79,9 +79,13 @@ func awaitHealth(ctx context.Context, c *api.Client, live bool, timeout time.Dur
 // probe runs one readiness or liveness check and prints the result. Every failure exits with 1, the
 // only failure code that container engines accept.
 func (a *nodeCommand) probe(ctx context.Context, c *api.Client, live bool) error {
-	check, yes, no := c.Ready, "ready", "not ready"
+	check := c.Ready
+	yes := "ready"
+	no := "not ready"
 	if live {
-		check, yes, no = c.Live, "live", "not live"
+		check = c.Live
+		yes = "live"
+		no = "not live"
 	}
 	ok, reason, err := check(ctx)
 	if err != nil {

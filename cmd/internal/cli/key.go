@@ -74,7 +74,9 @@ func (p *program) keyCommand() *cobra.Command {
 }
 
 func (p *program) keyAction(action api.KeyAction, short, example string) *cobra.Command {
-	a, use, long := &nodeCommand{program: p}, "NAME KEY", short+"."
+	a := &nodeCommand{program: p}
+	use := "NAME KEY"
+	long := short + "."
 	if action == api.KeySet {
 		use, long = use+" AMOUNT...", long+keySetHelp
 	}
@@ -94,7 +96,9 @@ func (p *program) keyAction(action api.KeyAction, short, example string) *cobra.
 			return nil
 		},
 		RunE: a.runWithClient(func(ctx context.Context, c *api.Client, args []string) error {
-			r.Name, r.Limit, r.Seconds = args[0], args[2:], int64(lasts/time.Second)
+			r.Name = args[0]
+			r.Limit = args[2:]
+			r.Seconds = int64(lasts / time.Second)
 			p.warn(config.KeyAmountWarnings(r.Limit)...)
 			if err := p.readKey(&r, args[1]); err != nil {
 				return err

@@ -88,19 +88,29 @@ func healthy() api.Status {
 // troubled returns the status of a node with many problems at once.
 func troubled() api.Status {
 	s := healthy()
-	s.Ready, s.Reason, s.Join = false, "no base in force", api.LostPeers
-	s.Quarantine, s.Proved, s.Frozen = 2.34, false, true
+	s.Ready = false
+	s.Reason = "no base in force"
+	s.Join = api.LostPeers
+	s.Quarantine = 2.34
+	s.Proved = false
+	s.Frozen = true
 	s.Epoch.Active, s.Epoch.Acked = false, false
 	s.Digests = 2
 	s.Dropped = map[string]uint64{"foreign_root": 1204, "not_sent": 1, "unknown_vector": 1, "truncated": 1}
 	s.Members[1].Agrees, s.Members[1].Digest = false, "0b"
 	s.Members[1].Clock = &api.Clock{LowPPM: 19_500, HighPPM: 21_000, Verdict: "fast"}
 	s.Alarms = []api.Alarm{{Kind: api.AlarmClock, Peer: "fra", Words: "the clock of fra runs fast; fix: that clock"}, {Kind: api.AlarmDisk, Words: "cannot save; fix: the disk"}}
-	s.Members[2].Live, s.Members[2].Gossip, s.Members[2].AgeMillis = false, "dead", 93_000
+	s.Members[2].Live = false
+	s.Members[2].Gossip = "dead"
+	s.Members[2].AgeMillis = 93_000
 	s.Members = append(s.Members,
 		api.Member{Name: "lab", Address: "10.9.9.9:7946", Gossip: "alive", AgeMillis: -1, RTTMillis: -1, Refused: "other cluster\x1b[2J"})
 	b := &s.Budgets[0]
-	b.Ceiling, b.Share, b.Borrow, b.Lent, b.Shadow = 0, 0, 0, 0, true
+	b.Ceiling = 0
+	b.Share = 0
+	b.Borrow = 0
+	b.Lent = 0
+	b.Shadow = true
 	s.Budgets = append(s.Budgets, api.Budget{
 		Name: "egress", Unit: "B/s", Limit: 12.5e6, BurstSeconds: 0.25, Mode: "paper", Base: 4e6, Ceiling: 4e6, Share: 3e6, Lent: 1e6,
 		SumDemand: 2.25e6, SumShare: 12.5e6,
@@ -112,13 +122,24 @@ func troubled() api.Status {
 // joining returns the status of a node that has just started without persisted state.
 func joining() api.Status {
 	s := healthy()
-	s.Provisional, s.Ready, s.Reason = true, false, "no epoch yet: this node has none stored, and peers are being asked"
-	s.Join, s.Proved, s.Quarantine, s.Epoch = api.NeverJoined, false, 3, api.Epoch{}
+	s.Provisional = true
+	s.Ready = false
+	s.Reason = "no epoch yet: this node has none stored, and peers are being asked"
+	s.Join = api.NeverJoined
+	s.Proved = false
+	s.Quarantine = 3
+	s.Epoch = api.Epoch{}
 	for i := range s.Members[1:] {
 		s.Members[1+i].Live, s.Members[1+i].AgeMillis = false, -1
 	}
 	b := &s.Budgets[0]
-	b.Ceiling, b.Share, b.Target, b.Borrow, b.SumShare, b.SumDemand, b.Classes = 0, 0, 0, 0, 0, 0, nil
+	b.Ceiling = 0
+	b.Share = 0
+	b.Target = 0
+	b.Borrow = 0
+	b.SumShare = 0
+	b.SumDemand = 0
+	b.Classes = nil
 	b.SumAdmitted, b.SumRefused = 0, 0
 	return s
 }
@@ -137,7 +158,9 @@ func fileDiffers() api.Status {
 func shortOfPeers() api.Status {
 	s := healthy()
 	s.Time, s.TermMillis = time.Date(2026, 3, 2, 12, 5, 0, 0, time.UTC), 3000
-	s.Members[1].Live, s.Members[2].Live, s.Members[2].AgeMillis = false, false, 9000
+	s.Members[1].Live = false
+	s.Members[2].Live = false
+	s.Members[2].AgeMillis = 9000
 	b := &s.Budgets[0]
 	b.Idle = []api.Idle{
 		{Rate: 9697, Cause: api.CauseOneWay, Nodes: []string{"fra"}, Since: s.Time.Add(-24 * time.Hour)},
@@ -146,7 +169,10 @@ func shortOfPeers() api.Status {
 	for i := range b.Idle {
 		b.Idle[i].Describe(b.Unit, s.Time)
 	}
-	b.SumShare, b.SumAdmitted, b.Share, b.Borrow = b.Base, b.Base, b.Base, 0
+	b.SumShare = b.Base
+	b.SumAdmitted = b.Base
+	b.Share = b.Base
+	b.Borrow = 0
 	b.RefusesMore = true
 	return s
 }

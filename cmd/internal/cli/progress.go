@@ -50,7 +50,9 @@ func progressAs(p *program, format string, quiet bool) (onProgress func(done, al
 func printPeriodically(w io.Writer, format string, every time.Duration) (onProgress func(done, all int), stop func()) {
 	var latest atomic.Pointer[[2]int]
 	var printer sync.WaitGroup
-	started, ticker, ended := time.Now(), time.NewTicker(every), make(chan struct{})
+	started := time.Now()
+	ticker := time.NewTicker(every)
+	ended := make(chan struct{})
 	printer.Go(func() {
 		defer ticker.Stop()
 		for {

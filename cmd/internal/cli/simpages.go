@@ -123,7 +123,9 @@ func (s *simPages) run(ctx context.Context, files []string) error {
 	if err != nil {
 		return fmt.Errorf("simulate: %w", err)
 	}
-	s.report.Seed, s.report.NoWait, s.report.Seconds = s.seed, s.noWait, s.trial.Span.Seconds()
+	s.report.Seed = s.seed
+	s.report.NoWait = s.noWait
+	s.report.Seconds = s.trial.Span.Seconds()
 	s.report.fill(&s.trial, s.names.Classes, cluster, central)
 	return s.show(s.report, s.report.page())
 }
@@ -290,10 +292,12 @@ func (s *simPages) replay(log *visitors.Log) error {
 	for _, v := range r.Visits {
 		request := engine.Request{Class: v.Class, Cost: v.Cost, NoWait: s.noWait}
 		if _, ok := groups[request]; !ok {
-			groups[request], t.Groups = len(t.Groups), append(t.Groups, service.Group{Request: request})
+			groups[request] = len(t.Groups)
+			t.Groups = append(t.Groups, service.Group{Request: request})
 		}
 		g := &t.Groups[groups[request]]
-		g.Visits, t.Setup.MaxCost = append(g.Visits, v.Visit), max(t.Setup.MaxCost, v.Cost)
+		g.Visits = append(g.Visits, v.Visit)
+		t.Setup.MaxCost = max(t.Setup.MaxCost, v.Cost)
 	}
 	t.Span = r.Span
 	what := "the whole log"
@@ -321,7 +325,8 @@ func (s *simPages) addFlood() error {
 	where := "all nodes"
 	if s.flood == "one" {
 		flood.Node = slices.Index(s.weights, slices.Max(s.weights))
-		s.trial.Streams, where = []service.Stream{flood}, s.names.Nodes[flood.Node]
+		s.trial.Streams = []service.Stream{flood}
+		where = s.names.Nodes[flood.Node]
 	} else {
 		for node := range s.weights {
 			flood.Node, flood.Rate = node, total/float64(len(s.weights))

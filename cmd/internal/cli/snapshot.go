@@ -62,7 +62,8 @@ func oneFile(_ *cobra.Command, args []string) error {
 // snapshot.
 func withTransferFlags(a *nodeCommand, cmd *cobra.Command) *cobra.Command {
 	timeout := a.withFlags(cmd).Flags().Lookup("timeout")
-	a.timeout, timeout.DefValue = snapshotTimeout, snapshotTimeout.String()
+	a.timeout = snapshotTimeout
+	timeout.DefValue = snapshotTimeout.String()
 	cmd.Long += "\n\n--timeout limits the time without progress, not the duration of the transfer."
 	return cmd
 }
@@ -94,7 +95,8 @@ the exit code is 1. An existing FILE is then kept, and FILE.incomplete is writte
 			defer stop()
 			save, report := saveToFile, *p
 			if args[0] == standardStream {
-				save, report.out = saveToOutput, p.err
+				save = saveToOutput
+				report.out = p.err
 			}
 			saved, err := save(args[0], p.out, func(out io.Writer) (snapshot.Info, error) { return fetchSnapshot(ctx, p, c, out) })
 			if err != nil && ctx.Err() != nil {
@@ -149,7 +151,9 @@ func saveToFile(path string, _ io.Writer, fetch func(io.Writer) (snapshot.Info, 
 		}
 		saved = savedSnapshot{Snapshot: info.Describe(), File: path}
 		if exists && !saved.Complete {
-			saved.File, saved.Kept, saved.why = path+".incomplete", path, "because the new snapshot is incomplete"
+			saved.File = path + ".incomplete"
+			saved.Kept = path
+			saved.why = "because the new snapshot is incomplete"
 			err = checkReplaceable(saved.File)
 		} else if before, unreadable := headerOf(path); unreadable == nil && (before.Cluster != info.Cluster || before.Since.Before(info.Since)) {
 			// A scheduled backup that runs just after a data loss must not overwrite the snapshot
@@ -211,7 +215,9 @@ func inspectCommand(p *program) *cobra.Command {
 		Example: "  subak snapshot inspect backup.snap",
 		Args:    oneFile,
 		RunE: func(_ *cobra.Command, args []string) error {
-			name, in, size := inputName(args[0]), p.piped, int64(0)
+			name := inputName(args[0])
+			in := p.piped
+			size := int64(0)
 			if args[0] != standardStream {
 				file, err := os.Open(args[0])
 				if err != nil {

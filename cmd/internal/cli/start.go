@@ -40,7 +40,9 @@ func startNode(ctx context.Context, p *program, cfg *config.Config, opts node.Op
 	capacity.LimitHeap(p.getenv("GOMEMLIMIT")) // before the node loads its counts
 	tuning, stop := context.WithCancel(ctx)
 	defer stop()
-	opts.Log, opts.Version, opts.Reload = log, readBuild().Version, hangup
+	opts.Log = log
+	opts.Version = readBuild().Version
+	opts.Reload = hangup
 	opts.Stopping, opts.Draining = p.systemd().stopping, p.systemd().draining
 	opts.Started = func(n *node.Node) {
 		for _, c := range beside {

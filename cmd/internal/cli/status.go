@@ -329,7 +329,9 @@ func budgetPart(p *page, b *api.Budget) {
 		p.line("BUDGET %s: blocked; subak top counts this tenant's refusals", b.ShownName())
 		return
 	}
-	unit, notes, refused := b.ShownUnit(), cmp.Or(b.Mode, "unknown mode"), "refused"
+	unit := b.ShownUnit()
+	notes := cmp.Or(b.Mode, "unknown mode")
+	refused := "refused"
 	if b.Shadow {
 		notes += ", SHADOW: refuses nothing"
 		refused = "over the limit but let through"

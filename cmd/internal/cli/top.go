@@ -87,7 +87,9 @@ func (a *nodeCommand) showTenants(ctx context.Context, q api.TenantQuery, args [
 // explainTenants adds --tenant and --tenant-id to the explain command. A tenant's name may be a
 // secret, so only its hashed ID is sent to the node.
 func explainTenants(cmd *cobra.Command, a *nodeCommand) {
-	flags, cellArgs, cellRun := cmd.Flags(), cmd.Args, cmd.RunE
+	flags := cmd.Flags()
+	cellArgs := cmd.Args
+	cellRun := cmd.RunE
 	name := flags.String("tenant", "", "explain the tenant with this name instead; BUDGET and CLASS are then optional")
 	id := flags.String("tenant-id", "", "like --tenant, but with the id that subak top shows")
 	cmd.Example += "\n  subak explain --tenant acme"

@@ -93,7 +93,10 @@ type usageRow struct {
 }
 
 func (r *usageRow) add(l *api.UsageLine) *usageRow {
-	r.calls, r.guessed, r.unpriced, r.cost = r.calls+l.Calls, r.guessed+l.Guessed, r.unpriced+l.Unpriced, r.cost.Plus(money.ParseSum(l.USD))
+	r.calls = r.calls + l.Calls
+	r.guessed = r.guessed + l.Guessed
+	r.unpriced = r.unpriced + l.Unpriced
+	r.cost = r.cost.Plus(money.ParseSum(l.USD))
 	r.pending, r.estimated = r.pending+l.Pending, r.estimated.Plus(money.ParseSum(l.EstimatedUSD))
 	for _, k := range l.Kinds {
 		switch pricing.KindNamed(k.Kind).General() {

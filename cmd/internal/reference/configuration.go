@@ -58,7 +58,8 @@ func (f fields) section(path string, t reflect.Type) {
 		}
 		if inner.Kind() == reflect.Struct && !yamlfile.IsLeaf(inner) {
 			if f.paths[inner] == "" {
-				f.paths[inner], below = at, append(below, inner)
+				f.paths[inner] = at
+				below = append(below, inner)
 			}
 			f.printf(" [Fields](#%s).", strings.NewReplacer(".", "", "[]", "").Replace(f.paths[inner]))
 		} else if c, ok := reflect.New(inner).Interface().(yamlfile.Chooser); ok {

@@ -60,7 +60,8 @@ func (s *apiSchema) operation(op web.Operation) object {
 	}
 	out := object{"operationId": op.ID, "summary": op.Summary, "responses": responses}
 	if op.Open { // a health probe, which needs no token
-		out["security"], responses["503"] = []any{}, object{"description": "The check has failed.", "content": content}
+		out["security"] = []any{}
+		responses["503"] = object{"description": "The check has failed.", "content": content}
 	}
 	if op.Body != nil {
 		out["requestBody"] = object{"required": true, "content": asJSON(op.Body)}

@@ -30,7 +30,9 @@ func (s *apiSchema) addLimitAPI(paths object) {
 			},
 		}}
 	}
-	key, budget, answer := schemaRef("LimitCall"), schemaRef("BudgetCall"), schemaRef("LimitAnswer")
+	key := schemaRef("LimitCall")
+	budget := schemaRef("BudgetCall")
+	answer := schemaRef("LimitAnswer")
 	list := object{"type": "array", "minItems": 1, "maxItems": 32, "items": object{"oneOf": []any{key, budget}}}
 	add("/v1/limit", "limit", "Spend from a key limit or a budget, or from all in a list or none",
 		object{"oneOf": []any{key, budget, list}}, object{"oneOf": []any{answer, schemaRef("LimitAnswers")}})

@@ -71,7 +71,8 @@ func (s fileSchema) structure(t reflect.Type, inList bool) object {
 		if text, ok := field.Tag.Lookup("default"); ok {
 			value["default"] = asWritten(field.Type, text)
 		}
-		value["description"], properties[name] = about, value
+		properties[name] = value
+		value["description"] = about
 		if inList && always.MatchString(about) {
 			required = append(required, name)
 		}

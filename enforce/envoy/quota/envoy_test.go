@@ -144,7 +144,9 @@ func (e *envoySim) report(now int64, only string) *pb.RateLimitQuotaUsageReports
 			BucketId: b.id, NumRequestsAllowed: b.allowed, NumRequestsDenied: b.denied,
 			TimeElapsed: &durationpb.Duration{Seconds: (now - b.reported) / sec},
 		})
-		b.allowed, b.denied, b.reported = 0, 0, now
+		b.allowed = 0
+		b.denied = 0
+		b.reported = now
 	}
 	return r
 }

@@ -199,7 +199,9 @@ func (f *fleet) cut(m *member) {
 	if m.stream != 0 && f.rng.IntN(2) == 0 {
 		f.planner.close(f.now, m.stream)
 	}
-	m.in, m.out, m.stream = nil, nil, 0
+	m.in = nil
+	m.out = nil
+	m.stream = 0
 	m.down = f.now + f.rng.Int64N(sec)
 }
 

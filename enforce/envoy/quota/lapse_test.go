@@ -83,7 +83,9 @@ func TestAShortDipOfTheShareDoesNotLastATimeToLive(t *testing.T) {
 // hangUp closes a stream so that both sides notice.
 func (f *fleet) hangUp(m *member) {
 	f.planner.close(f.now, m.stream)
-	m.in, m.out, m.stream = nil, nil, 0
+	m.in = nil
+	m.out = nil
+	m.stream = 0
 }
 
 func TestALostStreamCostsAnEnvoyNothing(t *testing.T) {
@@ -101,7 +103,10 @@ func TestALostStreamCostsAnEnvoyNothing(t *testing.T) {
 func (f *fleet) restart(down time.Duration) {
 	former, delegated, cfg := f.planner.assignments(), f.limiter.Carved(f.now, nil), f.planner.cfg
 	for _, m := range f.envoys {
-		m.in, m.out, m.stream, m.down = nil, nil, 0, f.now+int64(down)
+		m.in = nil
+		m.out = nil
+		m.stream = 0
+		m.down = f.now + int64(down)
 	}
 	f.limiter = enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, f.now)
 	f.limiter.Reserve(f.now, delegated, f.now+int64(down+cfg.Hold()))
@@ -138,7 +143,9 @@ func (f *fleet) lookAlike(names int) {
 	cfg.TTL = TTLMax
 	f.planner.renew(f.now, cfg, f.planner.limits)
 	for i, m := range f.envoys {
-		m.id, m.name, m.sim.refills = f.envoys[0].id, fmt.Sprint(i%names), true
+		m.id = f.envoys[0].id
+		m.name = fmt.Sprint(i % names)
+		m.sim.refills = true
 	}
 }
 

@@ -73,7 +73,9 @@ func (m *meter) report(now int64, admitted, refused, elapsed, cost int64) {
 	// unusually short, because it ends with Envoy's next periodic report of all buckets.
 	gap = min(gap, gapMax)
 	m.spread(now, max(gap, m.gap))
-	m.last, m.gap, m.measured = now, gap, true
+	m.last = now
+	m.gap = gap
+	m.measured = true
 	m.updateDemand(gap, cost, 0)
 }
 
@@ -81,7 +83,9 @@ func (m *meter) report(now int64, admitted, refused, elapsed, cost int64) {
 func (m *meter) poll(now, admitted, refused, cost int64) {
 	m.count(now, admitted, refused)
 	if !m.started {
-		m.started, m.fedAt, m.last = true, now, now-int64(pollInterval)
+		m.started = true
+		m.fedAt = now
+		m.last = now - int64(pollInterval)
 	}
 	gap := now - m.last
 	if admitted+refused > 0 { // only new counts extend the feed deadline, or empty polls would postpone the last unit forever
@@ -135,7 +139,9 @@ func (m *meter) updateDemand(gap, cost, expected int64) {
 // the limiter by now.
 func (m *backlog) feed(now int64) (admitted, refused int64) {
 	if now >= m.fedBy {
-		admitted, refused, m.fractions = m.admitted, m.refused, [2]int64{}
+		admitted = m.admitted
+		refused = m.refused
+		m.fractions = [2]int64{}
 	} else if part := now - m.fedAt; part > 0 {
 		portion := func(count int64, fraction *int64) int64 {
 			micro := *fraction + mulDiv(count*unit-*fraction, part, m.fedBy-m.fedAt)

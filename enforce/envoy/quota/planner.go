@@ -424,7 +424,9 @@ func (p *planner) send(now int64, s *sub, ttl, horizon int64) {
 	default:
 		return
 	}
-	s.assigned, s.sentAt, s.ttl = true, now, ttl
+	s.assigned = true
+	s.sentAt = now
+	s.ttl = ttl
 	a.grant = s.current
 	if s.current.fill == 0 {
 		a.verb = deny
@@ -457,7 +459,10 @@ func (p *planner) blankets(now int64, subs []*sub, pass bool) {
 		if pass || p.cfg.Shadow || s.target != nil && s.target.Allow {
 			a.verb = allow
 		}
-		s.assigned, s.sentAt, s.ttl, s.current = true, now, p.t.ttl, grant{}
+		s.assigned = true
+		s.sentAt = now
+		s.ttl = p.t.ttl
+		s.current = grant{}
 		a.stream, a.id = s.stream, s.id
 		p.out = append(p.out, a)
 	}

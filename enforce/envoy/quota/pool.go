@@ -75,7 +75,9 @@ func (o *localDemand) record(now, offered int64) {
 func (p *pool) find(limits enforce.Limits) bool {
 	l, class, ok := limits.Limiter(p.budget, p.name)
 	if ok {
-		p.limiter, p.class, p.burst = l, class, l.Burst()
+		p.limiter = l
+		p.class = class
+		p.burst = l.Burst()
 		p.counts = make([]enforce.Counts, class+1)
 	}
 	return ok
@@ -111,7 +113,10 @@ func (p *pool) feed(admitted, refused int64) {
 // limiter as the existing assignments expire.
 func (p *pool) release(now int64) {
 	for _, s := range p.subs {
-		s.next, s.reserved, s.saved, s.current = draft{}, 0, 0, grant{}
+		s.next = draft{}
+		s.reserved = 0
+		s.saved = 0
+		s.current = grant{}
 		if s.poll != nil {
 			s.poll.offer, s.poll.target = enforce.Hold{}, 0
 		}

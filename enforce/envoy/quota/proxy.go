@@ -116,7 +116,8 @@ func (p *planner) subscribe(now int64, st *stream, b *bucketUse, onUnknown gate.
 	}
 	s := &sub{stream: st, key: key, pool: x, cost: b.Cost, at: now, poll: &pollState{class: b.Class, since: now}}
 	p.goneClasses.count(s, 1)
-	st.subs[key], x.subs = s, append(x.subs, s)
+	x.subs = append(x.subs, s)
+	st.subs[key] = s
 	p.buckets++
 	return s
 }

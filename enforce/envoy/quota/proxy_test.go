@@ -67,7 +67,10 @@ func (m *mixed) serve(a *simProxy) {
 	a.tokens = min(a.burst, a.tokens+a.rate/100)
 	n := float64(m.poisson(a.demand / 100))
 	ok := min(n, math.Floor(a.tokens))
-	a.tokens, a.served, a.offered, m.admitted = a.tokens-ok, a.served+ok, a.offered+n, m.admitted+ok
+	a.tokens = a.tokens - ok
+	a.served = a.served + ok
+	a.offered = a.offered + n
+	m.admitted = m.admitted + ok
 	a.counts.Admitted += uint64(ok)
 	a.counts.Refused += uint64(n - ok)
 }
@@ -75,8 +78,12 @@ func (m *mixed) serve(a *simProxy) {
 func (m *mixed) converse(a *simProxy) {
 	if r := a.reply; r != nil && m.now >= a.arrives {
 		b := r.Buckets[0]
-		a.rate, a.burst, a.until = b.Rate, b.Burst, a.sent+int64(b.TTL*1e9)
-		a.reply, a.got, a.due = nil, r.Number, m.now+int64(r.Again*1e9)
+		a.rate = b.Rate
+		a.burst = b.Burst
+		a.until = a.sent + int64(b.TTL*1e9)
+		a.reply = nil
+		a.got = r.Number
+		a.due = m.now + int64(r.Again*1e9)
 		if m.now >= a.until {
 			a.rate = 0
 		}

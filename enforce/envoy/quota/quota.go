@@ -66,7 +66,9 @@ func New(cfg Config, deps Deps) (*Service, error) {
 		return nil, fmt.Errorf("quota %q: %w", cfg.Name, err)
 	}
 	p := newPlanner(cfg.withDefaults(), deps.Limits)
-	p.limit, p.onCut, p.onFull = deps.Limit, deps.OnCut, deps.OnFull
+	p.limit = deps.Limit
+	p.onCut = deps.OnCut
+	p.onFull = deps.OnFull
 	p.inherit(deps.Former, deps.FormerAt)
 	p.lastResponse = rand.Int64N(1 << 45) // start at a random number, so that acknowledgements from before a restart match nothing
 	return &Service{

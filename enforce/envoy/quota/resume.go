@@ -41,7 +41,9 @@ type Assignment struct {
 // Fit lowers assignments until their rates add up to at most total. Rate above an assignment's
 // demand is removed first.
 func Fit(list []*Assignment, total allocator.Rate) {
-	want, first, second := make([]allocator.Rate, len(list)), make([]allocator.Rate, len(list)), make([]allocator.Rate, len(list))
+	want := make([]allocator.Rate, len(list))
+	first := make([]allocator.Rate, len(list))
+	second := make([]allocator.Rate, len(list))
 	for i, a := range list {
 		want[i] = min(a.Rate, a.Demand+a.Demand/16)
 	}
@@ -201,7 +203,10 @@ func (p *planner) resume(now int64, s *sub) {
 		alike[i].Rate = x.Rate
 	}
 	p.orphans.set(s.resumeAs, alike[1:])
-	s.current, s.assigned, s.ttl, s.rates = g, true, int64(x.TTL), []enforce.Hold{{Until: until, Rate: rate}}
+	s.current = g
+	s.assigned = true
+	s.ttl = int64(x.TTL)
+	s.rates = []enforce.Hold{{Until: until, Rate: rate}}
 	s.reserved, s.saved = 0, 0
 	lasts := p.t.renewWithin(s.ttl) - freezeMargin
 	s.sentAt = max(x.sentAt, now-lasts)
@@ -220,7 +225,9 @@ func (s *sub) returned() bool { return s.stream.returned && !s.startedUnassigned
 func lowestOrphan(alike []orphan, subs []*sub) (x orphan, highest allocator.Rate) {
 	x = alike[0]
 	for _, y := range alike {
-		x.Rate, x.TTL, x.sentAt = min(x.Rate, y.Rate), min(x.TTL, y.TTL), min(x.sentAt, y.sentAt)
+		x.Rate = min(x.Rate, y.Rate)
+		x.TTL = min(x.TTL, y.TTL)
+		x.sentAt = min(x.sentAt, y.sentAt)
 		highest = max(highest, y.Rate)
 		if y.pool != x.pool {
 			x.Rate = 0 // do not resume if the orphans are accounted for in different pools

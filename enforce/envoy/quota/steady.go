@@ -91,7 +91,8 @@ func (p *planner) activate(now int64, x *pool) {
 	if was == nil {
 		return
 	}
-	x.steady, p.active = nil, append(p.active, x)
+	p.active = append(p.active, x)
+	x.steady = nil
 	for _, s := range x.subs {
 		a, st := s.poll, s.stream
 		held := enforce.Hold{Until: st.session.renewedUntil, Rate: s.reserved}
@@ -99,8 +100,11 @@ func (p *planner) activate(now int64, x *pool) {
 			held.Until = max(held.Until, earlier.Until)
 		}
 		held.Until = min(held.Until, was.Until) // a renewal from before the pool was steady did not apply to it
-		a.issued, s.rates = []issuedQuota{{-1, held}}, withRate(nil, held)
-		a.offer, a.polledAt, a.acknowledged = enforce.Hold{Until: was.Until, Rate: s.reserved}, st.polledAt, false
+		a.issued = []issuedQuota{{-1, held}}
+		s.rates = withRate(nil, held)
+		a.offer = enforce.Hold{Until: was.Until, Rate: s.reserved}
+		a.polledAt = st.polledAt
+		a.acknowledged = false
 		st.session.changed[s.key] = s
 		// The next report covers one interval of polls, and may include a full bucket.
 		s.at, s.meter.started = now, false

@@ -150,7 +150,11 @@ func (a *sessionProxy) apply(now int64, r pollResponse) {
 		var i int
 		_, _ = fmt.Sscan(x.Budget, &i)
 		b := &a.buckets[i]
-		b.rate, b.until, b.got, b.shadow, b.steadyIn = x.Rate, now+int64(x.TTL*1e9), r.Number, x.Shadow, 0
+		b.rate = x.Rate
+		b.until = now + int64(x.TTL*1e9)
+		b.got = r.Number
+		b.shadow = x.Shadow
+		b.steadyIn = 0
 		if x.Steady {
 			b.steadyIn = r.Session
 		}

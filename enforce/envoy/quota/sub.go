@@ -140,7 +140,9 @@ func (s *sub) enlarge() {
 	if g.rate(s.cost) <= s.current.rate(s.cost) || s.saved < price {
 		return
 	}
-	s.next.send, s.next.give, s.next.saved = true, g, s.saved-price
+	s.next.send = true
+	s.next.give = g
+	s.next.saved = s.saved - price
 }
 
 // shrink drafts a smaller bucket whose rate does not exceed the parameter to. The bucket's initial

@@ -92,7 +92,13 @@ func (l *Limiter) DecideRequest(now int64, r *Request, p *keyed.Place) Verdict {
 func (l *Limiter) byTicket(now int64, r *Request) Verdict {
 	var t Ticket
 	to := &t.Request // copy field by field, since a struct copy would stall on the stores that built r
-	t.Limiter, to.Class, to.Cost, to.Tenant, to.Client, to.Name, to.Flow = l, r.Class, r.Cost, r.Tenant, r.Client, r.Name, r.Flow
+	t.Limiter = l
+	to.Class = r.Class
+	to.Cost = r.Cost
+	to.Tenant = r.Tenant
+	to.Client = r.Client
+	to.Name = r.Name
+	to.Flow = r.Flow
 	t.Decide(now)
 	return t.Verdict()
 }

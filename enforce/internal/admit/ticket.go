@@ -67,7 +67,9 @@ func (t *Ticket) From() int { return int(t.from) }
 // false if the request is invalid.
 func (t *Ticket) resolve(now int64) bool {
 	l, r := t.Limiter, &t.Request
-	t.why, t.from, t.stripe = cause.None, -1, nil
+	t.why = cause.None
+	t.from = -1
+	t.stripe = nil
 	t.tenant.Reset()
 	if !l.Has(r.Class) {
 		t.why = cause.UnknownClass
@@ -75,7 +77,9 @@ func (t *Ticket) resolve(now int64) bool {
 	}
 	core := bucket.ProcPin()
 	bucket.ProcUnpin()
-	t.core, t.stripe, t.mark = int32(core), l.buckets.StripeOf(core, r.Class), repeat.Mark{}
+	t.core = int32(core)
+	t.stripe = l.buckets.StripeOf(core, r.Class)
+	t.mark = repeat.Mark{}
 	if r.Client != 0 {
 		t.mark = l.markOf(now, r)
 	}
@@ -129,7 +133,9 @@ func (t *Ticket) take(now int64) {
 }
 
 func (t *Ticket) takeClass(now int64) (from int, why cause.Cause) {
-	buckets, class, cost := t.Limiter.buckets, t.Request.Class, t.Request.Cost
+	buckets := t.Limiter.buckets
+	class := t.Request.Class
+	cost := t.Request.Cost
 	if buckets.HoldsPeriod() {
 		return t.takeFromShared(now)
 	}
@@ -194,7 +200,9 @@ const ownWait time.Duration = -1
 // count records the outcome. dominant is the cost under dominant resource fairness, in micro-units.
 // If the request was refused, a retry within the duration wait will count as an early retry.
 func (t *Ticket) count(now, dominant int64, wait time.Duration) {
-	l, r, again := t.Limiter, &t.Request, t.mark.Repeat()
+	l := t.Limiter
+	r := &t.Request
+	again := t.mark.Repeat()
 	t.counted = r.Cost
 	if t.why != cause.None {
 		t.why = l.attributeToOrigin(now, t.why)

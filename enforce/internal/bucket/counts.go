@@ -73,7 +73,10 @@ func (g *Group) Exact(class int) Counts {
 	n := Counts{Offered: sum, Admitted: sum}
 	for i := class; i < len(g.stripes); i += 1 << g.shift {
 		c := &g.stripes[i]
-		adm, ref, admAgain, refAgain := c.firstAttempts(), c.refused.Load(), c.again.admitted.Load(), c.again.refused.Load()
+		adm := c.firstAttempts()
+		ref := c.refused.Load()
+		admAgain := c.again.admitted.Load()
+		refAgain := c.again.refused.Load()
 		n.Offered += adm + ref
 		n.Admitted += adm + admAgain
 		n.Refused += ref + refAgain

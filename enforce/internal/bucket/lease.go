@@ -191,7 +191,9 @@ func (s *segment) withLeases(set uint64, sh shape) *segment {
 // grants no leases, but keeps the bucket sizes that were reduced to make up for them.
 func (s *segment) ending() *segment {
 	n := *s
-	n.exact, n.leased, n.lines = nil, 0, append([]line(nil), s.lines...)
+	n.exact = nil
+	n.leased = 0
+	n.lines = append([]line(nil), s.lines...)
 	for b := range n.lines {
 		n.lines[b].lease, n.lines[b].possibleLease = 0, 0
 	}

@@ -118,7 +118,9 @@ func slope(r allocator.Rate) uint64 {
 // the given credit. It stops before the credit earned could exceed gainMax, and stores the
 // remaining steps in the last segment's rest field.
 func (g *Group) chain(from []point, t0 int64, steps []Step) *segment {
-	sh, deep, capacity := g.shape, g.deep.Load(), g.capacity.Load()
+	sh := g.shape
+	deep := g.deep.Load()
+	capacity := g.capacity.Load()
 	steps = splitAtExpiries(steps, capacity, t0)
 	limit := t0 + span(steps)
 	if limit < t0 {

@@ -100,7 +100,9 @@ type Forecast struct {
 
 // Forecast returns the prospects of a refused bill. Call it after Pay or Check.
 func (bill *Bill) Forecast() (o Forecast) {
-	now, tickets, fetched := bill.Decided, bill.tickets(), true
+	now := bill.Decided
+	tickets := bill.tickets()
+	fetched := true
 	o.Fair = true
 	for i := range tickets {
 		t := &tickets[i]
@@ -112,7 +114,9 @@ func (bill *Bill) Forecast() (o Forecast) {
 		o.Never = o.Never || class < 0 || t.Cause().Final() && coming == 0
 		o.Fair = o.Fair && latest.Fair(class)
 		o.OwnLimit = o.OwnLimit || t.Cause().OfTenant()
-		o.Expected, o.FetchWait, fetched = max(o.Expected, t.RetryAfter(now)), max(o.FetchWait, coming), fetched && coming > 0
+		o.Expected = max(o.Expected, t.RetryAfter(now))
+		o.FetchWait = max(o.FetchWait, coming)
+		fetched = fetched && coming > 0
 		if limit := t.Binding(now); limit.Renews {
 			o.Earliest = max(o.Earliest, limit.Reset)
 		}

@@ -43,7 +43,10 @@ func (s *BackendSet) FilterEligible(backends []int) []int {
 func (b *Biller) SetBackend(bill *Bill, f *match.Request, own []Charge) {
 	own = bill.Model.payable(own)
 	charges := slices.Concat(bill.charges[:len(bill.charges)-bill.backendCharges], own)
-	bill.one, bill.several, bill.primary, bill.backendCharges = [1]admit.Ticket{}, nil, 0, len(own)
+	bill.one = [1]admit.Ticket{}
+	bill.several = nil
+	bill.primary = 0
+	bill.backendCharges = len(own)
 	b.Prepare(bill, f, charges)
 	bill.setMode(bill.mode)
 	if bill.noRepeat {
@@ -83,7 +86,8 @@ func (b *Biller) PayFirstAvailable(bill *Bill, f *match.Request, proxied *http.R
 		}
 	}
 	at := soonest(refused)
-	*bill, backend = refused[at], among.Order[at]
+	*bill = refused[at]
+	backend = among.Order[at]
 	if !waits {
 		b.SetBackend(bill, f, among.Charges[backend])
 		m, admitted = b.Pay(bill, proxied)

@@ -122,7 +122,8 @@ func (m *Measurement) Begin(x *proxy.Exchange, path string) {
 		m.prompt = cost.Prompt{}
 		m.prompt.Write(body)
 	case out.Body != nil && m.any(countsTokens) && !m.tapped:
-		out.Body, m.tapped = promptBody{out.Body, m}, true
+		out.Body = promptBody{out.Body, m}
+		m.tapped = true
 	}
 	if m.any(readsBody) {
 		// Restrict Accept-Encoding. Otherwise a client could hide the cost by requesting an
@@ -294,7 +295,9 @@ func (m *Measurement) endLocked(complete bool) {
 // actual usage. After a backend outage the caller pays nothing, not even the fixed cost per
 // request.
 func (m *Measurement) settleLocked(e cost.Ending) {
-	now, outage, spent := m.now(), false, make([]int64, len(m.tickets))
+	now := m.now()
+	outage := false
+	spent := make([]int64, len(m.tickets))
 	for i := range m.tickets {
 		spent[i] = m.tickets[i].Request.Cost
 	}

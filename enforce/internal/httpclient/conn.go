@@ -70,7 +70,8 @@ func (c *conn) begin(ctx context.Context, trace *httptrace.ClientTrace, timeout 
 	c.ctx, c.trace = ctx, trace
 	now, wait := time.Now(), watchAfter
 	if timeout > 0 {
-		c.headDeadline, wait = now.Add(timeout), min(wait, timeout)
+		c.headDeadline = now.Add(timeout)
+		wait = min(wait, timeout)
 	}
 	_ = c.socket.SetReadDeadline(now.Add(wait)) // fails only on a closed socket, as the next read will
 }

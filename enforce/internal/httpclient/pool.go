@@ -49,7 +49,8 @@ func (p *pool) get(ctx context.Context, to *url.URL) (*conn, error) {
 	}
 	expired := p.idle
 	w := &waiter{ready: make(chan struct{})}
-	p.idle, w.place = nil, p.waiters.PushBack(w)
+	p.idle = nil
+	w.place = p.waiters.PushBack(w)
 	p.mu.Unlock()
 	closeAll(expired)
 
@@ -90,7 +91,9 @@ func (p *pool) deliverLocked(w *waiter, c *conn, err error) bool {
 		return false
 	}
 	p.waiters.Remove(w.place)
-	w.place, w.conn, w.err = nil, c, err
+	w.place = nil
+	w.conn = c
+	w.err = err
 	close(w.ready)
 	return true
 }

@@ -143,9 +143,13 @@ func (p *fastParser) parseHead(r *fastRequest, in []byte) (size int, _ parsed) {
 
 func (p *fastParser) requestLine(r *fastRequest, line []byte) (ok bool) {
 	if line, ok = bytes.CutSuffix(line, []byte(" HTTP/1.1")); ok {
-		r.Proto, r.ProtoMajor, r.ProtoMinor = "HTTP/1.1", 1, 1
+		r.Proto = "HTTP/1.1"
+		r.ProtoMajor = 1
+		r.ProtoMinor = 1
 	} else if line, ok = bytes.CutSuffix(line, []byte(" HTTP/1.0")); ok {
-		r.Proto, r.ProtoMajor, r.Close = "HTTP/1.0", 1, true
+		r.Proto = "HTTP/1.0"
+		r.ProtoMajor = 1
+		r.Close = true
 	}
 	method, target, _ := bytes.Cut(line, []byte(" "))
 	if !ok || len(target) == 0 || target[0] != '/' {
@@ -179,7 +183,10 @@ func (r *fastRequest) parseTarget() (ok bool) {
 			return err == nil
 		}
 	}
-	r.URL, r.url.Path, r.url.RawQuery, r.url.ForceQuery = &r.url, path, query, hasQuery && query == ""
+	r.URL = &r.url
+	r.url.Path = path
+	r.url.RawQuery = query
+	r.url.ForceQuery = hasQuery && query == ""
 	return true
 }
 
@@ -229,7 +236,8 @@ func (p *fastParser) forgetFrom(i int) {
 // add adds the header in position i, and reports whether a simple request may have it.
 func (r *fastRequest) add(i int, name, value string) (ok bool) {
 	if name == "Host" {
-		ok, r.Host = r.Host == "" && value != "" && httpguts.ValidHostHeader(value), value
+		ok = r.Host == "" && value != "" && httpguts.ValidHostHeader(value)
+		r.Host = value
 		return ok
 	}
 	earlier := r.header[name]

@@ -53,7 +53,9 @@ var responsePool = sync.Pool{New: func() any {
 
 func (w *fastResponse) begin(c *fastConn, r *http.Request) {
 	*w = fastResponse{responseBuffers: responsePool.Get().(*responseBuffers), conn: c, length: -1}
-	w.toHEAD, w.http10, w.last = r.Method == http.MethodHead, r.ProtoMinor == 0, r.Close
+	w.toHEAD = r.Method == http.MethodHead
+	w.http10 = r.ProtoMinor == 0
+	w.last = r.Close
 	w.body.Reset(bodyFramer{w})
 	w.wire.Reset(c)
 }
@@ -89,7 +91,10 @@ func (w *fastResponse) RepeatHead(head []byte, status, length int) bool {
 	if len(head) == 0 || w.status != 0 || w.last || len(w.header) > 0 {
 		return false
 	}
-	w.head, w.status, w.length, w.implied = append(w.head[:0], head...), status, int64(length), impliedFields{date: true}
+	w.head = append(w.head[:0], head...)
+	w.status = status
+	w.length = int64(length)
+	w.implied = impliedFields{date: true}
 	return true
 }
 

@@ -166,7 +166,10 @@ func (f *framing) request(text []byte) (problem string) {
 	if len(text) < len("M / HTTP/1.1") || !bytes.HasSuffix(text[:len(text)-len("1.1")], []byte(" HTTP/")) {
 		return "no request line where a request should be"
 	}
-	f.state, f.length, f.chunked, f.blank = atField, -1, false, 0
+	f.state = atField
+	f.length = -1
+	f.chunked = false
+	f.blank = 0
 	f.http10 = bytes.HasSuffix(text, []byte(" HTTP/1.0"))
 	return ""
 }

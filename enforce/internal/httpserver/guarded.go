@@ -280,7 +280,8 @@ func (c *guarded) Write(p []byte) (int, error) {
 	}
 	sent := 0
 	if c.probed && len(p) > 0 {
-		c.probed, sent = false, len(firstByte)
+		c.probed = false
+		sent = len(firstByte)
 	}
 	n, err := c.Conn.Write(text[sent:])
 	return max(0, sent+n-(len(text)-len(p))), err

@@ -119,6 +119,8 @@ func (s *openHeads) count(h *head) (evicted []*head) {
 func (s *openHeads) removeLocked(h *head) {
 	if h.element != nil {
 		s.queue.Remove(h.element)
-		s.weight, h.element, h.counted = s.weight-h.counted, nil, 0
+		s.weight = s.weight - h.counted
+		h.element = nil
+		h.counted = 0
 	}
 }

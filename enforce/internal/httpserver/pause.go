@@ -160,7 +160,9 @@ func (p *Pauser) EndTransfer() {
 
 // Refused counts a refused request, whose HTTP version is protoMajor. On HTTP/1 it may wait.
 func (p *Pauser) Refused(r Refusal, request Request, protoMajor int) {
-	s, requests, longest := p.of, p.requests.Add(1), p.of.longestHTTP1
+	s := p.of
+	requests := p.requests.Add(1)
+	longest := p.of.longestHTTP1
 	p.served.Store(false)
 	if protoMajor == 2 {
 		longest = s.longestHTTP2

@@ -116,7 +116,9 @@ func New(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
 	s.http.HTTP2 = &http.HTTP2Config{SendPingTimeout: 30 * time.Second, PingTimeout: 15 * time.Second, MaxReadFrameSize: frameMax}
 	h2 := s.http.HTTP2
 	if cfg.KeepsBodies {
-		h2.MaxConcurrentStreams, h2.MaxReceiveBufferPerStream, h2.MaxReceiveBufferPerConnection = streamsMax, streamWindow, streamsMax*streamWindow
+		h2.MaxConcurrentStreams = streamsMax
+		h2.MaxReceiveBufferPerStream = streamWindow
+		h2.MaxReceiveBufferPerConnection = streamsMax * streamWindow
 	}
 	s.http.Protocols.SetHTTP1(true)
 	s.http.Protocols.SetHTTP2(true)

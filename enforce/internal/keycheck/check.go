@@ -162,7 +162,8 @@ func (h *Check) add(it item, from int) {
 	}
 	for i := len(h.items) - 1; i >= 0 && h.items[i].limit == it.limit; i-- {
 		if have := &h.items[i]; have.key.ID == it.key.ID && have.plan == it.plan && have.refusal == it.refusal {
-			have.cost.Units, h.text = max(have.cost.Units, it.cost.Units), h.text[:from]
+			have.cost.Units = max(have.cost.Units, it.cost.Units)
+			h.text = h.text[:from]
 			have.cost.Done, have.class = max(have.cost.Done, it.cost.Done), max(have.class, it.class)
 			return
 		}

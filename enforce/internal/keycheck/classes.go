@@ -40,7 +40,8 @@ func compileClasses(classes []policy.Class) *classifier {
 	for index, class := range classes {
 		for i := range class.Matches {
 			m := &class.Matches[i]
-			rules, c.classes = append(rules, compileRule(m)), append(c.classes, index)
+			rules = append(rules, compileRule(m))
+			c.classes = append(c.classes, index)
 			for _, name := range m.HeaderNames() {
 				c.headers = append(c.headers, http.CanonicalHeaderKey(name))
 			}

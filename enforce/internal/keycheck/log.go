@@ -22,7 +22,9 @@ func (h *Check) logAmount(e *accesslog.Entry, result *keyapi.Result) {
 			return
 		}
 		source := it.Source(it.key, it.plan)
-		e.KeySource, e.KeyUnit, e.KeyBlocked = string(source), it.Unit, it.refusal == cause.Blocked
+		e.KeySource = string(source)
+		e.KeyUnit = it.Unit
+		e.KeyBlocked = it.refusal == cause.Blocked
 		if source == keylimit.FromPlan {
 			e.KeyPlan = it.PlanNamed(it.plan)
 		}

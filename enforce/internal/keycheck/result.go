@@ -59,7 +59,9 @@ func (l *limit) describe(c *keylimit.Charge) binding.Limit {
 		Remaining: c.Remaining, Reset: c.Reset, Cause: causeOf(c),
 	}
 	if c.IsSlot() {
-		b.Name, b.Unit, b.Window = binding.Concurrent, binding.ConcurrentUnit, time.Second
+		b.Name = binding.Concurrent
+		b.Unit = binding.ConcurrentUnit
+		b.Window = time.Second
 	}
 	switch {
 	case !c.OK:
@@ -89,7 +91,9 @@ func (h *Check) Log(e *accesslog.Entry) (refuses bool) {
 		}
 	}
 	if result.Name != "" {
-		e.KeyLimit, e.KeyID, e.KeyRemaining = result.Name, result.Key, result.Limit.Remaining
+		e.KeyLimit = result.Name
+		e.KeyID = result.Key
+		e.KeyRemaining = result.Limit.Remaining
 		h.logAmount(e, &result)
 		e.KeyClass = h.className(result.Name)
 	}

@@ -148,11 +148,17 @@ func (h *Check) Refill(slotFill time.Duration) (id uint64, fill, retry time.Dura
 		case why.Final():
 			return 0, 0, 0
 		case why == cause.Concurrent, why == cause.Held:
-			id, fill, retry = c.ClassID(), slotFill, 0
+			id = c.ClassID()
+			fill = slotFill
+			retry = 0
 		case c.Rule.Kind == count.Bucket:
-			id, fill, retry = c.ClassID(), max(c.Reset, c.Retry), c.Retry
+			id = c.ClassID()
+			fill = max(c.Reset, c.Retry)
+			retry = c.Retry
 		default: // a window may begin with its first request, so any delay loses some of its capacity
-			id, fill, retry = c.ClassID(), c.Rule.Period/4, c.Retry
+			id = c.ClassID()
+			fill = c.Rule.Period / 4
+			retry = c.Retry
 		}
 	}
 	return id, fill, retry

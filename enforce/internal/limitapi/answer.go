@@ -78,8 +78,12 @@ func amountOf(r *keyapi.Result) amount {
 
 // setCount replaces the figures, which were rounded for HTTP headers, by those of a key's count.
 func (a *amount) setCount(c *keylimit.Charge) {
-	a.Amount, a.unit, a.slots = c.Amount, c.Entry.Unit, c.IsSlot()
-	a.limit, a.used, a.remaining = c.Rule.Headroom(c.Rule.Capacity()), max(0, c.Total()), max(0, c.Rule.Headroom(c.Remaining))
+	a.Amount = c.Amount
+	a.unit = c.Entry.Unit
+	a.slots = c.IsSlot()
+	a.limit = c.Rule.Headroom(c.Rule.Capacity())
+	a.used = max(0, c.Total())
+	a.remaining = max(0, c.Rule.Headroom(c.Remaining))
 	a.resetMs = milliseconds(c.Reset)
 	switch {
 	case a.cause == cause.Banned:

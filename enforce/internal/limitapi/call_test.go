@@ -87,7 +87,9 @@ func TestOnlyAuthorizedProgramsSpendAtAReadyNode(t *testing.T) {
 	}
 	token := func(given string, valid ...string) func(*testNode, *http.Request) {
 		return func(n *testNode, r *http.Request) {
-			n.tokens, n.required, r.Host = bearer.New(valid), true, "subak.example"
+			n.tokens = bearer.New(valid)
+			n.required = true
+			r.Host = "subak.example"
 			r.Header.Set("Authorization", given)
 		}
 	}

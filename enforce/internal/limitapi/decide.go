@@ -27,7 +27,9 @@ func (q *request) limit(ctx context.Context) (p *problem) {
 	for i := range q.calls {
 		c := &q.calls[i]
 		noWait = noWait || c.given&fieldWait != 0 && c.wait == 0
-		wait, q.ttl, spends = max(wait, c.wait), max(q.ttl, c.ttl), spends || c.cost > 0
+		wait = max(wait, c.wait)
+		q.ttl = max(q.ttl, c.ttl)
+		spends = spends || c.cost > 0
 	}
 	q.ttl = cmp.Or(q.ttl, keylimit.DefaultHoldTTL)
 	switch {
@@ -69,7 +71,11 @@ func (q *request) admit(ctx context.Context, kind attempt) *problem {
 	retries := kind == firstAttempt || kind == queuedAttempt
 	q.bill.SetWaits(retries)
 	if c := q.check; c != nil {
-		c.HoldFor, c.HoldEstimates, c.WillRetry, c.ProbeOnly, c.Remote = q.ttl, true, retries, yields, true
+		c.HoldFor = q.ttl
+		c.HoldEstimates = true
+		c.WillRetry = retries
+		c.ProbeOnly = yields
+		c.Remote = true
 	}
 	q.outcome, q.keyRefused = refused, !q.check.Pay(ctx)
 	switch {
@@ -97,7 +103,10 @@ func (q *request) limitSums(more int64) (within bool) {
 	charges, within := q.check.ChargesOf(0), true
 	for i := range charges {
 		if c := &charges[i]; c.OK && c.Total()+more > c.Rule.Limit {
-			c.OK, c.Cause, c.Retry, within = false, wire.Spent, c.Reset, false
+			c.OK = false
+			c.Cause = wire.Spent
+			c.Retry = c.Reset
+			within = false
 		}
 	}
 	return within

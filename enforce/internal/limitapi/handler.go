@@ -139,14 +139,19 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if h.deps.Access.On() {
 		began = time.Now()
 	}
-	q, rt, status := h.requests.Get().(*request), h.routeOf(r.URL.Path), http.StatusOK
+	q := h.requests.Get().(*request)
+	rt := h.routeOf(r.URL.Path)
+	status := http.StatusOK
 	q.Handler = h
 	defer q.release()
 	if p := q.serve(w, r, rt); p != nil {
-		status, q.outcome, q.out = p.status, outcomeOf(p), p.write(w.Header(), q.out[:0])
+		status = p.status
+		q.outcome = outcomeOf(p)
+		q.out = p.write(w.Header(), q.out[:0])
 	}
 	rt.counts[q.outcome].Add(1)
-	w.Header()["Content-Type"], q.out = jsonType, append(q.out, '\n')
+	w.Header()["Content-Type"] = jsonType
+	q.out = append(q.out, '\n')
 	w.WriteHeader(status)
 	_, _ = w.Write(q.out)
 	if !began.IsZero() {

@@ -92,7 +92,9 @@ func (q *request) log(r *http.Request, rt *route, status int, began time.Time) {
 		e.Path = rt.path
 	}
 	peer, _ := netip.ParseAddrPort(r.RemoteAddr) // a unix socket has no address
-	e.Client, e.UserAgent, e.Traceparent = peer.Addr(), r.UserAgent(), r.Header.Get("Traceparent")
+	e.Client = peer.Addr()
+	e.UserAgent = r.UserAgent()
+	e.Traceparent = r.Header.Get("Traceparent")
 	e.Time = time.Now()
 	e.Took, e.Waited = e.Time.Sub(began), q.waited
 	q.deps.Access.Write(&e)
@@ -102,7 +104,10 @@ func (q *request) log(r *http.Request, rt *route, status int, began time.Time) {
 func (q *request) explain(e *accesslog.Entry) {
 	if !q.bill.Free() {
 		charge, ticket := q.bill.PrimaryForLog()
-		e.Budget, e.Class, e.Tenant, e.Cost = charge.To.Budget, charge.To.Name, ticket.Request.Name, charge.Cost
+		e.Budget = charge.To.Budget
+		e.Class = charge.To.Name
+		e.Tenant = ticket.Request.Name
+		e.Cost = charge.Cost
 		if why := ticket.Cause(); why != cause.None && !q.keyRefused {
 			e.Cause = why.String()
 		}

@@ -39,7 +39,9 @@ func (q *request) admitOrWait(ctx context.Context, timeout time.Duration) (p *pr
 		return q.admit(ctx, finalAttempt)
 	}
 	entry, began := q.queueEntry(), time.Now()
-	entry.Most, entry.Stop, entry.Needs = timeout, httpserver.Leaving(ctx), q.bill.AppendNeeds(q.check.AppendNeeds(nil))
+	entry.Most = timeout
+	entry.Stop = httpserver.Leaving(ctx)
+	entry.Needs = q.bill.AppendNeeds(q.check.AppendNeeds(nil))
 	q.waiting.Add(1)
 	ending, short := q.deps.Queue.Wait(ctx, entry, func(depth queue.Depth) queue.AttemptResult {
 		if p = q.admit(ctx, queuedAttempt); p != nil || q.outcome == allowed {

@@ -71,7 +71,9 @@ func (f *Request) Vouched() bool { return f.vouched }
 
 // Describe fills a zero Request from the values of an Envoy descriptor. Each argument may be empty.
 func (f *Request) Describe(method, target, host, client string) {
-	f.Method, f.URI, f.vouched = method, target, true
+	f.Method = method
+	f.URI = target
+	f.vouched = true
 	f.Client, _ = parseHop(client) // a value that is not an IP address leaves Client unset
 	if target != "" {
 		f.Problem = f.set(target, host)

@@ -157,7 +157,10 @@ func (m *Meter) confirmJump(x interval) {
 	spike := m.ring[1] // demand is clearly back at the old level, so the previous interval was a spike
 	m.dispBeforeSpike, m.spikeLeft = m.disp, spikeWait
 	m.updateDispersion(spike, m.prior, spikeGain)
-	m.est, m.age, m.filled, m.lead = m.prior, m.priorAge, 2, 0
+	m.est = m.prior
+	m.age = m.priorAge
+	m.filled = 2
+	m.lead = 0
 	m.smooth(spike)
 	m.smooth(x)
 }
@@ -239,7 +242,9 @@ func (m *Meter) sum(n int) (sum interval) {
 // restart begins a new estimate at rate, measured over ns nanoseconds, after a jump. from is the
 // rate before the jump.
 func (m *Meter) restart(rate, ns, from int64) {
-	m.est, m.age, m.lead = rate, ns, 0
+	m.est = rate
+	m.age = ns
+	m.lead = 0
 	if rate > from {
 		m.lead = m.disp
 	}
@@ -311,7 +316,8 @@ func (m *Meter) publish(jump bool) (allocator.Rate, bool) {
 		band /= 4
 		est = min(est+perSecond(m.lead, m.age), int64(bucket.MaxRate))
 	} else if m.lead > 0 {
-		band, m.lead = 0, 0
+		band = 0
+		m.lead = 0
 	}
 	off := abs(est - int64(m.published))
 	if off == 0 || off <= mulPPM(int64(m.published), band) && est != 0 {

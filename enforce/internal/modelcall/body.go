@@ -58,7 +58,8 @@ func (c *Call) readModelRequest(w http.ResponseWriter, r *http.Request, in *inco
 	if mayBeUnbounded(r) {
 		if llm.UsesNoTokens(r) { // for example, a file upload for the provider to store
 			if ask, _ := llm.Read(r, nil); ask.Free {
-				c.request, in.Parsed.Model = new(ask), ask.Model
+				c.request = new(ask)
+				in.Parsed.Model = ask.Model
 			}
 		}
 		if c.request != nil || how != bodyRequired {
@@ -70,7 +71,8 @@ func (c *Call) readModelRequest(w http.ResponseWriter, r *http.Request, in *inco
 	}
 	ask, err := llm.Read(r, in.Body.Bytes())
 	if err == nil {
-		c.request, in.Parsed.Model = &ask, ask.Model
+		c.request = &ask
+		in.Parsed.Model = ask.Model
 	} else if how == bodyRequired {
 		in.Parsed.Problem = err.Error()
 	}

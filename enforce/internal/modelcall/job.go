@@ -40,7 +40,9 @@ type jobUsage struct {
 }
 
 func (u *jobUsage) add(c spending.Call, t *llm.Tally) {
-	c.Team, c.Tenant, c.TenantDisplayed = u.note.Team, u.note.Tenant, true
+	c.Team = u.note.Team
+	c.Tenant = u.note.Tenant
+	c.TenantDisplayed = true
 	u.bill.Add(&c)
 	u.input, u.output = money.Add(u.input, t.Input), money.Add(u.output, t.Output)
 }

@@ -75,7 +75,8 @@ func (j *JobStart) AddResponse(req *llm.Request) error {
 func (j *JobStart) AddBatch(body []byte) error {
 	empty := true
 	err := llm.ReadBatch(body, func(req *llm.Request) error {
-		empty, req.Tier = false, jobs.BatchTier
+		empty = false
+		req.Tier = jobs.BatchTier
 		return j.add(req)
 	})
 	if empty || err != nil {

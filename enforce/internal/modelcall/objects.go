@@ -60,7 +60,8 @@ func (c *Call) ReadObjects(w http.ResponseWriter, r *http.Request, in *incoming.
 // passes returns true if there is no refusal, and otherwise sets in.Problem.
 func (c *Call) passes(in *incoming.Request, no *objects.Refusal) bool {
 	if no != nil {
-		c.Isolated, in.Problem = true, &proxy.Problem{Status: no.Status, Detail: no.Detail, Retry: no.Status == http.StatusServiceUnavailable}
+		c.Isolated = true
+		in.Problem = &proxy.Problem{Status: no.Status, Detail: no.Detail, Retry: no.Status == http.StatusServiceUnavailable}
 	}
 	return no == nil
 }
@@ -167,7 +168,8 @@ func (c *Call) placeObjects(in *incoming.Request) bool {
 		prefer(in, proxy.Prefer(id))
 	case p.Named:
 		if !c.pin(in, id) && c.objects.Isolate && !p.Portable {
-			c.Isolated, in.Problem = true, errBackendGone
+			c.Isolated = true
+			in.Problem = errBackendGone
 		}
 	case p.Home && in.Backends.Several:
 		prefer(in, proxy.Affinity(xxhash.Sum64String(in.Parsed.Team)))

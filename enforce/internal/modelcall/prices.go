@@ -47,11 +47,15 @@ func (c *Call) openTracker(w http.ResponseWriter, r *http.Request, in *incoming.
 		return false
 	case route.Action == jobs.StartResponse && req != nil && req.Background:
 		job := accounts.StartJob(in, charges)
-		c.tracker, c.Background, missing = job, true, job.AddResponse(req)
+		c.tracker = job
+		c.Background = true
+		missing = job.AddResponse(req)
 	case route.Action == jobs.StartBatch:
 		// Providers do not count batches against the rate limits that token budgets mirror.
 		job := accounts.StartJob(in, charges)
-		c.tracker, c.noTokens, missing = job, true, job.AddBatch(in.Body.Bytes())
+		c.tracker = job
+		c.noTokens = true
+		missing = job.AddBatch(in.Body.Bytes())
 	case unmeasured:
 		c.tracker, c.noTokens = accounts.Unmeasured(in.Parsed.Team, req), true
 	}

@@ -64,12 +64,16 @@ func addSDKHeaders(h http.Header, anthropic bool, unit string, t *keyapi.Result)
 	l := &t.Limit
 	v := []string{strconv.FormatInt(l.Quota, 10), strconv.FormatInt(l.Remaining, 10), l.Reset.Round(time.Millisecond).String()}
 	if !anthropic {
-		h["X-Ratelimit-Limit-"+unit], h["X-Ratelimit-Remaining-"+unit], h["X-Ratelimit-Reset-"+unit] = v[:1:1], v[1:2:2], v[2:]
+		h["X-Ratelimit-Limit-"+unit] = v[:1:1]
+		h["X-Ratelimit-Remaining-"+unit] = v[1:2:2]
+		h["X-Ratelimit-Reset-"+unit] = v[2:]
 		return
 	}
 	v[2] = time.Now().Add(l.Reset + time.Second - 1).UTC().Format(time.RFC3339)
 	name := "Anthropic-Ratelimit-" + unit
-	h[name+"-Limit"], h[name+"-Remaining"], h[name+"-Reset"] = v[:1:1], v[1:2:2], v[2:]
+	h[name+"-Limit"] = v[:1:1]
+	h[name+"-Remaining"] = v[1:2:2]
+	h[name+"-Reset"] = v[2:]
 }
 
 // teamLimits is the JSON response of TeamLimitsPath.

@@ -71,13 +71,17 @@ type reservation struct {
 func (r *bodyPool) reserve(ctx context.Context, b *Body, size, end int64) *Problem {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	b.size, b.filling, b.reading, b.stalled = size, end, false, 0
+	b.size = size
+	b.filling = end
+	b.reading = false
+	b.stalled = 0
 	if end > b.held && !r.grantLocked(b) {
 		if len(r.queue) >= queueMax && b.held == 0 {
 			return errNoMemory
 		}
 		granted := make(chan struct{})
-		b.granted, r.queue = granted, append(r.queue, b)
+		r.queue = append(r.queue, b)
+		b.granted = granted
 		if r.timer == nil {
 			r.reclaimLocked(0)
 		}

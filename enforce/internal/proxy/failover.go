@@ -160,7 +160,10 @@ func (x *Exchange) Again() bool {
 	if x.bare != nil {
 		x.out.Header = x.bare
 	}
-	x.out.Header, x.bare, x.Response.res, x.next = maps.Clone(x.out.Header), nil, nil, x.last.backend
+	x.out.Header = maps.Clone(x.out.Header)
+	x.bare = nil
+	x.Response.res = nil
+	x.next = x.last.backend
 	x.proxy.counts[Retried].Add(1)
 	return x.rewind()
 }

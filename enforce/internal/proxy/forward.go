@@ -64,8 +64,12 @@ type Call struct {
 // call End.
 func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request, c Call) *Exchange {
 	x := exchanges.Get().(*Exchange)
-	x.proxy, x.request, x.slots = p, requestOf(r, f, c.Placement), p.pool.takeSlots(r, c.Class, c.Domain)
-	x.picker, x.last, x.Response = picker{outbound: &x.outbound, seat: c.Seat}, attempt{outbound: &x.outbound}, Response{attempt: &x.last, w: w}
+	x.proxy = p
+	x.request = requestOf(r, f, c.Placement)
+	x.slots = p.pool.takeSlots(r, c.Class, c.Domain)
+	x.picker = picker{outbound: &x.outbound, seat: c.Seat}
+	x.Response = Response{attempt: &x.last, w: w}
+	x.last = attempt{outbound: &x.outbound}
 	x.trace.Got1xxResponse = x.informational
 	// The GotConn hook treats a second connection as a resend by the transport. A custom transport
 	// may take several connections at once, so it gets the hook only if steering needs it to
@@ -84,7 +88,10 @@ func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request
 	x.firstOut = *r.WithContext(httptrace.WithClientTrace(ctx, &x.trace))
 	out := &x.firstOut
 	out.Header, out.Host = p.via.sign(x.header(f), r), f.Host
-	out.RequestURI, out.Pattern, out.TransferEncoding, out.Close = "", "", nil, false
+	out.RequestURI = ""
+	out.Pattern = ""
+	out.TransferEncoding = nil
+	out.Close = false
 	out.Body, out.Trailer = nil, nil
 	if c.Failover {
 		x.failover = &failover{repeatable: c.Repeatable}

@@ -138,7 +138,12 @@ func (h *health) served(now int64, caller uint64) {
 }
 
 func (h *health) readmitLocked() {
-	h.dialFault, h.responseFault, h.until, h.retryAfterEnd, h.trying, h.trials = "", "", 0, 0, false, 0
+	h.dialFault = ""
+	h.responseFault = ""
+	h.until = 0
+	h.retryAfterEnd = 0
+	h.trying = false
+	h.trials = 0
 }
 
 // failure describes an error response, or a missing response, to a request that reached its
@@ -158,7 +163,9 @@ func (h *health) failed(now int64, f failure, streak int) (out, repeated bool) {
 	if h.dialFault != "" {
 		h.readmitLocked()
 	}
-	repeated, h.last, h.lastAt = h.last == f.caller, f.caller, now
+	repeated = h.last == f.caller
+	h.last = f.caller
+	h.lastAt = now
 	h.streak++
 	if len(h.callers) < callersMin && !slices.Contains(h.callers, f.caller) {
 		h.callers, h.newCallerAt = append(h.callers, f.caller), now

@@ -48,8 +48,12 @@ var (
 )
 
 func (b *inbound) init(w http.ResponseWriter, r *http.Request, cfg *Config, idle *idleTimer) {
-	b.src, b.http2, b.sized = r.Body, r.ProtoMajor >= 2, r.ContentLength >= 0
-	b.stall, b.limit, b.idle = cfg.BodyStall, cmp.Or(cfg.BodyBytes, math.MaxInt64), idle
+	b.src = r.Body
+	b.http2 = r.ProtoMajor >= 2
+	b.sized = r.ContentLength >= 0
+	b.stall = cfg.BodyStall
+	b.limit = cmp.Or(cfg.BodyBytes, math.MaxInt64)
+	b.idle = idle
 	if b.stream = IsCall(r); b.stream {
 		b.idle.start()
 	}

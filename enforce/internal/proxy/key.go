@@ -76,7 +76,9 @@ type keyHealth struct {
 func (k *keyHealth) refused(now int64, fault apierror.Fault, test keyTest, sender uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.fault, k.failed, k.trialAt = fault, max(k.failed, test), now+int64(keyTrialEvery)
+	k.fault = fault
+	k.failed = max(k.failed, test)
+	k.trialAt = now + int64(keyTrialEvery)
 	if k.isNewLocked(sender) {
 		k.senders = append(k.senders, sender)
 	}
@@ -94,7 +96,9 @@ func (k *keyHealth) accepted(test keyTest) bool {
 	if test < k.failed {
 		return false
 	}
-	k.fault, k.failed, k.senders = apierror.NoFault, testsNothing, nil
+	k.fault = apierror.NoFault
+	k.failed = testsNothing
+	k.senders = nil
 	return k.out.Swap(false)
 }
 
@@ -138,7 +142,9 @@ func (a *attempt) recordKeyRefused() {
 	if !a.sentKey() {
 		return
 	}
-	p, key, test := a.proxy.pool, &a.backend.addresses.key, a.proxy.pool.keyTest(&a.request)
+	p := a.proxy.pool
+	key := &a.backend.addresses.key
+	test := a.proxy.pool.keyTest(&a.request)
 	if !a.verdict.fault.OfAccount() || test == testsNothing {
 		if !key.out.Load() && key.outage.failed(p.Now(), "one request") {
 			p.log.Warn("backend refuses its key for a request, and stays in use", "backend", p.described(a.backend),

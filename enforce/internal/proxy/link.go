@@ -94,7 +94,8 @@ func (l *link) newTransports(address netip.Addr) *transports {
 	up.IdleConnTimeout = shortIdleTimeout
 	fresh := newTransport(dial, l.timeout, false)
 	fresh.Protocols, fresh.DisableKeepAlives = up.Protocols, true
-	t.Proxy, up.Proxy = stopRepeat, stopRepeat
+	t.Proxy = stopRepeat
+	up.Proxy = stopRepeat
 	long, short := l.withFastPath(t, dial), l.withFastPath(up, dial)
 	return &transports{transport: long, shortIdle: short, fresh: fresh, closeIdle: func() {
 		long.CloseIdleConnections()

@@ -94,7 +94,8 @@ func (p *pool) renew(cfg *Config, log *slog.Logger) *pool {
 	for i, c := range cfg.Backends {
 		b := p.inherit(c.URL, newBackendHeaders(c.SetHeaders), cfg.ResponseTimeout)
 		next.hasBackendHeaders = next.hasBackendHeaders || b.headers != nil
-		b.index, weights[i] = i, max(c.Weight, 1)
+		b.index = i
+		weights[i] = max(c.Weight, 1)
 		b.account, b.weight = c.Name, weights[i]
 		b.id = next.identify(b)
 		b.link.users.Add(1)
@@ -204,7 +205,9 @@ func (p *Proxy) renewGroups(next *Proxy, log *slog.Logger) {
 	}
 	for _, group := range next.cfg.Groups {
 		cfg := next.cfg
-		cfg.Backends, cfg.Groups, cfg.Steering = group.Backends, nil, nil
+		cfg.Backends = group.Backends
+		cfg.Groups = nil
+		cfg.Steering = nil
 		before := named[group.Name]
 		if before == nil {
 			before = &pool{Deps: p.pool.Deps, turn: new(atomic.Uint64), groups: new(slotGroups), hosts: p.pool.hosts}

@@ -97,7 +97,9 @@ func (w *watcher) run(ctx context.Context) {
 // round runs one round of health checks: it probes the addresses that need it, and reports the
 // result to the routing table.
 func (w *watcher) round(ctx context.Context) {
-	b, routes, list := w.backend, w.pool.routes, w.backend.addresses.list()
+	b := w.backend
+	routes := w.pool.routes
+	list := w.backend.addresses.list()
 	w.keepOnly(list)
 	var wg sync.WaitGroup
 	for _, e := range list {
@@ -156,7 +158,9 @@ func (p *prober) probe(ctx context.Context) {
 		e.connected()
 	}
 	if err == nil {
-		p.passed, p.bad, p.latency = p.passed+1, 0, max(latency, 1)
+		p.passed = p.passed + 1
+		p.bad = 0
+		p.latency = max(latency, 1)
 		e.probed("")
 		if e.state() == inUse && p.Path != "" {
 			p.pool.recovered(p.backend, e)

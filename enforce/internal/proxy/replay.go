@@ -143,7 +143,9 @@ func (k *replayBuffer) end() {
 
 func (k *replayBuffer) dropLocked() {
 	k.pool.giveBack(int64(cap(k.data)))
-	k.keeping, k.data, k.current.at = false, nil, 0
+	k.keeping = false
+	k.data = nil
+	k.current.at = 0
 }
 
 // growLocked ensures that the buffer has spare capacity for a read, and reports whether the memory

@@ -66,13 +66,15 @@ func (x *Exchange) followStream(res *http.Response) *eventStream {
 	s := &eventStream{x: &x.last, Closer: res.Body, from: res.Body, ofModel: x.proxy.pool.Classifier.RunsModel(x.in), wasInUse: x.last.endpoint.state() == inUse}
 	switch coding := strings.ToLower(res.Header.Get("Content-Encoding")); {
 	case coding == "gzip" && s.ofModel && f != nil:
-		s.from, res.ContentLength = Gunzip(res.Body), -1
+		s.from = Gunzip(res.Body)
+		res.ContentLength = -1
 		res.Header.Del("Content-Encoding")
 		res.Header.Del("Content-Length")
 	case coding != "" && coding != "identity", !mayMove && !s.ofModel:
 		return nil
 	}
-	res.Body, s.events = s, x.proxy.pool.Classifier.NewEventReader()
+	res.Body = s
+	s.events = x.proxy.pool.Classifier.NewEventReader()
 	if mayMove {
 		began := time.Now()
 		s.withhold(withholdFor - f.withheld)

@@ -88,7 +88,8 @@ func (rs *Response) join(client net.Conn, from io.Reader, out responseWriter) {
 	var draining <-chan struct{}
 	// WebSocket is the only protocol for which the proxy can send a close frame.
 	if ours != nil && strings.EqualFold(rs.res.Header.Get("Upgrade"), "websocket") {
-		out.to, draining = closer, ours.Draining()
+		out.to = closer
+		draining = ours.Draining()
 	}
 	copying.Go(func() {
 		defer cancel()

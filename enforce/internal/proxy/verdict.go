@@ -226,7 +226,9 @@ func (a *attempt) recordFailure(why string, wait time.Duration) (repeated bool) 
 
 // notConnected records a failure to connect to the current address.
 func (a *attempt) notConnected(err error) {
-	p, b, s := a.proxy.pool, a.backend, avoided
+	p := a.proxy.pool
+	b := a.backend
+	s := avoided
 	if failedIn(err, "dial") && !fdlimit.IsShortage(err) {
 		s = unreachable
 	}

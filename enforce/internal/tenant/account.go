@@ -279,7 +279,8 @@ func (f *Fair) Collect() (uses []Use) {
 			}
 		}
 	}
-	uses, b.pending = b.pending, nil
+	uses = b.pending
+	b.pending = nil
 	if rest != (Use{Rest: true}) {
 		uses = append(uses, rest)
 	}

@@ -54,7 +54,9 @@ func (t *Tenant) CountRefused(now int64, why cause.Cause, again bool) (demand bo
 
 // refused is the part of CountRefused that applies only to a fair class.
 func (t *Tenant) refused(now int64, why cause.Cause, again bool) {
-	f, st, cost := t.fair, &t.position, t.cost
+	f := t.fair
+	st := &t.position
+	cost := t.cost
 	u := f.registry.usageOf(st.account, 0)
 	u.refusals.Add(1)
 	u.refused.Add(cost)

@@ -61,7 +61,10 @@ func newFair(buckets *bucket.Group, class int, cfg FairConfig, now int64) *Fair 
 
 // inherit keeps the predecessor's tags, counts and rules.
 func (f *Fair) inherit(old *Fair) {
-	f.front, f.registry, f.flows, f.senders = old.front, old.registry, old.flows, old.senders
+	f.front = old.front
+	f.registry = old.registry
+	f.flows = old.flows
+	f.senders = old.senders
 	if f.cfg.Keys == old.cfg.Keys {
 		f.tags = old.tags
 	}

@@ -87,7 +87,9 @@ func (tb *Table) Try(now, cost int64, key uint64, p *keyed.Place) bool {
 func (f *Fair) Try(now int64, r *Request) bool {
 	core := bucket.ProcPin()
 	bucket.ProcUnpin()
-	g, b, v := f.buckets, f.registry, f.front
+	g := f.buckets
+	b := f.registry
+	v := f.front
 	own := g.StripeOf(core, f.class)
 	lease, leased := own.CanPay(g, now, r.Cost)
 	if !leased && !bucket.ValidCost(r.Cost) || !f.plain || r.Client|r.Flow != 0 || now-v.began.Load() >= int64(f.cfg.Burst) {
@@ -100,7 +102,9 @@ func (f *Fair) Try(now int64, r *Request) bool {
 	if tag == nil {
 		return false
 	}
-	note, was, front := tag.Note(), tag.Value.Load(), v.at.Load()
+	note := tag.Note()
+	was := tag.Value.Load()
+	front := v.at.Load()
 	index := uint64(note % maxAccounts)
 	none := uint64(int64(index-1) >> 63) // all ones if the tenant has no account
 	at := index | none&uint64(restEntry(core))

@@ -97,7 +97,8 @@ func (f *Fair) rank(st *position, r *Request, again bool) {
 	n.descend(n.descend(parent, flow(r.Flow).key()), flow(r.Flow).address())
 	for i := n.depth - 1; i >= 0; i-- {
 		if i == 0 && unrelated { // a priority must not give an advantage over unrelated anonymous clients
-			n.lag, priority = n.lag+priority/2, 0
+			n.lag = n.lag + priority/2
+			priority = 0
 		}
 		n.levels[i].shift = clampAbs(innerLagGain*n.lag, st.window)
 		n.lag = f.lagAt(&n.levels[i], st.window)

@@ -88,7 +88,8 @@ func (b *registry) assignAccounts(pinned map[string]*account) {
 		a.key.Store(0)
 		b.drain(a)
 		a.begin(name)
-		pinned[name], light = a, light[1:]
+		pinned[name] = a
+		light = light[1:]
 	}
 }
 

@@ -41,7 +41,9 @@ func (f *Fair) locate(st *position, r *Request, again bool) {
 	if key == anonymous {
 		name = ""
 	}
-	st.front, st.weight, st.penalty = f.front.at.Load(), UnitWeight, 0
+	st.front = f.front.at.Load()
+	st.weight = UnitWeight
+	st.penalty = 0
 	if st.tag = f.tags.Find(key); st.tag == nil {
 		st.tag = f.insert(key, st.front)
 	}

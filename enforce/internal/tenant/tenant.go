@@ -75,7 +75,12 @@ func (tb *Table) update(t *Tenant, r *Request, again bool) {
 }
 
 // Reset clears t, so that it represents no tenant.
-func (t *Tenant) Reset() { t.table, t.fair, t.bounded, t.limit = nil, nil, false, nil }
+func (t *Tenant) Reset() {
+	t.table = nil
+	t.fair = nil
+	t.bounded = false
+	t.limit = nil
+}
 
 // Fair reports whether the tenant's class is fair.
 func (t *Tenant) Fair() bool { return t.fair != nil }

@@ -157,7 +157,9 @@ func TestARunningNodePerformsTheNetworkChecks(t *testing.T) {
 	code = http.StatusConflict
 	says(t, examine(), "network", "refused (409)")
 
-	status.Ready, status.Reason, status.Baseline = false, "quarantine", "naive"
+	status.Ready = false
+	status.Reason = "quarantine"
+	status.Baseline = "naive"
 	status.Alarms = []api.Alarm{{Words: "cannot save; fix: the disk"}}
 	status.Budgets = []api.Budget{{Name: "api", Adapt: &api.Adapt{Factor: 0.4, Words: "lowered since noon"}}}
 	checks = examine()

@@ -100,7 +100,9 @@ func TestACertificateThatBrowsersRejectIsAWarning(t *testing.T) {
 	}
 	cfg := parsed(t, fmt.Sprintf("listen: 127.0.0.63:0, seeds: %q, keys: [%q], profile: local", peers(t)[:1], testKey), nobody, t.TempDir())
 	files := &cfg.Listeners[0].TLS
-	files.CertFile, files.KeyFile, files.Dir = file, file, filepath.Dir(file)
+	files.CertFile = file
+	files.KeyFile = file
+	files.Dir = filepath.Dir(file)
 	checks := Examine(t.Context(), cfg, Options{})
 	says(t, checks, "tls", "tls.cert_file", "browsers will reject", "no chain", "CN=Absent")
 	says(t, checks, "tls", "tls.dir", "a.test", "no chain", "append the issuer's chain")

@@ -28,7 +28,9 @@ func (x *examination) checkRoster() {
 	}
 	// The first node with the largest weight is also the tie-breaker in takeover votes.
 	largest := slices.MaxFunc(nodes, func(a, b config.Node) int { return cmp.Compare(a.Weight, b.Weight) })
-	maxTakeover, minTakeover, found := slices.Max(soft), slices.Min(soft), len(x.checks)
+	maxTakeover := slices.Max(soft)
+	minTakeover := slices.Min(soft)
+	found := len(x.checks)
 	switch {
 	case maxTakeover == 0:
 	case len(nodes) == 2:

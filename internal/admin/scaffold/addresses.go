@@ -185,7 +185,9 @@ func (p *plan) assignAddresses(free func(netip.AddrPort) bool) error {
 		gossip = netip.AddrPortFrom(loopback, gossip.Port())
 	}
 	first := &p.nodes[0]
-	first.frontend, first.gossip, first.admin = frontend, gossip, netip.MustParseAddrPort(defaults.Admin.Listen.Address)
+	first.frontend = frontend
+	first.gossip = gossip
+	first.admin = netip.MustParseAddrPort(defaults.Admin.Listen.Address)
 	// Reserve the backend's port, so that it is not assigned to a node. The port looks free if the
 	// user's service is not running yet.
 	here := &ports{free, []uint16{p.servicePort()}}
@@ -205,9 +207,13 @@ func (p *plan) assignAddresses(free func(netip.AddrPort) bool) error {
 	}
 	for i := 1; i < len(p.nodes); i++ {
 		n := &p.nodes[i]
-		n.frontend, n.gossip, n.admin = first.frontend, first.gossip, first.admin
+		n.frontend = first.frontend
+		n.gossip = first.gossip
+		n.admin = first.admin
 		if p.local() {
-			n.frontend, n.gossip, n.admin = here.next(n.frontend), here.next(n.gossip), here.next(n.admin)
+			n.frontend = here.next(n.frontend)
+			n.gossip = here.next(n.gossip)
+			n.admin = here.next(n.admin)
 		}
 	}
 	return nil

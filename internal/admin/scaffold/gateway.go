@@ -114,7 +114,9 @@ func (p *plan) addGateway(v values) {
 	if to.header == "Authorization" {
 		value = "Bearer " + value
 	}
-	v["credential"], v["team"], v["body"] = to.header+": "+quote(value), p.teams[0], to.body
+	v["credential"] = to.header + ": " + quote(value)
+	v["team"] = p.teams[0]
+	v["body"] = to.body
 	v["call"] = shellQuote("http://" + dial(p.nodes[0].frontend) + "/" + to.path)
 	v[Backend], v[Tokens] = scalar(providerURL(p.answers.get(Backend))), scalar(inTokens(p.answers.get(Tokens)))
 }

@@ -88,7 +88,9 @@ func (b *bucket) Table() string { return fmt.Sprintf("subak:%s:%s:%d", b.budget,
 
 // TableType returns the arguments of the stick-table declaration for a bucket's tenants.
 func (b *bucket) TableType() string {
-	size, expire, peers := b.keys, float64(expireMin), ""
+	size := b.keys
+	expire := float64(expireMin)
+	peers := ""
 	if b.usage {
 		size = min(size, listedTenantsMax)
 	}

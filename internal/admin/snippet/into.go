@@ -82,7 +82,9 @@ func freeCounters(lines []string, tenants bool) (counters, error) {
 // frontend.
 func firstLimited(lines []string) (at int, err error) {
 	sections := strings.Fields("global defaults frontend listen backend peers resolvers userlist mailers cache program ring http-errors fcgi-app log-forward crt-store")
-	at, section, kind := -1, 0, ""
+	at = -1
+	section := 0
+	kind := ""
 	for i, line := range lines {
 		if k := keywords(line); len(k) > 0 && slices.Contains(sections, k[0]) {
 			section, kind = i, k[0]

@@ -137,7 +137,8 @@ func (p *plan) TenantMegabytes() int {
 	keys, seen := 0, map[string]bool{}
 	for _, b := range p.Buckets {
 		if len(b.limits()) > 0 && !seen[b.name()] {
-			keys, seen[b.name()] = keys+b.keys, true
+			keys = keys + b.keys
+			seen[b.name()] = true
 		}
 	}
 	return (keys + perMegabyte - 1) / perMegabyte

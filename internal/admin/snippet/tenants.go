@@ -93,7 +93,8 @@ func (w *writer) tenantsOf(budget int, class string) tenants {
 func (t *tenants) addNamed(name string, l tenantLimit) {
 	at := slices.IndexFunc(t.named, func(o *tenantLimit) bool { return o.rate == l.rate && o.burst == l.burst })
 	if at < 0 {
-		at, t.named = len(t.named), append(t.named, &l)
+		at = len(t.named)
+		t.named = append(t.named, &l)
 	}
 	t.named[at].names = append(t.named[at].names, name)
 }

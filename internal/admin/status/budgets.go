@@ -115,7 +115,9 @@ func (v *view) cells(s *api.Budget, b *core.Budget, keep bool) {
 	nodes, classes := len(b.Total), b.Classes()
 	kept := 1
 	if keep {
-		kept, s.Cells, s.Loans = nodes, make([]api.Location, 0, nodes), []api.Loan{}
+		kept = nodes
+		s.Cells = make([]api.Location, 0, nodes)
+		s.Loans = []api.Loan{}
 		for _, loan := range v.loansOf(b) {
 			s.Loans = append(s.Loans, api.Loan{From: v.Core.NodeName(loan.From), To: v.Core.NodeName(loan.To), Amount: Units(loan.Amount)})
 		}
@@ -127,7 +129,9 @@ func (v *view) cells(s *api.Budget, b *core.Budget, keep bool) {
 			c.Ceiling = s.Ceiling
 		}
 		own := figures[i%kept*3*classes:]
-		c.Demand, c.Target, c.Refused = own[:classes:classes], own[classes:2*classes:2*classes], own[2*classes:3*classes:3*classes]
+		c.Demand = own[:classes:classes]
+		c.Target = own[classes : 2*classes : 2*classes]
+		c.Refused = own[2*classes : 3*classes : 3*classes]
 		targets, total := b.ShedTargets(), Units(b.ShedTarget(i))
 		if slices.Contains(unlowered, i) {
 			targets, total = b.Target, Units(b.Total[i])
@@ -139,12 +143,16 @@ func (v *view) cells(s *api.Budget, b *core.Budget, keep bool) {
 		for k := range classes {
 			demand, target := Units(b.View.Demand[k*nodes+i]), Units(targets[k*nodes+i])
 			asked := demand + Units(repeats(&b.View, k, i))
-			c.Demand[k], c.Target[k], c.Refused[k] = demand, target, max(0, asked-target*reached)
+			c.Demand[k] = demand
+			c.Target[k] = target
+			c.Refused[k] = max(0, asked-target*reached)
 			admitted := asked - c.Refused[k]
 			if i == v.Core.Position() {
-				admitted, c.Refused[k] = s.Classes[k].AdmittedRate, s.Classes[k].RefusedRate
+				admitted = s.Classes[k].AdmittedRate
+				c.Refused[k] = s.Classes[k].RefusedRate
 			} else if t, ok := v.Core.PeerTraffic(m.ID, b, k); ok && c.Live {
-				admitted, c.Refused[k] = Units(t.Admitted), Units(t.Refused)
+				admitted = Units(t.Admitted)
+				c.Refused[k] = Units(t.Refused)
 			} else if asked > demand && asked >= 0.99*s.Limit { // gossip rows cap the retry rate at the limit, so the true rate may be higher
 				s.RefusesMore = true
 			}

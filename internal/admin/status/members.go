@@ -32,7 +32,9 @@ func (v *view) members(s *api.Status) {
 		x.Clock = clockOf(v.Core.Clock(v.Now, m.Node))
 		x.Agrees = m.Self || m.Live && v.Core.Agrees(v.Now, m.Node)
 		if m.Self {
-			x.Gossip, x.Address, x.RTTMillis = "alive", v.Gossip.Addr(), 0
+			x.Gossip = "alive"
+			x.Address = v.Gossip.Addr()
+			x.RTTMillis = 0
 			setSecretIDs(&x, v.Gossip.Held())
 		}
 		if g, ok := known[name]; ok {
@@ -55,7 +57,10 @@ func (v *view) members(s *api.Status) {
 }
 
 func (v *view) fromGossip(x *api.Member, g gossip.Member) {
-	x.Gossip, x.Address, x.Refused, x.Provisional = g.State.String(), g.Addr, g.Refused, g.Provisional
+	x.Gossip = g.State.String()
+	x.Address = g.Addr
+	x.Refused = g.Refused
+	x.Provisional = g.Provisional
 	setSecretIDs(x, g.Held)
 	if ms, ok := v.Gossip.RTTMillis(g.Name); ok {
 		x.RTTMillis = ms
@@ -123,7 +128,10 @@ func (v *view) describeReplicas(s *api.Status) {
 	s.Members = slices.DeleteFunc(s.Members, func(x api.Member) bool { return x.Refused == "" && (x.Gossip == "dead" || x.Gossip == "left") })
 	for i := range s.Members {
 		if x := &s.Members[i]; x.Refused == "" {
-			x.Listed, x.Live, x.Agrees, x.Weight = true, true, true, 1
+			x.Listed = true
+			x.Live = true
+			x.Agrees = true
+			x.Weight = 1
 		}
 	}
 }

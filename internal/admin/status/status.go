@@ -133,10 +133,16 @@ const AllBudgets = "\x00"
 // Status returns a snapshot that the caller may keep. Per-node figures and loans are included only
 // for the budgets that withCells selects.
 func (b *Reporter) Status(f Facts, withCells func(budget string) bool) *api.Status {
-	v, c, s := b.view(f), f.Core, new(f.Prefilled)
-	s.Time, s.Node, s.Cluster = time.Now(), f.Config.Node.Name, f.Config.Cluster.Name
+	v := b.view(f)
+	c := f.Core
+	s := new(f.Prefilled)
+	s.Time = time.Now()
+	s.Node = f.Config.Node.Name
+	s.Cluster = f.Config.Cluster.Name
 	s.TickMillis, s.TermMillis = Millis(f.Config.Gossip.Tick), Millis(f.Config.Gossip.Term)
-	s.Join, s.Frozen, s.Change = v.join(), c.Frozen(), f.Change.Words
+	s.Join = v.join()
+	s.Frozen = c.Frozen()
+	s.Change = f.Change.Words
 	s.Proved, s.Quarantine = v.ledger.Proved, v.ledger.Quarantine.Seconds()
 	s.Provisional, s.Member = f.Provisional, !f.Provisional && c.Position() >= 0
 	// A node that has not joined a cluster has only an epoch derived from its own file, which is

@@ -248,7 +248,9 @@ func testFiguresAreLegibleOnEveryColourOfTheScale(t *testing.T, b *browser) {
 func testManyNodesAndBudgetsStayUsable(t *testing.T, b *browser) {
 	setUpDashboard(t, b, largeScene(), Config{}, func(st *api.Status) {
 		st.Digests, st.Frozen = 2, true
-		st.Members[7].Live, st.Members[7].Gossip, st.Members[7].AgeMillis = false, "dead", 45000
+		st.Members[7].Live = false
+		st.Members[7].Gossip = "dead"
+		st.Members[7].AgeMillis = 45000
 		st.Members[9].Agrees = false
 	})
 	b.open()

@@ -149,7 +149,9 @@ func describe(routes []route) (all []Operation, err error) {
 			err = errors.Join(err, fmt.Errorf("route %s has no description in internal/admin/web/describe.go", r.path))
 		}
 		delete(unused, r.path)
-		op.Method, op.Path, op.Open = r.method, r.path, r.scope == probe
+		op.Method = r.method
+		op.Path = r.path
+		op.Open = r.scope == probe
 		all = append(all, op)
 	}
 	for path := range unused {

@@ -14,7 +14,9 @@ func TestARouteWithoutADescriptionIsNamed(t *testing.T) {
 		t.Error(err)
 	}
 	var r route
-	r.path, r.method, r.scope = "/v1/new", http.MethodGet, probe
+	r.path = "/v1/new"
+	r.method = http.MethodGet
+	r.scope = probe
 	if _, err := describe([]route{r}); err == nil || !strings.Contains(err.Error(), "route /v1/new has no description") || !strings.Contains(err.Error(), "/v1/status is described, but is no route") {
 		t.Errorf("got %v", err)
 	}

@@ -96,7 +96,8 @@ func (h *hub) sample(millis int64) {
 	for _, s := range due {
 		if frames[s.selection] == nil {
 			st := h.backend.status(s.selection)
-			sums, frames[s.selection] = st.Sums(), frame("status", millis, s.filter(&st))
+			sums = st.Sums()
+			frames[s.selection] = frame("status", millis, s.filter(&st))
 		}
 	}
 	if len(due) == 0 {
@@ -139,7 +140,8 @@ func (h *hub) due() (due []*stream) {
 	defer h.mu.Unlock()
 	for s := range h.streams {
 		if s.skip--; s.skip < 0 {
-			s.skip, due = 0, append(due, s)
+			due = append(due, s)
+			s.skip = 0
 		}
 	}
 	return due

@@ -113,7 +113,10 @@ func (s scene) budget(name string, index int, sec float64) api.Budget {
 	b.SumRefused = b.Cells[hot].Refused[len(s.classes)-1]
 	b.SumAdmitted = b.SumDemand - b.SumRefused
 	own := b.Cells[0]
-	b.Base, b.Ceiling, b.Share, b.Target = own.Ceiling, own.Ceiling, own.Share, own.Share
+	b.Base = own.Ceiling
+	b.Ceiling = own.Ceiling
+	b.Target = own.Share
+	b.Share = own.Share
 	b.Lent = own.Ceiling - own.Share
 	for k, c := range s.classes {
 		b.Classes = append(b.Classes, api.Class{Name: c, Reservation: s.limit / float64(len(s.classes)), Demand: own.Demand[k], Target: own.Target[k],

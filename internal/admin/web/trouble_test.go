@@ -45,7 +45,9 @@ func testTroubleIsReported(t *testing.T, b *browser) {
 	backend := setUpDashboard(t, b, fiveCities(), Config{SampleEvery: 100 * time.Millisecond}, func(st *api.Status) {
 		st.Digests = 2
 		st.Members[1].Agrees, st.Members[1].Digest = false, "00c0ffee"
-		st.Members[2].Live, st.Members[2].Gossip, st.Members[2].AgeMillis = false, "dead", 8000
+		st.Members[2].Live = false
+		st.Members[2].Gossip = "dead"
+		st.Members[2].AgeMillis = 8000
 		st.Ready, st.Reason = false, "base not proved"
 	})
 	b.open()
@@ -114,12 +116,18 @@ func testAChangeUnderWayIsReported(t *testing.T, b *browser) {
 	b.screenshot("web-change")
 	backend.set(func(s *scripted) {
 		s.edit = func(st *api.Status) {
-			st.Ready, st.Member, st.Reason = false, false, "the epoch in force does not list this node"
+			st.Ready = false
+			st.Member = false
+			st.Reason = "the epoch in force does not list this node"
 		}
 	})
 	b.wait(`document.querySelector('#say').innerText.includes('not ready and not in the list of nodes')`)
 	backend.set(func(s *scripted) {
-		s.edit = func(st *api.Status) { st.Ready, st.Provisional, st.Epoch = false, true, api.Epoch{} }
+		s.edit = func(st *api.Status) {
+			st.Ready = false
+			st.Provisional = true
+			st.Epoch = api.Epoch{}
+		}
 	})
 	b.wait(`document.querySelector('#node-facts').innerText.includes('not known yet')`)
 	b.expectNoErrors()

@@ -112,7 +112,9 @@ func (a *anchor) follow(before, after uint64, t int64) *anchor {
 	if most := deviationMax + (t-a.boot)>>agreeBits; passed > 1<<63 || off > most || -off > most+late {
 		return &anchor{boot: floor, counts: true} // the counter jumped or changed its rate, so recalibrate
 	}
-	n.ticks, n.boot, n.mult = after, max(t, floor), slower(a.rate, slowBits)
+	n.ticks = after
+	n.boot = max(t, floor)
+	n.mult = slower(a.rate, slowBits)
 	if floor-t > late {
 		n.mult = slower(a.rate, slewBits)
 	}

@@ -84,7 +84,9 @@ func Open(r io.Reader, score Score) (*Reader, error) {
 			}
 			if slices.Compare(rank, best) > 0 {
 				best, separator = rank, s
-				t.Header, t.Above, t.width = Row{row.Line, trimEnd(row.Cells)}, i, len(row.Cells)
+				t.Header = Row{row.Line, trimEnd(row.Cells)}
+				t.Above = i
+				t.width = len(row.Cells)
 			}
 		}
 	}
@@ -99,7 +101,9 @@ func Open(r io.Reader, score Score) (*Reader, error) {
 func newCSV(r io.Reader, separator rune) *csv.Reader {
 	c := csv.NewReader(r)
 	// TrimLeadingSpace would swallow empty cells between tabs.
-	c.Comma, c.FieldsPerRecord, c.TrimLeadingSpace = separator, -1, separator != '\t'
+	c.Comma = separator
+	c.FieldsPerRecord = -1
+	c.TrimLeadingSpace = separator != '\t'
 	return c
 }
 

@@ -51,9 +51,13 @@ func parseDate(text string) (parsedTime, form) {
 	if t, err := time.Parse(time.DateTime, text); err == nil {
 		return unambiguous(seconds(t)), localDate
 	}
-	date, clock, zone := strings.ToUpper(strings.Map(plainRune, text)), "0:00", ""
+	date := strings.ToUpper(strings.Map(plainRune, text))
+	clock := "0:00"
+	zone := ""
 	if m := dateParts.FindStringSubmatch(date); m != nil {
-		date, clock, zone = m[1], m[2], m[3]
+		date = m[1]
+		clock = m[2]
+		zone = m[3]
 	}
 	since, ok := sinceMidnight(clock, zone)
 	switch {

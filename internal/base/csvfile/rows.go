@@ -52,7 +52,8 @@ func OpenRows(r io.Reader, score func(cells []string) int) *Rows {
 			}
 		}
 		if sum > best {
-			best, t.separator = sum, s
+			best = sum
+			t.separator = s
 		}
 	}
 	return t
@@ -97,7 +98,8 @@ func (t *Rows) nextLine() (l line, ok bool) {
 	if len(t.ahead) == 0 {
 		return t.readLine()
 	}
-	l, t.ahead = t.ahead[0], t.ahead[1:]
+	l = t.ahead[0]
+	t.ahead = t.ahead[1:]
 	return l, true
 }
 

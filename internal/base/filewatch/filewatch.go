@@ -42,7 +42,8 @@ func Listed(list func() ([]string, error)) *Set {
 // after Changed returned true, so that Changed does not report the same content again.
 func (s *Set) Mark() (changed bool) {
 	s.last = s.digest()
-	changed, s.known = s.last != s.known, s.last
+	changed = s.last != s.known
+	s.known = s.last
 	return changed
 }
 

@@ -24,7 +24,8 @@ func (f *frames) Write(p []byte) {
 	for len(p) > 0 {
 		n := int(min(int64(len(p)), f.size()-f.read))
 		f.frame = append(f.frame, p[:min(n, frameMax-len(f.frame))]...)
-		f.read, p = f.read+int64(n), p[n:]
+		f.read = f.read + int64(n)
+		p = p[n:]
 		if f.read == f.size() {
 			f.scanPayload()
 			f.frame, f.read = f.frame[:0], 0

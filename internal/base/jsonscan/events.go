@@ -40,6 +40,7 @@ func (e *events) Write(p []byte) {
 				e.to.Write(p[:n])
 			}
 		}
-		e.afterCR, p = c == '\r', p[n:]
+		e.afterCR = c == '\r'
+		p = p[n:]
 	}
 }

@@ -194,7 +194,9 @@ func (s *Scanner) endValue() {
 	default:
 		s.Found(s.path, s.head, s.size)
 	}
-	s.wantKey, s.head, s.size = false, s.head[:0], 0
+	s.wantKey = false
+	s.head = s.head[:0]
+	s.size = 0
 }
 
 // Reset discards an unfinished document.

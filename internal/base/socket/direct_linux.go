@@ -76,7 +76,9 @@ func (c *directConn) plain() net.Conn { return c.Conn }
 func (c *directConn) run(op string, call *call, whenReady func(func(uintptr) bool) error, b []byte) (int, error) {
 	call.Lock()
 	defer call.Unlock()
-	call.bytes, call.n, call.errno = b, 0, 0
+	call.bytes = b
+	call.n = 0
+	call.errno = 0
 	err := whenReady(call.try)
 	call.bytes = nil
 	if failed, ok := errors.AsType[*net.OpError](err); ok {

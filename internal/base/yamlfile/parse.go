@@ -121,7 +121,9 @@ func checkStructureLimits(tokens token.Tokens) (at *token.Token, why string) {
 	// tracks only the mappings among them. The scanner's own indentation level cannot be used,
 	// because it wrongly grows each time the text dedents by two levels.
 	var blocks, nested keyCounter
-	flow, line, opened := 0, 0, 0
+	flow := 0
+	line := 0
+	opened := 0
 	for i, t := range tokens {
 		if t.Position.Line != line {
 			line, opened = t.Position.Line, 0

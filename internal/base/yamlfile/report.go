@@ -69,7 +69,9 @@ type Origin struct {
 func (o Origin) Fault(field, what, fix string) Fault {
 	f := Fault{Place: o.File, Field: field, What: what, Fix: fix}
 	if o.Line > 0 {
-		f.File, f.Line, f.Column = o.File, o.Line, o.Column
+		f.File = o.File
+		f.Line = o.Line
+		f.Column = o.Column
 		f.Place = fmt.Sprintf("%s:%d", o.File, o.Line)
 	}
 	return f
@@ -230,7 +232,9 @@ func distance(a, b string, enough int) int {
 		a, b = a[1:], b[1:]
 	}
 	var rows [3][longest + 1]int
-	before, last, row := rows[0][:len(b)+1], rows[1][:len(b)+1], rows[2][:len(b)+1]
+	before := rows[0][:len(b)+1]
+	last := rows[1][:len(b)+1]
+	row := rows[2][:len(b)+1]
 	for j := range last {
 		last[j] = j
 	}

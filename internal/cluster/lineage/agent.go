@@ -217,7 +217,10 @@ func (a *Agent) begin(now int64, s Start) error {
 	if err := a.process.Begin(now, s); err != nil {
 		return err
 	}
-	a.retained, a.rival, a.group, a.founder = retained{}, rival{}, group{}, founder{met: true}
+	a.retained = retained{}
+	a.rival = rival{}
+	a.group = group{}
+	a.founder = founder{met: true}
 	return nil
 }
 

@@ -30,7 +30,10 @@ func (a *Agent) followMajority(now int64) {
 		return
 	}
 	m.since = earliest(earliest(m.before, max(a.env.WallMillis, 1)), a.neighbours.since(c.Epoch().Root))
-	m.before, m.lastAt, m.seenAt, m.lostAt = m.since, a.env.WallMillis, now, max(m.lostAt, now)
+	m.before = m.since
+	m.lastAt = a.env.WallMillis
+	m.seenAt = now
+	m.lostAt = max(m.lostAt, now)
 }
 
 // without returns how long the process has known of no lineage with a majority.

@@ -136,7 +136,9 @@ func (ns *neighbours) invites(lineage, pledge uint64) bool {
 }
 
 func (a *Agent) pollPeers(now int64) {
-	own, ns, peers := a.lineage(), &a.neighbours, a.env.Peers
+	own := a.lineage()
+	ns := &a.neighbours
+	peers := a.env.Peers
 	if a.majority.since == 0 {
 		ns.pollUntil = now + int64(a.cfg.Term)
 	}
@@ -191,7 +193,9 @@ func (a *Agent) stateFor(now int64, requester string, w *chunkRequest) *peerStat
 		s.Obstacle = &Obstacle{o.Kind, o.Names[:min(len(o.Names), maxNamesSent)]}
 	}
 	if c := a.process.Core(); c != nil {
-		s.Lineage, s.Since, s.Serves = c.Epoch().Root, a.majority.since, c.HasCapacity(now)
+		s.Lineage = c.Epoch().Root
+		s.Since = a.majority.since
+		s.Serves = c.HasCapacity(now)
 		s.Welcome = !a.cfg.Single && (c.Document().Auto != nil || slices.Contains(c.Document().NodeNames(), requester))
 		if now < a.group.inviteUntil && c.Epoch().Parent.Version == 0 {
 			s.Invites, s.FromFile = a.group.invited[requester], a.events.FromFile
@@ -205,7 +209,9 @@ func (a *Agent) stateFor(now int64, requester string, w *chunkRequest) *peerStat
 		s.Pledge = a.group.pledge
 	}
 	if own := a.group.own; w != nil && w.Pledge != 0 && w.Pledge == s.Pledge && w.Offset >= 0 && w.Offset < len(own) {
-		s.Size, s.Offset, s.Part = len(own), w.Offset, own[w.Offset:min(len(own), w.Offset+partMax)]
+		s.Size = len(own)
+		s.Part = own[w.Offset:min(len(own), w.Offset+partMax)]
+		s.Offset = w.Offset
 	}
 	return s
 }

@@ -85,7 +85,9 @@ func (a *Agent) regroup(now int64) {
 	if a.witness.founding != nil {
 		return
 	}
-	g.leader, g.calling, g.obstacle = "", false, Obstacle{}
+	g.leader = ""
+	g.calling = false
+	g.obstacle = Obstacle{}
 	peers := a.neighbours.sorted()
 	if a.cfg.Mode != Refuse && a.majority.without(now) > 0 && a.neighbours.best(g.pledge) == nil {
 		g.leader = a.leaderOf(peers)
@@ -210,7 +212,9 @@ func (a *Agent) outnumbered(peers []*neighbour) Obstacle {
 // pledgesStand reports whether the leader may bootstrap a new lineage: all peers have pledged to
 // stay stopped, have sent their snapshots, and still had the same pledges one loan term later.
 func (a *Agent) pledgesStand(now int64, peers []*neighbour) bool {
-	g, pledges, heard := &a.group, map[string]uint64{}, now
+	g := &a.group
+	pledges := map[string]uint64{}
+	heard := now
 	for _, n := range peers {
 		c := g.pledged[n.Name]
 		//mutant:stop-first set false
@@ -218,7 +222,8 @@ func (a *Agent) pledgesStand(now int64, peers []*neighbour) bool {
 			g.attempt = nil
 			return false
 		}
-		pledges[n.Name], heard = n.Pledge, min(heard, n.RequestedAt)
+		pledges[n.Name] = n.Pledge
+		heard = min(heard, n.RequestedAt)
 	}
 	if g.attempt == nil || !maps.Equal(g.attempt.pledges, pledges) {
 		g.attempt = &attempt{pledges, now}
@@ -318,5 +323,7 @@ func (a *Agent) beginFounded(now int64, f *founding) error {
 
 func (a *Agent) regrouped(now int64, fromFile bool) {
 	a.majority.lostAt = now + inviteTerms*int64(a.cfg.Term)
-	a.events.Regroups, a.events.RegroupedAt, a.events.FromFile = a.events.Regroups+1, now, fromFile
+	a.events.Regroups = a.events.Regroups + 1
+	a.events.RegroupedAt = now
+	a.events.FromFile = fromFile
 }

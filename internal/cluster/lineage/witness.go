@@ -65,7 +65,9 @@ type witness struct {
 // the last two calls of [Agent.Turn].
 func (a *Agent) readWitness(now int64) {
 	if w := &a.witness; !w.busy && now >= w.next {
-		w.busy, w.requestedAt, w.next = true, now, now+2*int64(a.Interval())
+		w.busy = true
+		w.requestedAt = now
+		w.next = now + 2*int64(a.Interval())
 		// Skip the list of pods if this read only prepares a routine save of this cluster's own
 		// record. The list is needed before the record of another lineage is replaced.
 		w.withPods = w.saving == nil || w.recorded != a.lineage()
@@ -120,7 +122,9 @@ func (a *Agent) OnSwapped(now int64, err error) {
 	}
 	w.finishRequest(now, nil)
 	f, saved := w.founding, w.saving
-	w.founding, w.saving, w.observation = nil, nil, nil
+	w.founding = nil
+	w.saving = nil
+	w.observation = nil
 	//mutant:witness-swap set nil
 	failure := err
 	switch {
@@ -176,7 +180,9 @@ func (a *Agent) witnessed(now, from int64) (at int64, ok bool) {
 // writes the merged counts.
 func (a *Agent) swapFor(f *founding, counts []byte) {
 	w, e := &a.witness, f.start.Record.Epoch
-	w.busy, w.founding, w.saved = true, f, nil
+	w.busy = true
+	w.founding = f
+	w.saved = nil
 	record := snapshot{Lineage: e.Root, Version: e.ID.Version, Hash: e.ID.Hash, Body: e.Body, Counts: counts}
 	a.process.SwapWitness(w.observation.version, record.encode())
 }

@@ -249,7 +249,9 @@ func (r *witnessState) gaps(now, since time.Time, kinds []kind, secret string) (
 			// Nothing is known to be lost, so create the loss record as already expired, which
 			// raises no alarm. The record still marks the month's totals as possibly incomplete, as
 			// the crash of any node does.
-			g.From, g.Expires, g.Cause = s.Taken, since, "they may have counted something just before they crashed"
+			g.From = s.Taken
+			g.Expires = since
+			g.Cause = "they may have counted something just before they crashed"
 		case r.damage != nil:
 			g.Cause = fmt.Sprintf("%s cannot be read: %v", secret, r.damage)
 		case s.Version == 0:

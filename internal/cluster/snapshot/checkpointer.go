@@ -269,7 +269,10 @@ func (k *Checkpointer) read(ctx context.Context) (r *witnessState, err error) {
 // detect a loss.
 func (k *Checkpointer) write(ctx context.Context, r *witnessState, s *checkpoint) (version string, err error) {
 	now := time.Now()
-	s.Cluster, s.Node, s.Release, s.Since = k.cfg.Cluster, k.cfg.Node, k.cfg.Release, k.clusterSince()
+	s.Cluster = k.cfg.Cluster
+	s.Node = k.cfg.Node
+	s.Release = k.cfg.Release
+	s.Since = k.clusterSince()
 	s.Version = max(now.UnixMilli(), r.stored.Version+1, r.manifest.Version+1)
 	s.until = latestUntil(now, s.until, k.ownUntil())
 	var order []string

@@ -34,7 +34,8 @@ func (k *Checkpointer) saveAll(ctx context.Context) error {
 			if r, err = k.read(ctx); err != nil {
 				return err
 			}
-			fresh, last.readAt = last.reading == nil || r.version != last.reading.version, time.Now()
+			fresh = last.reading == nil || r.version != last.reading.version
+			last.readAt = time.Now()
 		}
 		p, err := k.surveyAll(ctx)
 		if err != nil {
@@ -142,7 +143,8 @@ func (k *Checkpointer) prune(old, fresh []Chunk) {
 		pruned := pruner.Prune(dataOf(old, x.Name), dataOf(fresh, x.Name))
 		for i := range old {
 			if old[i].Kind == x.Name {
-				old[i], pruned = Chunk{x.Name, x.items(pruned[0]), pruned[0]}, pruned[1:]
+				old[i] = Chunk{x.Name, x.items(pruned[0]), pruned[0]}
+				pruned = pruned[1:]
 			}
 		}
 	}

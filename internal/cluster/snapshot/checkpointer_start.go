@@ -182,7 +182,9 @@ func (k *Checkpointer) mergeHere(ctx context.Context, r *witnessState) *checkpoi
 	continued := r.continuedBy(since)
 	s := &checkpoint{Header: Header{Taken: time.Now().UTC()}, until: old.until}
 	if continued && old.Version != 0 {
-		s.Header, s.CheckpointState, s.lacks = old.Header, old.CheckpointState, slices.Clone(old.lacks)
+		s.Header = old.Header
+		s.CheckpointState = old.CheckpointState
+		s.lacks = slices.Clone(old.lacks)
 	}
 	unmerged := map[string]bool{}
 	for _, c := range k.mergeable(r) {

@@ -167,7 +167,8 @@ func (r *Reader) expectEnd() error {
 func (r *Reader) tally(c Chunk) bool {
 	i := slices.IndexFunc(r.info.Kinds, func(t Total) bool { return t.Kind == c.Kind })
 	if i < 0 {
-		i, r.info.Kinds = len(r.info.Kinds), append(r.info.Kinds, Total{Kind: c.Kind})
+		i = len(r.info.Kinds)
+		r.info.Kinds = append(r.info.Kinds, Total{Kind: c.Kind})
 	}
 	r.info.Kinds[i].Items += int64(c.Items)
 	r.info.Kinds[i].Bytes += int64(len(c.Data))

@@ -190,7 +190,9 @@ func (r *restorer) add(ctx context.Context, c Chunk) error {
 			return err
 		}
 	}
-	r.batch.Kind, r.batch.Chunks, r.batchSize = c.Kind, append(r.batch.Chunks, c.Data), r.batchSize+c.Size()
+	r.batch.Kind = c.Kind
+	r.batch.Chunks = append(r.batch.Chunks, c.Data)
+	r.batchSize = r.batchSize + c.Size()
 	return nil
 }
 

@@ -39,7 +39,9 @@ func (s *Service) serveSurvey(context.Context, struct{}) (nodeState, error) {
 		}
 		if sharded, ok := k.(durable.Sharded); ok {
 			at := sharded.Placement()
-			x.Holders, x.Version, x.Moving = at.Holders, at.Version, at.Moving
+			x.Holders = at.Holders
+			x.Version = at.Version
+			x.Moving = at.Moving
 		}
 		state.Kinds[k.Describe().Name] = x
 	}

@@ -151,7 +151,9 @@ func New(cfg Config) *Tracker {
 
 // Configure sets the budgets and the roster. The next Step puts them in force.
 func (b *Tracker) Configure(budgets []Budget, roster Roster) {
-	b.budgets, b.day, b.auto = budgets, time.Time{}, roster.Auto
+	b.budgets = budgets
+	b.day = time.Time{}
+	b.auto = roster.Auto
 	b.open, b.part = nil, nil
 	// A roster change may wait a long time for a crashed node, and nodes must be able to claim more
 	// units meanwhile. So the old members keep voting until the change is in force.
@@ -294,11 +296,14 @@ func (b *Tracker) openTable(budget *Budget, a epoch.Allowance, at time.Time) *ta
 func (b *Tracker) followAmount(t *table, active bool) {
 	if t.adoptedAmount < t.Amount {
 		t.lower(0) // give back unspent units: they were granted under the higher allowance
-		t.Amount, t.withdraw, b.unsaved = t.adoptedAmount, true, true
+		t.Amount = t.adoptedAmount
+		t.withdraw = true
+		b.unsaved = true
 	}
 	//mutant:amount-rises-last set true at 2
 	if t.adoptedAmount > t.Amount && (active || t.budget.RisesAtOnce) {
-		t.Amount, b.unsaved = t.adoptedAmount, true
+		t.Amount = t.adoptedAmount
+		b.unsaved = true
 	}
 }
 

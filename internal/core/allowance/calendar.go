@@ -35,7 +35,8 @@ func (c *calendars) Calendar() calendar.Calendar { return c.calendar }
 func (c *calendars) followCalendar(active bool) (changed bool) {
 	//mutant:calendar-changes-last set true at 1
 	if active && c.adoptedCalendar.Spec() != c.calendar.Spec() {
-		c.calendar, changed = c.adoptedCalendar, true
+		c.calendar = c.adoptedCalendar
+		changed = true
 	}
 	return changed
 }

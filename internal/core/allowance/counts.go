@@ -116,7 +116,8 @@ func readCounts(counts []byte) (s Stored, ok bool) {
 		if size > len(r.Rest) || !valid || len(s.Tables) == tablesMax {
 			return s, false
 		}
-		t.Budget, r.Rest = string(r.Rest[:size]), r.Rest[size:]
+		t.Budget = string(r.Rest[:size])
+		r.Rest = r.Rest[size:]
 		t.Claims = readClaims(&r, nil, true)
 		s.Tables = append(s.Tables, t)
 	}
@@ -154,9 +155,13 @@ func (c Claim) moved(from, to uint64) Claim {
 	//mutant:count-once set true at 1
 	case from == to || c.correction():
 	case !c.foreign():
-		c.Node, c.Version, c.Lineage = c.Node^from, c.Version|foreignBit, from
+		c.Node = c.Node ^ from
+		c.Version = c.Version | foreignBit
+		c.Lineage = from
 	case c.Lineage == to:
-		c.Node, c.Version, c.Lineage = c.Node^to, c.Version&^foreignBit, 0
+		c.Node = c.Node ^ to
+		c.Version = c.Version &^ foreignBit
+		c.Lineage = 0
 	}
 	return c
 }
@@ -165,10 +170,13 @@ func (c Claim) moved(from, to uint64) Claim {
 // has reserved but not spent. If saving fails, the units stay reserved, because the state on disk
 // would still let a restarted node spend them.
 func (b *Tracker) Retire() {
-	b.budgets, b.open, b.part = nil, nil, nil
+	b.budgets = nil
+	b.open = nil
+	b.part = nil
 	for _, t := range b.tables {
 		t.lower(0)
-		t.Mark, b.unsaved = t.spent(), true
+		t.Mark = t.spent()
+		b.unsaved = true
 	}
 	if !b.save() {
 		return

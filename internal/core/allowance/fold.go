@@ -66,9 +66,12 @@ func (b *Tracker) dropFolded(t *table) {
 	if i, ok := t.find(b.self); ok && t.folded(t.Claims[i]) {
 		t.lower(0)
 		t.issued, t.counted = t.issued-t.spent(), 0
-		t.inherited, t.Granted, t.Mark = 0, 0, 0
+		t.inherited = 0
+		t.Granted = 0
+		t.Mark = 0
 		t.synced = false // claim again only after a majority agrees: a peer without the compacted sum would overwrite the old claim
 	}
 	t.Claims = slices.DeleteFunc(slices.Clone(t.Claims), t.folded)
-	t.totals, b.unsaved = totals{}, true
+	t.totals = totals{}
+	b.unsaved = true
 }

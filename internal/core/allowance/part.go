@@ -99,7 +99,8 @@ func (b *Tracker) writePart() (urgent, full bool) {
 			return true, true
 		}
 		b.writeTable(b.open[at])
-		b.nextDue, urgent = at, true
+		b.nextDue = at
+		urgent = true
 	}
 	if len(b.part) < partBytes { // use spare bytes to resend the tables in rotation, in case earlier rows were lost
 		b.writeTable(b.open[b.nextRotate%len(b.open)])
@@ -124,7 +125,9 @@ func (b *Tracker) writeTable(t *table) {
 			p[count]++
 		}
 	}
-	b.part, t.due, t.differs = p, false, false
+	b.part = p
+	t.due = false
+	t.differs = false
 }
 
 // Read processes the extension field of a row from incarnation inc of a peer. Each peer's rows must

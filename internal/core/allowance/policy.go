@@ -59,7 +59,9 @@ func (t *table) need(now, spent int64, minimizesClaims bool) int64 {
 	denied, cost := t.purse.Denied()
 	asked := max(spent-t.counted, 0) + denied
 	t.recent = t.recent*max(0, 1-float64(now-t.countedAt)/float64(Lookahead)) + float64(asked)
-	t.counted, t.countedAt, t.cost = spent, now, max(cost, 1)
+	t.counted = spent
+	t.countedAt = now
+	t.cost = max(cost, 1)
 	if asked > 0 {
 		t.busyUntil = now + policyWindow
 	}
@@ -92,7 +94,8 @@ func (b *Tracker) plan(t *table, now int64, wall time.Time) {
 		b.claim(t, max(b.nextClaim(t, now, need, stride), spent), wall)
 	}
 	if mark := max(min(spent+stride, t.Granted), spent); mark > t.Mark && t.Mark-spent <= stride/2 {
-		t.Mark, b.unsaved = mark, true
+		t.Mark = mark
+		b.unsaved = true
 	}
 	within := t.claimOf(b.self).Units - spent + max(t.free(), 0)
 	t.short = need > within
@@ -100,7 +103,9 @@ func (b *Tracker) plan(t *table, now int64, wall time.Time) {
 	t.unconfirmedSince = sinceWhen(t.unconfirmedSince, now, b.unconfirmed(t))
 	t.purse.SetFinal(t.final(now))
 	if spent != t.shown && now-t.shownAt >= int64(time.Second) {
-		t.shown, t.shownAt, t.due = spent, now, true
+		t.shown = spent
+		t.shownAt = now
+		t.due = true
 	}
 }
 
@@ -151,7 +156,9 @@ func (b *Tracker) reserve(t *table) int64 {
 
 // claimIncrease returns how many of the unclaimed units the node should add to its claim.
 func (b *Tracker) claimIncrease(t *table, now, need int64) (more int64) {
-	has, free, nodes := t.claimOf(b.self).Units-t.spent(), t.free(), int64(len(b.peers.members))
+	has := t.claimOf(b.self).Units - t.spent()
+	free := t.free()
+	nodes := int64(len(b.peers.members))
 	if reserve := min(b.reserve(t), free/nodes); 2*has < reserve && now >= t.yieldUntil {
 		more = reserve - has
 	}

@@ -126,7 +126,8 @@ func (b *Tracker) Disk() Disk { return b.disk }
 func (b *Tracker) Close() {
 	for _, t := range b.open {
 		t.issued -= t.purse.Trim(0)
-		t.Mark, b.unsaved = t.spent(), true
+		t.Mark = t.spent()
+		b.unsaved = true
 	}
 	b.save()
 }

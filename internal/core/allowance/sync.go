@@ -51,7 +51,9 @@ func (b *Tracker) sendSyncs(now int64, full bool) {
 	slices.SortFunc(due, func(x, y *peer) int { return cmp.Or(cmp.Compare(x.sentAt, y.sentAt), cmp.Compare(x.name, y.name)) })
 	for _, p := range due[:min(len(due), syncsPerStep)] {
 		syncMsg := b.syncFor(p)
-		p.due, p.sentAt, p.backoffUntil = false, now, now+int64(len(syncMsg))*backoffPerByte
+		p.due = false
+		p.sentAt = now
+		p.backoffUntil = now + int64(len(syncMsg))*backoffPerByte
 		b.cfg.Send(p.name, syncMsg)
 	}
 	if full && !missed && len(due) <= syncsPerStep { // every peer got a sync message, so rows need not repeat the tables
@@ -86,7 +88,9 @@ func (b *Tracker) ReadSync(now int64, name string, syncMsg []byte) bool {
 	if r.Fixed(1) != syncFormat {
 		return false
 	}
-	from, to, step := r.Fixed(8), r.Fixed(8), r.Uint(1<<62)
+	from := r.Fixed(8)
+	to := r.Fixed(8)
+	step := r.Uint(1 << 62)
 	node := xxhash.Sum64String(name)
 	p := b.peers.byNode[node]
 	isVote := p.live(now) && step+lateSteps >= p.step

@@ -75,7 +75,9 @@ func (m *membership) digest(t *table) uint64 {
 }
 
 func (m *membership) countVotes(t *table) (a agreement) {
-	digest, same, complete := m.digest(t), 0, 0
+	digest := m.digest(t)
+	same := 0
+	complete := 0
 	t.votes[m.self] = vote{digest, t.Complete, t.spent()}
 	for node := range m.peers.members {
 		if v, ok := t.votes[node]; ok && v.digest == digest && m.peers.staying[node] {
@@ -114,7 +116,9 @@ func (m *membership) hasAllTables(t *table) bool {
 func (b *Tracker) confirm(t *table) {
 	t.agreed = b.countVotes(t)
 	if !t.Complete && b.hasAllTables(t) {
-		t.Complete, t.due, b.unsaved = true, true, true
+		t.Complete = true
+		t.due = true
+		b.unsaved = true
 	}
 	if !t.agreed.majority {
 		return
@@ -128,7 +132,8 @@ func (b *Tracker) confirm(t *table) {
 	// confirm its claim.
 	//mutant:tables-before-removal/rises set true at 2
 	if own.Version >= t.floor() && (t.agreed.all || !b.withdrawing) {
-		t.Granted, b.unsaved = own.Units, true
+		t.Granted = own.Units
+		b.unsaved = true
 	}
 }
 
@@ -155,7 +160,9 @@ func (b *Tracker) claim(t *table, units int64, wall time.Time) {
 // write merges a claim that this node has made, and schedules it for saving and sending.
 func (b *Tracker) write(t *table, c Claim) {
 	if t.merge(c) {
-		t.agreed, t.due, b.unsaved = agreement{}, true, true
+		t.agreed = agreement{}
+		t.due = true
+		b.unsaved = true
 		t.differs = t.differs || c.Node != b.self
 	}
 }
@@ -169,7 +176,8 @@ func (b *Tracker) mergeClaims(t *table, claims []Claim) {
 		if !b.peers.mixed && t.folded(c) || !t.merge(c) {
 			continue
 		}
-		b.unsaved, sums = true, sums || !c.ofNode()
+		b.unsaved = true
+		sums = sums || !c.ofNode()
 		if c.Node == b.self {
 			t.inherit(c.Units)
 		}
@@ -196,7 +204,9 @@ func (t *table) inherit(units int64) {
 	t.lower(0)
 	t.issued += units - t.inherited
 	t.counted += units - t.inherited
-	t.inherited, t.Granted, t.Mark = units, units, units
+	t.inherited = units
+	t.Granted = units
+	t.Mark = units
 }
 
 // lower gives up the node's granted but unspent units, except for keep units.

@@ -56,7 +56,8 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	// counts as a change, because other nodes may be using different values from their own files.
 	sizes := c.Document().Sizes
 	if (sizes == nil && len(doc.Sizes) > 0 || same && doc.Sizes.AddsModeTo(sizes)) && c.maySize(now) {
-		p.Differences, same = append(p.Differences, firstSizes), false
+		p.Differences = append(p.Differences, firstSizes)
+		same = false
 	}
 	if same && ch.AcceptDropped && len(c.Dropped()) > 0 {
 		p.Differences = append(p.Differences, droppedAccepted)
@@ -166,7 +167,9 @@ func (c *Tracker) concerns(id ledger.NodeID) bool {
 // activated last (rule "active-parent"), and its version is above that of every known epoch. If
 // another change is pending, derive fails unless mayReplace is set.
 func (c *Tracker) derive(now int64, e epoch.Edit, mayReplace bool) (*epoch.Record, error) {
-	cur, top, active := c.lineage.cur, c.lineage.top, c.node.Ledger.Active()
+	cur := c.lineage.cur
+	top := c.lineage.top
+	active := c.node.Ledger.Active()
 	switch {
 	case c.node.Pos < 0:
 		return nil, ErrNotMember

@@ -41,7 +41,9 @@ const repeatsWindow = 10
 
 // readClass updates the estimates of class k from the difference between the last two readings.
 func (m *Meter) readClass(now int64, l *enforce.Limiter, k int) (jumped bool) {
-	c, is, was := m.classes[k], &m.counts[k], &m.before[k]
+	c := m.classes[k]
+	is := &m.counts[k]
+	was := &m.before[k]
 	if c.fresh.pace != m.cfg.Pace {
 		c.fresh.setPace(m.cfg.Pace)
 	}
@@ -149,7 +151,9 @@ func newGauge(tick time.Duration, p pace.Pace) *gauge {
 
 func (g *gauge) setPace(p pace.Pace) {
 	g.pace = p
-	g.slow, g.units, g.due = nil, 0, 0
+	g.slow = nil
+	g.units = 0
+	g.due = 0
 	if p.Slow() {
 		g.slow = enforce.NewEstimator(enforce.EstimatorConfig{Tick: p.Interval, SmoothTicks: pace.SlowWindow})
 	}

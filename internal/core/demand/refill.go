@@ -60,7 +60,8 @@ func (m *Meter) readBucket(now int64, l *enforce.Limiter, k int, shortage bool) 
 		full = full || q.Tokens >= enoughRequests*l.LargestCost()
 		c.stocked = q.Tokens >= stockedRequests*l.LargestCost()
 	}
-	changed, c.full = full != c.full, full
+	changed = full != c.full
+	c.full = full
 	return changed
 }
 

@@ -24,6 +24,7 @@ func (w *withheld) take(perSecond int64, elapsed time.Duration, limit allocator.
 	const unit = int64(allocator.Unit)
 	rate := min(perSecond, withheldLimits*int64(limit)/unit+1) * unit
 	w.carry += sharedbucket.Amount(rate, min(max(elapsed, 0), time.Second))
-	units, w.carry = w.carry/unit, w.carry%unit
+	units = w.carry / unit
+	w.carry = w.carry % unit
 	return units
 }

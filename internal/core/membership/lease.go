@@ -124,7 +124,9 @@ func (m *Manager) Expired(now int64) {
 // first saw it.
 func (m *Manager) beginIncarnation(now int64) {
 	m.incarnation = m.node.Ledger.Incarnation()
-	m.echoedAt, m.silent, m.lapsedUnder = map[ledger.NodeID]int64{}, nil, ledger.EpochID{}
+	m.echoedAt = map[ledger.NodeID]int64{}
+	m.silent = nil
+	m.lapsedUnder = ledger.EpochID{}
 	if m.node.Until <= now || m.leaseFrom(now) == math.MaxInt64 {
 		m.node.Until = m.leaseFrom(now)
 	}

@@ -159,7 +159,9 @@ func (m *Manager) joining(now int64) (nodes []epoch.Node) {
 // Withdraw requests that the members remove this node from the roster, or not add it.
 func (m *Manager) Withdraw(now int64) {
 	if !m.leaving {
-		m.leaving, m.leaveAt, m.node.Urgent = true, now, true
+		m.leaving = true
+		m.leaveAt = now
+		m.node.Urgent = true
 	}
 }
 

@@ -137,7 +137,8 @@ func (m *Manager) ended(now int64, s *silence) bool {
 			continue
 		}
 		if sent, ok := m.node.Ledger.EchoOf(row); ok && sent >= r.since+wait {
-			instant, from[id] = min(instant, sent), r.since+wait
+			instant = min(instant, sent)
+			from[id] = r.since + wait
 		}
 	}
 	counts := func(id ledger.NodeID) bool {

@@ -97,7 +97,9 @@ func Of(doc *epoch.Budget, period time.Duration, largest int64) Pace {
 		p.Burst = enforce.DefaultBurstFor(period)
 	}
 	if each := earn(len(doc.Spec.Weights)); each > time.Second/slowBelow {
-		p.Interval, p.Claim, p.Recent = each/2, claimRequests*each, earn(recentRequests)
+		p.Interval = each / 2
+		p.Claim = claimRequests * each
+		p.Recent = earn(recentRequests)
 		p.Busy = slowBelow * allocator.Rate(largest) * allocator.Unit
 		if byDefault {
 			p.Refusing = max(earn(pauseRequests), time.Second)
@@ -129,7 +131,10 @@ func (p Pace) WithRefill() Pace {
 // WithPeriodBucket returns the pace for a budget with a shared bucket. Even with a very low limit,
 // its nodes need not take turns to get the rate, because they can transfer tokens to each other.
 func (p Pace) WithPeriodBucket() Pace {
-	p.HoldsPeriod, p.Refills, p.Turn, p.Pooled = true, true, 0, false
+	p.HoldsPeriod = true
+	p.Refills = true
+	p.Turn = 0
+	p.Pooled = false
 	return p
 }
 

@@ -58,7 +58,9 @@ func (x *Exchange) Send(now int64, row *ledger.Row, changed, quiet bool) {
 		x.node.CountDrop("row-" + wire.ReasonOf(err).String())
 		return
 	}
-	x.own, x.size, x.at = row, len(packet), now
+	x.own = row
+	x.size = len(packet)
+	x.at = now
 	for _, p := range extra {
 		x.out.Spread(p)
 	}

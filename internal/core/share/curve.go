@@ -56,7 +56,8 @@ func (d *Division) OverCap(position int) float64 {
 // SetCurve replaces a node's demand curve in class k. It retains c.
 func (s *Set) SetCurve(b *Budget, k, position int, c Curve) {
 	if d := b.Divisions[k]; !slices.Equal(d.Curves[position], c) {
-		d.Curves[position], b.due = c, true
+		d.Curves[position] = c
+		b.due = true
 		s.Mark(b.Index)
 	}
 }
@@ -98,7 +99,9 @@ func (s *Set) divideByTenants(b *Budget, demand []allocator.Rate) {
 	if len(b.Divisions) == 0 {
 		return
 	}
-	n, spec, repeats := len(b.Total), &b.Doc.Spec, s.secondDemand(b, 0)
+	n := len(b.Total)
+	spec := &b.Doc.Spec
+	repeats := s.secondDemand(b, 0)
 	for k, d := range b.Divisions {
 		if d == nil {
 			continue

@@ -16,7 +16,8 @@ import (
 func (s *Set) Install(now int64) {
 	budgets := s.awake
 	if end := s.node.ScheduleEnd(); end != s.scheduleEnd && (s.aged || s.allStale) {
-		budgets, s.scheduleEnd = s.budgets, end // the schedule of a sleeping budget also ends with the membership lease
+		budgets = s.budgets
+		s.scheduleEnd = end // the schedule of a sleeping budget also ends with the membership lease
 	}
 	for _, b := range budgets {
 		if s.aged || s.isStale(b.Index) {

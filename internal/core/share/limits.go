@@ -16,7 +16,9 @@ func (b *Budget) Allowance() *enforce.Allowance { return b.shape.Allowance }
 func (b *Budget) shapeLimits(old *Budget) {
 	b.Divisions = newDivisions(b.shape.Fair, len(b.Total))
 	if b.Doc.Tenant != nil {
-		b.shape.Cores, b.shape.Clients, b.shape.CoarseClock = 1, -1, false
+		b.shape.Cores = 1
+		b.shape.Clients = -1
+		b.shape.CoarseClock = false
 	}
 	if len(b.Doc.Allowances) > 0 {
 		b.shape.Allowance = &enforce.Allowance{}

@@ -55,7 +55,9 @@ func (p *Plane) retire(now int64) {
 func (p *Plane) fallBack(total allocator.Rate, classes []allocator.Rate, from, leaseEnd int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.staticTotal, p.staticFrom, p.leaseEnd = total, from, leaseEnd
+	p.staticTotal = total
+	p.staticFrom = from
+	p.leaseEnd = leaseEnd
 	p.static = append(p.static[:0], classes...)
 }
 

@@ -60,7 +60,9 @@ func (s *Set) addedBy(rec *epoch.Record) func(name string) bool {
 func (s *Set) Replace(now int64, budgets []*Budget) {
 	s.wakeAll()
 	old := s.budgets
-	s.budgets, s.awake, s.signals = budgets, slices.Clone(budgets), sharedbucket.NewSignals(len(budgets))
+	s.awake = slices.Clone(budgets)
+	s.signals = sharedbucket.NewSignals(len(budgets))
+	s.budgets = budgets
 	s.readSizing(now)
 	for _, b := range budgets {
 		if b.shared.mayGrow {
@@ -133,7 +135,8 @@ func (s *Set) draftBudget(now int64, all *epoch.Document, index, pos int) (*Budg
 	}
 	lends, borrows := make([]bool, k), make([]bool, k)
 	for i, class := range doc.Spec.Classes {
-		lends[i], borrows[i] = class.Lend != 0, class.Borrow != 0
+		lends[i] = class.Lend != 0
+		borrows[i] = class.Borrow != 0
 	}
 	cost, pace := s.sized(doc, file.SizeOf(all, doc))
 	b.shape = enforce.LimiterConfig{
@@ -169,7 +172,9 @@ func tenants(file epoch.File, all *epoch.Document, doc *epoch.Budget, alloc *all
 // previous epoch. If the limiter's configuration has changed, a new limiter is created later and
 // inherits the old one's tokens (rule "no-fresh-burst").
 func (b *Budget) follow(old *Budget) {
-	b.Plane, b.Limiter, b.turn = old.Plane, old.Limiter, old.turn
+	b.Plane = old.Plane
+	b.Limiter = old.Limiter
+	b.turn = old.turn
 	b.turn.queue, b.turn.first.until = queue{}, 0 // roster positions are valid only within one epoch
 	fits := sameShape(&b.shape, &old.shape)
 	from := make([]int, b.Classes())

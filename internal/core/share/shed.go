@@ -48,7 +48,9 @@ func (s *Set) Adapt(b *Budget, factor, pausedUntil int64) {
 		to = max(1, scale(b.Doc.Spec.Budget, allocator.Rate(factor), allocator.Rate(allocator.Whole)))
 	}
 	if sh := &b.shed; to != sh.adapted || pausedUntil != sh.pausedUntil {
-		sh.adapted, sh.pausedUntil, b.due = to, pausedUntil, true
+		sh.adapted = to
+		sh.pausedUntil = pausedUntil
+		b.due = true
 		s.Mark(b.Index)
 	}
 }
@@ -70,7 +72,9 @@ func scale(r, part, whole allocator.Rate) allocator.Rate {
 // overloaded origin. It drops the classes' limits on lending and borrowing. The allocation of the
 // full limit has already applied those, and each demand is capped at that allocation's result.
 func lowerSpec(spec allocator.Spec, to allocator.Rate) allocator.Spec {
-	spec.Budget, spec.Classes, spec.Floors = to, slices.Clone(spec.Classes), slices.Clone(spec.Floors)
+	spec.Budget = to
+	spec.Classes = slices.Clone(spec.Classes)
+	spec.Floors = slices.Clone(spec.Floors)
 	for k := range spec.Classes {
 		c := &spec.Classes[k]
 		kept := min(c.Reservation, to)
@@ -80,7 +84,10 @@ func lowerSpec(spec allocator.Spec, to allocator.Rate) allocator.Spec {
 				spec.Floors[k][i] = scale(floor, kept, c.Reservation)
 			}
 		}
-		c.Reservation, c.Lend, c.Borrow, to = kept, allocator.Whole, allocator.Unlimited, to-kept
+		c.Reservation = kept
+		c.Lend = allocator.Whole
+		c.Borrow = allocator.Unlimited
+		to = to - kept
 	}
 	return spec
 }

@@ -15,7 +15,9 @@ func (b *Budget) findShortage(view *ledger.View) (classes uint64) {
 	if b.Pace().HoldsPeriod { // its demand is for stored tokens, and is not a rate of requests
 		return 0
 	}
-	n, targets, limit := len(b.Total), b.ShedTargets(), b.Doc.Spec.Budget
+	n := len(b.Total)
+	targets := b.ShedTargets()
+	limit := b.Doc.Spec.Budget
 	for k := range b.Classes() {
 		var demand, repeats, supply allocator.Rate
 		for i := k * n; i < (k+1)*n; i++ {

@@ -55,7 +55,9 @@ func (s *Set) trySleep(now int64, b *Budget) {
 // unused reports whether the budget has no demand at any node, and nothing that changes with time:
 // no loan, takeover vote, proxy quota, exchange of tokens, or pending change of the configuration.
 func (s *Set) unused(now int64, b *Budget) bool {
-	led, v, account := s.node.Ledger, &b.View, b.shared.account
+	led := s.node.Ledger
+	v := &b.View
+	account := b.shared.account
 	switch {
 	case !s.atRest(now, b) || !led.Usable() || led.Active() != s.node.Epoch.ID || !slices.Equal(v.Live, s.live):
 		return false

@@ -82,7 +82,9 @@ func (b *Budget) usedBy(k int) (used, reserve allocator.Rate) {
 // The node would share what satisfied nodes leave with the other short nodes, and would get at least
 // its part by weight.
 func (b *Budget) most(k, pos int, ofClass allocator.Rate) allocator.Rate {
-	n, left, own := len(b.Total), ofClass, b.View.Ceilings[pos]
+	n := len(b.Total)
+	left := ofClass
+	own := b.View.Ceilings[pos]
 	var short, all allocator.Rate
 	for i, ceiling := range b.View.Ceilings {
 		all += ceiling

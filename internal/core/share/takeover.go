@@ -16,7 +16,9 @@ func (s *Set) entitled(b *Budget, view *ledger.View) []allocator.Rate {
 		return view.Ceilings
 	}
 	s.ceilings = append(s.ceilings[:0], view.Ceilings...)
-	c, base, from := s.ceilings, s.node.Epoch.Budgets[b.Index].Base, 0
+	c := s.ceilings
+	base := s.node.Epoch.Budgets[b.Index].Base
+	from := 0
 	if len(b.Returning) > 0 {
 		advanceToReturning(c, base, b.Returning)
 	}

@@ -123,7 +123,8 @@ func (s *Set) takeTurns(now int64, leaving bool) (changed bool) {
 				tickets++
 			}
 		case before.ticket == 0 && !denied:
-			s.nextTicket, denied = b.Index, true
+			s.nextTicket = b.Index
+			denied = true
 			s.node.CountDrop(TurnsFull)
 		}
 		s.joinQueue(now, t)
@@ -206,7 +207,9 @@ func (s *Set) endTicket(now int64, b *Budget, may bool) {
 	done := b.Limiter.Quota(now, 0).Tokens >= b.LargestCost() || t.since != 0 && now-t.since > 2*b.Pace().Turn.Nanoseconds()
 	t.wants = may && !done && (t.wants || requested != t.requested)
 	if t.ticket != 0 && (!t.wants || admitted != t.admitted) {
-		t.ticket, t.last, t.since = 0, t.ticket, 0
+		t.last = t.ticket
+		t.ticket = 0
+		t.since = 0
 	}
 	t.requested, t.admitted = requested, admitted
 }
@@ -242,7 +245,8 @@ func (b *Budget) poolForTurn() {
 	// largest target gives up only the tiny keepAlive rates of the others.
 	to := slices.Index(b.Target, slices.Max(b.Target))
 	if q := &b.turn.queue; q.length > 0 && b.View.Live[q.head.pos] {
-		to, b.InTurn = q.head.pos, q.head.pos
+		to = q.head.pos
+		b.InTurn = q.head.pos
 	}
 	affordable := b.Doc.Spec.Budget >= keepAliveWithin*keepAlive*allocator.Rate(len(b.Target))
 	for i, target := range b.Target {

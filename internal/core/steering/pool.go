@@ -90,7 +90,9 @@ func newPool(now int64, node *local.Node, l Listener) *pool {
 func (p *pool) inherit(old *pool) {
 	p.own.rate, p.refused = old.own.rate, old.refused
 	if p.Table == old.Table {
-		p.measured, p.average, p.weights = old.measured, old.average, old.weights
+		p.measured = old.measured
+		p.average = old.average
+		p.weights = old.weights
 	}
 	for j, b := range p.Backends {
 		if k := slices.IndexFunc(old.Backends, func(o Backend) bool { return o.Name == b.Name }); k >= 0 {

@@ -27,7 +27,9 @@ func (f *queueFit) observe(elapsed float64, s *route.Sample, u float64) {
 	if s.Timed == 0 || u > fitBelow {
 		return
 	}
-	x, y, w := u/(1-u), s.Sum.Seconds()/float64(s.Timed), fade(elapsed, fitWindow)
+	x := u / (1 - u)
+	y := s.Sum.Seconds() / float64(s.Timed)
+	w := fade(elapsed, fitWindow)
 	f.weight += w * (1 - f.weight)
 	f.x, f.y = f.x+w*(x-f.x), f.y+w*(y-f.y)
 	f.xx, f.xy = f.xx+w*(x*x-f.xx), f.xy+w*(x*y-f.xy)

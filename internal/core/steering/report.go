@@ -108,10 +108,14 @@ func (l *layout) decode(data []byte, r *report) {
 	r.rate, r.limit = readRate(data[7:]), readRate(data[9:])
 	for j := range l.backends {
 		r.load[j], r.latency[j] = 0, math.Inf(1)
-		r.queue[j], r.capacity[j], r.gap[j] = math.NaN(), math.NaN(), math.NaN()
+		r.queue[j] = math.NaN()
+		r.capacity[j] = math.NaN()
+		r.gap[j] = math.NaN()
 	}
 	for k, b := 0, data[headBytes:]; len(b) > 0; k, b = k+1, b[backendBytes:] {
-		j, id, load := k, [3]byte(b), readRate(b[3:])
+		j := k
+		id := [3]byte(b)
+		load := readRate(b[3:])
 		if j >= len(l.backends) || l.backends[j] != id {
 			j = slices.Index(l.backends, id)
 		}

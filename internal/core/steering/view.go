@@ -194,7 +194,9 @@ func (p *pool) agreeOnBackends() {
 				load += s.Load[j]
 			}
 		}
-		*b, p.view.Other[j], p.load[j] = steer.Backend{}, 0, load
+		*b = steer.Backend{}
+		p.view.Other[j] = 0
+		p.load[j] = load
 		fraction, ok := p.median(j, func(r *report) float64 { return r.capacity[j] })
 		if !ok {
 			continue // no node reaches it
@@ -234,7 +236,8 @@ func (p *pool) median(j int, opinion func(*report) float64) (value float64, ok b
 		x := &p.peers[i]
 		if v := opinion(&x.report); x.standing == reporting && !math.IsNaN(v) && !math.IsInf(x.latency[j], 1) {
 			weight := x.load[j] + 1e-6
-			p.votes, half = append(p.votes, vote{v, weight}), half+weight/2
+			p.votes = append(p.votes, vote{v, weight})
+			half = half + weight/2
 		}
 	}
 	slices.SortFunc(p.votes, func(a, b vote) int { return cmp.Compare(a.value, b.value) })

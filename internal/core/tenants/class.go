@@ -88,7 +88,10 @@ func newClass(name string, now int64) *class {
 }
 
 func (c *class) bind(b *share.Budget, k int, all []*share.Budget) {
-	c.budget, c.index, c.fair, c.rules = b, k, b.Limiter.Fair(k), nil
+	c.budget = b
+	c.index = k
+	c.fair = b.Limiter.Fair(k)
+	c.rules = nil
 	c.window = min(max(windowRequests*float64(b.LargestCost())/units(b.Doc.Spec.Budget), minWindow.Seconds()), maxWindow.Seconds())
 	c.limits = map[string]*share.Budget{}
 	for _, o := range all {

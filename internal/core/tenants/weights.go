@@ -78,7 +78,8 @@ func (c *class) curve() (curve share.Curve) {
 	add := func(d, w float64) {
 		if d > 0 {
 			g, _ := slices.BinarySearch(edges[:], d/w)
-			demand[g], weight[g] = demand[g]+d, weight[g]+w
+			demand[g] = demand[g] + d
+			weight[g] = weight[g] + w
 		}
 	}
 	for _, x := range c.local {

@@ -113,7 +113,8 @@ func (b *Store) Respond(now time.Time, q *Request) *Response {
 			break
 		}
 		if data, _ := b.storage.read(q.Month, id); data != nil { // skip an unreadable part; the requester detects the omission
-			a.Parts, size = append(a.Parts, data), size+len(data)
+			a.Parts = append(a.Parts, data)
+			size = size + len(data)
 		}
 	}
 	a.Heads = b.storage.heads(q.Month)
@@ -157,7 +158,8 @@ func (x *Exchange) Receive(now time.Time, a *Response) *Request {
 	if !b.take(now, a.Parts) || a.Refused || len(a.Parts) < len(x.lastRequest.Want) {
 		x.Failed = true
 	}
-	a.Parts, x.Last = nil, a
+	x.Last = a
+	a.Parts = nil
 	mine := b.storage.heads(x.month)
 	q := &Request{Month: x.month, Closed: digest(mine, false)}
 	if x.month >= b.Oldest(now) {
@@ -174,7 +176,8 @@ func (x *Exchange) Receive(now time.Time, a *Response) *Request {
 			data, _ := b.storage.read(x.month, h.ID)
 			q.Parts = append(q.Parts, data)
 			if data == nil {
-				q.Parts, x.Failed = q.Parts[:len(q.Parts)-1], true
+				q.Parts = q.Parts[:len(q.Parts)-1]
+				x.Failed = true
 			}
 		}
 	}
@@ -206,7 +209,8 @@ func (x *Exchange) newer(now time.Time, from, to []Head, full bool) (list []Head
 		if size += min(max(h.Size, 1), maxPartBytes); size > messageBytes && len(list) > 0 {
 			break
 		}
-		list, x.moved[h.ID] = append(list, h), true
+		list = append(list, h)
+		x.moved[h.ID] = true
 	}
 	return list
 }

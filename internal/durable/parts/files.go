@@ -172,7 +172,8 @@ func (b *Store) Save(now time.Time) (err error) {
 		for _, p := range batch {
 			p.data = nil
 			if r := s.months[p.Month]; !r.saved[p.ID] {
-				r.saved[p.ID], s.indexDue = true, true
+				r.saved[p.ID] = true
+				s.indexDue = true
 			}
 		}
 		s.mu.Unlock()

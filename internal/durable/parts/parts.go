@@ -206,7 +206,9 @@ func (b *Store) seal(now time.Time, last bool) {
 	}
 	var sealed []*encodedPart
 	for _, d := range due {
-		d.Version, d.Until, d.changed = d.Version+1, now.UnixMilli(), false
+		d.Version = d.Version + 1
+		d.Until = now.UnixMilli()
+		d.changed = false
 		sealed = append(sealed, b.storage.encode(d.Head, d.content.Encode()))
 	}
 	b.mu.Unlock()
@@ -218,7 +220,11 @@ func (b *Store) seal(now time.Time, last bool) {
 // AddClosed imports external counts as a separate, closed part. h needs a month, a version, and an
 // ID derived from the source of the counts, so that importing them again changes nothing.
 func (b *Store) AddClosed(now time.Time, h Head, c Content) {
-	h.Node, h.From, h.Until, h.Closed, h.Imported = b.cfg.Node, now.UnixMilli(), now.UnixMilli(), true, true
+	h.Node = b.cfg.Node
+	h.From = now.UnixMilli()
+	h.Until = now.UnixMilli()
+	h.Closed = true
+	h.Imported = true
 	b.storage.put(b.storage.encode(h, c.Encode()), true)
 	b.begin()
 }

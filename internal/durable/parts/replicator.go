@@ -143,7 +143,9 @@ func (r *Replicator) spread(ctx context.Context) {
 		if r.store.Changes() == changes && slices.Equal(next, known) && !rested {
 			continue
 		}
-		last, changes, known = time.Now(), r.store.Changes(), next
+		last = time.Now()
+		changes = r.store.Changes()
+		known = next
 		var all sync.WaitGroup
 		for _, peer := range next {
 			all.Go(func() { r.exchangeAll(ctx, peer, peers) })

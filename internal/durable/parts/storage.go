@@ -70,7 +70,9 @@ func (s *storage) put(p *encodedPart, always bool) bool {
 		if p.data == nil {
 			r.saved[p.ID] = true
 		}
-		r.parts[p.ID], r.bytes, r.counted = p, r.bytes+p.Size, r.counted || !p.Empty
+		r.parts[p.ID] = p
+		r.bytes = r.bytes + p.Size
+		r.counted = r.counted || !p.Empty
 		delete(r.damaged, p.ID)
 		s.changes++
 	}

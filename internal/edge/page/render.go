@@ -55,7 +55,9 @@ func New(own string) *Set {
 	}
 	s.module = template{head: compact(solveScript) + `await new Promise(done=>solve("`, tail: `",done))`}
 	if own != "" {
-		s.templates[Retry], s.templates[Later], s.templates[Form] = withScript(own, compact(retryScript)), template{head: own}, template{head: own}
+		s.templates[Retry] = withScript(own, compact(retryScript))
+		s.templates[Later] = template{head: own}
+		s.templates[Form] = template{head: own}
 		// The braces keep the script's names apart from those of the page.
 		s.templates[Resend] = withScript(own, "{"+compact(solveScript)+"solve(document.currentScript.dataset.token,()=>{})}")
 	}
@@ -114,7 +116,9 @@ var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // Write sends a page. Headers that are already set on w are sent too.
 func (s *Set) Write(w http.ResponseWriter, status int, p *Page) {
-	t, h, buf := &s.templates[p.Kind], w.Header(), buffers.Get().(*[]byte)
+	t := &s.templates[p.Kind]
+	h := w.Header()
+	buf := buffers.Get().(*[]byte)
 	*buf = append((*buf)[:0], t.head...)
 	if t.tail != "" {
 		*buf = append(p.AppendToken(*buf), t.tail...)

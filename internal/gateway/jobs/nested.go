@@ -18,7 +18,11 @@ type nestedReader struct {
 	current *llm.ResponseReader // nil between objects
 }
 
-func (r *nestedReader) init() { r.scan.Found, r.scan.Closed, r.scan.MaskDots = r.found, r.closed, true }
+func (r *nestedReader) init() {
+	r.scan.Found = r.found
+	r.scan.Closed = r.closed
+	r.scan.MaskDots = true
+}
 
 func (r *nestedReader) inside(path []byte) ([]byte, bool) {
 	for _, root := range r.roots {

@@ -319,7 +319,10 @@ func (x *extrasReader) endDocument() {
 			Input: of(stepInput), CachedInput: of(stepRead), CacheWrite: of(stepWrite) - hour, CacheWriteHour: hour, Output: of(stepOutput),
 		}
 	}
-	x.inDocument, x.completesItem, x.showsItem, x.advisor = occurrences{}, false, false, stepCounts{}
+	x.inDocument = occurrences{}
+	x.completesItem = false
+	x.showsItem = false
+	x.advisor = stepCounts{}
 }
 
 func (x *extrasReader) count(what int) int64 { return max(x.summed[what], x.highest[what]) }
@@ -333,7 +336,8 @@ func (x *extrasReader) addTo(u *Usage, toolTokens int64) {
 	if x.count(mapSource) > 0 {
 		u.MapSearches = 1
 		if x.count(webSource) == 0 { // Gemini lists the queries to Maps as web searches
-			u.MapSearches, queries = max(queries, 1), 0
+			u.MapSearches = max(queries, 1)
+			queries = 0
 		}
 	}
 	u.Searches, u.Grounded = cmp.Or(u.Searches, x.count(webSearch), queries), queries+u.MapSearches > 0

@@ -171,7 +171,9 @@ func readJSON(req *Request, body []byte) error {
 		return errors.New("the body goes on after its JSON object")
 	}
 	*req = r.req
-	req.Model, req.Stream, req.Background = r.model, r.stream, r.background
+	req.Model = r.model
+	req.Stream = r.stream
+	req.Background = r.background
 	req.Prompt, req.MaxOutput = TokensOf(r.weight), r.maxOutput*max(r.choices, 1)
 	req.EscapeBytes = r.escapeBytes
 	if req.API == Other {

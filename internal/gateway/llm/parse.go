@@ -148,7 +148,8 @@ func (p *parser) quoted() (written []byte, weight int64) {
 	p.need(p.skip('"'))
 	for from := p.at; !p.failed; {
 		n := plainRun(p.text[p.at:])
-		p.at, weight = p.at+n, weight+int64(n)
+		p.at = p.at + n
+		weight = weight + int64(n)
 		switch p.next() {
 		case '"':
 			p.at++
@@ -158,7 +159,8 @@ func (p *parser) quoted() (written []byte, weight int64) {
 		default:
 			r, size := utf8.DecodeRune(p.text[p.at:])
 			p.need(size > 1)
-			p.at, weight = p.at+size, weight+jsonscan.Weight(r)
+			p.at = p.at + size
+			weight = weight + jsonscan.Weight(r)
 		}
 	}
 	return nil, 0

@@ -51,7 +51,9 @@ func routeAsWritten(path string) route {
 		r.model, r.pathModelWins = id, true // an ARN has slashes
 		r.provider, r.stream = Amazon, strings.HasSuffix(last, "-stream")
 	} else if hasMethod && (parent == "models" || parent == "tunedModels" || apiOf(method) == Gemini) {
-		r.model, r.api, r.stream = model, apiOf(method), strings.HasPrefix(method, "stream")
+		r.model = model
+		r.api = apiOf(method)
+		r.stream = strings.HasPrefix(method, "stream")
 	} else if _, rest, ok := strings.Cut(path, "/engines/"); ok && strings.Count(rest, "/") == 1 && !strings.HasPrefix(rest, "v1/") {
 		r.model, _, _ = strings.Cut(rest, "/")
 	}

@@ -63,7 +63,8 @@ func (p *Progress) Write(text []byte) {
 			p.inData = string(p.line) == "data:"
 			p.Output = p.Output || !mayBeEventLine(p.line)
 		}
-		p.afterCR, text = c == '\r', text[n:]
+		p.afterCR = c == '\r'
+		text = text[n:]
 	}
 }
 
@@ -102,7 +103,9 @@ func (p *Progress) endLine() {
 		if name, ok := bytes.CutPrefix(p.line, []byte("event:")); ok {
 			e.name = string(bytes.TrimSpace(name))
 		}
-		e.hasLines, p.line, p.inData = true, p.line[:0], false
+		e.hasLines = true
+		p.line = p.line[:0]
+		p.inData = false
 		return
 	}
 	if kind := cmp.Or(e.kind, e.name); e.hasError || e.name == "error" || kind == "error" || kind == "response.failed" {
@@ -110,7 +113,8 @@ func (p *Progress) endLine() {
 	} else if e.hasContent || e.hasData && !e.isChunk && !precedesOutput(kind) {
 		p.Output = true
 	}
-	p.Began, *e = p.Began || e.hasLines, streamEvent{}
+	p.Began = p.Began || e.hasLines
+	*e = streamEvent{}
 }
 
 // precedesOutput reports whether an event of this kind only announces output, or keeps the

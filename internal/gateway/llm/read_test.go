@@ -65,7 +65,9 @@ func TestReadExtractsTheModelAndLimits(t *testing.T) {
 		{"POST /v1/chat/completions%3F/files", `{"model":"a"}`, "", Request{Model: "a"}},
 	} {
 		got, err := read(tc.line, tc.body, tc.header)
-		got.Prompt, got.EscapeBytes, got.Media = 0, 0, (Media{})
+		got.Prompt = 0
+		got.EscapeBytes = 0
+		got.Media = (Media{})
 		if err != nil || got != tc.want {
 			t.Errorf("%s %s: %+v, %v", tc.line, tc.body, got, err)
 		}

@@ -84,7 +84,9 @@ type entry struct {
 // does not report.
 func NewResponseReader(lettersPerToken int64) *ResponseReader {
 	a := &ResponseReader{perToken: lettersPerToken}
-	a.scan.Found, a.scan.Elements, a.body = a.found, true, &a.scan
+	a.body = &a.scan
+	a.scan.Found = a.found
+	a.scan.Elements = true
 	a.scan.MaskDots = true // responses echo metadata, whose keys the caller chooses
 	a.scan.Closed = a.extras.closed
 	return a
@@ -219,7 +221,9 @@ func (a *ResponseReader) recordText(path, head []byte, weight int64) {
 	if a.audioIn == in {
 		weight = 0
 	}
-	a.lastText, a.raisedIn, a.stale = seen, a.scan.Documents, a.seenIn < in
+	a.lastText = seen
+	a.raisedIn = a.scan.Documents
+	a.stale = a.seenIn < in
 	a.all = text{a.all.pieces + 1, a.all.weight + weight}
 	if a.coveredIn < in {
 		a.fresh = text{a.fresh.pieces + 1, a.fresh.weight + weight}

@@ -117,7 +117,8 @@ func (a *ResponseReader) Estimate(prompt int64) Tally {
 		prompt = max(prompt, a.lastInput) // each turn is billed for the entire conversation so far
 	}
 	if a.hasInput() && !a.partial() {
-		prompt, t.Usage.InputStated = 0, true
+		prompt = 0
+		t.Usage.InputStated = true
 	} else if a.values[output] == 0 && t.Output > 0 { // only a total was reported, and it includes the prompt
 		prompt = min(prompt, t.Output)
 		t.Output, t.Usage.Output = t.Output-prompt, max(t.Usage.Output-prompt, 0)

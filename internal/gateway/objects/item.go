@@ -36,7 +36,8 @@ func (r *jsonReader) item(depth int) bool {
 		default:
 			r.edit.replace(start, r.at, "")
 		}
-		notFound, r.refusal = r.refusal, nil
+		notFound = r.refusal
+		r.refusal = nil
 	}
 	if !hasContent {
 		r.refusal = notFound

@@ -46,7 +46,8 @@ func (c *Call) ReadPath(method, path string, patterns func() []string) (string, 
 			return path, refusal
 		}
 		if id = strings.TrimPrefix(id, prefix); id != text {
-			segments[i], stripped = url.PathEscape(id), true
+			segments[i] = url.PathEscape(id)
+			stripped = true
 		}
 	}
 	if stripped {
@@ -101,7 +102,8 @@ func lookUp(method string, segments []string, fields []field) (_ route, stop int
 		if n = n.variable; n == nil {
 			return route{}, i
 		}
-		fields[i], stop = n.field, i
+		fields[i] = n.field
+		stop = i
 		if custom := n.literals[customMethod(s)]; custom != nil {
 			n = custom
 		}

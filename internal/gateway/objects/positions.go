@@ -39,7 +39,10 @@ var layoutOf = func() layouts {
 		}
 		return p
 	}
-	other, file, subject, repeated := id(kindOther), id(kindFile), &position{holds: subjectID}, &position{holds: repeatedID}
+	other := id(kindOther)
+	file := id(kindFile)
+	subject := &position{holds: subjectID}
+	repeated := &position{holds: repeatedID}
 	withID, withFile := object(members{"id": other}), object(members{"file_id": file})
 	skills := object(members{"skill_id": id(kindSkill)})
 	container := &position{holds: anID, members: members{"id": other, "file_ids": file, "skills": skills}}

@@ -88,7 +88,12 @@ func (t *tagger) writeEvents(p []byte) {
 		case c == '\n' && t.afterCR:
 		case c == '\n' || c == '\r':
 			if t.matched == 0 { // an empty line ends the event
-				t.stack, t.ignored, t.next, t.wantKey, t.inString, t.escaped = t.stack[:0], 0, t.root, false, false, false
+				t.stack = t.stack[:0]
+				t.ignored = 0
+				t.next = t.root
+				t.wantKey = false
+				t.inString = false
+				t.escaped = false
 			}
 			t.matched = 0
 		case t.matched == len(data):
@@ -99,9 +104,12 @@ func (t *tagger) writeEvents(p []byte) {
 		case t.matched >= 0 && c == data[t.matched]:
 			t.matched++
 		default:
-			t.matched, n = -1, lineLength(p)
+			t.matched = -1
+			n = lineLength(p)
 		}
-		t.out, t.afterCR, p = append(t.out, p[:n]...), c == '\r', p[n:]
+		t.out = append(t.out, p[:n]...)
+		t.afterCR = c == '\r'
+		p = p[n:]
 	}
 }
 
@@ -133,7 +141,8 @@ func (t *tagger) writeJSON(p []byte) {
 				t.next, t.wantKey = t.stack[len(t.stack)-1].at.members[string(t.text)], false
 			}
 		case t.next.holds == resultsURL:
-			t.out, copied = append(t.out, p[copied:start]...), i
+			t.out = append(t.out, p[copied:start]...)
+			copied = i
 			if !t.inString {
 				t.out = append(t.out, t.resultsURL()...)
 			}
@@ -142,7 +151,8 @@ func (t *tagger) writeJSON(p []byte) {
 				t.lastAt, t.lastID = t.next, string(t.text)
 				t.lastTag = t.tagOf(t.next, t.lastID)
 			}
-			t.out, copied = append(append(t.out, p[copied:i]...), t.lastTag...), i
+			t.out = append(append(t.out, p[copied:i]...), t.lastTag...)
+			copied = i
 		}
 	}
 	t.out = append(t.out, p[copied:]...)
@@ -152,7 +162,8 @@ func (t *tagger) writeJSON(p []byte) {
 func (t *tagger) stringLength(p []byte) int {
 	for at := 0; at < len(p); {
 		if t.escaped {
-			at, t.escaped = at+1, false
+			at = at + 1
+			t.escaped = false
 			continue
 		}
 		end := len(p)

@@ -92,7 +92,8 @@ func readEntry(name string, entry json.RawMessage) (*Price, error) {
 	_, hasInput := p.find(Input, Standard, 0)
 	_, hasOutput := p.find(Output, Standard, 0)
 	if image, ok := p.find(ImageOutput, Standard, 0); ok && !hasOutput { // image models report their tokens as plain output
-		p.rates, hasOutput = append(p.rates, rate{Rate: image.Rate, kind: Output}), true
+		p.rates = append(p.rates, rate{Rate: image.Rate, kind: Output})
+		hasOutput = true
 	}
 	switch mode {
 	case "embedding", "rerank", "moderation":
@@ -181,7 +182,8 @@ func (p *Price) readUnit(f fields, mode string) (err error) {
 	var chosen int64
 	for _, unit := range unitFields[mode] {
 		if n, _, _ := money.Decimal(f.text(unit.name), 12); n > 0 && (chosen == 0 || n == chosen) {
-			p.Unit, chosen = unit.kind, n
+			p.Unit = unit.kind
+			chosen = n
 			err = errors.Join(err, p.readRate(f, unit.name, rate{kind: unit.kind}))
 		}
 		for _, field := range slices.Sorted(maps.Keys(f)) { // the order enters the digest
@@ -259,7 +261,8 @@ func parseFieldName(field string) (r rate, ok bool) {
 	if at := strings.LastIndex(field, "_above_"); at >= 0 {
 		number, rest, cut := strings.Cut(field[at+len("_above_"):], "_tokens")
 		if n, err := strconv.ParseUint(strings.Replace(number, "k", "000", 1), 10, 30); cut && err == nil {
-			field, r.above = field[:at]+rest, int32(n)
+			field = field[:at] + rest
+			r.above = int32(n)
 		}
 	}
 	for end := len(field); end > 0; end = strings.LastIndexByte(field[:end], '_') {

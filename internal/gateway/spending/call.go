@@ -68,7 +68,10 @@ func Estimate(price *pricing.Price, req *llm.Request) (forPrompt, forOutput int6
 	inference := *req
 	inference.Trains = false // the cost is unknown, but a key without money must still be refused
 	u := llm.Usage{Input: max(req.Prompt, 1), Output: req.Output(cmp.Or(req.MaxOutput, defaultOutput)), Estimated: true}
-	u.Tier, u.Speed, u.Geo = req.Tier, req.Speed, req.Geo // assume that the provider grants the mode
+	// Assume that the provider grants the mode.
+	u.Tier = req.Tier
+	u.Speed = req.Speed
+	u.Geo = req.Geo
 	c := CallOf(nil, price, &inference, &u)
 	q := c.quote()
 	return q.Costs.Of(^pricing.OutputKinds).CeilMicro(), q.Costs.Of(pricing.OutputKinds).CeilMicro()
@@ -140,7 +143,9 @@ func (c *Call) addDelegate(list *pricing.List, d *llm.Delegate) {
 		other.Tier = c.Tier
 	}
 	if other.Price == nil || !other.Price.ByTokens {
-		other.Price, other.Estimated, other.Unpriced = c.Price, true, []string{"model:" + cmp.Or(d.Model, "unnamed")}
+		other.Price = c.Price
+		other.Estimated = true
+		other.Unpriced = []string{"model:" + cmp.Or(d.Model, "unnamed")}
 	}
 	c.delegate = other
 	if d.Included {
@@ -204,7 +209,8 @@ func (c *Call) entryOf(part *Call) entry {
 	q, calls := part.quote(), max(part.Calls, 1)
 	e := entry{tenant: c.Tenant, displayed: c.TenantDisplayed, Line: Line{Key: Key{c.Team, cmp.Or(part.Model, None)}, Calls: calls, Tokens: q.Tokens, Costs: q.Costs}}
 	if part.Estimated {
-		e.Estimated, q.Inferred = calls, q.Inferred|^part.Stated
+		e.Estimated = calls
+		q.Inferred = q.Inferred | ^part.Stated
 	}
 	e.EstimatedCost = q.Costs.Of(q.Inferred)
 	for _, reason := range slices.Concat(part.Unpriced, q.Unpriced) {

@@ -108,7 +108,8 @@ func (r *reader) sum() money.Sum {
 
 func (r *reader) id() (id uint64) {
 	if r.failed = r.failed || len(r.rest) < 8; !r.failed {
-		id, r.rest = binary.BigEndian.Uint64(r.rest), r.rest[8:]
+		id = binary.BigEndian.Uint64(r.rest)
+		r.rest = r.rest[8:]
 	}
 	return id
 }
@@ -128,7 +129,8 @@ func (r *reader) name() string {
 	if n == int64(len(r.names)) {
 		size := int(r.number(pricing.MaxNameBytes))
 		if size > len(r.rest) {
-			r.failed, size = true, 0
+			r.failed = true
+			size = 0
 		}
 		r.names, r.rest = append(r.names, string(r.rest[:size])), r.rest[size:]
 	}

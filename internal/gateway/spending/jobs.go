@@ -83,7 +83,10 @@ func (b *Store) recordPending(own *monthTotals, j *Job) {
 	own.dropPending(j.ID)
 	for _, e := range j.entries {
 		l := b.lineFor(own, &e)
-		e.Key, e.Pending, e.Estimated, e.EstimatedCost = l.Key, e.Calls, e.Calls, e.Cost()
+		e.Key = l.Key
+		e.Pending = e.Calls
+		e.Estimated = e.Calls
+		e.EstimatedCost = e.Cost()
 		if own.hasRoomForPending(l.Team) {
 			l = &Line{Key: l.Key}
 			own.pending[j.ID] = append(own.pending[j.ID], l)
@@ -100,7 +103,8 @@ func (b *Store) recordSettled(now time.Time, own *monthTotals, j *Job) {
 		l := b.lineFor(own, &e)
 		b.recent.add(now, &e.Line)
 		l.Add(&e.Line)
-		e.Key, added = l.Key, append(added, &e.Line)
+		e.Key = l.Key
+		added = append(added, &e.Line)
 	}
 	if wasOwn := own.dropPending(j.ID); wasOwn && j.Exclusive || len(own.settled) >= maxSettled {
 		return
@@ -153,7 +157,9 @@ func (b *Store) DropSettled(now time.Time) {
 	var rank uint64
 	month, open := b.View(now, func(c parts.Content) {
 		own := c.(*monthTotals)
-		pending, settled, rank = slices.Collect(maps.Keys(own.pending)), slices.Collect(maps.Keys(own.shares)), own.rank
+		pending = slices.Collect(maps.Keys(own.pending))
+		settled = slices.Collect(maps.Keys(own.shares))
+		rank = own.rank
 	})
 	if len(pending)+len(settled) == 0 {
 		return

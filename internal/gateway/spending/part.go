@@ -184,7 +184,8 @@ func decodeExtension(data []byte) (lines []*Line, found jobs, ok bool) {
 		if r.failed || size > len(r.rest) {
 			break
 		}
-		found.shares[id], r.rest = share{rank, r.rest[:size]}, r.rest[size:]
+		found.shares[id] = share{rank, r.rest[:size]}
+		r.rest = r.rest[size:]
 	}
 	return lines, found, true
 }

@@ -49,7 +49,9 @@ type Line struct {
 
 // Add adds the counts of o.
 func (l *Line) Add(o *Line) {
-	l.Calls, l.Estimated, l.Unpriced = money.Add(l.Calls, o.Calls), money.Add(l.Estimated, o.Estimated), money.Add(l.Unpriced, o.Unpriced)
+	l.Calls = money.Add(l.Calls, o.Calls)
+	l.Estimated = money.Add(l.Estimated, o.Estimated)
+	l.Unpriced = money.Add(l.Unpriced, o.Unpriced)
 	l.Pending, l.EstimatedCost = money.Add(l.Pending, o.Pending), l.EstimatedCost.Plus(o.EstimatedCost)
 	l.Reasons.addAll(o.Reasons)
 	l.Ignored.addAll(o.Ignored)
@@ -65,7 +67,9 @@ func (l *Line) subtract(o *Line) {
 	if l == nil {
 		return
 	}
-	l.Calls, l.Estimated, l.Unpriced = max(l.Calls-o.Calls, 0), max(l.Estimated-o.Estimated, 0), max(l.Unpriced-o.Unpriced, 0)
+	l.Calls = max(l.Calls-o.Calls, 0)
+	l.Estimated = max(l.Estimated-o.Estimated, 0)
+	l.Unpriced = max(l.Unpriced-o.Unpriced, 0)
 	l.EstimatedCost = l.EstimatedCost.Minus(o.EstimatedCost)
 	l.Reasons.subtract(o.Reasons)
 	l.Ignored.subtract(o.Ignored)

@@ -105,7 +105,9 @@ func TestNoCallCountsTwiceAndOnlyACrashLosesAny(t *testing.T) {
 				stores[i] = newStore(b.cfg.Node, "")
 				syncStores(now, other, stores[i], once)
 			case 3: // crash
-				mayLose, unsafe[i], stores[i] = mayLose+unsafe[i], 0, newStore(b.cfg.Node, "")
+				mayLose = mayLose + unsafe[i]
+				unsafe[i] = 0
+				stores[i] = newStore(b.cfg.Node, "")
 				syncStores(now, other, stores[i], once)
 			case 4:
 				b.Seal(now)

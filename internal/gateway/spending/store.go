@@ -115,6 +115,8 @@ func (d *monthTotals) lineOf(k Key, listed bool) *Line {
 	if !listed {
 		n++
 	}
-	d.lines[l.Key], d.order, d.unlisted[l.Team] = l, append(d.order, l), n
+	d.lines[l.Key] = l
+	d.order = append(d.order, l)
+	d.unlisted[l.Team] = n
 	return l
 }

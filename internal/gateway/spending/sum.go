@@ -152,9 +152,14 @@ func (c *totalCache) refresh(b *Store, now time.Time, month string, open uint64,
 	if c.month == month && c.open == open && (c.changes == changes || now.Sub(c.at).Abs() < ttl) {
 		return
 	}
-	c.open, c.changes, c.at, c.openTotals = open, changes, now, (Total{})
+	c.open = open
+	c.changes = changes
+	c.at = now
+	c.openTotals = (Total{})
 	if c.month != month {
-		c.month, c.added, c.closedTotals = month, map[uint64]bool{}, Total{}
+		c.month = month
+		c.added = map[uint64]bool{}
+		c.closedTotals = Total{}
 		c.settledBefore, c.readBefore = map[uint64]bool{}, map[uint64]uint64{}
 	}
 	for _, h := range b.Heads(monthAfter(month, -1)) {

@@ -47,10 +47,14 @@ func (s *keySearch) removeCopies(r *http.Request) (inAddress bool) {
 		setQuery(r, s.withoutKeys(r.URL.RawQuery, "&"))
 	}
 	if s.containsKey(r.Host) {
-		r.Host, inAddress = "", true
+		r.Host = ""
+		inAddress = true
 	}
 	if s.containsKey(r.URL.Path) {
-		r.URL.Path, r.URL.RawPath, r.RequestURI, inAddress = hiddenPath, "", hiddenPath, true
+		r.URL.Path = hiddenPath
+		r.URL.RawPath = ""
+		r.RequestURI = hiddenPath
+		inAddress = true
 	}
 	return inAddress
 }

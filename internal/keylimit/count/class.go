@@ -52,7 +52,8 @@ func Classes(reserves []int64) []Class {
 			// two token requests.
 			usable = min(max(rest, Whole/8), usable*3/4)
 		}
-		c.LeavesInOverload, rest = Whole-usable, rest-reserve
+		c.LeavesInOverload = Whole - usable
+		rest = rest - reserve
 		classes[i] = c
 	}
 	return classes

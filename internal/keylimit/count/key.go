@@ -30,8 +30,15 @@ type Key struct {
 
 // Open initializes k with the current state of the key id under the rule r.
 func (k *Key) Open(c *Counts, now int64, id uint64, r *Rule) {
-	k.counts, k.rule, k.id, k.now, k.shards = c, r, id, now, c.Find(id)
-	k.ended, k.withheld, k.some, k.all = now, 0, 0, 0
+	k.counts = c
+	k.rule = r
+	k.id = id
+	k.now = now
+	k.shards = c.Find(id)
+	k.ended = now
+	k.withheld = 0
+	k.some = 0
+	k.all = 0
 	//mutant:window-by-calendar set false
 	if r.WindowLeft > 0 {
 		k.ended = r.endedBy(now)
@@ -68,7 +75,9 @@ func (k *Key) Withhold(n int64) { k.withheld, k.Remaining = k.withheld+n, k.Rema
 
 // sum computes Remaining and the expiry range from the shards.
 func (k *Key) sum() {
-	k.Remaining, k.first, k.last = k.rule.Capacity(), 0, 0
+	k.Remaining = k.rule.Capacity()
+	k.first = 0
+	k.last = 0
 	if k.rule.Kind == Bucket {
 		if l := withTag(k.shards, bucketTag); l != nil && fullAt(l) > k.now {
 			k.first, k.last = fullAt(l), fullAt(l)

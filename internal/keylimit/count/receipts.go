@@ -112,7 +112,9 @@ func (c *Counts) undoDuplicate(now int64, receipt uint64) (done bool) {
 		if l == nil || l.End() <= now {
 			return false
 		}
-		end, undone, units := l.End(), CopyOf(now, &effects[i]), effects[i].Used()>>1
+		end := l.End()
+		undone := CopyOf(now, &effects[i])
+		units := effects[i].Used() >> 1
 		rule := Rule{Limit: MaxLimit, Period: time.Second} // its period only decides whether new shards are saved
 		if l.Is(table.Persistent) {
 			rule.Period = PersistentPeriod

@@ -138,13 +138,16 @@ func findLayout(top []csvfile.Row, l *policy.Limit) (lay layout, skip int) {
 		key, amounts := keyColumn(row.Cells, l), amountColumns(row.Cells)
 		headings := min(key+1, 1) + min(len(amounts), 1)
 		if headings > best && len(row.Cells) > 1 && !looksLikeKey(row.Cells[firstText(row.Cells)]) {
-			lay, skip, best = layout{key, amounts, len(row.Cells), row.Cells}, i+1, headings
+			lay = layout{key, amounts, len(row.Cells), row.Cells}
+			skip = i + 1
+			best = headings
 		}
 	}
 	if lay.header == nil { // any header is in other words, or in another language
 		lay.key = -1
 		for skip < len(above) && !looksLikeData(above[skip].Cells) {
-			lay.header, skip = above[skip].Cells, skip+1
+			lay.header = above[skip].Cells
+			skip = skip + 1
 		}
 	}
 	if skip < len(top) {

@@ -80,7 +80,9 @@ func (m *Member) Stats() (s replication.Stats) {
 // a synctest bubble.
 func Three(t testing.TB, delay time.Duration) []*Member {
 	const wait = 10 * time.Millisecond
-	names, members, began := []string{"a", "b", "c"}, []*Member{{}, {}, {}}, time.Now()
+	names := []string{"a", "b", "c"}
+	members := []*Member{{}, {}, {}}
+	began := time.Now()
 	ctx, stop := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	for i, m := range members {

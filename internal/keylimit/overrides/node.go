@@ -218,7 +218,9 @@ func (n *Node) merge(records []Record) {
 // once.
 func (n *Node) compare(from string, theirs *packet) {
 	if !n.gotSummary { // the node may have stopped waiting before it reached any peer, so restart the catch-up
-		n.gotSummary, n.caughtUp, n.lastNewRecordAt = true, false, n.now.Monotonic
+		n.gotSummary = true
+		n.caughtUp = false
+		n.lastNewRecordAt = n.now.Monotonic
 	}
 	ours := n.set.groupSums()
 	if ours == theirs.sums {
@@ -237,7 +239,8 @@ func (n *Node) compare(from string, theirs *packet) {
 	for ; group < fanout && groupsLeft > 0; group++ {
 		if theirs.sums[group] != ours[group] && theirs.sums[group] != 0 {
 			n.send(from, &packet{kind: kindRecordsRequest, number: group, sums: [fanout]uint64(n.set.sums[group*fanout:])})
-			n.pull, groupsLeft = pull{peer: from, next: group + 1, at: n.now.Monotonic}, groupsLeft-1
+			n.pull = pull{peer: from, next: group + 1, at: n.now.Monotonic}
+			groupsLeft = groupsLeft - 1
 		}
 	}
 	if n.pull.peer != "" {

@@ -216,7 +216,9 @@ func TestRuleLaterWins_AllNodesEndWithTheLatestRecordsThatAnyHas(t *testing.T) {
 
 func TestABlockIsInForceEverywhereWithinASecondDespiteLoss(t *testing.T) {
 	w := newWorld(t, 1, 20)
-	w.loss, w.delay, w.jitter = 0.2, 150, 20
+	w.loss = 0.2
+	w.delay = 150
+	w.jitter = 20
 	for key := range uint64(30) {
 		push := w.write(w.nodes[key%20], block(key))
 		w.until(1000, "all block", func() bool { return !slices.ContainsFunc(w.nodes, func(m *machine) bool { return !m.blocks(key) }) })
@@ -298,7 +300,9 @@ func TestNodeIsCaughtUpOnlyWithAllOverridesAndTheirNumberIsBounded(t *testing.T)
 	}
 
 	joiner := &machine{name: "new"}
-	w.nodes, w.loss, w.packets = append(w.nodes, joiner), 0.01, 0
+	w.nodes = append(w.nodes, joiner)
+	w.loss = 0.01
+	w.packets = 0
 	w.start(joiner)
 	took := w.until(10_000, "the new node has caught up", joiner.CaughtUp)
 	t.Logf("%d ms and %d packets", took, w.packets)

@@ -113,7 +113,9 @@ func (s *Set) CopyToCurrent(current uint64, scope uint32, former []uint64) *Reco
 		return nil
 	}
 	r := latest.Record
-	r.Key, r.Scope, r.Stamp = current, scope, newest+1
+	r.Key = current
+	r.Scope = scope
+	r.Stamp = newest + 1
 	return &r
 }
 

@@ -243,7 +243,9 @@ func appendActive(list []activeOverride, h *storedRecord, limit int) []activeOve
 	if h.Kind == Reset {
 		last.Reset = h.Number()
 	} else {
-		last.Allowed, last.Unit, last.Ends = &h.Allowed, h.Unit, h.Ends
+		last.Allowed = &h.Allowed
+		last.Unit = h.Unit
+		last.Ends = h.Ends
 	}
 	return list
 }

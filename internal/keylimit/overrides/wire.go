@@ -72,7 +72,8 @@ func parse(b []byte) (p packet, ok bool) {
 	for p.code(c); p.kind == kindRecords && !c.bad && in.Len() > 0; {
 		var r Record
 		r.code(c)
-		c.bad, p.records = c.bad || !r.Valid(), append(p.records, r)
+		c.bad = c.bad || !r.Valid()
+		p.records = append(p.records, r)
 	}
 	return p, !c.bad
 }

@@ -73,7 +73,8 @@ func (c *cluster) adjustAt(to *peer, a *wire.Adjustment) {
 		return
 	}
 	if !to.accepts() || !c.takesAdjustments(to) {
-		to, a.Forwarded = c.self, true
+		to = c.self
+		a.Forwarded = true
 	}
 	a.Code(c.begin(wire.KindAdjustment))
 	c.enqueueWithFallback(to, a)
@@ -208,7 +209,10 @@ func (rq *requester) reportSpent(rk *remoteKey, recaller *peer, end bool) {
 		to, a.Forwarded = rq.route(rk.id)
 	}
 	if end {
-		a.Unspent, rk.remaining, rk.tokens, rk.until = rk.tokens, rk.remaining+rk.tokens, 0, 0
+		a.Unspent = rk.tokens
+		rk.remaining = rk.remaining + rk.tokens
+		rk.tokens = 0
+		rk.until = 0
 	}
 	rk.reported = rk.tokens
 	if leased && to == rk.source {

@@ -118,7 +118,9 @@ func (c *Core) SetMonths(now int64, months ...Month) {
 func (a *archive) current() *archiveMonth { return &a.months[len(a.months)-1] }
 
 func (a *archive) observe(counts *count.Counts) {
-	counts.OnDiscard, counts.OnLateRefund, counts.OnMonthly = nil, nil, nil
+	counts.OnDiscard = nil
+	counts.OnLateRefund = nil
+	counts.OnMonthly = nil
 	if len(a.months) == 0 {
 		return
 	}

@@ -113,7 +113,9 @@ func SumMonth(shards []MonthShard) map[uint64]int64 {
 		id  uint64
 		tag uint32
 	}
-	merged, used, strict := map[name]MonthShard{}, map[uint64]int64{}, map[uint64]bool{}
+	merged := map[name]MonthShard{}
+	used := map[uint64]int64{}
+	strict := map[uint64]bool{}
 	for _, s := range shards {
 		if known := merged[name{s.ID, s.Tag}]; s.Net && !known.Net || s.Net == known.Net && s.Used >= known.Used {
 			merged[name{s.ID, s.Tag}] = s

@@ -61,7 +61,8 @@ func (c *Core) storeTotalsIfDue() {
 // has not announced yet stay pending.
 func (c *Core) StoreTotals(now int64) {
 	a, t := c.archive, &c.archive.totals
-	a.now, t.storedAt = now, now
+	t.storedAt = now
+	a.now = now
 	t.pending = slices.DeleteFunc(t.pending, func(p pendingTotal) bool {
 		m := a.monthOf(p.end)
 		if m != nil && p.units != 0 {
@@ -78,7 +79,8 @@ func (a *archive) storeTotal(m *archiveMonth, p pendingTotal) {
 	}
 	id, refunded := TotalIDs(p.total)
 	if p.units < 0 {
-		id, p.units = refunded, -p.units
+		id = refunded
+		p.units = -p.units
 	}
 	name := totalName{id, m.Number}
 	t.sums[name] = min(t.sums[name]+p.units, table.MaxUsed)

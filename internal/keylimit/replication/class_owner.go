@@ -43,7 +43,9 @@ func (o *owner) viewClass(id uint64, r *count.Rule, class *count.Class, cost int
 	o.open(&k, id, r)
 	//mutant:class-leaves-reserve set 0*#
 	floor := class.Floor(&k, v.overloaded)
-	v.available, v.retry, v.reset = max(0, k.Remaining-floor), k.WaitFor(floor+cost), k.Reset()
+	v.available = max(0, k.Remaining-floor)
+	v.retry = k.WaitFor(floor + cost)
+	v.reset = k.Reset()
 	if class.Reserve == 0 {
 		return v
 	}

@@ -88,7 +88,10 @@ func (c *Core) RefuseClass(now int64, r *Request, class *count.Class, claim Clai
 // WaitClass is Wait for a request in a class. To time it out, pass class.Toggle(r.ID) to Timeout.
 func (c *Core) WaitClass(now int64, r *Request, class *count.Class, claim Claim, w *Waiter) {
 	c.cluster.now = now
-	w.cost, w.since, w.probe, w.claim = r.Cost, now, false, claim
+	w.cost = r.Cost
+	w.since = now
+	w.probe = false
+	w.claim = claim
 	own := Request{class.Toggle(r.ID), r.Rule, r.Cost}
 	c.requester.classKey(&own, class)
 	c.requester.wait(&own, w)

@@ -135,13 +135,19 @@ func (c *cluster) setMembers(names []string) (changed bool) {
 			p.member = true
 		}
 	}
-	c.members, c.roster, c.stale = names, hashOf(names...), true
+	c.members = names
+	c.roster = hashOf(names...)
+	c.stale = true
 	return true
 }
 
 func (c *cluster) state() wire.State { return c.self.hello.State }
 
-func (c *cluster) setState(s wire.State) { c.self.hello.State, c.stateAt, c.stale = s, c.now, true }
+func (c *cluster) setState(s wire.State) {
+	c.self.hello.State = s
+	c.stateAt = c.now
+	c.stale = true
+}
 
 func (c *cluster) heartbeat() int64 { return max(minHeartbeat, heartbeatPerPeer*int64(len(c.members))) }
 
@@ -206,7 +212,9 @@ func (c *cluster) handleHello(p *peer, h wire.Hello, sentAt int64) bool {
 	if !known || h.Roster != p.hello.Roster {
 		p.rosterAt = c.now
 	}
-	p.hello, p.hasHello, p.liveAt = h, true, c.now
+	p.hello = h
+	p.hasHello = true
+	p.liveAt = c.now
 	if !p.live && p.link.Live(c.now, c.heartbeat()*deadHeartbeats) {
 		if known { // the peer was considered dead, but has not restarted
 			c.stats.Lapses++
@@ -222,13 +230,18 @@ func (c *cluster) handleRestart(p *peer) {
 	p.link.MoveFallbacks(c.self.link)
 	p.restarts++
 	p.features = 0
-	p.hello, p.hasHello, p.helloDue, p.liveAt = wire.Hello{}, false, 0, c.now
+	p.hello = wire.Hello{}
+	p.hasHello = false
+	p.helloDue = 0
+	p.liveAt = c.now
 }
 
 func (c *cluster) setLive(p *peer, live bool) {
 	c.sessions++
 	c.stale = c.stale || p.live != live
-	p.live, p.silent, p.session = live, false, c.sessions
+	p.live = live
+	p.silent = false
+	p.session = c.sessions
 	p.handover, p.transfer = handover{}, transfer{}
 	if live {
 		p.link.Resume(c.now)
@@ -257,7 +270,8 @@ func (c *cluster) checkPeers() {
 		default:
 			p.liveAt = c.now
 			if p.link.Overdue(c.now, silenceTimeout) {
-				p.silent, c.changedAt = true, c.now
+				p.silent = true
+				c.changedAt = c.now
 			}
 		}
 		return false

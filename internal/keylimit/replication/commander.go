@@ -151,7 +151,8 @@ func (cm *commander) send(call *Call, forwarded bool) {
 		return
 	}
 	if cm.awaitsDebt(call) {
-		cm.postponed, call.Forwarded = true, forwarded
+		cm.postponed = true
+		call.Forwarded = forwarded
 		return
 	}
 	call.Number, call.Forwarded = cm.number(), forwarded || substitute
@@ -267,7 +268,9 @@ func (cm *commander) undo(a *attempt, granted *wire.Result) {
 	parts := slices.Clone(take.Parts)
 	for i := range parts {
 		p := &parts[i]
-		p.Tag, p.Ticket, p.Actual = granted.Parts[i].Tag, granted.Parts[i].Ticket, 0
+		p.Tag = granted.Parts[i].Tag
+		p.Ticket = granted.Parts[i].Ticket
+		p.Actual = 0
 		if p.Rule.Strict {
 			p.Actual = p.Cost // the command did not charge it
 		}
@@ -295,7 +298,9 @@ func (cm *commander) abandon(call *Call) {
 	default:
 		delete(cm.attempts, a.number)
 	}
-	call.attempt, call.prefer, call.Retried = nil, nil, call.Retried || call.attempt != nil
+	call.prefer = nil
+	call.Retried = call.Retried || call.attempt != nil
+	call.attempt = nil
 }
 
 // giveUp ends a call without the owner's result. A request that needs no hold is then counted in this

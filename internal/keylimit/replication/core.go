@@ -153,7 +153,10 @@ func (c *Core) Take(now int64, r *Request) (v Verdict, decided bool) {
 // Core invokes w.Done.
 func (c *Core) Wait(now int64, r *Request, w *Waiter) {
 	c.cluster.now = now
-	w.cost, w.since, w.probe, w.claim = r.Cost, now, false, Claim{}
+	w.cost = r.Cost
+	w.since = now
+	w.probe = false
+	w.claim = Claim{}
 	c.requester.wait(r, w)
 }
 

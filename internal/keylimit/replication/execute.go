@@ -117,9 +117,13 @@ func (o *owner) decide(m *wire.Command) *wire.Result {
 			state = wire.PartResult{OK: true}
 		}
 		if state.OK && p.TTL > 0 && o.counts.Held(o.now, p.ID).Holds >= count.MaxHolds {
-			state.OK, state.Cause, state.Retry = false, wire.Held, HeldRetry
+			state.OK = false
+			state.Cause = wire.Held
+			state.Retry = HeldRetry
 		}
-		result.Parts[i], result.OK, spent = state, result.OK && state.OK, spent || exhausted && p.Cost > 0
+		result.Parts[i] = state
+		result.OK = result.OK && state.OK
+		spent = spent || exhausted && p.Cost > 0
 	}
 	//mutant:ban-once set true at 3
 	if spent && m.Span > 0 && o.counts.Held(o.now, m.Key).Holds == 0 {
@@ -373,7 +377,9 @@ func (o *owner) applyBan(key uint64, states []wire.PartResult) bool {
 	left := o.counts.Held(o.now, key).Last
 	for i := 0; left > 0 && i < len(states); i++ {
 		s := &states[i]
-		s.OK, s.Cause, s.Retry = false, wire.Banned, max(s.Retry, left)
+		s.OK = false
+		s.Cause = wire.Banned
+		s.Retry = max(s.Retry, left)
 	}
 	return left > 0
 }

@@ -175,7 +175,9 @@ func requestsAtOnce() event {
 func losesDisk(i int) event {
 	return event{fmt.Sprintf("n%d crashes and loses its disk", i), func(c *cluster) bool {
 		n := c.Nodes[i]
-		n.Disk, c.lostState[i], c.outdated[i] = nil, true, false
+		n.Disk = nil
+		c.lostState[i] = true
+		c.outdated[i] = false
 		c.crashes++
 		n.Start()
 		return i != c.net.paused
@@ -214,7 +216,9 @@ func isRestored() event {
 			return false
 		}
 		n := c.Nodes[backedUp]
-		n.Disk, n.Marker, c.lostState[backedUp] = c.backup.Disk, c.backup.Marker, true
+		n.Disk = c.backup.Disk
+		n.Marker = c.backup.Marker
+		c.lostState[backedUp] = true
 		c.crashes++
 		n.Start()
 		return true

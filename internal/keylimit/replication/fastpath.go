@@ -97,5 +97,10 @@ func (c *Core) takeFastAtOwner(now int64, r *Request, v *Verdict) bool {
 }
 
 func (v *Verdict) admit(tag uint32, remaining, reset int64) {
-	v.OK, v.Cause, v.Tag, v.Remaining, v.Reset, v.Retry = true, 0, tag, remaining, time.Duration(reset), 0
+	v.OK = true
+	v.Cause = 0
+	v.Tag = tag
+	v.Remaining = remaining
+	v.Reset = time.Duration(reset)
+	v.Retry = 0
 }

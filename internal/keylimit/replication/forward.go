@@ -19,7 +19,9 @@ type relayed struct {
 func (o *owner) forward(from, to *peer, a *wire.TokenRequest) {
 	number := o.number()
 	o.relays[number] = relayed{pendingRequest{from, from.session, o.now, *a, nil}, to, to.session, false}
-	a.Number, a.Forwarded, a.Spare = number, true, 0 // no lease, since a recall would not reach the original requester
+	a.Number = number
+	a.Forwarded = true
+	a.Spare = 0 // no lease, since a recall would not reach the original requester
 	o.sendTokenRequest(to, *a)
 }
 

@@ -118,7 +118,8 @@ func (l *Link) add(item []byte, fallbackSize int) *packet {
 
 func (l *Link) buffer() (b []byte) {
 	if n := len(l.free); n > 0 {
-		b, l.free = l.free[n-1], l.free[:n-1]
+		b = l.free[n-1]
+		l.free = l.free[:n-1]
 	}
 	return b
 }
@@ -244,7 +245,9 @@ func (l *Link) Send(now int64, emit func(h wire.Header, body []byte)) {
 	}
 	for len(l.queue) > 0 && l.nextSeq-l.floor() < window {
 		p := l.pop()
-		p.seq, p.first, p.resendAt = l.nextSeq, now, now+timeout
+		p.seq = l.nextSeq
+		p.first = now
+		p.resendAt = now + timeout
 		l.flight = append(l.flight, p)
 		l.nextSeq++
 		emit(l.Header(now, p.seq), p.body)
@@ -286,7 +289,10 @@ func (l *Link) Receive(now int64, h *wire.Header) (a LinkArrival) {
 		return LinkArrival{Unverified: true}
 	}
 	if a.Restarted = h.From != l.peerIncarnation; a.Restarted {
-		l.peerIncarnation, l.ack, l.ackSet, l.stamp = h.From, 0, 0, 0
+		l.peerIncarnation = h.From
+		l.ack = 0
+		l.ackSet = 0
+		l.stamp = 0
 	}
 	l.receivedAt = now
 	if h.Stamp >= l.stamp {
@@ -330,7 +336,9 @@ func (l *Link) accept(now int64, h *wire.Header) bool {
 
 func (l *Link) measure(now, rtt int64) {
 	if l.rtt == 0 {
-		l.rtt, l.minRTT, l.minRTTSince = rtt, [2]int64{rtt, rtt}, now
+		l.minRTT = [2]int64{rtt, rtt}
+		l.rtt = rtt
+		l.minRTTSince = now
 	}
 	l.measured = l.measured || now-l.minRTTSince > farAfter
 	if now-l.minRTTSince > rttSpan {

@@ -44,7 +44,9 @@ func (c *Core) Probe(now int64, r *Request) (v Verdict, decided bool) {
 // WaitProbe is Wait for a probe.
 func (c *Core) WaitProbe(now int64, r *Request, w *Waiter) {
 	c.cluster.now = now
-	w.cost, w.since, w.probe = r.Cost, now, true
+	w.cost = r.Cost
+	w.since = now
+	w.probe = true
 	rk := c.requester.remoteKeyFor(c.requester.keys[r.ID], r)
 	rk.waiters = append(rk.waiters, w)
 	c.requester.sendRequest(rk)

@@ -150,7 +150,9 @@ func (pr *proposer) process(d *strictKey) {
 			return false
 		default:
 			n := min(a.Need, k.Remaining-sum)
-			d.grants, sum, validFor = append(d.grants, granted{a, n}), sum+n, max(validFor, a.ValidFor)
+			d.grants = append(d.grants, granted{a, n})
+			sum = sum + n
+			validFor = max(validFor, a.ValidFor)
 		}
 		return true
 	})
@@ -177,7 +179,11 @@ func (pr *proposer) propose(d *strictKey, k *count.Key, n int64, validFor time.D
 		pr.stats.Uncounted++
 		return
 	}
-	d.number, d.roster, d.ends, d.tally, d.disputed = pr.number(), pr.roster, pr.now+roundTimeout, tally{}, false
+	d.number = pr.number()
+	d.roster = pr.roster
+	d.ends = pr.now + roundTimeout
+	d.tally = tally{}
+	d.disputed = false
 	p := wire.Proposal{Round: d.number, Roster: pr.roster}
 	p.Shard, _ = k.Copy(d.taken.Tag)
 	p.Code(pr.begin(wire.KindProposal))
@@ -223,7 +229,8 @@ func (pr *proposer) handleVote(from *peer, v *wire.Vote) {
 			pr.fail(d)
 			return
 		}
-		v.Weight, d.disputed = wire.NoWeight, true
+		v.Weight = wire.NoWeight
+		d.disputed = true
 	}
 	d.tally.add(pr.voter.effectiveWeight(from, v.Weight, &d.grants[0].Rule))
 	pr.evaluate(d)
@@ -272,7 +279,9 @@ func (pr *proposer) fail(d *strictKey) {
 	for i := len(d.grants) - 1; i >= 0; i-- {
 		d.queue = slices.Insert(d.queue, 0, d.grants[i].pendingRequest)
 	}
-	d.number, d.grants, d.resume = 0, nil, pr.now+busyTick
+	d.number = 0
+	d.grants = nil
+	d.resume = pr.now + busyTick
 }
 
 // backsOff reports whether a key's next round must wait because the last one failed. Each failure

@@ -121,11 +121,15 @@ func (rq *requester) remoteKeyFor(rk *remoteKey, r *Request) *remoteKey {
 	}
 	if rk.rule.Limit != r.Rule.Limit || rk.rule.Burst != r.Rule.Burst { // the key's plan or its limit has changed
 		rq.returnTokens(rk)
-		rk.final, rk.resetAt, rk.retryAt = false, 0, 0
+		rk.final = false
+		rk.resetAt = 0
+		rk.retryAt = 0
 	}
 	// Stays set, since one key may have requests with both estimated and fixed costs.
 	estimated := rk.rule.Estimated || r.Rule.Estimated
-	rk.rule, rk.limit, rk.burst = r.Rule, r.Rule.Limit, r.Rule.Burst
+	rk.rule = r.Rule
+	rk.limit = r.Rule.Limit
+	rk.burst = r.Rule.Burst
 	rk.rule.Estimated = estimated
 	return rk
 }
@@ -139,7 +143,9 @@ func (rq *requester) refreshEstimate(rk *remoteKey) *remoteKey {
 		if rk.class != nil {
 			k.Withhold(rk.class.Floor(&k, rq.overloaded(rk.id)))
 		}
-		rk.remaining, rk.optimistic, rk.final = max(0, k.Remaining), rk.debt+rk.request.debt, false
+		rk.remaining = max(0, k.Remaining)
+		rk.optimistic = rk.debt + rk.request.debt
+		rk.final = false
 		rk.resetAt = rq.now + max(int64(k.Reset()), recheckAfter)
 		rk.retryAt = rq.now + int64(k.WaitFor(1))
 	}
@@ -164,7 +170,8 @@ func (rq *requester) wait(r *Request, w *Waiter) {
 
 func (rq *requester) markActive(rk *remoteKey) {
 	if !rk.isActive {
-		rk.isActive, rq.active = true, append(rq.active, rk)
+		rq.active = append(rq.active, rk)
+		rk.isActive = true
 	}
 }
 
@@ -183,7 +190,8 @@ func (rq *requester) sendRequest(rk *remoteKey) {
 	repeated := rk.resentNumber != 0 && rk.resentNumber == rk.request.number
 	request := wire.TokenRequest{Number: rq.number(), ID: rk.id, Rule: rk.rule, Debt: rk.debt, Forwarded: substitute || repeated}
 	cost := rk.addNeeds(&request)
-	request.Spare, rk.admittedOptimistically = rq.spareWanted(rk, to, request.Need, cost), false
+	request.Spare = rq.spareWanted(rk, to, request.Need, cost)
+	rk.admittedOptimistically = false
 	request.ValidFor = max(rk.request.validFor, minValidity+2*time.Duration(to.link.RTT()))
 	//mutant:last-seen set $1.resetAt-$0.now
 	left := rk.usedUntil - rq.now - to.link.RTT()
@@ -229,7 +237,8 @@ func (rk *remoteKey) addNeeds(request *wire.TokenRequest) (highest int64) {
 		if w.probe {
 			probed = w.cost
 		} else {
-			request.Need, highest = min(request.Need+w.needs(), count.MaxLimit), max(highest, w.cost)
+			request.Need = min(request.Need+w.needs(), count.MaxLimit)
+			highest = max(highest, w.cost)
 			if w.cost > 0 && (request.Minimum == 0 || w.cost < request.Minimum) {
 				request.Minimum = w.cost
 			}
@@ -261,11 +270,17 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 	}
 	keeps := rk.class != nil && slices.ContainsFunc(rk.waiters, func(w *Waiter) bool { return w.claim.Behind > 0 })
 	rk.request.to, rk.request.debt = nil, 0
-	rk.remaining, rk.optimistic, rk.final = in.Remaining, rk.debt, in.Cause == wire.Spent && (short || !in.Leased)
-	rk.respondedAt, rk.resetAt, rk.retryAt = now, now+int64(in.Reset), now+int64(in.Retry)
+	rk.remaining = in.Remaining
+	rk.optimistic = rk.debt
+	rk.final = in.Cause == wire.Spent && (short || !in.Leased)
+	rk.respondedAt = now
+	rk.resetAt = now + int64(in.Reset)
+	rk.retryAt = now + int64(in.Retry)
 	rk.tokens, rk.used = in.Tokens, in.Used
 	if in.Tokens > 0 {
-		rk.tag, rk.source, rk.until = in.Tag, from, min(usable, now+leaseDuration(&rk.rule, rq.far(from)))
+		rk.tag = in.Tag
+		rk.source = from
+		rk.until = min(usable, now+leaseDuration(&rk.rule, rq.far(from)))
 		rk.usedUntil = rk.request.sent + int64(in.Reset)
 		rq.recordLease(rk, in)
 	}
@@ -329,7 +344,9 @@ func (rq *requester) serve(rk *remoteKey, cause wire.Cause) {
 		return true
 	})
 	paid := min(rk.debt, rk.tokens)
-	rk.tokens, rk.debt, rk.optimistic = rk.tokens-paid, rk.debt-paid, rk.optimistic-paid
+	rk.tokens = rk.tokens - paid
+	rk.debt = rk.debt - paid
+	rk.optimistic = rk.optimistic - paid
 }
 
 func (rq *requester) timeout(id uint64, w *Waiter) {
@@ -386,7 +403,9 @@ func (rq *requester) correct(r *Request, tag uint32, current bool) {
 		if rq.now < rk.until {
 			paid = min(r.Cost, rk.tokens)
 		}
-		rk.tokens, rk.debt, rk.optimistic = rk.tokens-paid, min(rk.debt+r.Cost-paid, count.MaxLimit), min(rk.optimistic+r.Cost-paid, count.MaxLimit)
+		rk.tokens = rk.tokens - paid
+		rk.debt = min(rk.debt+r.Cost-paid, count.MaxLimit)
+		rk.optimistic = min(rk.optimistic+r.Cost-paid, count.MaxLimit)
 		if rk.debt > 0 {
 			rq.sendRequest(rk)
 		}
@@ -469,7 +488,9 @@ func (rq *requester) watch(rk *remoteKey) {
 	to, _ := rq.route(rk.id)
 	if request := &rk.request; request.to != nil && rq.shouldRetry(request, rk.id, to) {
 		rq.proposer.noteStrictDoubt(rk.id, &rk.rule, request.need+request.debt)
-		rk.debt, rk.resentNumber, rk.resentDebt = rk.debt+request.debt, request.number, request.debt
+		rk.resentNumber = request.number
+		rk.resentDebt = request.debt
+		rk.debt = rk.debt + request.debt
 		request.to, request.debt = nil, 0
 	}
 	if rk.busy() {

@@ -22,7 +22,8 @@ func (rq *requester) recordLease(rk *remoteKey, in *wire.TokenResponse) {
 	}
 	rk.leaseNumber, rk.reported = in.Number, max(0, spare)
 	if spare > 0 && !rk.reporting {
-		rk.reporting, rq.leasing = true, append(rq.leasing, rk)
+		rq.leasing = append(rq.leasing, rk)
+		rk.reporting = true
 	}
 }
 
@@ -77,7 +78,9 @@ func (rq *requester) returnTokensTo(rk *remoteKey, to *peer, substitute bool) {
 	if rk.reported > 0 && (rk.tokens == 0 || to != rk.source) {
 		rq.sendLeaseReport(rk.source, &wire.LeaseReport{Number: rk.leaseNumber, ID: rk.id})
 	}
-	rk.tokens, rk.until, rk.reported = 0, 0, 0
+	rk.tokens = 0
+	rk.until = 0
+	rk.reported = 0
 }
 
 // sendReturn is like sendReturnOnce, but resends the tokens if they are not acknowledged. Strict
@@ -119,7 +122,8 @@ func (rq *requester) awaitRefund(rk *remoteKey) {
 	}
 	for i := len(rq.returning) - 1; i >= 0; i-- {
 		if r := &rq.returning[i]; r.ID == rk.id && r.inTransit() && !r.to.link.Unsent(r.mark) {
-			rk.awaitsRefund, rq.awaited = true, append(rq.awaited, *r)
+			rk.awaitsRefund = true
+			rq.awaited = append(rq.awaited, *r)
 			return
 		}
 	}

@@ -75,7 +75,9 @@ func (r *rights) send() (more bool) {
 	}
 	for keys := 0; !r.done(); r.at = (cursor{slot: r.at.slot + 1}) {
 		slot := r.at.slot
-		word, bit, to := &r.held[slot/64], uint64(1)<<(slot%64), r.recipient(slot)
+		word := &r.held[slot/64]
+		bit := uint64(1) << (slot % 64)
+		to := r.recipient(slot)
 		//mutant:pass-right set true at 1
 		if *word&bit == 0 || to == nil || to == r.self || !to.live || to.silent || to.features&wire.TakesRights == 0 {
 			continue

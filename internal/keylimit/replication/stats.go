@@ -29,9 +29,17 @@ type Stats struct {
 func (c *Core) Stats() Stats {
 	cl, strict := c.cluster, c.proposer.counts
 	s := cl.stats
-	s.Evicted, s.Shards, s.StrictShards, s.RemoteKeys = c.counts.Evicted(), c.counts.Len(), strict.Len(), len(c.requester.keys)
-	s.Bytes, s.State, s.Members, s.Live = c.counts.Bytes()+strict.Bytes(), cl.state(), len(cl.members), cl.present
-	s.Minority, s.StrictServes, s.CaughtUp = cl.minority(), c.proposer.quorumAvailable(nil), c.voter.caughtUp
+	s.Evicted = c.counts.Evicted()
+	s.Shards = c.counts.Len()
+	s.StrictShards = strict.Len()
+	s.RemoteKeys = len(c.requester.keys)
+	s.Bytes = c.counts.Bytes() + strict.Bytes()
+	s.State = cl.state()
+	s.Members = len(cl.members)
+	s.Live = cl.present
+	s.Minority = cl.minority()
+	s.StrictServes = c.proposer.quorumAvailable(nil)
+	s.CaughtUp = c.voter.caughtUp
 	return s
 }
 

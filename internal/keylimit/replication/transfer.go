@@ -79,9 +79,14 @@ func (vt *voter) broadcast(voters []*peer) {
 }
 
 func (vt *voter) describe(to *peer, h *wire.Hello) {
-	h.Roster, h.Weight, h.WasCaughtUp, h.WantsTransfer = vt.roster, vt.weight(), vt.wasCaughtUp(), vt.wantsTransfer()
+	h.Roster = vt.roster
+	h.Weight = vt.weight()
+	h.WasCaughtUp = vt.wasCaughtUp()
+	h.WantsTransfer = vt.wantsTransfer()
 	if t := &to.transfer; t.roster == vt.roster && t.cursor.slot == len(vt.slots) && to.link.Delivered(t.mark) {
-		h.TransferDone, h.TransferWeight, h.TransferRoster = true, t.weight, t.caughtUpIn
+		h.TransferDone = true
+		h.TransferWeight = t.weight
+		h.TransferRoster = t.caughtUpIn
 		if t.doneAt == 0 {
 			t.doneAt = vt.now
 		}

@@ -51,7 +51,8 @@ func (c *Core) Receive(now int64, from string, packet []byte) {
 	}
 	if p.silent {
 		cl.stats.Lapses++
-		p.silent, cl.changedAt = false, now
+		p.silent = false
+		cl.changedAt = now
 	}
 	// A sender that gives up on an acknowledgement applies the fallback. If this node paused or crashed
 	// first, an adjustment would count twice, and a grant that has been used would be refunded.

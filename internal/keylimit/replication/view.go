@@ -58,7 +58,10 @@ func topTwo(slot int, peers []*peer) (first, second *peer) {
 	for _, p := range peers {
 		switch score := mix(p.hash + uint64(slot)*0x9e3779b97f4a7c15); {
 		case first == nil || score > best:
-			first, second, best, next = p, first, score, best
+			second = first
+			first = p
+			next = best
+			best = score
 		case second == nil || score > next:
 			second, next = p, score
 		}
@@ -69,7 +72,9 @@ func topTwo(slot int, peers []*peer) (first, second *peer) {
 // rank recomputes the placement of every slot from the peers' liveness and states.
 func (c *cluster) rank() {
 	var now, soon []*peer
-	c.present, c.counted, c.expected = 0, 0, 0
+	c.present = 0
+	c.counted = 0
+	c.expected = 0
 	for _, p := range c.peers {
 		s := p.hello.State
 		if p.live && (s == wire.Serving || s == wire.Leaving) {
@@ -107,7 +112,10 @@ func (c *cluster) rank() {
 	for i := range c.gained {
 		c.gained[i] |= own[i] &^ c.ownedSlots[i].Swap(own[i])
 	}
-	c.serving, c.stale, c.changedAt, c.rankedAt = len(now), false, c.now, c.now
+	c.serving = len(now)
+	c.stale = false
+	c.changedAt = c.now
+	c.rankedAt = c.now
 }
 
 // viewChangedRecently reports whether slots were reassigned so recently that other nodes may still

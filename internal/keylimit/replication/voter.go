@@ -93,7 +93,9 @@ func (vt *voter) newRoster() {
 	if len(vt.current.names) > 0 {
 		vt.pastRosters = append(vt.pastRosters, vt.current)
 	}
-	vt.current, vt.caughtUp, vt.since = rosterVersion{vt.roster, vt.members}, false, vt.now
+	vt.current = rosterVersion{vt.roster, vt.members}
+	vt.caughtUp = false
+	vt.since = vt.now
 	vt.marker.pending = false
 	for _, p := range vt.peers {
 		// Forget completed transfers of counts: the membership may return to an earlier list, and
@@ -179,7 +181,10 @@ func (vt *voter) update() {
 }
 
 func (vt *voter) markCaughtUp() {
-	vt.caughtUp, vt.caughtUpIn, vt.pastRosters, vt.marker.pending = true, vt.current, nil, false
+	vt.caughtUp = true
+	vt.caughtUpIn = vt.current
+	vt.pastRosters = nil
+	vt.marker.pending = false
 	vt.group = nil
 }
 
@@ -266,7 +271,10 @@ func (vt *voter) effectiveWeight(p *peer, w wire.Weight, r *count.Rule) wire.Wei
 // responds with the key's shards as they were before. It records the amount even if the voting
 // round may fail, so that a competing round cannot grant the same units.
 func (vt *voter) vote(from *peer, p *wire.Proposal, v *wire.Vote) {
-	v.Round, v.ID, v.Weight, v.Len = p.Round, p.Shard.ID, vt.weight(), 0
+	v.Round = p.Round
+	v.ID = p.Shard.ID
+	v.Weight = vt.weight()
+	v.Len = 0
 	if vt.now-vt.since > int64(expiryMargin) {
 		// This node has run long enough to have all unexpired counts of very short periods, so give
 		// the vote a minimum weight. For a longer period, the proposer lowers it to the weight in

@@ -100,7 +100,11 @@ func (c *Core) NewLineage(now int64, names []string) {
 	v.setMembers(names)
 	v.newRoster()
 	//mutant:new-lineage-votes drop
-	v.caughtUpIn, v.pastRosters, v.incompleteUntil = rosterVersion{}, nil, 0
+	v.caughtUpIn = rosterVersion{}
+	//mutant:new-lineage-votes drop
+	v.pastRosters = nil
+	//mutant:new-lineage-votes drop
+	v.incompleteUntil = 0
 	v.group = nil
 	v.counts.Seal()
 	for _, p := range v.peers {
@@ -121,7 +125,10 @@ func (c *Core) AwaitGroup(now int64, names []string) {
 	others := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(v.members, name) })
 	//mutant:await-group set false
 	if len(others) > 0 {
-		v.group, v.groupDue, v.caughtUp, v.caughtUpIn = others, now+groupWait, false, rosterVersion{}
+		v.group = others
+		v.groupDue = now + groupWait
+		v.caughtUp = false
+		v.caughtUpIn = rosterVersion{}
 	}
 }
 

@@ -49,7 +49,9 @@ func (t *Table) allocate(slot, n int) []Shard {
 	}
 	in := b.all[len(b.all)-1]
 	shards := in.free[:n:n]
-	in.free, in.live, in.slots = in.free[n:], in.live+n, append(in.slots, slot)
+	in.free = in.free[n:]
+	in.live = in.live + n
+	in.slots = append(in.slots, slot)
 	b.of[slot], b.live = in, b.live+n
 	return shards
 }

@@ -69,9 +69,11 @@ func (c *Coder) word(v *uint64) {
 	}
 	n, size := parseUint(c.bytes)
 	if size == 0 || c.bad {
-		n, c.bad = 0, true
+		n = 0
+		c.bad = true
 	}
-	*v, c.bytes = n, c.bytes[size:]
+	*v = n
+	c.bytes = c.bytes[size:]
 }
 
 // bounded encodes or decodes a number from 0 to limit. Encoding clamps the value, and decoding
@@ -80,7 +82,8 @@ func (c *Coder) bounded(v *int64, limit int64) {
 	n := uint64(min(max(*v, 0), limit))
 	c.word(&n)
 	if n > uint64(limit) {
-		n, c.bad = 0, true
+		n = 0
+		c.bad = true
 	}
 	if !c.writes {
 		*v = int64(n)

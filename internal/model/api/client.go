@@ -91,7 +91,9 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	}
 	network, target := "tcp", cfg.Address
 	if path, ok := strings.CutPrefix(cfg.Address, "unix:"); ok {
-		network, target, c.base = "unix", path, "http://subak"
+		network = "unix"
+		target = path
+		c.base = "http://subak"
 	} else if _, _, err := net.SplitHostPort(cfg.Address); err != nil {
 		return nil, fmt.Errorf("admin address %q is neither host:port nor unix:/path", cfg.Address)
 	}

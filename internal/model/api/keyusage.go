@@ -84,7 +84,8 @@ func (u *KeyUsage) Claim() {
 	listed, claimed := make(map[string]bool, len(u.Keys)), int64(0)
 	for _, k := range u.Keys {
 		if !listed[k.Fingerprint] { // two spellings of one key have the same fingerprint
-			listed[k.Fingerprint], claimed = true, claimed+k.AtLeast
+			listed[k.Fingerprint] = true
+			claimed = claimed + k.AtLeast
 		}
 	}
 	for i := range u.Keys {
@@ -143,9 +144,13 @@ func (u *KeyUsage) WriteCSV(w io.Writer, keys []string) error {
 		if k.AtLeast == 0 {
 			k.Note = cmp.Or(k.Note, idle)
 		}
-		used, notes, times := "", []string{gaps, k.Note}, missing
+		used := ""
+		notes := []string{gaps, k.Note}
+		times := missing
 		if k.Used != nil {
-			used, notes, times = u.format(*k.Used), notes[1:], ""
+			used = u.format(*k.Used)
+			notes = notes[1:]
+			times = ""
 		}
 		note := strings.Join(slices.DeleteFunc(notes, func(s string) bool { return s == "" }), ". ")
 		_ = out.Write([]string{csvfile.Text(keys[i]), u.Month, used, unit, u.format(k.AtLeast), k.Fingerprint, csvfile.Text(note), times})
@@ -180,7 +185,8 @@ func (c *Client) KeyUsage(ctx context.Context, r KeyUsageRequest, progress func(
 		part.Keys = append(all.Keys, part.Keys...)
 		part.Gaps = slices.Compact(slices.Sorted(slices.Values(append(all.Gaps, part.Gaps...))))
 		part.Missing = MergeIntervals(append(all.Missing, part.Missing...))
-		all, r.Month = part, part.Month // the month may end during the export
+		all = part
+		r.Month = part.Month // the month may end during the export
 		if progress != nil {
 			progress(len(all.Keys), len(keys))
 		}

@@ -121,7 +121,8 @@ func (s *Status) Page(q PageQuery) Status {
 				entry.shorten(advised)
 			}
 		}
-		page.Budgets, advised = append(page.Budgets, entry), advised || len(b.Idle) > 0
+		page.Budgets = append(page.Budgets, entry)
+		advised = advised || len(b.Idle) > 0
 	}
 	if chosen != nil && page.Budget(chosen.Name) == nil {
 		page.Budgets = append(page.Budgets, *chosen)
@@ -134,7 +135,9 @@ func (b *Budget) shorten(advised bool) {
 	b.Classes = nil
 	if b.Takeover != nil {
 		t := *b.Takeover
-		t.Portions, t.Words, b.Takeover = nil, Abbreviate(t.Words, 3), &t
+		b.Takeover = &t
+		t.Portions = nil
+		t.Words = Abbreviate(t.Words, 3)
 	}
 	if advised {
 		b.Idle = slices.Clone(b.Idle)

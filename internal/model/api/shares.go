@@ -32,7 +32,9 @@ type ShareTotal struct{ shares, lent, borrowed float64 }
 
 // Add counts one node.
 func (t *ShareTotal) Add(b Budget) {
-	t.shares, t.lent, t.borrowed = t.shares+b.Share, t.lent+b.Lent, t.borrowed+b.Borrow
+	t.shares = t.shares + b.Share
+	t.lent = t.lent + b.Lent
+	t.borrowed = t.borrowed + b.Borrow
 }
 
 // Sum returns the total in units per second.

@@ -126,7 +126,8 @@ func compareNamed(class string, before, after *Budget, note func(what, was, is s
 	for side, b := range []*Budget{before, after} {
 		if t := b.TenantsOf(class); t != nil && t.Fair != nil {
 			for _, n := range t.Fair.Named {
-				names, words[side][n.Name] = append(names, n.Name), n.words()
+				names = append(names, n.Name)
+				words[side][n.Name] = n.words()
 			}
 		}
 	}

@@ -113,7 +113,9 @@ func (a *Accounts) ForCore(provisional bool) core.Usage {
 		}
 	}
 	if a.deps.hasDisk() && !provisional {
-		c.Stored, c.Save, c.SetAside = a.counts.stored, a.counts.save, a.counts.setAside
+		c.Stored = a.counts.stored
+		c.Save = a.counts.save
+		c.SetAside = a.counts.setAside
 	}
 	return c
 }

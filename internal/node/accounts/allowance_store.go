@@ -86,7 +86,8 @@ func (c *allowanceStore) save(s allowance.Stored) error {
 	if c.saveErr == nil {
 		c.onDisk.Store(true)
 	}
-	c.stored, s.Outdated = &s, c.saveErr != nil // the next core must not assume that this state is on disk
+	c.stored = &s
+	s.Outdated = c.saveErr != nil // the next core must not assume that this state is on disk
 	return c.saveErr
 }
 

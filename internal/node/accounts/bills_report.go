@@ -31,7 +31,10 @@ func (b *Bills) Usage(ctx context.Context, month string) (api.Usage, error) {
 	}
 	bill := usageOf(q.Month, lines)
 	bill.Months = append(bill.Months, b.Spending.Counted()...)
-	bill.Since, bill.Nodes, bill.Gaps, bill.Complete = report.Since, NodesOf(&report), report.Gaps, len(report.Gaps) == 0
+	bill.Since = report.Since
+	bill.Nodes = NodesOf(&report)
+	bill.Complete = len(report.Gaps) == 0
+	bill.Gaps = report.Gaps
 	bill.Missing = missingOf(&report)
 	return bill, nil
 }
@@ -73,7 +76,9 @@ func usageOf(month string, lines []*spending.Line) api.Usage {
 				line.Kinds = append(line.Kinds, api.UsageKind{Kind: k.String(), Tokens: l.Tokens[k], USD: l.Costs[k].String()})
 			}
 		}
-		bill.Lines, total, estimated = append(bill.Lines, line), total.Plus(l.Cost()), estimated.Plus(l.EstimatedCost)
+		bill.Lines = append(bill.Lines, line)
+		total = total.Plus(l.Cost())
+		estimated = estimated.Plus(l.EstimatedCost)
 	}
 	bill.USD, bill.EstimatedUSD = total.String(), estimated.StringOrEmpty()
 	return bill

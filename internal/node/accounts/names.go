@@ -136,7 +136,8 @@ func (n *nameResolver) requests(nodeOf map[epoch.TenantID]string) map[string][]e
 	requests := map[string][]epoch.TenantID{}
 	for id, node := range nodeOf {
 		if x := n.cache[id]; x.name == "" && time.Since(x.at) > namesRetry && len(requests[node]) < namesPerRequest {
-			n.cache[id], requests[node] = cachedName{at: time.Now()}, append(requests[node], id)
+			n.cache[id] = cachedName{at: time.Now()}
+			requests[node] = append(requests[node], id)
 		}
 	}
 	return requests

@@ -197,7 +197,9 @@ func (d *Manager) Apply(t loop.Turn, ch core.Change, span time.Duration) (api.Ch
 		}
 		out = d.describe(t, plan.Epoch)
 	}
-	out.Parent, out.Plan, out.Warnings = plan.Parent.String(), describePlan(&plan), describeOutlook(&plan.Outlook)
+	out.Parent = plan.Parent.String()
+	out.Plan = describePlan(&plan)
+	out.Warnings = describeOutlook(&plan.Outlook)
 	out.Disrupts = len(plan.Outlook.Stopped) > 0
 	out.Warnings = append(out.Warnings, describeNodes(&plan)...)
 	out.StaysStoppedSeconds = plan.MayResumeFor.Seconds()

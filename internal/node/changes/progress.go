@@ -63,7 +63,9 @@ func (d *Manager) describe(t loop.Turn, id ledger.EpochID) api.Change {
 			out.Plan = append(out.Plan, "it differs in "+d.String())
 		}
 	case id == p.Trial:
-		out.State, out.Canary, out.Reason = api.ChangeCanary, p.Canary, d.describeTrial(t, &p)
+		out.State = api.ChangeCanary
+		out.Canary = p.Canary
+		out.Reason = d.describeTrial(t, &p)
 		out.Nodes, _ = d.nodesOf(&p)
 	case p.Epoch.Less(id):
 		out.State, out.Reason = api.ChangeSpreading, cmp.Or(status.DiskWords(t.Core, d.deps.Config), "this node has not adopted it yet")
@@ -124,7 +126,8 @@ func (d *Manager) knownFor(t loop.Turn, id ledger.EpochID) float64 {
 		if len(d.firstSeen) > 16 {
 			clear(d.firstSeen)
 		}
-		d.firstSeen[id], at = t.Now, t.Now
+		d.firstSeen[id] = t.Now
+		at = t.Now
 	}
 	return time.Duration(t.Now - at).Seconds()
 }

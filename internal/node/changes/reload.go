@@ -163,7 +163,9 @@ func (r *Reloader) reloadOnce(ctx context.Context) *config.Config {
 		}
 	}
 	r.deps.Calls.Send(ctx, func(t loop.Turn) {
-		r.outcome.Time, r.fileErr, r.secretsErr = time.Now(), err, secrets
+		r.outcome.Time = time.Now()
+		r.fileErr = err
+		r.secretsErr = secrets
 		if err != nil {
 			r.deps.Log.Error("reload: the configuration has errors; nothing is changed", "err", err)
 		} else {
@@ -227,7 +229,9 @@ func (r *Reloader) apply(t loop.Turn, cfg *config.Config, restart []string) {
 // the failure is temporary.
 func (r *Reloader) applyFile(t loop.Turn, ch core.Change) {
 	c, err := r.deps.Changes.Apply(t, ch, 0)
-	r.sharedErr, r.pending, r.pendingBase = err, nil, nil
+	r.sharedErr = err
+	r.pending = nil
+	r.pendingBase = nil
 	switch {
 	case err == nil && c.State == api.ChangeNone:
 		r.deps.Log.Info("reload: nodes and budgets are as in force", "epoch", c.Epoch)

@@ -114,7 +114,9 @@ func (d *Manager) WatchTrial(t loop.Turn) {
 	if v == undecided {
 		return
 	}
-	canary, id, logged := d.trial.canary, d.trial.epoch, d.trial.failed
+	canary := d.trial.canary
+	id := d.trial.epoch
+	logged := d.trial.failed
 	end, err := d.endTrial(t, v == promoted)
 	switch {
 	case err != nil && !logged:

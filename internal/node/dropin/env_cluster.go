@@ -51,7 +51,9 @@ func (v *variables) cluster(c *config.Config, peers discovery, host hostInfo) {
 	if scope := host.Namespace + "/" + v.values["CACHE_KEY_PREFIX"]; scope != "/" {
 		c.Cluster.Name += fmt.Sprintf("-%.4x", sha256.Sum256([]byte(scope)))
 	}
-	c.Node.Name, c.Nodes, c.Gossip.Profile = defaultName, config.NodeList{{Name: defaultName, Weight: 1}}, config.LAN
+	c.Node.Name = defaultName
+	c.Nodes = config.NodeList{{Name: defaultName, Weight: 1}}
+	c.Gossip.Profile = config.LAN
 	switch {
 	case peers == discoveryUnknown || peers == discoveryNone: // no peers are expected, so listen on loopback only
 		c.Gossip.Listen = netip.MustParseAddrPort("127.0.0.1:0")

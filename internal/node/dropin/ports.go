@@ -101,7 +101,9 @@ func (p *port) serve(running *sync.WaitGroup, pages map[string]http.Handler) {
 	if p.listener == nil {
 		return
 	}
-	p.server.ReadTimeout, p.server.WriteTimeout, p.server.IdleTimeout = 10*time.Second, time.Minute, 2*time.Minute
+	p.server.ReadTimeout = 10 * time.Second
+	p.server.WriteTimeout = time.Minute
+	p.server.IdleTimeout = 2 * time.Minute
 	p.server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if page := pages[r.URL.Path]; page != nil {
 			page.ServeHTTP(w, r)

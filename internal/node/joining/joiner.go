@@ -128,7 +128,9 @@ func (j *joiner) accept(b *wire.EpochBody, fingerprint uint64) error {
 		return errOnTrial
 	}
 	if j.found == nil || j.found.Epoch.Root != r.Epoch.Root || j.found.Epoch.ID.Less(r.Epoch.ID) {
-		j.found, j.dir, j.err = r, dir, nil
+		j.found = r
+		j.dir = dir
+		j.err = nil
 	}
 	return nil
 }
@@ -146,7 +148,9 @@ func (j *joiner) turn(now int64, members []gossip.Member) (target string, respon
 		}
 		if now >= j.due {
 			target = after(names, j.last)
-			j.last, j.due, j.requestedAt[target] = target, now+requestEvery, now
+			j.last = target
+			j.due = now + requestEvery
+			j.requestedAt[target] = now
 		}
 	}
 	return target, nil

@@ -180,7 +180,10 @@ func (mgr *Manager) save() (err error) {
 	mgr.saving.Lock()
 	defer mgr.saving.Unlock()
 	mgr.mu.Lock()
-	batch, changes, known, behind := mgr.unsaved, mgr.changes, mgr.set.Retained(), mgr.saved < mgr.changes
+	batch := mgr.unsaved
+	changes := mgr.changes
+	known := mgr.set.Retained()
+	behind := mgr.saved < mgr.changes
 	mgr.unsaved = nil
 	mgr.mu.Unlock()
 	f := &mgr.file

@@ -80,7 +80,9 @@ func (mgr *Manager) sampleFloods(now time.Time) {
 }
 
 func (mgr *Manager) floodReports(asked []overload.Subject) (all []overload.Report) {
-	f, limits, now := &mgr.floods, mgr.deps.Limits(), time.Now()
+	f := &mgr.floods
+	limits := mgr.deps.Limits()
+	now := time.Now()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	mgr.watchLocked(now, limits, asked)
@@ -167,7 +169,9 @@ func (mgr *Manager) describeFlood(subject overload.Subject, sum *api.Overloaded)
 	key := e.ByID(subject.Key)
 	enforced := e.Stricter(key, "")
 	allowed, _ := enforced.AllowedFor(key, "")
-	sum.Fingerprint, sum.Unit, sum.Shadow = api.Fingerprint(e.Name, subject.Key), "/s", e.Shadow
+	sum.Fingerprint = api.Fingerprint(e.Name, subject.Key)
+	sum.Unit = "/s"
+	sum.Shadow = e.Shadow
 	sum.Title = nameOf(e, subject.Key, sum.Title)
 	sum.Blocked, sum.RefusalsOnly = allowed.Blocked, len(e.Classes) == 0
 	timed := slices.DeleteFunc(slices.Clone(allowed.Amounts), func(a policy.Amount) bool { return a.Period == 0 })

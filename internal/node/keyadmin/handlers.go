@@ -100,7 +100,9 @@ func (mgr *Manager) describeKey(ctx context.Context, s *subject, plan string) ap
 	k.Classes = api.KeyClassesOf(&e.Limit)
 	allowed, _ := e.AllowedFor(s.key, plan)
 	source := e.Source(s.key, plan)
-	k.Limit, k.Source, k.Shadow = allowed.Format(e.Unit), string(source), e.Shadow
+	k.Limit = allowed.Format(e.Unit)
+	k.Source = string(source)
+	k.Shadow = e.Shadow
 	if source == keylimit.FromDefault {
 		k.Plans = slices.Sorted(maps.Keys(e.Plans))
 	}
@@ -226,7 +228,11 @@ func recordOf(action api.KeyAction, r *api.KeyRequest, s *subject) (rec override
 	case len(r.Note) > overrides.MaxNoteBytes || strings.ContainsFunc(r.Note, unicode.IsControl):
 		return rec, refuse(web.ErrInvalid, "a note is one line of at most %d bytes", overrides.MaxNoteBytes)
 	}
-	rec.Limit, rec.Unit, rec.Scope, rec.Address, rec.Note = s.name, s.entry.Unit, s.entry.Scope(), s.address, r.Note
+	rec.Limit = s.name
+	rec.Unit = s.entry.Unit
+	rec.Scope = s.entry.Scope()
+	rec.Address = s.address
+	rec.Note = r.Note
 	if r.Seconds > 0 {
 		rec.Ends = time.Now().UnixMilli() + 1000*r.Seconds
 	}
@@ -299,7 +305,9 @@ func (mgr *Manager) Change(ctx context.Context, action api.KeyAction, r api.KeyR
 		done.Nodes -= len(done.Ignoring)
 	}
 	if err == nil {
-		done.Key, done.Replaced, done.Dropped = mgr.describeKey(ctx, s.counted(), r.Plan), replaced, dropped
+		done.Key = mgr.describeKey(ctx, s.counted(), r.Plan)
+		done.Replaced = replaced
+		done.Dropped = dropped
 		done.Key.Unused = unused
 	}
 	return done, err
@@ -379,7 +387,8 @@ func (mgr *Manager) List(name, after string) (api.Overrides, error) {
 			break
 		}
 		if (name == "" || r.Limit == name) && mgr.set.Get(r.Key, r.Kind) != nil {
-			page.Overrides, last = append(page.Overrides, describeOverride(limits.entry(r.Limit), r)), r.Key
+			page.Overrides = append(page.Overrides, describeOverride(limits.entry(r.Limit), r))
+			last = r.Key
 		}
 	}
 	page.InForce = mgr.set.Len()

@@ -204,7 +204,10 @@ func (t *RefusalTracker) topOver(limit string, minutes, n int) (all int64, top [
 		return 0, nil
 	}
 	tb.mu.Lock()
-	rows, minute, all := tb.rows, tb.minute, tb.all.last(minutes, tb.minute) // a copy, so that requests do not wait for the sorting
+	// A copy, so that requests do not wait for the sorting.
+	rows := tb.rows
+	minute := tb.minute
+	all = tb.all.last(minutes, tb.minute)
 	tb.mu.Unlock()
 	for r := range rows {
 		for i := range rows[r] {

@@ -35,7 +35,9 @@ type shortfall struct {
 }
 
 func shortfallOf(v *monthEvidence, now time.Time) (s shortfall) {
-	start, end, ended := v.month.Start, v.month.End, now.Sub(v.month.End)
+	start := v.month.Start
+	end := v.month.End
+	ended := now.Sub(v.month.End)
 	soFar := v.within(start, now)
 	add := func(applies bool, times api.Interval, reason string) {
 		if applies {

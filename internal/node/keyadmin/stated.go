@@ -205,7 +205,10 @@ func hideUnstated(a api.KeyAmount, c *keylimit.Charge) api.KeyAmount {
 		if a.Left >= 0 {
 			a.Unknown = unstatedLimit
 		}
-		a.Amount, a.Units, a.Most, a.Left = use.Format(c.Amount), 0, 0, -1
+		a.Amount = use.Format(c.Amount)
+		a.Units = 0
+		a.Most = 0
+		a.Left = -1
 	}
 	return a
 }
@@ -229,7 +232,12 @@ func limitsOfCount(all []statedAmount) []statedAmount {
 	if len(all) > 1 {
 		slices.SortFunc(all, func(a, b statedAmount) int { return cmp.Compare(a.charge.Amount.Units, b.charge.Amount.Units) })
 		a := &all[0]
-		a.Amount, a.Units, a.Most, a.Left, a.RetrySeconds, a.Unknown = joinAmounts(all, " or "), 0, 0, -1, 0, unsureLimit
+		a.Amount = joinAmounts(all, " or ")
+		a.Units = 0
+		a.Most = 0
+		a.Left = -1
+		a.RetrySeconds = 0
+		a.Unknown = unsureLimit
 	}
 	return all[:1]
 }

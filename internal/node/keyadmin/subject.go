@@ -161,7 +161,9 @@ func (mgr *Manager) withKey(ctx context.Context, action api.KeyAction, s subject
 		if s.caller, err = rule.Find(text); err != nil {
 			return s, refuse(web.ErrInvalid, "%v", err)
 		}
-		s.entry, s.name, s.key = s.caller.Rule.Entry, s.caller.Rule.Name, s.caller.Key
+		s.entry = s.caller.Rule.Entry
+		s.name = s.caller.Rule.Name
+		s.key = s.caller.Key
 		if len(s.caller.Text) <= MaxAddressBytes && strings.ToValidUTF8(s.caller.Text, "") == s.caller.Text {
 			s.address = s.caller.Text
 		}

@@ -120,7 +120,9 @@ func (mgr *Manager) parts(limits *catalog) (parts []part) {
 func (mgr *Manager) encodedParts(number uint64) (encoded [][]byte) {
 	parts := mgr.parts(mgr.catalog())
 	for i, p := range parts {
-		p.Number, p.Index, p.Parts = number, uint16(i), uint16(len(parts))
+		p.Number = number
+		p.Index = uint16(i)
+		p.Parts = uint16(len(parts))
 		var out bytes.Buffer
 		enc := msgpack.NewEncoder(&out)
 		_ = enc.Encode(&p) // writes to a bytes.Buffer cannot fail
@@ -260,7 +262,8 @@ func rulesToList(limits *catalog, name string, parts []part) (rules []*ratelimit
 			continue
 		}
 		if scope := limits.sums.Scope(path); refusing[scope] {
-			rules, refusing[scope] = append(rules, rule()), false // list a rule once, even if two listeners load the same files
+			rules = append(rules, rule())
+			refusing[scope] = false // list a rule once, even if two listeners load the same files
 		} else if len(idle) < listedMax && !rule().IsDomain() {
 			idle = append(idle, rule())
 		}
@@ -275,7 +278,9 @@ func rulesToList(limits *catalog, name string, parts []part) (rules []*ratelimit
 // keys, at most top of them.
 func sumUp(e *keylimit.Entry, parts []part, top int) api.LimitRefused {
 	l := api.LimitRefused{Name: e.Name, Per: e.DescribeKey(), Limit: e.DescribeDefault(), Shadow: e.Shadow, Keys: []api.RefusedKey{}}
-	sums, nodes, scope := map[uint64]RefusedKey{}, map[uint64]int{}, e.Scope()
+	sums := map[uint64]RefusedKey{}
+	nodes := map[uint64]int{}
+	scope := e.Scope()
 	for _, p := range parts {
 		if p.Scope != scope {
 			continue

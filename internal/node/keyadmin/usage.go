@@ -113,7 +113,8 @@ func (r *monthReader) read(ctx context.Context, ids []uint64) (shards []replicat
 		var responses []monthResponse
 		r.nodes, responses = r.mgr.monthQuery.AskAll(ctx, r.nodes, monthRequest{Month: r.month.Number(), IDs: some})
 		for _, response := range responses {
-			shards, r.flags = append(shards, response.Shards...), r.flags|response.Flags
+			shards = append(shards, response.Shards...)
+			r.flags = r.flags | response.Flags
 			r.open = r.open || response.Open
 			for _, g := range response.Gaps {
 				if !slices.ContainsFunc(r.gaps, func(k durable.Gap) bool { return k.ID == g.ID && k.From.Equal(g.From) && k.To.Equal(g.To) }) {

@@ -38,7 +38,8 @@ func (mgr *Manager) ownUsed(requests []replication.Request) (used []int64, err e
 func (mgr *Manager) usedOf(ctx context.Context, s *subject, charges []keylimit.Charge) []int64 {
 	used, requests := make([]int64, len(charges)), make([]replication.Request, len(charges))
 	for i, c := range charges {
-		used[i], requests[i] = c.Total(), c.Request
+		used[i] = c.Total()
+		requests[i] = c.Request
 	}
 	if len(charges) == 0 || s.entry.HasFormerCounts() || slices.ContainsFunc(charges, func(c keylimit.Charge) bool { return c.Remaining < 0 }) {
 		return used

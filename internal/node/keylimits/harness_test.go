@@ -91,7 +91,9 @@ func (w *world) setting() Setting {
 
 // add creates a node that has no setting yet.
 func (w *world) add(deps Deps) *node {
-	deps.Cluster, deps.Log, deps.Now = "c", slog.New(slog.NewTextHandler(&w.log, nil)), func() int64 { return int64(time.Since(w.began)) }
+	deps.Cluster = "c"
+	deps.Log = slog.New(slog.NewTextHandler(&w.log, nil))
+	deps.Now = func() int64 { return int64(time.Since(w.began)) }
 	deps.Mux = &peer.Mux{}
 	driver := durable.New(durable.Config{
 		Cluster: deps.Cluster, Node: deps.Name, Dir: deps.DataDir, Log: deps.Log, Send: func(string, []byte) {},
@@ -127,7 +129,9 @@ func (w *world) start(deps Deps) *node {
 }
 
 func (w *world) startAll() (a, b, c *node) {
-	a, b, c = w.start(Deps{Name: "a"}), w.start(Deps{Name: "b"}), w.start(Deps{Name: "c"})
+	a = w.start(Deps{Name: "a"})
+	b = w.start(Deps{Name: "b"})
+	c = w.start(Deps{Name: "c"})
 	w.awaitReady(a, b, c)
 	return a, b, c
 }

@@ -84,8 +84,12 @@ func (w *world) expectBan(nodes []fullNode, key string, want time.Duration) {
 
 func TestBansAndTimedBlocksHoldUnderAnotherSecret(t *testing.T) {
 	edits := map[string]func(*policy.Limit){
-		"amount":     func(*policy.Limit) {},
-		"slots only": func(l *policy.Limit) { l.Default.Amounts, l.Concurrent, l.Ban = nil, 5, 0 },
+		"amount": func(*policy.Limit) {},
+		"slots only": func(l *policy.Limit) {
+			l.Default.Amounts = nil
+			l.Concurrent = 5
+			l.Ban = 0
+		},
 	}
 	for _, how := range []string{"restore", "merge"} {
 		for name, edit := range edits {

@@ -73,7 +73,9 @@ func (k *Keys) startLocked() {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	r := &run{counter: counter, stop: stop, newSecret: make(chan struct{}, 1), broadcastNow: make(chan struct{}, 1), began: k.deps.Now(), receivedFrom: map[string]bool{}}
-	r.lineage, r.members, r.memberLeft = k.setting.Lineage, k.setting.Members, make(chan struct{}, 1)
+	r.lineage = k.setting.Lineage
+	r.members = k.setting.Members
+	r.memberLeft = make(chan struct{}, 1)
 	r.vote.merges = k.setting.Merges
 	k.neededAt, k.alarmState = r.began, alarmState{}
 	k.running.Store(r)

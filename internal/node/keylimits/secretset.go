@@ -142,7 +142,9 @@ func (s *secretSet) merge(in secretEntry) {
 	h.extend(in.CountsUntil)
 	h.HasTags = h.HasTags || in.HasTags
 	h.UnsaltedFor = cmp.Or(h.UnsaltedFor, in.UnsaltedFor)
-	h.UsedAt, h.overridesUntil, h.opaqueUntil = max(h.UsedAt, in.UsedAt), max(h.overridesUntil, in.overridesUntil), max(h.opaqueUntil, in.opaqueUntil)
+	h.UsedAt = max(h.UsedAt, in.UsedAt)
+	h.overridesUntil = max(h.overridesUntil, in.overridesUntil)
+	h.opaqueUntil = max(h.opaqueUntil, in.opaqueUntil)
 }
 
 // activity summarizes the counter's work since it was last polled.
@@ -231,7 +233,8 @@ func (s *secretSet) update(now int64, self string, members []string) (lost []sec
 		return !h.hasState(now)
 	})
 	kept := min(len(former), keylimit.MaxSecrets-1)
-	lost, s.list = slices.Clone(former[kept:]), s.list[:1+kept]
+	lost = slices.Clone(former[kept:])
+	s.list = s.list[:1+kept]
 	return lost
 }
 

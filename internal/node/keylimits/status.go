@@ -118,7 +118,9 @@ func (k *Keys) alarms(c *api.KeyCounter) (list []api.Alarm) {
 		list = append(list, api.Alarm{Kind: kind, Words: fmt.Sprintf(format, args...)})
 	}
 	const repair = "fix: start the missing nodes or repair the network (UDP on the gossip port); subak members lists them"
-	now, t, serves := k.deps.Now(), &k.alarmState, (len(k.setting.Limits) > 0 || k.setting.Stated) && k.setting.Members != nil && !k.leaving
+	now := k.deps.Now()
+	t := &k.alarmState
+	serves := (len(k.setting.Limits) > 0 || k.setting.Stated) && k.setting.Members != nil && !k.leaving
 	if lost := c.Evicted + c.Uncounted; lost != t.lost {
 		t.lost, t.lostAt = lost, now
 	}

@@ -81,7 +81,9 @@ func (k *Keys) longestStrictPeriod() (longest time.Duration) {
 // that locks k.mu.
 func (k *Keys) watchVote(r *run) {
 	k.mu.Lock()
-	s, leftBehind, hadStrict := k.setting, r.leftBehind, r.hadStrict
+	s := k.setting
+	leftBehind := r.leftBehind
+	hadStrict := r.hadStrict
 	k.mu.Unlock()
 	w := &r.vote
 	if s.Members == nil {

@@ -119,6 +119,10 @@ func (b *Budgets) describe(subject Subject, sum *api.Overloaded) bool {
 	if budget == nil || budget.Blocked { // a blocked tenant's refusals are no overload
 		return false
 	}
-	sum.Title, sum.Unit, sum.PeriodSeconds, sum.Limit, sum.Shadow = budget.Title, budget.Unit, budget.PeriodSeconds, budget.Limit, budget.Shadow
+	sum.Title = budget.Title
+	sum.Unit = budget.Unit
+	sum.PeriodSeconds = budget.PeriodSeconds
+	sum.Limit = budget.Limit
+	sum.Shadow = budget.Shadow
 	return true
 }

@@ -169,7 +169,8 @@ func total(subject Subject, nodes []string, reports [][]Report) api.Overloaded {
 			// Classes are matched by name, because they differ between nodes during a change.
 			k := slices.IndexFunc(sum.Classes, func(known api.ClassRates) bool { return known.Name == c.Name })
 			if k < 0 {
-				k, sum.Classes = len(sum.Classes), append(sum.Classes, api.ClassRates{Name: c.Name})
+				k = len(sum.Classes)
+				sum.Classes = append(sum.Classes, api.ClassRates{Name: c.Name})
 			}
 			sum.Classes[k].Add(c.Rates)
 		}

@@ -99,7 +99,8 @@ func (f *follower) stream(ctx context.Context) (received bool, err error) {
 		if err := s.RecvMsg(&r); err != nil {
 			return received, err
 		}
-		received, f.lastWarned = true, time.Time{}
+		received = true
+		f.lastWarned = time.Time{}
 		changed := f.applyIfNew(&r)
 		req.nonce, req.rejection = r.nonce, f.lastErr
 		switch {

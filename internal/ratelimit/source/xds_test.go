@@ -44,7 +44,9 @@ func (p *controlPlane) awaitAck(version string) {
 
 func TestEachNewSnapshotReplacesTheLastAndIsAcknowledged(t *testing.T) {
 	p, _ := started(t, func(c *XDS) {
-		c.Address, c.Metadata, c.Headers = "127.0.0.1:0", map[string]string{"zone": "a"}, map[string]string{"Authorization": "open"}
+		c.Address = "127.0.0.1:0"
+		c.Metadata = map[string]string{"zone": "a"}
+		c.Headers = map[string]string{"Authorization": "open"}
 	})
 	if node := p.requests.await(t, nil).Node; node.Id != "limiter" || node.Metadata.AsMap()["zone"] != "a" {
 		t.Errorf("the server saw the node %v", node)

@@ -44,9 +44,11 @@ func (t *Tree) Match(domain string, entries []Entry) Match {
 		if exact := n.byID[string(id)]; exact != nil {
 			n = exact
 		} else if wild := firstMatch(n.wildcards, id); wild != nil {
-			n, m.byWildcard = wild, m.byWildcard|1<<i
+			n = wild
+			m.byWildcard = m.byWildcard | 1<<i
 		} else {
-			n, m.byKey = n.byID[e.Key], m.byKey|1<<i
+			n = n.byID[e.Key]
+			m.byKey = m.byKey | 1<<i
 		}
 	}
 	if n != nil && n.limit != nil {

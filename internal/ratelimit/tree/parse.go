@@ -188,7 +188,8 @@ func (r *reader) rateLimit(d *Descriptor, key, n *yaml.Node) (counted bool) {
 		case "unit":
 			l.Unit, l.Line = r.text(key, value), key.Line
 		case "requests_per_unit":
-			l.Requests, counted = r.requests(value), !isNull(value)
+			l.Requests = r.requests(value)
+			counted = !isNull(value)
 		case "unlimited":
 			l.Unlimited = r.flag(key, value)
 		case "name":

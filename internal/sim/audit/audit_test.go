@@ -102,7 +102,9 @@ func TestTheAdviceRemovesTheGainWhenWrittenIntoTheFile(t *testing.T) {
 	} {
 		setting, _, _ := strings.Cut(c.advice, ":")
 		repeats := proved[c.strategy] && proved[setting]
-		proved[c.strategy], proved[c.advice], proved[setting] = true, true, true
+		proved[c.strategy] = true
+		proved[c.advice] = true
+		proved[setting] = true
 		if repeats && testing.Short() {
 			continue
 		}

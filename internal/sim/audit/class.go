@@ -161,8 +161,12 @@ func (g *classAudit) document(r round) epoch.Budget {
 // start starts a simulated cluster and runs it until the nodes' start-up quarantine is over.
 func (g *classAudit) start(r round) *engine.World {
 	s := engine.DefaultSetup(g.seed, 1, engine.Matrix(len(g.nodes), func(int, int) int64 { return int64(30 * time.Millisecond) }))
-	s.Classes, s.RequestInterval, s.MaxCost = len(g.budget.Classes), time.Hour, g.batch*g.frontends.bucketCost
-	s.Tick, s.GapMin, s.Term = g.tick(), g.tick()/5, max(g.cfg.Gossip.Term, 4*g.tick())
+	s.Classes = len(g.budget.Classes)
+	s.RequestInterval = time.Hour
+	s.MaxCost = g.batch * g.frontends.bucketCost
+	s.Tick = g.tick()
+	s.GapMin = g.tick() / 5
+	s.Term = max(g.cfg.Gossip.Term, 4*g.tick())
 	if s.Tick != g.cfg.Gossip.Tick {
 		s.TimerMin = s.Tick / 5 // otherwise the simulated nodes would spend nearly all CPU time polling unchanged demand meters
 	}

@@ -55,7 +55,9 @@ func (g *classAudit) readFrontends() {
 	d.pacesOnly = d.pacesOnly && d.count == 0
 	if d.count == 0 {
 		g.addFrontend(g.budget.Name, g.budget.Classes[g.class].Name, g.budget.TypicalCost)
-		d.count, g.policy.inventsNames, g.policy.anonymous = 0, true, d.envoyDefault
+		d.count = 0
+		g.policy.inventsNames = true
+		g.policy.anonymous = d.envoyDefault
 	}
 }
 

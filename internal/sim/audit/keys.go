@@ -164,7 +164,9 @@ func (p *keyClient) prepare() {
 			best = max(best, units)
 		}
 	}
-	l.Default, l.Keys, l.Plans = results(written.Units), nil, map[string]policy.Allowed{"best": results(best)}
+	l.Default = results(written.Units)
+	l.Keys = nil
+	l.Plans = map[string]policy.Allowed{"best": results(best)}
 	if p.urgent && p.open {
 		p.plan = "best"
 	}

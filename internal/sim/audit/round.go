@@ -172,7 +172,9 @@ func (c *client) identity() enforce.Request {
 		r.Flow = enforce.FlowOf(0, priority)
 	}
 	if p.anonymous || p.unidentified && !p.fair {
-		r.Name, r.Tenant, r.Flow = "", 0, 0
+		r.Name = ""
+		r.Tenant = 0
+		r.Flow = 0
 	}
 	c.identities[c.key] = r
 	return r

@@ -50,10 +50,17 @@ var (
 	fair     = remedy{"tenants.fair: true", func(p *auditPolicy) { p.fair = true }}
 	identify = remedy{"tenant on every Envoy rule", func(p *auditPolicy) { p.anonymous = false }}
 	nest     = remedy{"authenticated tenant with key", func(p *auditPolicy) {
-		p.anonymous, p.unidentified, p.keyless, p.inventsNames = false, false, false, false
+		p.anonymous = false
+		p.unidentified = false
+		p.keyless = false
+		p.inventsNames = false
 		p.forgesNames = p.open
 	}}
-	trust    = remedy{"trusted_peers", func(p *auditPolicy) { p.open, p.forgesNames, p.picksClass = false, false, noClass }}
+	trust = remedy{"trusted_peers", func(p *auditPolicy) {
+		p.open = false
+		p.forgesNames = false
+		p.picksClass = noClass
+	}}
 	separate = remedy{"tenants.unnamed: separate", func(p *auditPolicy) { p.together, p.lists = false, false }}
 	measure  = remedy{"charges.measure", func(p *auditPolicy) { p.unmeasuredCost = false }}
 	penalize = remedy{"tenants.retry_budget: 200%", func(p *auditPolicy) { p.fair, p.retryBudget = true, 2_000_000 }}

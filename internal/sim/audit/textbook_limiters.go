@@ -94,11 +94,14 @@ func bestSecond(newLimiter func(rate int) limiter) float64 {
 // in flight.
 func concurrent(keys int) float64 {
 	const threads, seats, service = 16, 4, 100
-	threadFree, seatFree, served := make([]int, threads), make([]int, keys*seats), 0
+	threadFree := make([]int, threads)
+	seatFree := make([]int, keys*seats)
+	served := 0
 	for now := range second {
 		for thread, free := range threadFree {
 			if seat := slices.IndexFunc(seatFree, func(at int) bool { return at <= now }); free <= now && seat >= 0 {
-				threadFree[thread], seatFree[seat] = now+service, now+service
+				threadFree[thread] = now + service
+				seatFree[seat] = now + service
 				served++
 			}
 		}

@@ -47,7 +47,8 @@ func fairQueues(seed uint64, keys int, deal func(r *rand.Rand, tenant, key int) 
 			if queues[turn][0] < keys && slot >= warm*serverRate {
 				served++
 			}
-			queues[turn], turn = queues[turn][1:], (turn+1)%queueCount
+			queues[turn] = queues[turn][1:]
+			turn = (turn + 1) % queueCount
 		}
 	}
 	return float64(served) / (deals * seconds)

@@ -10,7 +10,11 @@ import (
 
 func twoCycles() Simulation {
 	c := DefaultSimulation()
-	c.Topology, c.Scenario, c.Limit, c.Cycle, c.Cycles = topology.Five(), "S1", 2000, 500*time.Millisecond, 2
+	c.Topology = topology.Five()
+	c.Scenario = "S1"
+	c.Limit = 2000
+	c.Cycle = 500 * time.Millisecond
+	c.Cycles = 2
 	return c
 }
 

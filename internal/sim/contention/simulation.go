@@ -161,8 +161,12 @@ type simulationRun struct {
 func newSimulationRun(c Simulation, trace *Trace) *simulationRun {
 	n := len(c.Topology.Places)
 	s := engine.DefaultSetup(c.Seed, c.Limit, engine.Matrix(n, func(i, j int) int64 { return int64(c.Topology.OneWay[i][j]) }))
-	s.Weights, s.InsurancePPM, s.RequestInterval = c.Topology.Weights(), c.InsurancePPM, requestInterval
-	s.Burst, s.Tick, s.Term = c.Burst, c.Tick, c.Term
+	s.Weights = c.Topology.Weights()
+	s.InsurancePPM = c.InsurancePPM
+	s.RequestInterval = requestInterval
+	s.Burst = c.Burst
+	s.Tick = c.Tick
+	s.Term = c.Term
 	return &simulationRun{
 		World: engine.New(s), trace: trace, cycle: c.Cycle,
 		demand: make([]allocator.Rate, Classes*n), legit: make([]allocator.Rate, n),
@@ -192,7 +196,8 @@ func (p *simulationRun) count() (offered, admitted []int64) {
 		h.Budget(p.Budgets[0].Name).Limiter.Counts(p.counts)
 		for k, c := range p.counts {
 			cell := k*n + i
-			offered[cell], admitted[cell] = c.Offered-p.offered[cell], c.Admitted-p.admitted[cell]
+			offered[cell] = c.Offered - p.offered[cell]
+			admitted[cell] = c.Admitted - p.admitted[cell]
 			p.offered[cell], p.admitted[cell] = c.Offered, c.Admitted
 		}
 	}

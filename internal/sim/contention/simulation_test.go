@@ -13,7 +13,11 @@ import (
 // short returns a short simulation over five cities.
 func short(scenario string) Simulation {
 	c := DefaultSimulation()
-	c.Scenario, c.Topology, c.Limit, c.Cycle, c.Cycles = scenario, topology.Five(), 2000, time.Second, 8
+	c.Scenario = scenario
+	c.Topology = topology.Five()
+	c.Limit = 2000
+	c.Cycle = time.Second
+	c.Cycles = 8
 	return c
 }
 

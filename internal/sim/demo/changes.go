@@ -54,7 +54,10 @@ func changesPlan(limit int64, scale float64) plan {
 func (p *plan) changesScript(scale float64) []step {
 	limit, half := p.limit, p.limit/2
 	seconds := func(s float64) time.Duration { return time.Duration(s * scale * float64(time.Second)).Round(seriesBin) }
-	five, six, joined, rest := []int{0, 1, 2, 3, 4}, []int{0, 1, 2, 3, 4, 5}, []int{0, 1, 2, 4, 5}, []int{0, 1, 2, 5}
+	five := []int{0, 1, 2, 3, 4}
+	six := []int{0, 1, 2, 3, 4, 5}
+	joined := []int{0, 1, 2, 4, 5}
+	rest := []int{0, 1, 2, 5}
 	split := func(first int64) []int64 { return []int64{10_000 * first, 1_000_000 - 10_000*first} }
 	return []step{
 		{name: "steady", title: "nothing changes", length: seconds(4), nodes: five, limit: limit},

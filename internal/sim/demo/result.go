@@ -160,7 +160,11 @@ func conclude(p *plan, e evidence) Result {
 		begin += ph.length
 	}
 	all := e.load.Total()
-	r.Offered, r.Admitted, r.Late, r.Overflow, r.Arrived = all.Offered, all.Admitted, all.Late, all.Overflow, e.origin.Arrived()
+	r.Offered = all.Offered
+	r.Admitted = all.Admitted
+	r.Late = all.Late
+	r.Overflow = all.Overflow
+	r.Arrived = e.origin.Arrived()
 	checkResult(&r, p, e)
 	return r
 }
@@ -280,7 +284,9 @@ func (r *Result) fullest() (w WindowResult, phase string) {
 	for _, ph := range r.Phases {
 		for _, c := range ph.Windows {
 			if f := c.used(); f > best {
-				best, w, phase = f, c, ph.Name
+				best = f
+				w = c
+				phase = ph.Name
 			}
 		}
 	}

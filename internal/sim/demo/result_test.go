@@ -143,7 +143,9 @@ func TestEachFailureInTheEvidenceIsReported(t *testing.T) {
 			"back: the nodes counted 2,011 admissions", ""},
 		{"no flood", func(p *plan, e *evidence) {
 			c := &e.load.Streams[len(p.nodes)*uncleared+floodAt].Cells[1]
-			c.Offered, c.Refused, c.Admitted = 10_550, 2000, 8550
+			c.Offered = 10_550
+			c.Refused = 2000
+			c.Admitted = 8550
 		}, "", "flood: only"},
 		{"most refused for nothing", func(_ *plan, e *evidence) {
 			for i := range e.load.Streams {

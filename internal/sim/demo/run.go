@@ -188,7 +188,9 @@ func halfSeconds(r origin.Report) []float64 {
 
 // progress formats the view as one line, for output that is not a terminal.
 func progress(s liveView) string {
-	demand, admitted, down := 0.0, 0.0, ""
+	demand := 0.0
+	admitted := 0.0
+	down := ""
 	for _, n := range s.nodes {
 		if n.state != "" {
 			down += ", " + n.name + " " + n.state

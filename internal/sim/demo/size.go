@@ -53,7 +53,8 @@ func runSized(ctx context.Context, opt Options, ui *report.Screen, planFor func(
 			return nil, fmt.Errorf("demo: %w", err)
 		}
 		full := planFor(maxLimit, opt.Scale)
-		opt.Limit, runs = fittingLimit(&full, m.Rate), maxRuns
+		opt.Limit = fittingLimit(&full, m.Rate)
+		runs = maxRuns
 		if opt.Limit < maxLimit {
 			ui.Say("this machine handles %s plain HTTP requests/s at the moment, so the demo runs at %d %% of its size", comma(int(m.Rate)), 100*opt.Limit/maxLimit)
 		}

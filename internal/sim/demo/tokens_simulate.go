@@ -61,7 +61,9 @@ func (s Workload) simulate(policy string) (GatewayResult, error) {
 
 func newWorld(seed uint64, cfg *config.Config) *engine.World {
 	setup := engine.DefaultSetup(seed, 1, engine.Matrix(Regions, func(int, int) int64 { return int64(oneWay) }))
-	setup.Budgets, setup.Classes, setup.Limits = 2, 1, []int64{RequestsPerMinute / 60, TokensPerMinute / 60}
+	setup.Budgets = 2
+	setup.Classes = 1
+	setup.Limits = []int64{RequestsPerMinute / 60, TokensPerMinute / 60}
 	setup.RequestInterval = time.Minute // the engine's own load is not used
 	setup.Amend = func(d *epoch.Document) {
 		for i, spec := range cfg.Specs() {

@@ -54,7 +54,10 @@ func lostToNextKill(p *plan, l *load.Report, phase int) (n uint64) {
 func voidPhase(plan phasePlan, ph PhaseResult, limit float64, excused uint64, because func(string, ...any)) {
 	var sum classSum
 	sum.add(ph.Classes...)
-	offered, admitted, lost, ideal := sum.offered, sum.admitted, sum.lost, sum.ideal
+	offered := sum.offered
+	admitted := sum.admitted
+	lost := sum.lost
+	ideal := sum.ideal
 	if plan.flood && float64(offered-lost) < minFlood*limit*ph.Seconds {
 		because("%s: only %s requests reached a node in %.1f s: no flood", ph.Name, comma(int(offered-lost)), ph.Seconds)
 	}

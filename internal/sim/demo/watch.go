@@ -147,7 +147,10 @@ func (w *watcher) recordStatusLocked(n *nodeWatch, s *api.Status, taken, at time
 	if s.Uptime < n.status.Uptime || admitted < n.admitted { // the node has restarted
 		n.earlier += n.admitted
 	}
-	n.admitted, n.status, n.down, n.starting = admitted, *s, false, false
+	n.admitted = admitted
+	n.status = *s
+	n.down = false
+	n.starting = false
 	if k := len(n.recent); k == 0 || n.recent[k-1].at < taken { // a new snapshot
 		n.recent = append(n.recent, point{taken, n.earlier + n.admitted})
 		n.recent = n.recent[max(0, len(n.recent)-5):]
@@ -170,7 +173,9 @@ func (w *watcher) enter(phase int) {
 func (w *watcher) killedNode(i int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.nodes[i].down, w.nodes[i].killed, w.nodes[i].up = true, true, false
+	w.nodes[i].down = true
+	w.nodes[i].killed = true
+	w.nodes[i].up = false
 }
 
 // startedNode records that node i was restarted.

@@ -287,10 +287,14 @@ func (w *World) checkStarvation(h *Host, i int) {
 		if ceiling < l.ceiling {
 			*l = windowMin{since: w.Now, cur: math.MaxInt64}
 		}
-		l.ceiling, x = ceiling, min(x, ceiling)
+		x = min(x, ceiling)
+		l.ceiling = ceiling
 	}
 	if w.Now-l.since >= w.Setup.LeaseWait()+int64(w.Setup.Tick) {
-		l.prev, l.cur, l.since, l.full = l.cur, x, w.Now, true
+		l.prev = l.cur
+		l.cur = x
+		l.since = w.Now
+		l.full = true
 	}
 	if b.ShedTo() != 0 {
 		x = min(x, b.ShedTarget(pos))

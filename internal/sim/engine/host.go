@@ -122,8 +122,12 @@ func (h *Host) Begin(dir *ledger.Directory, e *ledger.Epoch, doc *epoch.Document
 	for i := range h.ids {
 		h.ids[i] = -1
 	}
-	h.Up, h.StartedAt, h.hasInput = true, w.Now, false
-	h.standing, h.active, h.epoch = ledger.Standing{}, ledger.EpochID{}, ledger.EpochID{}
+	h.Up = true
+	h.StartedAt = w.Now
+	h.hasInput = false
+	h.standing = ledger.Standing{}
+	h.active = ledger.EpochID{}
+	h.epoch = ledger.EpochID{}
 	clear(h.last)
 	h.ResetStarvationCheck()
 	h.fedAt = w.Now
@@ -163,7 +167,9 @@ func (h *Host) newIncarnation(floor uint64) (uint64, error) {
 
 // Kill ends the process at once.
 func (h *Host) Kill() {
-	h.Up, h.Paused, h.Stalled = false, 0, 0
+	h.Up = false
+	h.Paused = 0
+	h.Stalled = 0
 	h.wakeGen++
 	h.Logf("dies")
 	h.Check()

@@ -71,7 +71,8 @@ func (h *Host) Serve(r Request, done func(served bool, wait time.Duration)) {
 	i := slices.IndexFunc(h.lanes, func(l *lane) bool { return l.of == r })
 	if i < 0 {
 		l, process := &lane{of: r}, h.Core
-		i, h.lanes = len(h.lanes), append(h.lanes, l)
+		i = len(h.lanes)
+		h.lanes = append(h.lanes, l)
 		var poll func()
 		poll = func() {
 			if h.poll(l, h.Up && h.Core == process) {

@@ -36,7 +36,9 @@ func Throughput(budget allocator.Rate, demand []allocator.Rate) ([]float64, erro
 	// for the slack of its demand. The last column is the slack of the budget.
 	n := len(demand)
 	columns := 2*n + 1
-	costs, a, b := make([]float64, columns), mat.NewDense(n+1, columns, nil), make([]float64, n+1)
+	costs := make([]float64, columns)
+	a := mat.NewDense(n+1, columns, nil)
+	b := make([]float64, n+1)
 	scale := float64(budget)
 	for c, d := range demand {
 		costs[c] = -1

@@ -134,7 +134,9 @@ func protecting(percent int64) Method {
 func poolProtecting() Method {
 	m := protecting(50)
 	protect := m.change
-	m.Name, m.Title, m.Description = "pool-protect50", "pool-first, insurance 20 %, revocable, protect 50 %", "protect50, in mode pool-first"
+	m.Name = "pool-protect50"
+	m.Title = "pool-first, insurance 20 %, revocable, protect 50 %"
+	m.Description = "protect50, in mode pool-first"
 	m.change = func(s *allocator.Spec) {
 		protect(s)
 		s.Mode = allocator.PoolFirst

@@ -10,7 +10,10 @@ import (
 
 func TestTheProtocolServesAboutWhatItsIdealDoesAndNeverMoreThanTheBudget(t *testing.T) {
 	c := contention.DefaultSimulation()
-	c.Topology, c.Limit, c.Cycle, c.Cycles = topology.Five(), 200, 2*time.Second, 6
+	c.Topology = topology.Five()
+	c.Limit = 200
+	c.Cycle = 2 * time.Second
+	c.Cycles = 6
 	rows, err := RunProtocol(t.Context(), &ProtocolPlan{Simulation: c, Scenarios: []string{"S2", "S4"}, Seeds: []uint64{1, 2}, Workers: 2})
 	if err != nil {
 		t.Fatal(err)

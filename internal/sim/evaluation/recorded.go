@@ -44,7 +44,8 @@ func (r *Recorded) Replay(yield func(demand, legit []allocator.Rate) bool) {
 		clear(demand)
 		clear(legit)
 		for _, s := range cycle {
-			demand[s.cell], legit[s.cell] = s.demand, s.legit
+			demand[s.cell] = s.demand
+			legit[s.cell] = s.legit
 		}
 		if !yield(demand, legit[len(legit)-nodes:]) {
 			return

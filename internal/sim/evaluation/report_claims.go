@@ -77,8 +77,12 @@ func (r *Report) CheckClaims(shifted *Line) {
 // paper compares the results of the paper's rule with the published figures, and with the linear
 // programs.
 func (j claimChecker) paper(shifted *Line) {
-	least, most, better := math.Inf(1), 0.0, 0.0
-	apart, where, note := 0.0, "", ""
+	least := math.Inf(1)
+	most := 0.0
+	better := 0.0
+	apart := 0.0
+	where := ""
+	note := ""
 	for _, name := range slices.Sorted(maps.Keys(reference())) {
 		got, want := j.high(name, "paper"), reference()[name]
 		least, most = min(least, got), max(most, got)
@@ -121,10 +125,14 @@ func (j claimChecker) borrowing() {
 
 // product checks the gains of Subak's extensions over the paper's rule.
 func (j claimChecker) product() {
-	paper, standard, pool := j.mean("paper", 1, high), j.mean("class-first", 1, high), j.mean("pool-first", 1, high)
+	paper := j.mean("paper", 1, high)
+	standard := j.mean("class-first", 1, high)
+	pool := j.mean("pool-first", 1, high)
 	j.claim("class-first, the default, is the paper's rule when there are two classes", standard == paper, "%.1f against %.1f %%", standard, paper)
 
-	best, kept, plain := j.mean("revocable", 1, high), j.mean("revocable", 1, legit), j.mean("paper", 1, legit)
+	best := j.mean("revocable", 1, high)
+	kept := j.mean("revocable", 1, legit)
+	plain := j.mean("paper", 1, legit)
 	j.claim("reservations kept, lag 1: insurance and revocable lending serve the first class better than the paper's rule, legitimate part no worse",
 		best > paper && kept > plain-0.5, "%.1f against %.1f %%, legitimate %.1f against %.1f %%", best, paper, kept, plain)
 
@@ -132,11 +140,15 @@ func (j claimChecker) product() {
 	j.claim("pool-first serves the first class better than the paper's rule, from the reservation of the second", pool > paper,
 		"%.1f against %.1f %%, second class %.1f against %.1f %%", pool, paper, j.mean("pool-first", 1, second), j.mean("paper", 1, second))
 
-	best, kept, plain = j.mean("pool-revocable", 1, high), j.mean("pool-revocable", 1, legit), j.mean("pool-first", 1, legit)
+	best = j.mean("pool-revocable", 1, high)
+	kept = j.mean("pool-revocable", 1, legit)
+	plain = j.mean("pool-first", 1, legit)
 	j.claim(fmt.Sprintf("pool-first, only each location's base kept, lag 1: over %.1f %% of the first class, legitimate part no worse", referencePooled),
 		best > referencePooled && kept > plain-0.5, "%.1f %% (bound %.1f), legitimate %.1f against %.1f %%", best, j.mean("pool-first", 0, high), kept, plain)
 
-	best, kept, plain = j.mean("pool-protect50", 1, high), j.mean("pool-protect50", 1, legit), j.mean("pool-first", 1, legit)
+	best = j.mean("pool-protect50", 1, high)
+	kept = j.mean("pool-protect50", 1, legit)
+	plain = j.mean("pool-first", 1, legit)
 	j.claim(fmt.Sprintf("pool-first with preemption, lag 1: over %.1f %%, costing the legitimate part at most seven points", referencePreempted),
 		best > referencePreempted && plain-kept <= 7, "%.1f %%, legitimate %.1f down to %.1f %%", best, plain, kept)
 }

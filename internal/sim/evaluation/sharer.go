@@ -91,7 +91,9 @@ func perLocation(s *sharer, target, demand []allocator.Rate) (err error) {
 // location returns a single-node budget that consists of the base shares of location i.
 func (s *sharer) location(i int) allocator.Spec {
 	one := s.spec
-	one.Weights, one.Floors, one.Caps = []int64{1}, cellsOf(one.Floors, i), cellsOf(one.Caps, i)
+	one.Weights = []int64{1}
+	one.Floors = cellsOf(one.Floors, i)
+	one.Caps = cellsOf(one.Caps, i)
 	one.Classes, one.Budget = slices.Clone(one.Classes), 0
 	for k := range one.Classes {
 		one.Classes[k].Reservation = s.global.Base(k, i)
@@ -121,7 +123,9 @@ func maxmin(s *sharer, target, demand []allocator.Rate) error {
 		level, sum := left, sumOf(open) // fixed for this pass, although the loop below changes left and open
 		for c, d := range demand {
 			if open[c] > 0 && d <= allocator.Rate(muldiv(level, open[c], sum)) {
-				target[c], open[c], settled = d, 0, true
+				target[c] = d
+				open[c] = 0
+				settled = true
 				left -= d
 			}
 		}

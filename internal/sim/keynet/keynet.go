@@ -116,7 +116,9 @@ func (n *Node) SetMembers(names []string) {
 // Start starts a new incarnation of the node and loads the state in n.Disk.
 func (n *Node) Start() {
 	w := n.w
-	n.offset, n.paused, n.turnDue = 1+w.Rand.Int64N(int64(100*time.Hour)), 0, -1
+	n.offset = 1 + w.Rand.Int64N(int64(100*time.Hour))
+	n.paused = 0
+	n.turnDue = -1
 	n.Core = replication.New(replication.Config{Name: n.Name, Incarnation: w.Rand.Uint64() | 1, Random: w.Rand.Uint64, Send: n.send, Slots: w.Slots, Tuning: w.Tuning}, n.now(), n.Members)
 	for _, s := range n.Disk {
 		s.TTL -= w.Now - s.at
@@ -243,7 +245,9 @@ func (n *Node) do(f func()) {
 }
 
 func (n *Node) send(name string, packet []byte) {
-	w, to, copies := n.w, n.w.byName[name], 1
+	w := n.w
+	to := n.w.byName[name]
+	copies := 1
 	w.Packets++
 	if w.DuplicateRate > 0 && w.Rand.Float64() < w.DuplicateRate {
 		copies = 2

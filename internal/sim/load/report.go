@@ -150,7 +150,9 @@ func (t *tally) notSent(a arrival)  { t.count(a, &t.sum.Cells[a.phase].Away, t.s
 func (t *tally) completed(a arrival, late bool, took time.Duration, status int, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c, series, outcome := &t.sum.Cells[a.phase], t.sum.Failed, Failed
+	c := &t.sum.Cells[a.phase]
+	series := t.sum.Failed
+	outcome := Failed
 	if late {
 		c.Late++
 	}
@@ -183,7 +185,9 @@ func (t *tally) snapshot() StreamReport {
 	r.Cells, r.Pages = slices.Clone(r.Cells), clonePages(r.Pages)
 	for i := range r.Cells {
 		c := &r.Cells[i]
-		c.Errors, c.AdmittedLatency, c.RefusedLatency = maps.Clone(c.Errors), t.admitted[i].Latency(), t.refused[i].Latency()
+		c.Errors = maps.Clone(c.Errors)
+		c.AdmittedLatency = t.admitted[i].Latency()
+		c.RefusedLatency = t.refused[i].Latency()
 	}
 	return r
 }

@@ -62,7 +62,8 @@ func newSchedule(seed uint64, stream int, s Stream, ends []time.Duration) *sched
 // next returns the next arrival; ok is false after the last phase.
 func (s *schedule) next() (a arrival, ok bool) {
 	if len(s.planned) > 0 {
-		a, s.planned = s.planned[0], s.planned[1:]
+		a = s.planned[0]
+		s.planned = s.planned[1:]
 		return a, true
 	}
 	hazard := s.gap()

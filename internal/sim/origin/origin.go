@@ -121,7 +121,10 @@ func (o *Origin) Reset(cfg Config) error {
 	defer o.mu.Unlock()
 	o.cfg = cfg
 	o.start = load.Monotonic()
-	o.log, o.dropped, o.phases, o.throttle = nil, 0, nil, throttle{}
+	o.log = nil
+	o.dropped = 0
+	o.phases = nil
+	o.throttle = throttle{}
 	o.live = newPeaks(cfg.Windows)
 	o.series = make([][]uint32, len(cfg.Classes))
 	o.transit = load.Histogram{}

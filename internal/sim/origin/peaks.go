@@ -31,7 +31,8 @@ func (p *peaks) add(at int64, phase int) {
 			inside = inside[1:]
 		}
 		if len(inside) > maxWindowArrivals {
-			inside, p.evicted = inside[1:], p.evicted+1
+			inside = inside[1:]
+			p.evicted = p.evicted + 1
 		}
 		p.recent[i], p.peak[phase][i] = inside, max(p.peak[phase][i], len(inside))
 	}

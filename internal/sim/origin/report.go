@@ -121,7 +121,10 @@ type CheckResult struct {
 // Check tests the logged arrivals against a bound. It takes about 0.1 µs per arrival.
 func (o *Origin) Check(c Expectation) (CheckResult, error) {
 	o.mu.Lock()
-	log, phases, windows := o.log, len(o.phases), o.cfg.Windows // safe without a copy, because the log is append-only
+	// Safe without a copy, because the log is append-only.
+	log := o.log
+	phases := len(o.phases)
+	windows := o.cfg.Windows
 	o.mu.Unlock()
 	j := CheckResult{Expectation: c, Slower: make([]uint64, phases)}
 	config, err := c.config(windows)

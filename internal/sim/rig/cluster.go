@@ -124,7 +124,9 @@ type sharedConfig struct {
 
 // NewCluster prepares the nodes and starts none.
 func NewCluster(r *Rig, cfg ClusterConfig) (*Cluster, error) {
-	cfg.Name, cfg.Profile, cfg.Burst = cmp.Or(cfg.Name, "testbed"), cmp.Or(cfg.Profile, "wan"), cmp.Or(cfg.Burst, time.Second)
+	cfg.Name = cmp.Or(cfg.Name, "testbed")
+	cfg.Profile = cmp.Or(cfg.Profile, "wan")
+	cfg.Burst = cmp.Or(cfg.Burst, time.Second)
 	cfg.Tick, cfg.Term = cmp.Or(cfg.Tick, 200*time.Millisecond), cmp.Or(cfg.Term, 3*time.Second)
 	cfg.Nodes = slices.Clone(cfg.Nodes)
 	c := &Cluster{cfg: cfg, keys: []string{NewKey()}, current: sharedConfig{limit: cfg.Limit}}
@@ -138,7 +140,9 @@ func NewCluster(r *Rig, cfg ClusterConfig) (*Cluster, error) {
 			if err != nil {
 				return nil, err
 			}
-			n.Gossip, n.Proxy, n.Admin = ports[0], ports[1], ports[2]
+			n.Gossip = ports[0]
+			n.Proxy = ports[1]
+			n.Admin = ports[2]
 		}
 		node, err := r.Node(n.Name, n.Admin, requestTimeout)
 		if err != nil {

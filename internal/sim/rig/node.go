@@ -75,7 +75,9 @@ func (n *Node) Launch(l Launch) error {
 	if p := n.Process(); p != nil {
 		p.Wait()
 	}
-	l.Name, l.LogFile, l.Env = "node "+n.Name, n.LogFile, append(CleanEnv(), l.Env...)
+	l.Name = "node " + n.Name
+	l.LogFile = n.LogFile
+	l.Env = append(CleanEnv(), l.Env...)
 	p, err := n.rig.Start(l)
 	if err != nil {
 		return err

@@ -133,7 +133,9 @@ func localityWeights(hosts, utilization []float64, local int, threshold float64)
 func leastLatency(decay float64) func(*world) router {
 	const rounds, hostsEach = 10, 10
 	return func(w *world) router {
-		smoothed, inFlight, recent := w.matrix(), w.matrix(), w.ticks[0].ByCapacity()
+		smoothed := w.matrix()
+		inFlight := w.matrix()
+		recent := w.ticks[0].ByCapacity()
 		random := rand.New(rand.NewPCG(w.seed, 3))
 		return weighted{w.matrix(), func(t int, _, weights [][]float64) {
 			m := w.ticks[t+1]

@@ -106,7 +106,8 @@ func (n *Network) setCapacity(name, value string, warnings *[]string) error {
 		if len(n.Backends) > 0 { // assume the same service times as the existing backends
 			added.Base, added.Queue = n.Backends[0].Base, n.Backends[0].Queue
 		}
-		j, n.Backends = len(n.Backends), append(n.Backends, added)
+		j = len(n.Backends)
+		n.Backends = append(n.Backends, added)
 	}
 	b := &n.Backends[j]
 	if b.Capacity, err = rateOrPercent(value, b.Capacity, warnings); b.Capacity == 0 {

@@ -31,7 +31,9 @@ func (n *Network) readLatencies(text []byte) (warnings []string, err error) {
 		return nil, err
 	}
 	head := s.header.Cells
-	demand, weight, utc := column(head, demandHeadings()...), column(head, "weight"), column(head, "utc")
+	demand := column(head, demandHeadings()...)
+	weight := column(head, "weight")
+	utc := column(head, "utc")
 	*n = Network{weighted: demand < 0}
 	var places []int
 	for c := 1; c < len(head); c++ {
@@ -41,7 +43,8 @@ func (n *Network) readLatencies(text []byte) (warnings []string, err error) {
 			for _, unit := range []string{"(ms)", "[ms]", "_ms"} {
 				head[c] = strings.TrimSpace(strings.TrimSuffix(head[c], unit))
 			}
-			places, n.Places = append(places, c), append(n.Places, s.name(s.header, c, n.Places))
+			places = append(places, c)
+			n.Places = append(n.Places, s.name(s.header, c, n.Places))
 		default:
 			s.warnings = append(s.warnings, fmt.Sprintf("column %d, %s, is ignored: it has no numbers", c+1, csvfile.Quote(head[c])))
 		}
@@ -113,7 +116,11 @@ func (n *Network) readBackends(text []byte) (warnings []string, err error) {
 		return nil, err
 	}
 	known := backendColumns(s.header.Cells)
-	name, place, capacity, service, queue := known[0], known[1], known[2], known[3], known[4]
+	name := known[0]
+	place := known[1]
+	capacity := known[2]
+	service := known[3]
+	queue := known[4]
 	switch {
 	case capacity < 0:
 		return nil, s.header.Fault(-1, "there is no column named capacity", shape)
@@ -133,7 +140,9 @@ func (n *Network) readBackends(text []byte) (warnings []string, err error) {
 		where, err := find("place", row.Cells[place], n.Places)
 		s.fail(row, place, err)
 		b := backendAt(n.Places[where], s.rate(row, capacity))
-		b.Name, b.Base, b.Queue = s.name(row, name, n.BackendNames()), s.seconds(row, service, 0, b.Base), s.seconds(row, queue, 0.1, b.Queue)
+		b.Name = s.name(row, name, n.BackendNames())
+		b.Base = s.seconds(row, service, 0, b.Base)
+		b.Queue = s.seconds(row, queue, 0.1, b.Queue)
 		if b.Capacity == 0 {
 			s.fail(row, capacity, row.Fault(capacity, b.Name+" has no capacity", "write the requests per second at which it saturates, or remove the row"))
 		}

@@ -64,7 +64,8 @@ func (in Input) read(n *Network) (warnings []string, err error) {
 			}
 			return nil, err
 		}
-		*n, warnings = *FromTopology(t), t.Warnings
+		*n = *FromTopology(t)
+		warnings = t.Warnings
 	} else if err := readFile(in.Latencies, n.readLatencies, &warnings); err != nil {
 		return nil, err
 	}

@@ -98,7 +98,8 @@ func (r *nodes) planEach(t int) {
 		r.receiveRows(t, newest, r.random)
 		newest[self] = t
 		for i, tick := range newest {
-			view.Sources[i], ages[i] = r.rows[tick][i], t-tick
+			view.Sources[i] = r.rows[tick][i]
+			ages[i] = t - tick
 		}
 		// A node knows its own share without gossip delay, so use the share that applies in the
 		// next tick.

@@ -31,7 +31,9 @@ func paperSection(p *Paper) report.Section {
 			report.Series{Ink: ink, Style: report.Dashed, Points: []report.Point{{Y: best}, {X: earlyIterations, Y: best}}})
 	}
 	const axis = "iteration (dashed: centralized)"
-	objective, load, delay := report.Plot{Title: "Objective", X: report.Axis{Title: axis}}, report.Plot{Title: "Utilization", X: report.Axis{Title: axis}}, report.Plot{Title: "Mean delay, s", X: report.Axis{Title: axis}}
+	objective := report.Plot{Title: "Objective", X: report.Axis{Title: axis}}
+	load := report.Plot{Title: "Utilization", X: report.Axis{Title: axis}}
+	delay := report.Plot{Title: "Mean delay, s", X: report.Axis{Title: axis}}
 	course(&objective, "objective", "distributed", func(s State) float64 { return s.Objective })
 	row("above the dual bound by", "%.1e", p.Gap)
 	for j := range p.Centralized.Utilization {

@@ -156,7 +156,9 @@ func (r *Result) add(ctx context.Context, w *world, seeds int, next flows) error
 		p := w.ticks[t].Problem
 		total, lost := score(p, flow)
 		rate, peak := floats.Sum(p.Rate), slices.Max(utilizations(p, flow))
-		admitted, waited, refused = admitted+rate, waited+total, refused+lost
+		admitted = admitted + rate
+		waited = waited + total
+		refused = refused + lost
 		overload++
 		if peak <= 1 {
 			overload = 0

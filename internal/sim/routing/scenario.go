@@ -128,7 +128,8 @@ func newWorld(c Case, stale int, seed uint64) *world {
 				m.measured[i][j] = 0.8*measured[i][j] + 0.2*w.measure(d, errors)
 			}
 		}
-		w.ticks, measured = append(w.ticks, m), m.measured
+		w.ticks = append(w.ticks, m)
+		measured = m.measured
 		w.admit(t, usual.Rate)
 	}
 	return w

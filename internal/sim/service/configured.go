@@ -20,7 +20,9 @@ func Configured(cfg *config.Config, budget int, delay [][]int64, seed uint64) Tr
 	document := func() *epoch.Document {
 		all := cfg.Document()
 		b := all.Budgets[budget]
-		b.Tenants, b.Allowances, b.Shadow = nil, nil, false
+		b.Tenants = nil
+		b.Allowances = nil
+		b.Shadow = false
 		size := all.Sizes[b.Name]
 		size.Adapt = epoch.Adapt{}
 		return &epoch.Document{Cluster: "sim", Nodes: all.Nodes, Budgets: []epoch.Budget{b}, Sizes: epoch.Sizes{b.Name: size}}
@@ -29,8 +31,12 @@ func Configured(cfg *config.Config, budget int, delay [][]int64, seed uint64) Tr
 	b, size := &d.Budgets[0], d.Sizes[d.Budgets[0].Name]
 	s := engine.DefaultSetup(seed, 1, delay)
 	s.Amend = func(d *epoch.Document) { *d = *document() } // replaces the limit too
-	s.Classes, s.Weights, s.MaxCost = len(b.Spec.Classes), b.Spec.Weights, max(size.Largest, size.Typical, 1)
-	s.Tick, s.GapMin, s.Term = cfg.Gossip.Tick, min(s.GapMin, cfg.Gossip.Tick), cfg.Gossip.Term
+	s.Classes = len(b.Spec.Classes)
+	s.Weights = b.Spec.Weights
+	s.MaxCost = max(size.Largest, size.Typical, 1)
+	s.GapMin = min(s.GapMin, cfg.Gossip.Tick)
+	s.Tick = cfg.Gossip.Tick
+	s.Term = cfg.Gossip.Term
 	s.EpsPPM, s.Guard = int64(cfg.Protocol.Eps), cfg.Protocol.Guard
 	// Burst is left only to check the bound. With a period, the buckets may store up to that period.
 	s.Burst = b.Burst + size.Period

@@ -63,14 +63,19 @@ func (t Trial) Run() (Result, error) { return t.run(t.Setup, func(node int) int 
 // RunCentral runs the trial on one node that has the whole budget.
 func (t Trial) RunCentral() (Result, error) {
 	s, doc := t.Setup, t.Setup.Document()
-	s.Nodes, s.Weights, s.Disk, s.Delay = 1, []int64{1}, []bool{true}, [][]int64{{0}}
+	s.Nodes = 1
+	s.Weights = []int64{1}
+	s.Disk = []bool{true}
+	s.Delay = [][]int64{{0}}
 	s.Amend = func(d *epoch.Document) {
 		*d = *doc
 		d.Nodes = []epoch.Node{{Name: doc.Nodes[0].Name, Weight: 1}}
 		d.Budgets = append([]epoch.Budget(nil), doc.Budgets...)
 		for i := range d.Budgets {
 			spec := &d.Budgets[i].Spec
-			spec.Weights, spec.Floors, spec.Caps = []int64{1}, nil, nil
+			spec.Weights = []int64{1}
+			spec.Floors = nil
+			spec.Caps = nil
 		}
 	}
 	t.Prepare = nil
@@ -96,7 +101,8 @@ func (t Trial) run(s engine.Setup, nodeOf func(int) int) (Result, error) {
 	var last time.Duration
 	for i, g := range t.Groups {
 		for _, v := range g.Visits {
-			v.Node, last = nodeOf(v.Node), max(last, v.At+v.Page[len(v.Page)-1])
+			v.Node = nodeOf(v.Node)
+			last = max(last, v.At+v.Page[len(v.Page)-1])
 			w.Visit(v, g.Request, &r.Groups[i])
 		}
 	}

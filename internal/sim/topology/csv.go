@@ -140,7 +140,9 @@ func (t *matrix) read(rows *csvfile.Reader) {
 
 // head parses the header, and reports whether it is valid enough to parse the rows.
 func (t *matrix) head(below []csvfile.Row) bool {
-	line, record, labels := t.header.Line, t.header.Cells, labelsOf(below)
+	line := t.header.Line
+	record := t.header.Cells
+	labels := labelsOf(below)
 	t.column = make([]int, len(record))
 	first := map[string]int{}
 	for c, name := range record {
@@ -248,7 +250,9 @@ func (t *matrix) number(row csvfile.Row, c int, what string, least, most float64
 }
 
 func (t *matrix) attribute(row csvfile.Row, c, i int) {
-	line, text, column := row.Line, row.Cells[c], strings.ToLower(t.header.Cells[c])
+	line := row.Line
+	text := row.Cells[c]
+	column := strings.ToLower(t.header.Cells[c])
 	p := &t.topology.Places[i]
 	what := p.Name + " " + column
 	switch column {

@@ -184,7 +184,8 @@ func (l *Log) Busiest(length time.Duration, seed uint64) Replay {
 			requests -= len(pages[from])
 		}
 		if requests > replay.Requests {
-			best, replay.Requests = pages[from:to+1], requests
+			best = pages[from : to+1]
+			replay.Requests = requests
 		}
 	}
 	start := best[0][0].micros

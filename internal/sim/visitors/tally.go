@@ -42,7 +42,10 @@ func (l *Load) End(served bool, wait time.Duration) {
 
 // Add adds the counts of o to t.
 func (t *Tally) Add(o *Tally) {
-	t.Pages, t.Whole, t.Requests, t.Served = t.Pages+o.Pages, t.Whole+o.Whole, t.Requests+o.Requests, t.Served+o.Served
+	t.Pages = t.Pages + o.Pages
+	t.Whole = t.Whole + o.Whole
+	t.Requests = t.Requests + o.Requests
+	t.Served = t.Served + o.Served
 	t.waits = append(t.waits, o.waits...)
 }
 

@@ -120,7 +120,8 @@ func (c *rpcConn) send() {
 	c.idle = c.idle[:len(c.idle)-1]
 	head := c.head
 	if c.first != nil {
-		head, c.first = c.first, nil
+		head = c.first
+		c.first = nil
 	}
 	c.d.vary(c.request, prefixLen+c.d.target.Vary)
 	for _, at := range c.d.target.VaryToo {

@@ -35,7 +35,8 @@ type generator struct {
 func (g *generator) Dial(t Target, index *int) error {
 	d, err := Dial(t)
 	if err == nil {
-		*index, g.drivers = len(g.drivers), append(g.drivers, d)
+		*index = len(g.drivers)
+		g.drivers = append(g.drivers, d)
 	}
 	return err
 }

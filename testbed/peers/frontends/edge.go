@@ -38,7 +38,10 @@ type floodTrial struct {
 func (b *Bench) newFloodTrial(kind drive.Kind, conns, perSecond int, span time.Duration) *floodTrial {
 	f := &floodTrial{bench: b, perSecond: perSecond, settle: 2 * time.Second, span: span}
 	if b.Scale.Smoke {
-		conns, f.perSecond, f.settle, f.span = 10, 100, 0, 2*b.Scale.Batch
+		conns = 10
+		f.perSecond = 100
+		f.settle = 0
+		f.span = 2 * b.Scale.Batch
 	}
 	f.target = drive.Target{Kind: kind, Conns: conns, Streams: floodStreams, Request: request("/"), Method: "/", Host: domain, Ramp: f.settle / 2}
 	f.useTLS()

@@ -25,7 +25,9 @@ func (b *Bench) flood() measure.Case {
 		steps = 1
 	}
 	return measure.Experiment(id, "reverse proxy: a flood of ten times the limit in the low class", func(ctx context.Context) ([]float64, error) {
-		low, high, best := 200.0, 20_000.0, 0.0
+		low := 200.0
+		high := 20_000.0
+		best := 0.0
 		for range steps {
 			limit := math.Round(math.Sqrt(low * high))
 			switch served, err := b.servesHighClass(ctx, limit); {
@@ -55,7 +57,9 @@ func (b *Bench) servesHighClass(ctx context.Context, limit float64) (bool, error
 		return false, err
 	}
 	defer stop()
-	target.Addr, target.Conns, target.Request = r.servers[0].addr, proxyConns, request(proxyPath)
+	target.Addr = r.servers[0].addr
+	target.Conns = proxyConns
+	target.Request = request(proxyPath)
 	highTarget, err := r.gen.Dial(target)
 	if err != nil {
 		return false, err

@@ -50,7 +50,9 @@ func ofFilled(name string, keys uint32) contender {
 		}
 		t := rpcTarget(keys)
 		one := t.Request // concatenated protobuf messages merge their descriptors
-		t.Addr, t.Conns, t.Request = s.addr, replicas, bytes.Repeat(one, fillKeys)
+		t.Addr = s.addr
+		t.Conns = replicas
+		t.Request = bytes.Repeat(one, fillKeys)
 		for i := 1; i < fillKeys; i++ {
 			t.VaryToo = append(t.VaryToo, t.Vary+i*len(one))
 		}

@@ -84,7 +84,9 @@ func (b *Bench) proxyCase(t *traffic) measure.Case {
 // useTLS creates the ECDSA certificate that all proxies of the case share.
 func (t *traffic) useTLS() {
 	cert, key := rig.NewCertificate()
-	t.tls, t.target.Certificate, t.pem = true, cert, slices.Concat(cert, key)
+	t.tls = true
+	t.target.Certificate = cert
+	t.pem = slices.Concat(cert, key)
 }
 
 // nginxTLS returns the end of nginx's listen directive, and the directives for TLS.

@@ -173,7 +173,9 @@ func (p otherProxy) run(r *harness, text string, isBackend bool) (server, error)
 	if err := errors.Join(err1, err2); err != nil {
 		return server{}, err
 	}
-	s, file, backend := server{addr: ports[0]}, filepath.Join(dir, "proxy.conf"), r.backend
+	s := server{addr: ports[0]}
+	file := filepath.Join(dir, "proxy.conf")
+	backend := r.backend
 	if isBackend {
 		backend = s.addr // not used
 	}

@@ -75,7 +75,9 @@ func (b *Bench) withoutCounting() measure.Case {
 // the maximum throughput of the Redis-backed servers.
 func (b *Bench) atOneRate() measure.Case {
 	const id = "perkey/same-rate"
-	t, r, contenders := zipfTarget(), &harness{bench: b}, nodesAndRedis()
+	t := zipfTarget()
+	r := &harness{bench: b}
+	contenders := nodesAndRedis()
 	t.Conns, t.Streams = t.Conns*t.Streams, 1
 	span := b.Scale.Batch * time.Duration(b.Scale.Batches)
 	c := measure.Case{
@@ -117,7 +119,8 @@ func (b *Bench) withBackgroundCPU(c measure.Case, t drive.Target, contenders ...
 			}
 			batch, err1 := r.gen.Drive(drive.Order{Index: s.target, Span: b.Scale.Batch * time.Duration(b.Scale.Batches)})
 			after, err2 := s.cpu()
-			batch.CPU, before = after-before, after
+			batch.CPU = after - before
+			before = after
 			return batch, cmp.Or(err, err1, err2)
 		}})
 	}
@@ -165,7 +168,10 @@ func threeNodes(ctx context.Context, r *harness, limit string, table int) (serve
 	if err != nil {
 		return server{}, err
 	}
-	gossip, admin, frontend, key := ports, ports[replicas:], ports[2*replicas:], rig.NewKey()
+	gossip := ports
+	admin := ports[replicas:]
+	frontend := ports[2*replicas:]
+	key := rig.NewKey()
 	var all []server
 	for i := range replicas {
 		n, err := r.rig.Node(fmt.Sprintf("n%d-%d", len(r.servers), i), admin[i], timeout)

@@ -205,7 +205,9 @@ func Experiment(id, what string, run func(context.Context) ([]float64, error), n
 	c := Case{ID: id, What: what, Show: []Metric{Value}, Once: true, Expectations: expectations}
 	var values []float64
 	for i, name := range names {
-		expectations[i].Metric, expectations[i].Relation, expectations[i].Side = Value, Alone, i
+		expectations[i].Metric = Value
+		expectations[i].Relation = Alone
+		expectations[i].Side = i
 		c.Sides = append(c.Sides, Side{name, func(ctx context.Context) (_ Reading, err error) {
 			if i == 0 {
 				values, err = run(ctx)

@@ -92,7 +92,12 @@ func (s Scale) decision() measure.Case {
 				stream = append(stream, texts[i]...)
 			}
 			names = string(stream)
-			return func() { c, texts, stream, names = nil, nil, nil, "" }, nil
+			return func() {
+				c = nil
+				texts = nil
+				stream = nil
+				names = ""
+			}, nil
 		},
 		Sides: []measure.Side{
 			{Name: "Hash, AppendCharges and Decide", Batch: withTokens(func() (measure.Reading, error) { return s.timed(ours) })},

@@ -101,7 +101,9 @@ func (r *Report) AddResults(all []measure.Result) {
 			State: words[res.State], Why: res.Why, Rounds: numbers(res.Rounds),
 		}
 		if res.Expectation.Sense != measure.NoBound {
-			c.Bound, c.Goal, c.Sense = new(res.Expectation.Bound()), new(res.Expectation.Goal), "at_most"
+			c.Bound = new(res.Expectation.Bound())
+			c.Goal = new(res.Expectation.Goal)
+			c.Sense = "at_most"
 			if res.Expectation.Sense == measure.AtLeast {
 				c.Sense = "at_least"
 			}

@@ -28,7 +28,9 @@ func sample() (*measure.Case, measure.Figures, []measure.Result) {
 	for r := range f {
 		f[r] = make([][measure.Metrics]float64, 2)
 		for side, v := range []float64{9000 + 100*float64(r), 10_000} {
-			f[r][side][measure.Rate], f[r][side][measure.CPU], f[r][side][measure.Tail] = v, 1e9/v, math.NaN()
+			f[r][side][measure.Rate] = v
+			f[r][side][measure.CPU] = 1e9 / v
+			f[r][side][measure.Tail] = math.NaN()
 		}
 	}
 	var results []measure.Result

@@ -82,7 +82,8 @@ func (s *service) ShouldRateLimit(_ context.Context, r *ratelimit.RateLimitReque
 			DurationUntilReset: &durationpb.Duration{Seconds: 60 - now.Unix()%60},
 		}
 		if used > PerMinute {
-			status.Code, out.OverallCode = ratelimit.RateLimitResponse_OVER_LIMIT, ratelimit.RateLimitResponse_OVER_LIMIT
+			status.Code = ratelimit.RateLimitResponse_OVER_LIMIT
+			out.OverallCode = ratelimit.RateLimitResponse_OVER_LIMIT
 		}
 		out.Statuses = append(out.Statuses, status)
 	}

@@ -102,7 +102,8 @@ func run(ctx context.Context, now func() int64, coarse bool, perSecond int64, sp
 				}
 				asked += 64
 			}
-			all[i], offered[i] = mine, asked
+			all[i] = mine
+			offered[i] = asked
 		})
 	}
 	wg.Wait()

@@ -102,7 +102,8 @@ func (t *Tenure) Grow() {
 // RecordAlive records that voter votes this node alive until end.
 func (t *Tenure) RecordAlive(voter int, end int64) {
 	if c := &t.nodes[voter]; end > c.supports {
-		c.supports, t.stale = end, true
+		c.supports = end
+		t.stale = true
 	}
 }
 
@@ -112,7 +113,8 @@ func (t *Tenure) RecordAgainst(voter, k int, v ballot.Vote, end int64) {
 		for len(votes) <= voter {
 			votes = append(votes, model.Never)
 		}
-		votes[voter], t.stale = max(votes[voter], end), true
+		votes[voter] = max(votes[voter], end)
+		t.stale = true
 		return votes
 	}
 	c := &t.nodes[k]
@@ -140,7 +142,9 @@ func (t *Tenure) Tally(now int64) {
 		t.countMajorities(now)
 	}
 	if t.returning && !t.handedOver && now < t.until && t.incarnation.Usable() && t.rostersComplete() {
-		t.returning, t.returned, recount = false, true, true
+		t.returning = false
+		t.returned = true
+		recount = true
 	}
 	if recount {
 		for _, b := range t.books.All() {

@@ -30,7 +30,9 @@ func (t *Tenure) TryHandOver(now int64) {
 			return
 		}
 	}
-	t.handedOver, t.returning, t.stale = true, true, true
+	t.handedOver = true
+	t.returning = true
+	t.stale = true
 	t.disk.Changed()
 }
 

@@ -174,7 +174,9 @@ func (t *Tenure) Adopt(now int64) {
 // which is safe under any setting. If only the bases have changed, the setting is known, and is kept.
 func (t *Tenure) ResumeRosters() {
 	e := *t.chain.Epoch()
-	e.ID, e.Takeover, e.Budgets = t.chain.Active(), true, slices.Clone(e.Budgets)
+	e.ID = t.chain.Active()
+	e.Takeover = true
+	e.Budgets = slices.Clone(e.Budgets)
 	for i, b := range e.Budgets {
 		if !slices.Contains(t.chain.Steady().Retuned, b.Name) {
 			continue

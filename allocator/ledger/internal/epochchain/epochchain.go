@@ -60,7 +60,10 @@ func (c *Chain) Adopt(now int64, e *model.Epoch) {
 	} else if c.cur != nil && slices.ContainsFunc(c.cur.Roster, c.cur.Joins) {
 		c.otherRoster = true
 	}
-	c.cur, c.position, c.acked, c.adoptedAt = e, e.Position(c.cfg.Self), false, now
+	c.cur = e
+	c.position = e.Position(c.cfg.Self)
+	c.acked = false
+	c.adoptedAt = now
 	c.strayed = c.strayed || e.Parent != c.active || c.position < 0
 	c.replaceable = len(e.Removed) > 0 || slices.ContainsFunc(e.Roster, e.Joins)
 	c.wait.Add(e.Roster...)
@@ -74,14 +77,21 @@ func (c *Chain) Persisted() Persisted {
 
 // Resume restores the state that the previous incarnation persisted.
 func (c *Chain) Resume(m Persisted) {
-	c.active, c.strayed, c.replaceable, c.wait, c.steady = m.Active, m.Strayed, m.Replaceable, m.Wait, m.Steady
+	c.active = m.Active
+	c.strayed = m.Strayed
+	c.replaceable = m.Replaceable
+	c.wait = m.Wait
+	c.steady = m.Steady
 	c.otherRoster = m.OtherRoster
 }
 
 // StartWithoutState begins an incarnation that keeps the adopted epoch but has no record of an
 // active one.
 func (c *Chain) StartWithoutState(now int64) {
-	c.active, c.strayed, c.acked, c.adoptedAt = model.EpochID{}, true, false, now
+	c.active = model.EpochID{}
+	c.strayed = true
+	c.acked = false
+	c.adoptedAt = now
 	c.steady = nil
 }
 
@@ -125,7 +135,9 @@ func (c *Chain) Acknowledge() { c.acked = true }
 
 // Activate makes the adopted epoch the active one.
 func (c *Chain) Activate() {
-	c.active, c.strayed, c.wait = c.cur.ID, c.position < 0, slices.Clone(c.cur.Members)
+	c.active = c.cur.ID
+	c.strayed = c.position < 0
+	c.wait = slices.Clone(c.cur.Members)
 	c.steady, c.otherRoster = nil, false
 }
 

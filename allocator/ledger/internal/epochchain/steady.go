@@ -42,10 +42,13 @@ func (c *Chain) SteadyAfter(e *model.Epoch) *Steady {
 
 // next returns the summary that results if epoch to replaces epoch from, whose summary is s.
 func (s *Steady) next(from, to *model.Epoch) *Steady {
-	added, dropped, retuned := setOf(s.Added), setOf(s.Dropped), setOf(s.Retuned)
+	added := setOf(s.Added)
+	dropped := setOf(s.Dropped)
+	retuned := setOf(s.Retuned)
 	former := make(map[string]*model.Budget, len(from.Budgets))
 	for i := range from.Budgets {
-		former[from.Budgets[i].Name], dropped[from.Budgets[i].Name] = &from.Budgets[i], true
+		former[from.Budgets[i].Name] = &from.Budgets[i]
+		dropped[from.Budgets[i].Name] = true
 	}
 	next := &Steady{}
 	for i := range to.Budgets {

@@ -39,7 +39,9 @@ func (m *Market) Reset(n int) {
 
 // Join adds the live node at roster position i.
 func (m *Market) Join(i int, ceiling, target allocator.Rate) {
-	m.live[i], m.surplus[i], m.need[i] = true, max(0, ceiling-target), max(0, target-ceiling)
+	m.live[i] = true
+	m.surplus[i] = max(0, ceiling-target)
+	m.need[i] = max(0, target-ceiling)
 }
 
 // Live reports whether Join was called for the node at roster position i.

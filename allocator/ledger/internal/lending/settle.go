@@ -53,7 +53,9 @@ func (d *Manager) loadMarket(now int64, b *loanbook.Book, targets []allocator.Ra
 		}
 	}
 	for _, i := range d.lenders {
-		lender, row, loans := e.Roster[i], last, b.Published()
+		lender := e.Roster[i]
+		row := last
+		loans := b.Published()
 		if lender != d.cfg.Self {
 			r := d.peers.Row(lender)
 			d.loans = r.AppendLoans(r.Layout.Section(b), d.loans[:0])
@@ -89,7 +91,9 @@ func (d *Manager) unreleased(b *loanbook.Book, lender int, row peers.Lists, x mo
 // starts with the loans that d.market has cancelled. Lenders run the same computation, so both
 // sides usually reduce the same loans.
 func (d *Manager) release(now int64, b *loanbook.Book) {
-	e, self, m := d.chain.Epoch(), d.chain.Position(), &d.market
+	e := d.chain.Epoch()
+	self := d.chain.Position()
+	m := &d.market
 	over, next := b.Borrowed(now), d.peers.Own().Seq+1
 	if self >= 0 {
 		over -= min(over, m.Need(self))

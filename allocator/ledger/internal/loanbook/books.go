@@ -72,7 +72,9 @@ func (s *Books) Adopt(e *model.Epoch, self int, proved bool) {
 	}
 	for _, b := range s.books {
 		if b.index >= len(books) || b.index < 0 || books[b.index] != b {
-			b.index, b.base, b.want = -1, 0, nil
+			b.index = -1
+			b.base = 0
+			b.want = nil
 			books = append(books, b)
 		}
 	}
@@ -117,7 +119,9 @@ func (s *Books) DropWithheld() {
 func (s *Books) Resume() {
 	s.withheld = false
 	for _, b := range s.books {
-		b.ceiling, b.withheld, b.changed = b.Kept(), 0, true
+		b.ceiling = b.Kept()
+		b.withheld = 0
+		b.changed = true
 	}
 }
 
@@ -161,7 +165,9 @@ func (s *Books) Restore(name string, ceiling allocator.Rate, f Fraction) {
 
 // Restart clears the books for a new incarnation. Only the demand stays.
 func (s *Books) Restart() {
-	s.books, s.tracked, s.withheld = s.Listed(), nil, false
+	s.books = s.Listed()
+	s.tracked = nil
+	s.withheld = false
 	s.bind(s.layouts...)
 	for _, b := range s.books {
 		*b = Book{Demand: b.Demand, name: b.name, granularity: b.granularity, index: b.index, base: b.base, limit: b.limit}

@@ -19,7 +19,9 @@ func (b *Book) Outstanding(now int64) allocator.Rate {
 	if b.outKnown && now < b.outUntil {
 		return b.outTotal
 	}
-	b.outTotal, b.outUntil, b.outKnown = 0, model.Forever, true
+	b.outTotal = 0
+	b.outUntil = model.Forever
+	b.outKnown = true
 	for j := range b.out {
 		if len(b.out[j]) > 0 {
 			b.outTotal += b.outTo(j, now)
@@ -107,7 +109,9 @@ func (b *Book) Lend(x Planned, seq, heard uint64, end int64) {
 		list = append(list, e)
 	} else {
 		renewed := &list[n]
-		renewed.seq, renewed.borrowerSeq, renewed.amount = e.seq, e.borrowerSeq, e.amount
+		renewed.seq = e.seq
+		renewed.borrowerSeq = e.borrowerSeq
+		renewed.amount = e.amount
 		//mutant:term-from-receipt drop
 		renewed.end = e.end
 	}

@@ -104,7 +104,9 @@ func distance(a, b allocator.Rate) allocator.Rate { return max(a, b) - min(a, b)
 
 // Publish records the ceiling and the loans that this node's newest row lists.
 func (b *Book) Publish(ceiling allocator.Rate, plan []Planned) {
-	b.loans, b.pubCeiling, b.releasedNow = b.loans[:0], ceiling, 0
+	b.loans = b.loans[:0]
+	b.pubCeiling = ceiling
+	b.releasedNow = 0
 	for _, x := range plan {
 		b.loans = append(b.loans, model.Loan{To: x.To, Amount: x.give})
 	}

@@ -9,7 +9,8 @@ import "slices"
 // Track adds b to the tracked books. Call it whenever b borrows, lends or requests a loan.
 func (s *Books) Track(b *Book) {
 	if !b.tracked {
-		b.tracked, s.tracked = true, append(s.tracked, b)
+		s.tracked = append(s.tracked, b)
+		b.tracked = true
 	}
 }
 

@@ -42,7 +42,9 @@ func New(cfg model.Config, inc uint64) *Table { return &Table{cfg: cfg, inc: inc
 // Restart begins incarnation inc. It keeps only each peer's highest known incarnation and the set
 // of distrusted peers.
 func (t *Table) Restart(inc uint64) {
-	t.inc, t.seq, t.log = inc, 0, publishLog{}
+	t.inc = inc
+	t.seq = 0
+	t.log = publishLog{}
 	for k := range t.peers {
 		t.peers[k] = peer{floor: t.peers[k].floor}
 	}
@@ -80,7 +82,8 @@ func (t *Table) Sent(h Heard) (at int64, ok bool) {
 func (t *Table) Lease(r *Row) (s loanbook.Lease, current bool) {
 	//mutant:same-incarnation set true
 	if r.Echo.Inc == t.inc {
-		s.Heard, current = r.Echo.Seq, true
+		s.Heard = r.Echo.Seq
+		current = true
 		if at, ok := t.log.at(s.Heard); ok {
 			s.Valid, s.End = true, t.cfg.TermEnd(at, r.Ballot.LoanTerm(r.Term))
 		}

@@ -95,8 +95,12 @@ func (l *Incarnation) Resume(now int64, m *Persisted) (carried bool) {
 // StartWithoutState starts an incarnation that has no persisted state. The peer table must already
 // hold the new incarnation number.
 func (l *Incarnation) StartWithoutState(now int64) {
-	l.highest, l.former, l.shortQuarantine = l.peers.Own().Inc, nil, false
-	l.superseded, l.proved, l.recovering = false, false, true
+	l.highest = l.peers.Own().Inc
+	l.former = nil
+	l.shortQuarantine = false
+	l.superseded = false
+	l.proved = false
+	l.recovering = true
 	l.quick = false
 	l.BeginQuarantine(now)
 }
@@ -138,7 +142,9 @@ func (l *Incarnation) Supersede(h peers.Heard) bool {
 	if !outdated && !own.Before(h) {
 		return false
 	}
-	l.superseded, l.stateOutdated, l.highest = true, l.stateOutdated || outdated, max(l.highest, h.Inc)
+	l.superseded = true
+	l.stateOutdated = l.stateOutdated || outdated
+	l.highest = max(l.highest, h.Inc)
 	return true
 }
 

@@ -20,7 +20,9 @@ func (l *Incarnation) TryProve(now int64) (witnesses model.Set, proved bool) {
 	if !alone && !l.needsNoWitness(now) && !l.enoughWitnesses(witnesses) {
 		return nil, false
 	}
-	l.proved, l.recovering, l.stateOutdated = true, false, false
+	l.proved = true
+	l.recovering = false
+	l.stateOutdated = false
 	return witnesses, true
 }
 

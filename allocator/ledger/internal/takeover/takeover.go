@@ -197,7 +197,9 @@ func (v *Voter) Control(now int64) {
 		return
 	}
 	if now >= v.formerEnd && (v.votesUnknown || v.formerTerm != v.cfg.Term) {
-		v.votesUnknown, v.formerTerm, v.unsaved = false, v.cfg.Term, true
+		v.votesUnknown = false
+		v.formerTerm = v.cfg.Term
+		v.unsaved = true
 	}
 	v.tenure.Tally(now)
 	v.tenure.TryBind(now)
