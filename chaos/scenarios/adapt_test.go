@@ -12,6 +12,7 @@ import (
 	"github.com/subak-io/subak/internal/admin/status"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/membership"
+	"github.com/subak-io/subak/internal/core/pace"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -277,7 +278,7 @@ func TestAScarceBudgetTakesTurnsAtTheLowerRate(t *testing.T) {
 	w.sendInTurn(2, w.each/10, 0, 1, 2)
 	before := len(w.passed)
 	w.sendInTurn(16, w.each/10, 0, 1, 2)
-	if len(w.passed)-before < 7 || len(w.passed)-before > 9 || !h.Budget("origin").Pace().Pooled {
+	if len(w.passed)-before < 7 || len(w.passed)-before > 9 || h.Budget("origin").Pace().Kind != pace.ScarcePooled {
 		t.Errorf("%d requests have passed in the time of 16", len(w.passed)-before)
 	}
 }

@@ -154,7 +154,7 @@ func (g *gauge) setPace(p pace.Pace) {
 	g.slow = nil
 	g.units = 0
 	g.due = 0
-	if p.Slow() {
+	if p.Kind.Slow() {
 		g.slow = enforce.NewEstimator(enforce.EstimatorConfig{Tick: p.Interval, SmoothTicks: pace.SlowWindow})
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 func TestTheTrafficOfASlowBudgetIsAveragedOverSeveralRequests(t *testing.T) {
 	doc := &epoch.Budget{Burst: enforce.DefaultBurst, Spec: allocator.Spec{Budget: allocator.Unit, Weights: []int64{1, 1, 1}}}
-	r, counts, pace := newRecent(1, 0), make([]enforce.Counts, 1), pace.Of(doc, time.Minute, 1)
+	r, counts, pace := newRecent(1, 0), make([]enforce.Counts, 1), pace.Of(doc, epoch.Size{Period: time.Minute}, 0)
 	for second := int64(1); second <= 120; second++ {
 		now := second * int64(time.Second)
 		counts[0].Refused = second / 4

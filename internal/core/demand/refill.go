@@ -52,11 +52,11 @@ func (m *Meter) readBucket(now int64, l *enforce.Limiter, k int, shortage bool) 
 	// Count the bucket as full a little early, because lending the rate to a peer takes a moment.
 	c, q := m.classes[k], l.Quota(now, k)
 	full := q.Cap > 0 && q.Tokens >= q.Cap-q.Cap/32
-	if !m.cfg.Pace.Refills && !c.claiming {
+	if !m.cfg.Pace.Kind.FollowsLevel() && !c.claiming {
 		full = full || q.Tokens >= m.cfg.Pace.Enough
 	}
 	c.stocked = false
-	if m.cfg.Pace.Refills && !m.cfg.Pace.HoldsPeriod && shortage && !c.claiming {
+	if m.cfg.Pace.Kind.FollowsLevel() && !m.cfg.Pace.Kind.HoldsPeriod() && shortage && !c.claiming {
 		full = full || q.Tokens >= enoughRequests*l.LargestCost()
 		c.stocked = q.Tokens >= stockedRequests*l.LargestCost()
 	}
@@ -82,7 +82,7 @@ func (m *Meter) refill(alloc *allocator.Allocator, pos int) {
 			m.first[k], m.second[k] = min(base, minRate), 0
 		case m.Eased, c.stocked:
 			m.first[k] = max(c.freshRate+c.freshRate/easedMargin, min(base, minRate))
-		case m.cfg.Pace.HoldsPeriod && base == 0 && k == 0: // at a rate of zero, the bucket could not keep tokens received from a peer
+		case m.cfg.Pace.Kind.HoldsPeriod() && base == 0 && k == 0: // at a rate of zero, the bucket could not keep tokens received from a peer
 			m.first[k] = max(m.first[k], minRate)
 		default:
 			m.first[k] = max(m.first[k], base)

@@ -3,7 +3,6 @@ package share
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
@@ -101,35 +100,22 @@ func (s *Set) Retire(now int64) {
 func (s *Set) Resized(present *epoch.Document) bool {
 	return slices.ContainsFunc(s.budgets, func(b *Budget) bool {
 		size := s.node.File.SizeOf(present, b.Doc)
-		cost, pace := s.sized(b.Doc, size)
-		return b.Doc.SpecWith(size).Mode != b.Spec.Mode || size.Adapt != b.Adapt || cost != b.shape.LargestCost || pace != b.Pace() || b.rewritten(s.node.File, present, s.node.Pos)
+		return b.Doc.SpecWith(size).Mode != b.Spec.Mode || size.Adapt != b.Adapt || pace.LargestCost(size) != b.shape.LargestCost ||
+			pace.Of(b.Doc, size, s.node.Tick) != b.Pace() || b.rewritten(s.node.File, present, s.node.Pos)
 	})
-}
-
-func (s *Set) sized(doc *epoch.Budget, size epoch.Size) (largestCost int64, p pace.Pace) {
-	largestCost = max(size.Largest, size.Typical, 1)
-	p = pace.Of(doc, size.Period, largestCost).WithTick(s.node.Tick)
-	if size.Typical > 0 {
-		p = p.WithRefill()
-	}
-	// A budget with per-node caps gets no shared bucket, because transferred tokens could exceed a
-	// class's cap at one node.
-	if size.SharedBucket && size.Period > time.Second && doc.Burst == enforce.DefaultBurst && doc.Spec.Caps == nil {
-		p = p.WithPeriodBucket()
-	}
-	return largestCost, p
 }
 
 func (s *Set) draftBudget(now int64, all *epoch.Document, index, pos int) (*Budget, error) {
 	doc, file := &all.Budgets[index], s.node.File
-	spec := doc.SpecWith(file.SizeOf(all, doc))
+	size := file.SizeOf(all, doc)
+	spec := doc.SpecWith(size)
 	alloc, err := allocator.New(spec)
 	if err != nil {
 		return nil, err
 	}
 	k, n := alloc.Classes(), alloc.Nodes()
 	b := &Budget{
-		Name: doc.Name, Index: index, InTurn: -1, Doc: doc, Spec: spec, Alloc: alloc, written: writtenOf(file, all, doc), Adapt: file.SizeOf(all, doc).Adapt,
+		Name: doc.Name, Index: index, InTurn: -1, Doc: doc, Spec: spec, Alloc: alloc, written: writtenOf(file, all, doc), Adapt: size.Adapt,
 		Target: make([]allocator.Rate, k*n), Total: make([]allocator.Rate, n),
 		static: make([]allocator.Rate, k), zero: make([]allocator.Rate, k*n),
 	}
@@ -138,15 +124,15 @@ func (s *Set) draftBudget(now int64, all *epoch.Document, index, pos int) (*Budg
 		lends[i] = class.Lend != 0
 		borrows[i] = class.Borrow != 0
 	}
-	cost, pace := s.sized(doc, file.SizeOf(all, doc))
+	p := pace.Of(doc, size, s.node.Tick)
 	b.shape = enforce.LimiterConfig{
-		Classes: k, Burst: pace.Burst, LargestCost: cost, Revocable: doc.Revocable,
+		Classes: k, Burst: p.Burst, LargestCost: pace.LargestCost(size), Revocable: doc.Revocable,
 		Lends: lends, Borrows: borrows, Shadow: doc.Shadow, CoarseClock: s.coarse, Tenants: tenants(file, all, doc, alloc, pos),
 		Fair: doc.FairConfigs(),
 	}
 	b.shapeLimits(Named(s.budgets, b.Name))
 	b.Meter = demand.New(demand.Config{
-		Section: index, Classes: k, Limit: doc.Spec.Budget, Tenants: b.shape.Tenants, Pace: pace, Tick: s.node.Tick, Wakeup: &s.Wakeup,
+		Section: index, Classes: k, Limit: doc.Spec.Budget, Tenants: b.shape.Tenants, Pace: p, Tick: s.node.Tick, Wakeup: &s.Wakeup,
 	}, now)
 	return b, b.shape.Validate()
 }

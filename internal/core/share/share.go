@@ -156,11 +156,11 @@ func (s *Set) Sample(now int64, leaving bool) (r Sampled) {
 	awake := s.Awake()
 	s.sleepers.Skip(now, s.node.Tick) // after Awake, because the woken budgets take this reading themselves
 	for _, b := range awake {
-		if b.Pace().HoldsPeriod {
+		if b.Pace().Kind.HoldsPeriod() {
 			r.Busy = s.stepShared(now, b) || r.Busy
 		}
 		jumped, busy := b.Read(now, b.Limiter, b.View.Pressures, pos >= 0 && b.Total[pos] < b.View.Ceilings[pos])
-		if !b.Pace().HoldsPeriod {
+		if !b.Pace().Kind.HoldsPeriod() {
 			r.Busy = s.stepBurst(now, b) || r.Busy
 		}
 		if b.Idle() {

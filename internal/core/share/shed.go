@@ -6,6 +6,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/base/wide"
+	"github.com/subak-io/subak/internal/core/pace"
 )
 
 // shed is a second allocation of a budget, for the lower rate that an overloaded origin can serve.
@@ -126,7 +127,7 @@ func (s *Set) allocateShed(b *Budget, ceilings []allocator.Rate, view *ledger.Vi
 // shedTurn gives the entire lowered rate of an overloaded origin to one node. It applies to a limit
 // so low that the nodes take turns to use it (turns.go).
 func (b *Budget) shedTurn() {
-	if b.shed.alloc != nil && b.Pace().Pooled {
+	if b.shed.alloc != nil && b.Pace().Kind == pace.ScarcePooled {
 		for i, target := range b.Target {
 			b.shed.target[i] = max(b.scaledDown(target), min(target, keepAlive))
 		}

@@ -12,7 +12,7 @@ const shortageParts = 16
 // findShortage returns the set of classes whose demand in the whole cluster exceeds their targets. Every
 // node computes the same set, so a quiet node knows of a flood that arrives elsewhere.
 func (b *Budget) findShortage(view *ledger.View) (classes uint64) {
-	if b.Pace().HoldsPeriod { // its demand is for stored tokens, and is not a rate of requests
+	if b.Pace().Kind.HoldsPeriod() { // its demand is for stored tokens, and is not a rate of requests
 		return 0
 	}
 	n := len(b.Total)

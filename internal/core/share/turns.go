@@ -8,6 +8,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/base/varint"
+	"github.com/subak-io/subak/internal/core/pace"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -103,7 +104,7 @@ func (s *Set) takeTurns(now int64, leaving bool) (changed bool) {
 	for i := range s.awake {
 		b := s.awake[(start+i)%len(s.awake)]
 		t := &b.turn
-		if b.Pace().Turn == 0 || s.node.Pos < 0 {
+		if !b.Pace().Kind.TakesTurns() || s.node.Pos < 0 {
 			*t = turn{}
 			continue
 		}
@@ -238,7 +239,7 @@ func (s *Set) joinQueue(now int64, t *turn) {
 // so low that the nodes take turns.
 func (b *Budget) poolForTurn() {
 	b.InTurn = -1
-	if !b.Pace().Pooled {
+	if b.Pace().Kind != pace.ScarcePooled {
 		return
 	}
 	// If no node is waiting for a turn, the targets stay almost unchanged: the node with the
@@ -264,7 +265,7 @@ func (b *Budget) poolForTurn() {
 // waitForTurn returns the expected wait until the node can admit its next request, or 0 if that
 // follows from its rate.
 func (b *Budget) waitForTurn() time.Duration {
-	if !b.Pace().Pooled {
+	if b.Pace().Kind != pace.ScarcePooled {
 		return 0
 	}
 	return b.Pace().Turn * time.Duration(1+b.turn.queue.ahead)

@@ -66,7 +66,7 @@ func (h *Host) bucketOf(budget string) (b hostBucket) {
 	x := h.Budget(budget)
 	_, b.size = x.Limiter.Savings().Level(h.Reading(), -1)
 	b.burst = x.Pace().Burst
-	if x.Pace().HoldsPeriod || b.size <= enforce.DeepRequests*x.LargestCost()*1e6 {
+	if x.Pace().Kind.HoldsPeriod() || b.size <= enforce.DeepRequests*x.LargestCost()*1e6 {
 		b.size = 0
 	}
 	return b
