@@ -71,7 +71,7 @@ func (d *domain) loadWaves(n *Node) time.Duration {
 	return added
 }
 
-// The figures in docs/reference/measurements.md are the output of this test.
+// The figures in docs/internals/benchmarks.md are the output of this test.
 func TestRuleClassCalmIsLocal_FewRequestsOfCalmDomainsWait(t *testing.T) {
 	t.Parallel()
 	const length = 10 * second

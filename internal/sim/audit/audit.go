@@ -5,7 +5,7 @@
 // once with each abuse strategy. The gain is the ratio of the attacker's throughput in the two
 // runs. Complete nodes decide the requests in virtual time (package engine). The frontends (HTTP
 // listeners and Envoy services) do not run, but their settings determine which properties of a
-// request a client can choose. docs/reference/audit.md describes the strategies.
+// request a client can choose. docs/guides/audit.md describes the strategies.
 //
 // # Files
 //

@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// The figures in docs/reference/measurements.md are the output of this test.
+// The figures in docs/internals/benchmarks.md are the output of this test.
 func TestCalmDomainsAcrossContinents(t *testing.T) {
 	defer rig.RaisePriority()()
 	c := startCDN(t, [nodes]string{})
