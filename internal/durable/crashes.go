@@ -21,6 +21,11 @@ import (
 //     pass on to those that missed it. If it becomes absent instead, they record a gap. That gap is
 //     recovered if the node reports again with its files. It was then only paused or cut off, or it
 //     has recorded the crash itself.
+//
+// The gap of a node that restarts with its disk begins up to 12 s before the crash, and ends at the
+// restart, but at most manifestLag after the crash. The peers' gap begins about 3 s before the
+// crash. It ends when the node returns without its files, or, if it stays away for cutOffMax, 10 s
+// after the crash.
 
 const (
 	crashPrefix = "crash-"

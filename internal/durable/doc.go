@@ -24,6 +24,21 @@
 // unreachable members raises the alarm "unreachable" instead. A process that ends without
 // the last two stages leaves a gap too, which raises the alarm only if all copies ended that way.
 //
+// # Which events raise the alarm
+//
+// Key counts have two copies, and all other kinds are on every node. holders.go has the rule, and
+// these are its results, with the time that the gap covers:
+//
+//	deploys, scaling, an old disk, SIGKILL after the handover   no gap
+//	a pause, a partition, holders that have not started yet     "unreachable", until they return
+//	one node crashes or loses its disk                          no alarm; its last moments
+//	all copies crash, or stop with a full disk                  from their last saves to the restart
+//	all copies lose their disks                                 all earlier time
+//	the manifest is lost, and no peer has tracked the holders   all earlier time
+//	nodes stop in turn, and the last one loses its disk         from the stop of the last but one
+//
+// docs/reference/guarantees.md lists the losses that cannot be detected.
+//
 // # Adding a new kind of stored state
 //
 //  1. Add a constant with its name to kind.go. The name is stored, so it can never change.

@@ -22,7 +22,8 @@ const (
 	manifestFormat = 1
 	// writtenFile is an empty file that tells a deleted manifest from the disk of an older release.
 	writtenFile = "manifest.written"
-	// manifestSpare is the least number of spaces that follow the manifest in its file.
+	// manifestSpare is the least number of spaces that follow the manifest in its file. They let the
+	// node overwrite the file in place on a full disk, unless the file system copies on write.
 	manifestSpare = 4096
 )
 
