@@ -14,6 +14,11 @@ import "time"
 // Only a refusal shows that the origin's limit still exists, and each such probe empties the bucket
 // and breaks a page or two. So the rate grows again only after headroomLasts, and the first step
 // with refusals restores the headroom.
+//
+// With a limit of 400/s before an origin that accepts 200/s and bursts of 50, about 95 % of the
+// pages beside a flood arrive whole, and about 90 % of the origin's rate is used. To simulate that,
+// run "go test -v -run PagesArrive ./chaos/adapt". A smaller bucket at the origin costs more of its
+// rate: 15 % if it holds 20 requests, and 40 % or more if it holds 10.
 
 const (
 	// The headroom shrinks evenly from headroomFirst to headroomLast. It starts large to refill the
