@@ -32,7 +32,7 @@
 // # Binary size
 //
 // This package links the entire node, including gossip, gRPC, Prometheus and the dashboard. That
-// adds about 25 MB on amd64, or 15 MB if the program has gRPC and Prometheus already. Code that is
+// adds about 35 MB on amd64, and less if the program has gRPC and Prometheus already. Code that is
 // only passed handles can import enforce, enforce/limit and httplimit, which need only the standard
 // library and add about 0.4 MB.
 //
