@@ -36,7 +36,7 @@ type Limits struct {
 	ConnectionsPerClient int
 	// Refusals is how many requests per second a Gate may refuse on one connection, after a burst,
 	// before its Server pauses reading from that connection. Trusted proxies are exempt. Default none.
-	// See docs/reference/floods.md.
+	// See docs/reference/connections.md.
 	Refusals float64
 	// HeaderTimeout is the time within which a TLS handshake, and then a request's
 	// head, must have arrived. Default 10 s.

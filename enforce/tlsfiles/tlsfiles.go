@@ -53,7 +53,7 @@ type Config struct {
 	// means 1.2.
 	MinVersion uint16
 	// Dir, if set, is a directory of certificates with their keys, from which one is chosen by the
-	// client's server name (SNI); see docs/reference/tls.md. CertFile then serves all other names.
+	// client's server name (SNI); see docs/reference/connections.md. CertFile then serves all other names.
 	// Without CertFile, their handshakes fail.
 	Dir string
 }

@@ -18,7 +18,7 @@ type Listener struct {
 	// See docs/reference/teams.md.
 	Auth *Auth `yaml:"auth,omitempty"`
 	// Steering routes requests by the backends' latency, load and capacity. Default off: routing by
-	// weight. See docs/reference/steering.md.
+	// weight. See docs/reference/backends.md.
 	Steering Steering `yaml:"steering,omitempty"`
 	// Sticky keeps each session on one backend while steering. Default none.
 	Sticky *Sticky `yaml:"sticky,omitempty"`
@@ -139,7 +139,7 @@ type TLS struct {
 	KeyFile string `yaml:"key_file"`
 	// Dir is a directory of certificates with their keys, chosen by the name that the client asks for
 	// (SNI) and reloaded as they change. cert_file serves all other names. Default empty: none. See
-	// docs/reference/tls.md.
+	// docs/reference/connections.md.
 	Dir string `yaml:"dir,omitempty"`
 	// ClientCAFile enables mutual TLS with these PEM certificate authorities. Default empty: no
 	// client certificates.
@@ -178,7 +178,7 @@ type Limits struct {
 	ConnectionsPerClient int `yaml:"connections_per_client,omitempty" default:"0"`
 	// Refusals is the rate of refused requests that one connection may get, after a burst.
 	// Beyond it, the node pauses reading from the connection. Trusted proxies are exempt. 1/s to 1M/s.
-	// Default none. See docs/reference/floods.md.
+	// Default none. See docs/reference/connections.md.
 	Refusals *Amount `yaml:"refusals,omitempty"`
 	// HeaderTimeout is how long a client may take to send its request headers. 100ms to 1h. Default
 	// 10s.

@@ -13,7 +13,20 @@
 // therefore have the same identity.
 //
 // The package reads no clock and draws no random numbers. Everything is safe for concurrent use.
-// docs/reference/clearance.md specifies the format.
+//
+// # Cookie format
+//
+//	subak_clearance=TOKEN                a grant, set by the listener with HttpOnly
+//	subak_proof=TOKEN.NONCE              a solved puzzle, set by the challenge's script
+//	subak_clearance_TAG=SEAL.TOKEN       the same two for a site, set with Domain
+//	subak_proof_TAG=SEAL.TOKEN.NONCE
+//
+// TOKEN is a [Token], SEAL a [Seal] and TAG the seal's first 4 bytes, all in lower-case hexadecimal.
+// NONCE is 4 bytes, such that the SHA-256 of the token's and the nonce's bytes begins with the number of
+// zero bits that the token demands.
+//
+// All cookies have Path=/, and the TTL as Max-Age. Over HTTPS they are Secure and SameSite=None, and
+// their names begin with __Host- or, for a site, __Secure-. Otherwise they are SameSite=Lax.
 package clearance
 
 import (

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// These cookies were computed from docs/reference/clearance.md by a separate program. Browsers store
+// These cookies were computed from the documented format by a separate program. Browsers store
 // such cookies, so they must stay valid.
 const (
 	goldenGrant   = "0100c2136b49d2001122334455667788e7a2389e225af850456df320bd79cc0e"

@@ -49,6 +49,7 @@ func isAddress(host string) bool {
 // in one domain, such as shop.example and *.shop.example, do not replace each other's cookies.
 const tagBytes = 4
 
+// tag returns the low 32 bits of SipHash-2-4 of the site's line, with a key of zeros, in big-endian order.
 func (s Site) tag() (tag [tagBytes]byte) {
 	binary.BigEndian.PutUint32(tag[:], uint32(siphash.Hash(0, 0, append(make([]byte, 0, lineMax), s.Line...))))
 	return tag

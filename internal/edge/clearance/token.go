@@ -19,8 +19,9 @@ import (
 //	version (1) | work (1) | key ID (2) | issued (4) | identity (8) | MAC (16)
 //
 // work is the number of zero bits that a solution must produce, and is 0 in a grant. The MAC is
-// SipHash-2-4-128 of the first 16 bytes, the client's network and the host. Browsers store tokens, so
-// this format must stay readable; a new one needs another version.
+// SipHash-2-4-128 of the first 16 bytes, the client's network as an IPv6 or IPv4-mapped address, and the
+// host in lower case. The version is 1, and issued is in Unix seconds. Browsers store tokens, so this
+// format must stay readable; a new one needs another version.
 type Token [32]byte
 
 const (
@@ -74,6 +75,8 @@ type Key struct {
 func NewKey(secret []byte) *Key { return NewSaltedKey(secret, nil) }
 
 // NewSaltedKey derives a key that only those can compute who know both the hash secret and the salt.
+// The key and its ID are the first 16 and the next 2 bytes of HKDF-SHA-256, with the info
+// "subak clearance". A node's salt is the gossip key, or empty until the cluster's first key rotation.
 func NewSaltedKey(secret, salt []byte) *Key {
 	b, _ := hkdf.Key(sha256.New, secret, salt, "subak clearance", 18) // fails only for a wrong length
 	return &Key{k0: binary.LittleEndian.Uint64(b), k1: binary.LittleEndian.Uint64(b[8:]), id: [2]byte(b[16:])}
