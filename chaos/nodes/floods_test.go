@@ -105,6 +105,8 @@ func TestAPausedFloodGetsWhatAnUnpausedOneGets(t *testing.T) {
 	one, hundred := floodClient{streams: 1, rate: 4 * limit}, floodClient{streams: 100, rate: 4 * limit}
 	few := floodClient{streams: 4, rate: 4 * limit} // one stream cannot use a key whose owner is a round trip away
 	second := floodClient{machine: 1, streams: 1, rate: 2 * limit}
+	// Beside early retries, one stream has no single result to compare with; see the next test.
+	steady := floodClient{machine: 1, streams: 100, rate: 2 * limit, paced: true}
 	for name, tc := range map[string]struct {
 		limit   string
 		clients []floodClient
@@ -114,7 +116,7 @@ func TestAPausedFloodGetsWhatAnUnpausedOneGets(t *testing.T) {
 		"budget, 100 streams":          {budget, []floodClient{hundred}, false},
 		"budget, one URL":              {budget, []floodClient{{streams: 1, rate: 4 * limit, sameURL: true}}, false},
 		"budget, two nodes":            {budget, []floodClient{one, second}, false},
-		"budget, one URL and new URLs": {budget, []floodClient{{streams: 1, rate: 4 * limit, sameURL: true}, second}, false},
+		"budget, one URL and new URLs": {budget, []floodClient{{streams: 1, rate: 4 * limit, sameURL: true}, steady}, false},
 		"budget, fixed rates":          {budget, []floodClient{{streams: 100, rate: limit * 3 / 2, paced: true}, {machine: 1, streams: 100, rate: limit * 3 / 4, paced: true}}, false},
 		"key with a window":            {key("window: fixed"), []floodClient{few}, false},
 		"key with a sliding window":    {key("window: sliding"), []floodClient{hundred}, false},
@@ -140,6 +142,25 @@ func TestAPausedFloodGetsWhatAnUnpausedOneGets(t *testing.T) {
 				if client.streams == 1 && got[i].refused > want[i].refused/10 {
 					t.Errorf("client %d was refused %.0f/s with pauses, and %.0f/s without", i, got[i].refused, want[i].refused)
 				}
+			}
+		})
+	}
+}
+
+// One central limiter would give a client with new URLs the whole limit. A cluster gives it all but the
+// base of the node with early retries. It gets that base too for as long as it is not flooded, because it
+// then fetches the tokens that early retries must leave.
+func TestNewURLsOnOneStreamGoBeforeEarlyRetriesAtAnotherNode(t *testing.T) {
+	const limit = 1000
+	clients := []floodClient{{streams: 1, rate: 4 * limit, sameURL: true}, {machine: 1, streams: 1, rate: 2 * limit}}
+	for _, limits := range []string{"{}", fmt.Sprintf("{refusals: %d/s}", limit/50)} {
+		t.Run(limits, func(t *testing.T) {
+			t.Parallel()
+			got := floodCluster(t, fmt.Sprintf("budgets: [{name: origin, limit: %d/s}]", limit), "budget: origin, limits: "+limits, clients)
+			t.Logf("admitted and refused per second: %.0f", got)
+			retries, fresh := got[0].admitted, got[1].admitted
+			if fresh < 0.6*limit || retries+fresh < 0.9*limit {
+				t.Errorf("new URLs got %.0f/s and early retries %.0f/s, want 60 %% of the limit for the first and 90 %% for both", fresh, retries)
 			}
 		})
 	}
