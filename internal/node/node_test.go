@@ -63,6 +63,7 @@ type setup struct {
 	seed                             string
 	limit                            int
 	existing                         bool
+	term                             string   // of a lease; "" means a second
 	roster                           []string // the nodes in the configuration; nil means a, b and c
 	watched                          string   // path of a configuration file that the node watches and reloads
 	baseline, bootstrapFile          string
@@ -95,7 +96,7 @@ func (s setup) yaml() string {
 	return fmt.Sprintf(`
 cluster: {name: %s, state: %s, data_dir: %q}
 node: {name: %s}
-gossip: {listen: %s, seeds: [%q], keys: [%q], profile: local, tick: 100ms, term: 1s}
+gossip: {listen: %s, seeds: [%q], keys: [%q], profile: local, tick: 100ms, term: %s}
 admin: {listen: "127.0.0.1:0"}
 nodes: [{name: %s, weight: 1}]
 budgets:
@@ -106,7 +107,7 @@ listeners:
   - {name: edge, listen: "127.0.0.1:0", %s check: {enabled: true}, default: {budget: origin, class: low},
      rules: [{match: {path: "/high*"}, budget: origin, class: high}]}
 %s`, def(s.cluster, "test"), st, s.dir, s.name, def(s.gossip, "127.0.0.1:0"), def(s.seed, "127.0.0.1:1"), def(s.key, testKey),
-		strings.Join(s.roster, ", weight: 1}, {name: "), s.limit, backends, s.more)
+		def(s.term, "1s"), strings.Join(s.roster, ", weight: 1}, {name: "), s.limit, backends, s.more)
 }
 
 // begin starts a node and waits until it listens.

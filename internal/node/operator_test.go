@@ -69,7 +69,8 @@ func TestAStartThatFailsNamesTheFieldAndTheFix(t *testing.T) {
 
 func TestTheLogSaysWhenReadinessChangesAndWhy(t *testing.T) {
 	t.Parallel()
-	a := begin(t, setup{name: "a", dir: t.TempDir()})
+	// The quarantine lasts a term. A short one could end before a busy machine runs the first tick.
+	a := begin(t, setup{name: "a", dir: t.TempDir(), term: "1m"})
 	eventually(t, "the log says why the node is not ready", func() bool {
 		return strings.Contains(a.logged.String(), `msg=readiness ready=false reason="quarantine after the start`)
 	})

@@ -21,7 +21,7 @@ func TestRotatingTheGossipKeyEndsTheClearancesOfItsHolders(t *testing.T) {
 		return nodes + fmt.Sprintf("gossip: {keys: [\"%s\"]}\n", strings.Join(keys, `", "`)) + r.listener(rolloutClears) + limits
 	}
 	r.Config, outside.Config = withKeys(rolloutListed, r.Key), withKeys("nodes: [{name: stray}]\n", r.Key)
-	nodes := r.Start(fleet.Options{Disk: true, Flags: []string{"--bootstrap"}, Binary: releasedBinary(t, "fb2bc646")}, "ams", "fra", "sin")
+	nodes := r.Start(fleet.Options{Disk: true, Flags: []string{"--bootstrap"}, Binary: fleet.Released(t, "fb2bc646")}, "ams", "fra", "sin")
 	stray := outside.Node("stray").Start(fleet.Options{Flags: []string{"--bootstrap", "--cluster-single"}})
 	awaitGuestNodes(t, r.Fleet)
 	clearedAt := func(n *fleet.Node) guest { return newGuest(t, "shop.example").loggedIn(r.Fleet, "http://"+n.Listener) }

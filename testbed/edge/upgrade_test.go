@@ -4,8 +4,6 @@ package edge
 
 import (
 	"fmt"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -19,19 +17,7 @@ func rolloutOldLimit() string {
 }
 
 // rolloutV040 returns the binary of the last release without classes.
-func rolloutV040(t *testing.T) string { return releasedBinary(t, "2fa0ad53") }
-
-func releasedBinary(t *testing.T, commit string) string {
-	dirs, err := exec.Command("../../scripts/released.sh").Output()
-	must(t, err)
-	for dir := range strings.FieldsSeq(string(dirs)) {
-		if strings.HasPrefix(filepath.Base(dir), commit) {
-			return filepath.Join(dir, "subak")
-		}
-	}
-	t.Fatalf("%s is not among %s", commit, dirs)
-	return ""
-}
+func rolloutV040(t *testing.T) string { return fleet.Released(t, "2fa0ad53") }
 
 // awaitVersion waits until an epoch after the given version is in force at all nodes, and returns its version.
 func (r *rollout) awaitVersion(after uint64) (version uint64) {

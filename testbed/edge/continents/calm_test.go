@@ -4,13 +4,13 @@ package continents
 
 import (
 	"net/http"
-	"os"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 // The figures in docs/internals/benchmarks.md are the output of this test.
@@ -25,12 +25,9 @@ func TestCalmDomainsAcrossContinents(t *testing.T) {
 	t.Run("a full link stays local", c.fullLinkStaysLocal)
 }
 
-// SUBAK_EARLIER_BINARY names a release that has classes, but decides them only at the owner.
+// v0.5.0 has classes, but decides them only at the owner.
 func TestAFloodKeepsItsCapBesideAnEarlierRelease(t *testing.T) {
-	earlier := os.Getenv("SUBAK_EARLIER_BINARY")
-	if earlier == "" {
-		t.Skip("SUBAK_EARLIER_BINARY is not set")
-	}
+	earlier := fleet.Released(t, "fb2bc646")
 	defer rig.RaisePriority()()
 	c := startCDN(t, [nodes]string{1: earlier, 3: earlier})
 	t.Run("an idle node challenges", c.idleNodeChallenges)
