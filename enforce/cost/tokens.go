@@ -92,6 +92,12 @@ func (m *Meter) unserved(sent, complete bool) (is, outage bool) {
 }
 
 // estimateUsage estimates the tokens of a response that did not report its complete usage.
+//
+// Counts that the response has stated are kept. Anthropic states the prompt and its cached part at
+// the start of a stream, but OpenAI only at the end, so a cancelled OpenAI stream pays for the
+// estimated prompt as uncached input. The output of a cancelled stream is the highest of the text
+// received, the tenant's typical output, defaultOutput and hiddenOutput. Only received text can
+// exceed the request's max_tokens.
 func (m *Meter) estimateUsage(e Ending, complete bool) llm.Tally {
 	req := billstate.CallOf(&m.bill.tickets).Request
 	if req == nil {

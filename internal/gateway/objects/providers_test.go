@@ -6,7 +6,7 @@ import (
 )
 
 // The requests and responses in this file follow the types of the SDK releases that
-// docs/reference/isolation.md names.
+// docs/reference/teams.md names.
 
 const (
 	interaction = "POST /v1beta/interactions "

@@ -155,7 +155,8 @@ func (c *Call) addDelegate(list *pricing.List, d *llm.Delegate) {
 	}
 }
 
-// addFees adds what providers charge for each request or tool, on top of the tokens.
+// addFees adds what providers charge for each request or tool, on top of the tokens. Gemini's
+// searches count once for each prompt, unless the model's entry bills them per query.
 func (c *Call) addFees(req *llm.Request, u *llm.Usage) {
 	t := &c.Tokens
 	if c.Price.Charges(pricing.Requests) {

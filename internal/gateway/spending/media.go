@@ -104,7 +104,8 @@ func coversResolution(p *pricing.Price, resolution string) bool {
 }
 
 // unitsOf returns the amount that a call shows in the unit of its price, and a guess for the case
-// that it shows none.
+// that it shows none. A transcription states its duration only in a JSON response, so the guess comes
+// from the size of the upload. Speech that is priced by the second is guessed from its text.
 func unitsOf(p *pricing.Price, req *llm.Request, u *llm.Usage) (stated, guessed int64) {
 	m := &req.Media
 	count, characters := max(m.Count, 1), cmp.Or(m.Characters, req.Prompt*llm.LettersPerToken)
