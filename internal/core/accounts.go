@@ -42,6 +42,7 @@ type Usage struct {
 type Accounts struct {
 	node       *local.Node
 	shares     *share.Set
+	builder    *share.Builder
 	credits    *classCredits
 	tenants    *tenants.Tracker
 	allowances *allowance.Tracker
@@ -49,8 +50,8 @@ type Accounts struct {
 	onCalendar func(calendar.Calendar) // may be nil
 }
 
-func newAccounts(cfg *Config, node *local.Node, shares *share.Set, chunks *chunked.Transport) *Accounts {
-	a, u := &Accounts{node: node, shares: shares, onCalendar: cfg.Usage.Calendar}, cfg.Usage
+func newAccounts(cfg *Config, node *local.Node, shares share.Components, chunks *chunked.Transport) *Accounts {
+	a, u := &Accounts{node: node, shares: shares.Set, builder: shares.Builder, onCalendar: cfg.Usage.Calendar}, cfg.Usage
 	a.tenants = tenants.New(a.node, a.shares, u.Record)
 	a.allowances = allowance.New(allowance.Config{
 		Self: cfg.Self, Root: a.node.Epoch.Root, Incarnation: a.node.Ledger.Incarnation,
@@ -69,12 +70,12 @@ func newAccounts(cfg *Config, node *local.Node, shares *share.Set, chunks *chunk
 			a.node.CountDrop("allowances-malformed")
 		}
 	})
-	a.credits = newClassCredits(a.node, a.shares)
+	a.credits = newClassCredits(a.node)
 	a.node.Attach(ledger.TagCredits, a.credits.appendPart)
 	a.node.Attach(ledger.TagTenants, a.tenants.AppendPart)
-	a.node.Attach(ledger.TagTraffic, a.shares.AppendTraffic)
-	a.node.Attach(ledger.TagTurns, a.shares.AppendTurns)
-	a.node.Attach(ledger.TagBuckets, a.shares.AppendBuckets)
+	a.node.Attach(ledger.TagTraffic, shares.Traffic.AppendPart)
+	a.node.Attach(ledger.TagTurns, shares.Turns.AppendPart)
+	a.node.Attach(ledger.TagBuckets, shares.Sizing.AppendPart)
 	a.node.Attach(ledger.TagWindows, a.allowances.AppendPart)
 	return a
 }
@@ -87,7 +88,7 @@ func (a *Accounts) replaceBudgets(now int64, doc *epoch.Document, budgets []*Bud
 	a.allowances.SetCalendar(days)
 	a.notifyCalendar()
 	a.credits.replace(now, budgets)
-	a.shares.Replace(now, budgets)
+	a.builder.Replace(now, budgets)
 	a.tenants.Replace(now)
 	var limited []allowance.Budget
 	for _, b := range budgets {

@@ -19,7 +19,7 @@ import (
 // This file lowers the limit of each budget with adapt to the rate that its origin can serve. Every
 // tick, for each such budget:
 //
-//	responses seen by the frontends, and peers' reports -> package adapt -> a factor -> [share.Set.Adapt]
+//	responses seen by the frontends, and peers' reports -> package adapt -> a factor -> [share.Budget.SetFactor]
 //
 // The factor can only lower a share, so the bound on admissions does not depend on it. The state of
 // an origin is keyed by budget name, and so survives config epochs. A node that has just started
@@ -120,7 +120,7 @@ func (s *AdaptiveBudgets) newBudget(now int64, b *share.Budget) *adaptiveBudget 
 	return o
 }
 
-// tick updates the factor of each adaptive budget. It must be called before [share.Set.Settle].
+// tick updates the factor of each adaptive budget. It must be called before [share.Planner.Settle].
 func (s *AdaptiveBudgets) tick(now int64) {
 	for _, o := range s.budgets {
 		o.budget.Limiter.Origin().Tally(now)
@@ -166,7 +166,7 @@ func (o *adaptiveBudget) busiestClass() (busiest int) {
 
 func (s *AdaptiveBudgets) enforce(o *adaptiveBudget, state adapt.State) {
 	o.state = state
-	s.shares.Adapt(o.budget, max(state.Factor, o.budget.Adapt.MinPPM), state.Until)
+	o.budget.SetFactor(max(state.Factor, o.budget.Adapt.MinPPM), state.Until)
 }
 
 // busy reports whether any budget has measurements of its origin that must be gossiped to all peers

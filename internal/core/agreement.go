@@ -22,21 +22,22 @@ import (
 type agreementTracker struct {
 	node      *local.Node
 	shares    *share.Set
+	planner   *share.Planner
 	histories []rowHistory     // by NodeID
 	content   []allocator.Rate // scratch buffer for hashing
 	digest    uint32
-	digestAt  uint64 // shares.ViewChanges when digest was computed
+	digestAt  uint64 // planner.ViewChanges when digest was computed
 }
 
 // newAgreementTracker returns a tracker with an empty history.
-func newAgreementTracker(node *local.Node, shares *share.Set) *agreementTracker {
-	return &agreementTracker{node: node, shares: shares}
+func newAgreementTracker(node *local.Node, shares *share.Set, planner *share.Planner) *agreementTracker {
+	return &agreementTracker{node: node, shares: shares, planner: planner}
 }
 
 // currentDigest returns a hash of this node's allocation inputs: the peers' newest gossip rows, and
 // the row that this node is about to send.
 func (a *agreementTracker) currentDigest() uint32 {
-	if at := a.shares.ViewChanges(); at != a.digestAt {
+	if at := a.planner.ViewChanges(); at != a.digestAt {
 		a.digest, a.digestAt = a.sumViews(), at
 	}
 	return a.digest

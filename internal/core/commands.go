@@ -49,16 +49,16 @@ func (c *Core) Freeze(now int64, wallMillis uint64, on bool) {
 }
 
 // Stow removes and returns the unspent tokens of shared buckets, for use after a restart (see
-// [share.Set.Stow]). Call it after the frontends are closed, and before Leave, because a bucket
+// [share.Exchange.Stow]). Call it after the frontends are closed, and before Leave, because a bucket
 // whose rate falls to zero loses its tokens.
-func (c *Core) Stow(now int64) Stowed { return c.shares.Stow(now) }
+func (c *Core) Stow(now int64) Stowed { return c.shares.Exchange.Stow(now) }
 
 // Leave makes the node publish zero demand, which releases all borrowed capacity. If takeover is
 // configured, Leave also starts handing the node's base share over to its peers.
 func (c *Core) Leave(now int64, wallMillis uint64) {
 	c.leaving = true
 	c.node.Ledger.Leave()
-	c.shares.MarkAll()
+	c.shares.Set.MarkAll()
 	c.timing.sample(now, true)
 	c.node.Urgent = true
 	c.pass(now, wallMillis, true)
@@ -70,7 +70,7 @@ func (c *Core) SetFile(now int64, file epoch.File) error {
 	before := c.node.File
 	c.changes.FileChanged()
 	c.node.File = file
-	if !c.shares.Resized(c.changes.Document()) {
+	if !c.shares.Builder.Resized(c.changes.Document()) {
 		return nil
 	}
 	install, err := c.prepare(now, c.changes.Record(c.node.Epoch.ID))

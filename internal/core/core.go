@@ -97,7 +97,7 @@ type Config struct {
 type Core struct {
 	cfg       Config
 	node      *local.Node
-	shares    *share.Set
+	shares    share.Components
 	quotas    *quotaGuard
 	agreement *agreementTracker
 	steering  *steering.Set
@@ -148,19 +148,19 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	c.rememberActive(dir)
 	c.quotas = newQuotaGuard(node, source, now+cfg.DelegatedBefore.Nanoseconds())
 	c.shares = share.New(node, cfg.CoarseClock, source, c.quotas)
-	c.shares.Wakeup.Wake = cfg.Wake
+	c.shares.Sampler.Wakeup.Wake = cfg.Wake
 	if cfg.Delegates || cfg.DelegatedBefore > 0 || cfg.Baseline != "" {
-		c.shares.SizeByRate(now)
+		c.shares.Sizing.SizeByRate(now)
 	}
-	c.agreement = newAgreementTracker(node, c.shares)
-	c.steering = steering.New(node, c.shares)
-	c.adapting = newAdaptiveBudgets(node, c.shares, func(id ledger.EpochID) *epoch.Record { return c.changes.Record(id) })
+	c.agreement = newAgreementTracker(node, c.shares.Set, c.shares.Planner)
+	c.steering = steering.New(node, c.shares.Set)
+	c.adapting = newAdaptiveBudgets(node, c.shares.Set, func(id ledger.EpochID) *epoch.Record { return c.changes.Record(id) })
 	c.rows = rows.New(node, out, c.lineage)
 	c.chunks = chunked.New(c.rows.SendChunk)
-	c.shares.SendMessage = func(to string, note []byte) { c.chunks.SendNow(to, chunked.SharedBucket, note) }
-	c.chunks.Handle(chunked.SharedBucket, c.shares.ReceiveMessage)
+	c.shares.Exchange.SendMessage = func(to string, note []byte) { c.chunks.SendNow(to, chunked.SharedBucket, note) }
+	c.chunks.Handle(chunked.SharedBucket, c.shares.Exchange.ReceiveMessage)
 	c.accounts = newAccounts(&c.cfg, node, c.shares, c.chunks)
-	c.timing = timing{node: node, shares: c.shares, rows: c.rows, gapMin: cfg.GapMin, tickDue: cfg.FirstTick}
+	c.timing = timing{node: node, shares: c.shares.Set, sampler: c.shares.Sampler, rows: c.rows, gapMin: cfg.GapMin, tickDue: cfg.FirstTick}
 	c.disk = local.NewDisk(node, out.Save)
 	c.identity = local.NewIdentity(node, cfg.NewIncarnation)
 	c.changes = change.New(node, c.lineage, c.disk, c.rows, c.prepare)
@@ -168,12 +168,12 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 		Weight: cfg.Weight, EpsPPM: cfg.EpsPPM, Guard: cfg.Guard, MayLeave: c.accounts.allowances.MayBeRemoved, SavesFail: c.disk.Failing,
 	})
 
-	budgets, err := c.shares.Draft(now, rec)
+	budgets, err := c.shares.Builder.Draft(now, rec)
 	if err != nil {
 		return nil, err
 	}
 	if cfg.Stored != nil && cfg.Stored.Incarnation == cfg.Stowed.Incarnation {
-		c.shares.Unstow(budgets, cfg.Stowed)
+		c.shares.Exchange.Unstow(budgets, cfg.Stowed)
 	}
 	if cfg.Stored != nil {
 		c.timing.listenEnd = now + 2*cfg.Tick.Nanoseconds()
@@ -204,7 +204,7 @@ func (c *Core) replaceBudgets(now int64, rec *epoch.Record, budgets []*Budget) {
 // prepare implements [change.Prepare]: it drafts the budgets of the epoch rec, and returns a
 // function that puts them in force.
 func (c *Core) prepare(now int64, rec *epoch.Record) (install func(), err error) {
-	budgets, err := c.shares.Draft(now, rec)
+	budgets, err := c.shares.Builder.Draft(now, rec)
 	return func() {
 		c.members.Adopted(now)
 		c.replaceBudgets(now, rec, budgets)

@@ -40,7 +40,6 @@ const (
 // classCredits holds this node's copy of the credit balances of all classes.
 type classCredits struct {
 	node      *local.Node
-	shares    *share.Set
 	accounts  []creditAccount
 	countedAt int64
 	// initialized means that the node may publish its balances. A node that has just started must
@@ -55,8 +54,8 @@ type creditAccount struct {
 }
 
 // newClassCredits returns a tracker without budgets.
-func newClassCredits(node *local.Node, shares *share.Set) *classCredits {
-	return &classCredits{node: node, shares: shares}
+func newClassCredits(node *local.Node) *classCredits {
+	return &classCredits{node: node}
 }
 
 // replace switches to the budgets of a new epoch. A class keeps its balance if its name and its
@@ -174,7 +173,7 @@ func (b *classCredits) apply() {
 		for k, balance := range a.balances {
 			rates[k] = scaleSigned(a.budget.Doc.Spec.Budget, balance.Truncate(creditGrain), repayTicks*b.node.Tick)
 		}
-		b.shares.SetCredits(a.budget, rates)
+		a.budget.SetCredits(rates)
 	}
 }
 

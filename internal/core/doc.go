@@ -10,7 +10,7 @@
 // row: its demand and its loans. [Core.Turn] in order.go runs the steps below. Start there; it
 // gives the reason for the position of each step.
 //
-//	measure each class's demand    package demand, called by Sample in share/share.go
+//	measure each class's demand    package demand, called by Sample in share/sample.go
 //	turn demand into targets       allocate in share/target.go, with package allocator
 //	turn targets into loans        trade in share/target.go, which calls Ledger.Settle
 //	program the limiters           share/install.go, into package enforce
@@ -25,8 +25,8 @@
 // There is no request for a loan. Every node runs the same allocator on the demand in the rows, and
 // so computes the same targets. Borrowing has two levels:
 //
-//   - Between classes, in the allocator: Set.allocate in share/target.go gives a class a target
-//     above its reserve if other classes leave theirs unused.
+//   - Between classes, in the allocator: Planner.allocate in share/target.go gives a class a
+//     target above its reserve if other classes leave theirs unused.
 //   - Between nodes, in the ledger: the targets of a node's classes are added up. A node whose
 //     total is below its base lends the difference in its next row, to nodes whose totals are above
 //     their bases.

@@ -12,7 +12,7 @@ import (
 )
 
 // Budgets returns the budgets in the epoch's order.
-func (c *Core) Budgets() []*Budget { return c.shares.Budgets() }
+func (c *Core) Budgets() []*Budget { return c.shares.Set.Budgets() }
 
 // Epoch returns the config epoch that the core works under.
 func (c *Core) Epoch() *ledger.Epoch { return c.node.Epoch }
@@ -32,9 +32,9 @@ func (c *Core) NodeName(id ledger.NodeID) string { return c.node.Dir.Name(id) }
 // Ledger returns the core's ledger, which is never replaced. Callers must only read it.
 func (c *Core) Ledger() *ledger.Ledger { return c.node.Ledger }
 
-// PeerTraffic calls [share.Set.PeerTraffic].
+// PeerTraffic calls [share.Traffic.OfPeer].
 func (c *Core) PeerTraffic(id ledger.NodeID, b *Budget, class int) (demand.Traffic, bool) {
-	return c.shares.PeerTraffic(id, b, class)
+	return c.shares.Traffic.OfPeer(id, b, class)
 }
 
 // Accounts returns the node's accounting of tenants, credits and allowances.
@@ -89,7 +89,7 @@ func (c *Core) SupersededBy(id ledger.EpochID) (change.Superseded, bool) {
 	return c.changes.SupersededBy(id)
 }
 
-// Explain calls [share.Set.Explain].
+// Explain calls [share.Planner.Explain].
 func (c *Core) Explain(now int64, b *Budget, class, position int) (share.Explanation, error) {
-	return c.shares.Explain(now, b, class, position, c.Frozen())
+	return c.shares.Planner.Explain(now, b, class, position, c.Frozen())
 }

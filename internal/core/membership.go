@@ -23,7 +23,7 @@ func (c *Core) endExpiredIncarnation(now int64) {
 		return
 	}
 	c.members.Expired(now)
-	c.shares.InstallAll(now)
+	c.shares.Installer.InstallAll(now)
 	c.node.Urgent = true
 }
 
@@ -45,7 +45,7 @@ func (c *Core) Withdraw(now int64) membership.Departure {
 func (c *Core) StandAside(now int64, aside bool) {
 	if c.node.Aside != aside {
 		c.node.Aside = aside
-		c.shares.InstallAll(now)
+		c.shares.Installer.InstallAll(now)
 	}
 }
 
@@ -66,7 +66,7 @@ func (c *Core) Names() int { return c.node.Dir.Len() }
 // Retire stops the limiters and closes the allowances of a core that is being replaced. It saves
 // the allowances, so call it before creating the new core.
 func (c *Core) Retire(now int64) {
-	c.shares.Retire(now)
+	c.shares.Builder.Retire(now)
 	c.accounts.allowances.Retire()
 }
 

@@ -27,10 +27,10 @@ func (c *Core) pass(now int64, wallMillis uint64, tick bool) (wake int64) {
 	//     clock again, saving to disk, and merging rows that were delayed for Envoy quotas. All of
 	//     these are inputs of step 3.
 	if tick {
-		c.shares.Tick(now)
+		c.shares.Set.Tick(now)
 		c.changes.Tick(now)
 		if c.members.Tick(now) {
-			c.shares.MarkAwake()
+			c.shares.Set.MarkAwake()
 		}
 		c.clocks.check(now)
 		c.disk.Retry(now)
@@ -38,7 +38,7 @@ func (c *Core) pass(now int64, wallMillis uint64, tick bool) (wake int64) {
 		c.adapting.tick(now)                        // the rate that each origin can serve is an input of step 4
 		c.accounts.tick(now, wallMillis, c.leaving) // the demand curves of tenants are an input of step 4
 	}
-	c.quotas.advance(now, c.shares, c.merge)
+	c.quotas.advance(now, c.shares.Set, c.merge)
 
 	//   3. Update the ledger's control state: the peers' confirmation of this node's start, the
 	//     restart quarantine, takeover votes and epoch activation. That state determines the node's
@@ -49,13 +49,13 @@ func (c *Core) pass(now int64, wallMillis uint64, tick bool) (wake int64) {
 
 	//   4. Turn demand into target rates, and targets into loans. If the loans change enough, a
 	//     gossip row is due immediately.
-	c.shares.Settle(now)
+	c.shares.Planner.Settle(now)
 
 	due, wake := c.timing.rowDue(now, tick, c.hasReports())
 	if due {
 		c.publish(now, wallMillis)
 	} else {
-		c.shares.Install(now) // no row is sent, so only update the limiters (step 7)
+		c.shares.Installer.Install(now) // no row is sent, so only update the limiters (step 7)
 	}
 	return max(min(wake, c.node.Ledger.NextEvent(now)), now+1)
 }
@@ -78,13 +78,13 @@ func (c *Core) publish(now int64, wallMillis uint64) {
 	row := led.Publish(now, wallMillis/uint64(c.cfg.Tick.Milliseconds()))
 	quiet := led.Quiet()
 	if !quiet {
-		c.shares.MarkLent(row)
+		c.shares.Set.MarkLent(row)
 	}
 
 	//   7. Lower the limiters before a peer can use the capacity that the row gives away (rule
 	//     "lower-first").
 	//mutant:lower-first early
-	c.shares.Install(now)
+	c.shares.Installer.Install(now)
 	if row == nil {
 		return // a later incarnation of this node exists
 	}

@@ -51,7 +51,7 @@ func (c *Core) ReceiveState(now int64, from string, blob []byte) {
 // merge passes a peer's row to the ledger and, if the ledger accepts it, to each component that
 // reads rows.
 func (c *Core) merge(now int64, row *ledger.Row, packet []byte) {
-	if c.members.Ignores(row) || c.quotas.shouldDelay(now, row, packet, c.shares) {
+	if c.members.Ignores(row) || c.quotas.shouldDelay(now, row, packet, c.shares.Set) {
 		return
 	}
 	underWay := c.node.Ledger.Active() != c.node.Epoch.ID
@@ -69,7 +69,7 @@ func (c *Core) merge(now int64, row *ledger.Row, packet []byte) {
 	before := c.node.Ledger.PeerRow(row.Node)
 	switch outcome := c.node.Ledger.Merge(now, row); outcome {
 	case ledger.Applied:
-		c.shares.MarkRow(before, row)
+		c.shares.Set.MarkRow(before, row)
 		c.rows.Keep(now, row, packet)
 		c.agreement.merge(now, row)
 		c.accounts.merge(now, row)
@@ -98,7 +98,7 @@ func (c *Core) merge(now int64, row *ledger.Row, packet []byte) {
 func (c *Core) overtaken(now int64) {
 	if !c.Duplicate().Yielded {
 		c.identity.Overtaken(now)
-		c.shares.InstallAll(now) // this incarnation may not use its base any more
+		c.shares.Installer.InstallAll(now) // this incarnation may not use its base any more
 	}
 }
 

@@ -89,7 +89,7 @@ func (s *scenario) step() []byte {
 		return done
 	})
 	for i, b := range s.boxes {
-		b.core.shares.NeverSleep = s.neverSleep
+		b.core.shares.Sampler.NeverSleep = s.neverSleep
 		if s.now >= s.pausedTo[i] {
 			s.note(b.core.Turn(s.now, uint64(s.now/1e6), b.received))
 			b.received = false
@@ -171,8 +171,8 @@ func (s *scenario) event(b *testNode) {
 	case 17:
 		s.note(budget().Limiter.Carvable(s.now, 0, "proxy", s.now+int64(time.Second)))
 	case 18:
-		b.core.shares.Shed(budget(), 60*allocator.Unit)
-		s.later(3*time.Second, func() { b.core.shares.Shed(budget(), 0) })
+		budget().Shed(60 * allocator.Unit)
+		s.later(3*time.Second, func() { budget().Shed(0) })
 	case 19, 20:
 		e, err := b.core.Explain(s.now, budget(), 0, 0)
 		s.note(e, err)
@@ -264,7 +264,7 @@ func TestAFloodCausesNoWorkForAThousandIdleBudgets(t *testing.T) {
 		}
 		run(5 * time.Second)
 		for _, b := range p.boxes {
-			if n := len(b.core.shares.Awake()); n != 2 || b.core.Ledger().Quiet() {
+			if n := len(b.core.shares.Set.Awake()); n != 2 || b.core.Ledger().Quiet() {
 				t.Fatalf("%s: %d of %d budgets are awake, want the first and the flooded one, which has loans", b.name(), n, budgets)
 			}
 			// Measuring, allocating or programming a sleeping budget now panics. A reading would find the

@@ -24,10 +24,11 @@ const (
 
 // timing decides when the node measures its demand and when it sends a gossip row.
 type timing struct {
-	node   *local.Node
-	shares *share.Set
-	rows   *rows.Exchange
-	gapMin time.Duration
+	node    *local.Node
+	shares  *share.Set
+	sampler *share.Sampler
+	rows    *rows.Exchange
+	gapMin  time.Duration
 
 	stage    epochStage      // as of the last iteration of the control loop
 	standing ledger.Standing // as of the last iteration of the control loop
@@ -48,16 +49,16 @@ func (t *timing) takeTick(now int64) bool {
 }
 
 func (t *timing) sampleIfDue(now int64, tick, leaving bool) (jumped bool) {
-	if t.shares.Wakeup.Triggered() || now >= t.sampleDue || tick && t.sampleGap(now) > sampleEvery { // an idle node samples at the tick, to save a wake-up
+	if t.sampler.Wakeup.Triggered() || now >= t.sampleDue || tick && t.sampleGap(now) > sampleEvery { // an idle node samples at the tick, to save a wake-up
 		jumped = t.sample(now, leaving)
 		t.sampleDue = now + t.sampleGap(now)
-		t.shares.Wakeup.Arm(t.sampleGap(now) > sampleEvery)
+		t.sampler.Wakeup.Arm(t.sampleGap(now) > sampleEvery)
 	}
 	return jumped
 }
 
 func (t *timing) sample(now int64, leaving bool) (jumped bool) {
-	s := t.shares.Sample(now, leaving)
+	s := t.sampler.Sample(now, leaving)
 	if s.Busy {
 		t.busyAt = now
 	}

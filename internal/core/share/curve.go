@@ -54,11 +54,10 @@ func (d *Division) OverCap(position int) float64 {
 }
 
 // SetCurve replaces a node's demand curve in class k. It retains c.
-func (s *Set) SetCurve(b *Budget, k, position int, c Curve) {
+func (b *Budget) SetCurve(k, position int, c Curve) {
 	if d := b.Divisions[k]; !slices.Equal(d.Curves[position], c) {
 		d.Curves[position] = c
-		b.due = true
-		s.Mark(b.Index)
+		b.invalidate()
 	}
 }
 
@@ -95,13 +94,12 @@ func (c Curve) at(level allocator.Rate) (sum allocator.Rate) {
 // divideByTenants moves target rate between nodes in b.Target, so that the tenants of each class
 // with fair sharing get equal treatment at all nodes. Each class's total and headroom, and its
 // floors and caps at each node, are preserved.
-func (s *Set) divideByTenants(b *Budget, demand []allocator.Rate) {
+func (b *Budget) divideByTenants(demand, repeats []allocator.Rate) {
 	if len(b.Divisions) == 0 {
 		return
 	}
 	n := len(b.Total)
 	spec := &b.Doc.Spec
-	repeats := s.secondDemand(b, 0)
 	for k, d := range b.Divisions {
 		if d == nil {
 			continue

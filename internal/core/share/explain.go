@@ -24,20 +24,20 @@ type Explanation struct {
 }
 
 // Explain refreshes the view and says how a class at a roster position got its target.
-func (s *Set) Explain(now int64, b *Budget, class, position int, frozen bool) (Explanation, error) {
-	s.wake(b)
-	s.refreshView(now, b)
-	view := s.source.View(b)
-	if err := b.Alloc.SetCeilings(s.entitled(b, view)); err != nil {
+func (p *Planner) Explain(now int64, b *Budget, class, position int, frozen bool) (Explanation, error) {
+	p.set.wake(b)
+	p.refreshView(now, b)
+	view := p.source.View(b)
+	if err := b.Alloc.SetCeilings(p.takeover.entitled(b, view)); err != nil {
 		return Explanation{}, err
 	}
 	first, err := b.Alloc.Explain(class, position, view.Demand)
 	if err != nil {
 		return Explanation{}, err
 	}
-	s.allocate(b) // cannot fail, since Explain succeeded on the same input
+	p.allocate(b) // cannot fail, since Explain succeeded on the same input
 	cell := class*b.View.N + position
-	e := Explanation{Explanation: first, Repeats: s.secondDemand(b, 0)[cell]}
+	e := Explanation{Explanation: first, Repeats: p.secondDemand(b, 0)[cell]}
 	e.Target = b.Target[cell]
 	if class < len(b.Divisions) && b.Divisions[class] != nil {
 		e.ForTenants = b.Divisions[class].Moved[position]
@@ -46,7 +46,7 @@ func (s *Set) Explain(now int64, b *Budget, class, position int, frozen bool) (E
 	above := first.Headroom + e.Target - first.Target
 	e.ForRepeats = min(above, e.Repeats)
 	e.Headroom, e.ToRepeats = above-e.ForRepeats, max(0, first.Target-e.Target)
-	if position == s.node.Pos && !frozen {
+	if position == p.node.Pos && !frozen {
 		e.NotNew = max(0, b.Demand[class]-b.Fresh(class))
 		if b.reach != nil && b.Pressure.Tenants>>class&1 != 0 && b.reach[class] > max(e.Target, e.Base) {
 			e.Reach = b.reach[class]

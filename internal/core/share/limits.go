@@ -31,12 +31,12 @@ func (b *Budget) shapeLimits(old *Budget) {
 // triesFirstLimit reports whether this node is the canary for a limit on a tenant that had none. A
 // new budget has no capacity until its epoch is active, which would block the tenant for the entire
 // trial. No other node limits the tenant meanwhile, so the canary allows it the full limit.
-func (s *Set) triesFirstLimit(rec *epoch.Record, b, old *Budget) bool {
-	if rec.Canary != s.node.Name || b.Doc.Tenant == nil {
+func (bl *Builder) triesFirstLimit(rec *epoch.Record, b, old *Budget) bool {
+	if rec.Canary != bl.node.Name || b.Doc.Tenant == nil {
 		return false
 	}
 	if old != nil {
 		return old.firstTried
 	}
-	return s.node.Epoch.ID == rec.Epoch.Parent
+	return bl.node.Epoch.ID == rec.Epoch.Parent
 }

@@ -7,31 +7,45 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/core/demand"
+	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/core/pace"
 	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
+// Builder builds the budgets of each config epoch, and puts them in force.
+type Builder struct {
+	node      *local.Node
+	set       *Set
+	quotas    Quotas
+	sizing    *Sizing
+	exchange  *Exchange
+	planner   *Planner
+	installer *Installer
+	wakeup    *sharedbucket.Wakeup // see [Sampler]
+	coarse    bool                 // whether the limiters use the coarse clock
+}
+
 // Draft builds the budgets for a new config epoch from the current budgets, without putting them in
 // force. All steps that can fail happen here, so that errors occur before the epoch is adopted.
-func (s *Set) Draft(now int64, rec *epoch.Record) ([]*Budget, error) {
-	s.wakeAll() // the new meters continue the current ones
+func (bl *Builder) Draft(now int64, rec *epoch.Record) ([]*Budget, error) {
+	bl.set.wakeAll() // the new meters continue the current ones
 	budgets := make([]*Budget, len(rec.Doc.Budgets))
-	isAdded := s.addedBy(rec)
+	isAdded := bl.addedBy(rec)
 	for i := range budgets {
 		doc := &rec.Doc.Budgets[i]
-		b, err := s.draftBudget(now, rec.Doc, i, rec.Epoch.Position(s.node.ID))
+		b, err := bl.draftBudget(now, rec.Doc, i, rec.Epoch.Position(bl.node.ID))
 		if err != nil {
 			return nil, fmt.Errorf("core: budget %q: %w", doc.Name, err)
 		}
-		old := Named(s.budgets, b.Name)
-		b.firstTried = s.triesFirstLimit(rec, b, old)
+		old := Named(bl.set.budgets, b.Name)
+		b.firstTried = bl.triesFirstLimit(rec, b, old)
 		if old != nil {
 			b.follow(old)
-		} else if s.beginsHere(rec, isAdded(b.Name)) {
+		} else if bl.beginsHere(rec, isAdded(b.Name)) {
 			b.turn.first = firstRequest{had: true, due: true, mine: true}
 		}
-		s.draftShared(rec, b, old, old == nil && isAdded(b.Name))
+		bl.exchange.draftShared(rec, b, old, old == nil && isAdded(b.Name))
 		budgets[i] = b
 	}
 	return budgets, nil
@@ -39,10 +53,10 @@ func (s *Set) Draft(now int64, rec *epoch.Record) ([]*Budget, error) {
 
 // addedBy returns a test for the budgets that this process does not have yet. It reports whether such
 // a budget is certainly new in rec, so that this node has never had its initial tokens.
-func (s *Set) addedBy(rec *epoch.Record) func(name string) bool {
-	present, next := s.node.Epoch, rec.Epoch
-	if s.budgets == nil {
-		return func(string) bool { return s.node.Founds }
+func (bl *Builder) addedBy(rec *epoch.Record) func(name string) bool {
+	present, next := bl.node.Epoch, rec.Epoch
+	if bl.set.budgets == nil {
+		return func(string) bool { return bl.node.Founds }
 	}
 	if present.ID == next.Parent {
 		// This node may have missed a sibling of rec, under which its peers took their tokens by the
@@ -50,63 +64,59 @@ func (s *Set) addedBy(rec *epoch.Record) func(name string) bool {
 		sure := next.ID.Version == present.ID.Version+1 || slices.Equal(present.Roster, next.Roster)
 		return func(string) bool { return sure }
 	}
-	pending := s.node.Ledger.PendingAfter(next)
+	pending := bl.node.Ledger.PendingAfter(next)
 	return func(name string) bool { return pending != nil && slices.Contains(pending.Added, name) }
 }
 
 // Replace puts in force the budgets that Draft built, after the ledger has adopted their config
 // epoch. Any reduced rates are already enforced when it returns (rule "lower-first").
-func (s *Set) Replace(now int64, budgets []*Budget) {
-	s.wakeAll()
-	old := s.budgets
-	s.awake = slices.Clone(budgets)
-	s.signals = sharedbucket.NewSignals(len(budgets))
-	s.budgets = budgets
-	s.readSizing(now)
+func (bl *Builder) Replace(now int64, budgets []*Budget) {
+	old := bl.set.replace(budgets)
+	bl.sizing.read(now)
 	for _, b := range budgets {
 		if b.shared.mayGrow {
-			s.node.Ledger.DeferAck(s.grantsEnd(now, b))
+			bl.node.Ledger.DeferAck(bl.sizing.grantsEnd(now, b))
 		}
 		if b.Limiter == nil {
 			b.Limiter = enforce.NewLimiter(b.shape, now)
 			b.Plane = &Plane{limiter: b.Limiter}
 		}
-		s.report(b)
+		b.report(bl.node.Ledger)
 	}
-	s.quotas.Replace(now, old, budgets)
+	bl.quotas.Replace(now, old, budgets)
 	for _, b := range old {
 		if Named(budgets, b.Name) == nil {
 			b.Plane.retire(now)
 		}
 	}
 	for _, b := range budgets {
-		s.settleOne(now, b)
+		bl.planner.settleOne(now, b)
 	}
-	s.InstallAll(now)
+	bl.installer.InstallAll(now)
 	for _, b := range budgets {
 		b.Limiter.SetWritten(b.written)
 	}
 }
 
 // Retire ends all budgets: their limiters never admit again.
-func (s *Set) Retire(now int64) {
-	for _, b := range s.budgets {
+func (bl *Builder) Retire(now int64) {
+	for _, b := range bl.set.budgets {
 		b.Plane.retire(now)
 	}
 }
 
 // Resized reports whether the budgets must be rebuilt because the node's configuration file gives
 // them different periods, costs, adapt settings or modes.
-func (s *Set) Resized(present *epoch.Document) bool {
-	return slices.ContainsFunc(s.budgets, func(b *Budget) bool {
-		size := s.node.File.SizeOf(present, b.Doc)
+func (bl *Builder) Resized(present *epoch.Document) bool {
+	return slices.ContainsFunc(bl.set.budgets, func(b *Budget) bool {
+		size := bl.node.File.SizeOf(present, b.Doc)
 		return b.Doc.SpecWith(size).Mode != b.Spec.Mode || size.Adapt != b.Adapt || pace.LargestCost(size) != b.shape.LargestCost ||
-			pace.Of(b.Doc, size, s.node.Tick) != b.Pace() || b.rewritten(s.node.File, present, s.node.Pos)
+			pace.Of(b.Doc, size, bl.node.Tick) != b.Pace() || b.rewritten(bl.node.File, present, bl.node.Pos)
 	})
 }
 
-func (s *Set) draftBudget(now int64, all *epoch.Document, index, pos int) (*Budget, error) {
-	doc, file := &all.Budgets[index], s.node.File
+func (bl *Builder) draftBudget(now int64, all *epoch.Document, index, pos int) (*Budget, error) {
+	doc, file := &all.Budgets[index], bl.node.File
 	size := file.SizeOf(all, doc)
 	spec := doc.SpecWith(size)
 	alloc, err := allocator.New(spec)
@@ -115,7 +125,7 @@ func (s *Set) draftBudget(now int64, all *epoch.Document, index, pos int) (*Budg
 	}
 	k, n := alloc.Classes(), alloc.Nodes()
 	b := &Budget{
-		Name: doc.Name, Index: index, InTurn: -1, Doc: doc, Spec: spec, Alloc: alloc, written: writtenOf(file, all, doc), Adapt: size.Adapt,
+		set: bl.set, Name: doc.Name, Index: index, InTurn: -1, Doc: doc, Spec: spec, Alloc: alloc, written: writtenOf(file, all, doc), Adapt: size.Adapt,
 		Target: make([]allocator.Rate, k*n), Total: make([]allocator.Rate, n),
 		static: make([]allocator.Rate, k), zero: make([]allocator.Rate, k*n),
 	}
@@ -124,15 +134,15 @@ func (s *Set) draftBudget(now int64, all *epoch.Document, index, pos int) (*Budg
 		lends[i] = class.Lend != 0
 		borrows[i] = class.Borrow != 0
 	}
-	p := pace.Of(doc, size, s.node.Tick)
+	p := pace.Of(doc, size, bl.node.Tick)
 	b.shape = enforce.LimiterConfig{
 		Classes: k, Burst: p.Burst, LargestCost: pace.LargestCost(size), Revocable: doc.Revocable,
-		Lends: lends, Borrows: borrows, Shadow: doc.Shadow, CoarseClock: s.coarse, Tenants: tenants(file, all, doc, alloc, pos),
+		Lends: lends, Borrows: borrows, Shadow: doc.Shadow, CoarseClock: bl.coarse, Tenants: tenants(file, all, doc, alloc, pos),
 		Fair: doc.FairConfigs(),
 	}
-	b.shapeLimits(Named(s.budgets, b.Name))
+	b.shapeLimits(Named(bl.set.budgets, b.Name))
 	b.Meter = demand.New(demand.Config{
-		Section: index, Classes: k, Limit: doc.Spec.Budget, Tenants: b.shape.Tenants, Pace: p, Tick: s.node.Tick, Wakeup: &s.Wakeup,
+		Section: index, Classes: k, Limit: doc.Spec.Budget, Tenants: b.shape.Tenants, Pace: p, Tick: bl.node.Tick, Wakeup: bl.wakeup,
 	}, now)
 	return b, b.shape.Validate()
 }
@@ -178,4 +188,11 @@ func sameShape(a, b *enforce.LimiterConfig) bool {
 	return a.Classes == b.Classes && a.Burst == b.Burst && a.LargestCost == b.LargestCost && a.Revocable == b.Revocable &&
 		a.Shadow == b.Shadow && a.Allowance == b.Allowance && slices.Equal(a.Lends, b.Lends) && slices.Equal(a.Borrows, b.Borrows) &&
 		slices.Equal(a.Tenants, b.Tenants) && slices.EqualFunc(a.Fair, b.Fair, (*enforce.FairConfig).Equal)
+}
+
+// beginsHere reports whether this node gets the initial tokens of a new budget. Only the first node
+// of the roster does, and not after a restart, when the budget is new only to this process.
+func (bl *Builder) beginsHere(rec *epoch.Record, isNew bool) bool {
+	//mutant:one-first-request set true at 1
+	return isNew && rec.Epoch.Position(bl.node.ID) == 0
 }

@@ -30,20 +30,20 @@ type shed struct {
 
 // Shed lowers the cluster-wide rate of a budget to the rate that the steered backends can serve. A
 // rate of 0 restores the limit.
-func (s *Set) Shed(b *Budget, to allocator.Rate) {
+func (b *Budget) Shed(to allocator.Rate) {
 	if to >= b.Doc.Spec.Budget {
 		to = 0
 	}
 	if max(to-b.shed.steered, b.shed.steered-to) > to/100 {
-		b.shed.steered, b.due = to, true
-		s.Mark(b.Index)
+		b.shed.steered = to
+		b.invalidate()
 	}
 }
 
-// Adapt multiplies the shares of a budget by factor, in parts per million. If pausedUntil is not 0,
+// SetFactor multiplies the shares of a budget by factor, in parts per million. If pausedUntil is not 0,
 // the budget admits nothing. If backend steering also lowers the budget, the lower of the two rates
-// applies. b may be a budget from [Set.Draft] that is not in force yet.
-func (s *Set) Adapt(b *Budget, factor, pausedUntil int64) {
+// applies. b may be a budget from [Builder.Draft] that is not in force yet.
+func (b *Budget) SetFactor(factor, pausedUntil int64) {
 	var to allocator.Rate
 	if factor < allocator.Whole {
 		to = max(1, scale(b.Doc.Spec.Budget, allocator.Rate(factor), allocator.Rate(allocator.Whole)))
@@ -51,13 +51,12 @@ func (s *Set) Adapt(b *Budget, factor, pausedUntil int64) {
 	if sh := &b.shed; to != sh.adapted || pausedUntil != sh.pausedUntil {
 		sh.adapted = to
 		sh.pausedUntil = pausedUntil
-		b.due = true
-		s.Mark(b.Index)
+		b.invalidate()
 	}
 }
 
 // wanted returns the rate to which the budget should be lowered: the smaller of those set by Shed
-// and by Adapt, or 0 if neither is set.
+// and by SetFactor, or 0 if neither is set.
 func (sh *shed) wanted() allocator.Rate {
 	if sh.steered == 0 || sh.adapted == 0 {
 		return max(sh.steered, sh.adapted)
@@ -95,7 +94,7 @@ func lowerSpec(spec allocator.Spec, to allocator.Rate) allocator.Spec {
 
 // allocateShed divides the lowered rate of a budget whose origin is overloaded. Call it after
 // b.Target has been computed for the full limit.
-func (s *Set) allocateShed(b *Budget, ceilings []allocator.Rate, view *ledger.View) {
+func (b *Budget) allocateShed(ceilings []allocator.Rate, view *ledger.View, repeats []allocator.Rate) {
 	sh := &b.shed
 	if to := sh.wanted(); to != sh.to {
 		sh.to, sh.alloc = to, nil
@@ -120,7 +119,7 @@ func (s *Set) allocateShed(b *Budget, ceilings []allocator.Rate, view *ledger.Vi
 	_ = sh.alloc.SetCeilings(sh.ceilings)
 	_ = sh.alloc.Allocate(sh.target, sh.demand)
 	if len(view.Pressures) > 0 {
-		sh.alloc.ShareSpare(sh.target, sh.demand, s.secondDemand(b, 0))
+		sh.alloc.ShareSpare(sh.target, sh.demand, repeats)
 	}
 }
 
@@ -198,8 +197,8 @@ func (b *Budget) shedAlloc() *allocator.Allocator {
 
 // lowerPlan lowers the limiter's schedule in b.plan to the node's part of the rate that an
 // overloaded origin can serve.
-func (s *Set) lowerPlan(now int64, b *Budget) {
-	sh, pos := &b.shed, s.node.Pos
+func (b *Budget) lowerPlan(now int64, pos int) {
+	sh := &b.shed
 	if sh.alloc == nil && !b.Paused() {
 		return
 	}

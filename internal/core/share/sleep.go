@@ -1,7 +1,6 @@
 package share
 
 import (
-	"cmp"
 	"math"
 	"slices"
 
@@ -23,29 +22,20 @@ import (
 //
 // Only the expiry of the membership lease reaches a budget while it sleeps; see Install.
 
-// Awake returns the budgets that are not sleeping, in the epoch's order. The result is valid until a
-// sleeping budget is marked.
-func (s *Set) Awake() []*Budget {
-	for i := range s.signals.Take() {
-		s.wake(s.budgets[i])
-	}
-	return s.awake
-}
-
 // trySleep puts a budget to sleep if it is unused. Call it after a reading that found its meter idle.
-// The caller removes the budget from s.awake.
-func (s *Set) trySleep(now int64, b *Budget) {
+// The caller then calls Set.dropSleeping.
+func (s *Sampler) trySleep(now int64, b *Budget) {
 	// The first budget never sleeps, because its view shows whether the live nodes changed.
-	if s.NeverSleep || b.Index == 0 || s.isStale(b.Index) || !s.unused(now, b) || !b.CanSleep(now, b.Limiter) {
+	if s.NeverSleep || b.Index == 0 || s.set.isStale(b.Index) || !s.unused(now, b) || !b.CanSleep(now, b.Limiter) {
 		return
 	}
 	if s.node.Ledger.News(b.Index) {
-		s.Mark(b.Index) // as the next Settle would
+		s.set.Mark(b.Index) // as the next Settle would
 		return
 	}
 	// A request updates its counter and then looks for a signal. Here the order is the reverse. So a
 	// concurrent request either raises the signal, or is seen by the check that follows.
-	if b.Plane.watch(s.signals.Of(b.Index)) && b.Unchanged(now, b.Limiter) && !b.Limiter.Carving() {
+	if b.Plane.watch(s.set.signals.Of(b.Index)) && b.Unchanged(now, b.Limiter) && !b.Limiter.Carving() {
 		b.Sleep(&s.sleepers)
 	} else {
 		b.Plane.unwatch()
@@ -54,12 +44,12 @@ func (s *Set) trySleep(now int64, b *Budget) {
 
 // unused reports whether the budget has no demand at any node, and nothing that changes with time:
 // no loan, takeover vote, proxy quota, exchange of tokens, or pending change of the configuration.
-func (s *Set) unused(now int64, b *Budget) bool {
+func (s *Sampler) unused(now int64, b *Budget) bool {
 	led := s.node.Ledger
 	v := &b.View
 	account := b.shared.account
 	switch {
-	case !s.atRest(now, b) || !led.Usable() || led.Active() != s.node.Epoch.ID || !slices.Equal(v.Live, s.live):
+	case !b.atRest(now, s.node.Ledger) || !led.Usable() || led.Active() != s.node.Epoch.ID || !slices.Equal(v.Live, s.set.live):
 		return false
 	case len(v.Pressures) > 0 || slices.ContainsFunc(v.Demand, func(d allocator.Rate) bool { return d != 0 }):
 		return false
@@ -71,32 +61,7 @@ func (s *Set) unused(now int64, b *Budget) bool {
 	return !b.Limiter.Carving() && b.ShedTo() == 0 && !b.Paused()
 }
 
-func (s *Set) wake(b *Budget) {
-	if b.Asleep() {
-		b.resume()
-		s.awake = slices.Insert(s.awake, s.firstAwakeFrom(b.Index), b)
-	}
-}
-
-func (s *Set) wakeAll() {
-	if len(s.awake) == len(s.budgets) {
-		return
-	}
-	for _, b := range s.budgets {
-		if b.Asleep() {
-			b.resume()
-		}
-	}
-	s.awake = slices.Clone(s.budgets)
-}
-
 func (b *Budget) resume() {
 	b.Plane.unwatch()
 	b.Resume()
-}
-
-// firstAwakeFrom returns the position in s.awake of the first budget whose index is at least index.
-func (s *Set) firstAwakeFrom(index int) int {
-	i, _ := slices.BinarySearchFunc(s.awake, index, func(b *Budget, index int) int { return cmp.Compare(b.Index, index) })
-	return i
 }

@@ -9,9 +9,9 @@ import (
 
 // supply tells the budget's meter what the allocation gives each class at this node. The figures only
 // decide who waits and what is demanded, so they are estimates, and cheaper than more allocations.
-func (s *Set) supply(b *Budget) {
+func (x *Exchange) supply(b *Budget) {
 	b.Resupplied = true
-	pos, n := s.node.Pos, len(b.Total)
+	pos, n := x.node.Pos, len(b.Total)
 	if pos < 0 || len(b.View.Demand) != len(b.Target) {
 		clear(b.Supplies)
 		return
@@ -34,9 +34,9 @@ func (s *Set) supply(b *Budget) {
 			Contested:   contested,
 			AskerFloods: b.shared.askers[k] >= 0 && b.floods(k*n+b.shared.askers[k]),
 			Satisfied:   b.covers(k*n + pos),
-			Fetches:     s.exchanges(b) && !b.cappedAt(pos),
+			Fetches:     x.sizing.exchanges(b) && !b.cappedAt(pos),
 			// A node that keeps granting cannot lend that rate to a peer whose bucket follows its rate.
-			Collects: len(s.sizing.peersByRate) == 0,
+			Collects: len(x.sizing.peersByRate) == 0,
 		}
 		// The rate of an overloaded fair class follows its tenants, and not a node's demand. A tenant that
 		// waits is served at its share, and a tenant that arrives meanwhile may lower that.

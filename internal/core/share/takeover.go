@@ -5,19 +5,26 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core/local"
 )
+
+// takeover adjusts the allocator's input for nodes whose bases have been taken over by their peers.
+type takeover struct {
+	node     *local.Node
+	ceilings []allocator.Rate // buffer for entitled
+}
 
 // entitled returns the capacity that the allocator guarantees to each node. That is the node's
 // ceiling in the view, except under takeover. There, capacity that was taken over from absent nodes
 // is first attributed to nodes that have demand but lack their own base. Otherwise a node that has
 // just returned could not borrow its base back from busy peers.
-func (s *Set) entitled(b *Budget, view *ledger.View) []allocator.Rate {
+func (t *takeover) entitled(b *Budget, view *ledger.View) []allocator.Rate {
 	if b.Doc.TakeoverPPM == nil {
 		return view.Ceilings
 	}
-	s.ceilings = append(s.ceilings[:0], view.Ceilings...)
-	c := s.ceilings
-	base := s.node.Epoch.Budgets[b.Index].Base
+	t.ceilings = append(t.ceilings[:0], view.Ceilings...)
+	c := t.ceilings
+	base := t.node.Epoch.Budgets[b.Index].Base
 	from := 0
 	if len(b.Returning) > 0 {
 		advanceToReturning(c, base, b.Returning)
@@ -67,13 +74,13 @@ func advanceToReturning(c, base []allocator.Rate, returning []int) {
 }
 
 // findReturning updates b.Returning from a fresh view.
-func (s *Set) findReturning(b *Budget) {
+func (t *takeover) findReturning(b *Budget) {
 	if b.Doc.TakeoverPPM == nil {
 		return
 	}
 	var found []int
-	for i, base := range s.node.Epoch.Budgets[b.Index].Base {
-		if b.View.Ceilings[i] < base && demands(&b.View, i) && s.awaitsVote(&b.View, i) {
+	for i, base := range t.node.Epoch.Budgets[b.Index].Base {
+		if b.View.Ceilings[i] < base && demands(&b.View, i) && t.awaitsVote(&b.View, i) {
 			found = append(found, i)
 		}
 	}
@@ -83,13 +90,13 @@ func (s *Set) findReturning(b *Budget) {
 
 // awaitsVote reports whether some live node has not yet cast its takeover vote on the node at a
 // roster position.
-func (s *Set) awaitsVote(view *ledger.View, position int) bool {
-	roster := s.node.Epoch.Roster
-	if s.node.Ledger.Distrusted(roster[position].ID) {
+func (t *takeover) awaitsVote(view *ledger.View, position int) bool {
+	roster := t.node.Epoch.Roster
+	if t.node.Ledger.Distrusted(roster[position].ID) {
 		return false // a node with a drifting clock gets neither votes nor loans
 	}
 	for i, voter := range roster {
-		if i != position && view.Live[i] && s.node.Ledger.VoteOf(voter.ID, roster[position].ID) == ledger.NoVote {
+		if i != position && view.Live[i] && t.node.Ledger.VoteOf(voter.ID, roster[position].ID) == ledger.NoVote {
 			return true
 		}
 	}

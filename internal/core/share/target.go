@@ -6,53 +6,67 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core/local"
 )
+
+// Planner computes each budget's target rates, and the loans that move capacity towards them.
+type Planner struct {
+	node     *local.Node
+	set      *Set
+	source   Source
+	quotas   Quotas
+	sizing   *Sizing
+	takeover takeover
+
+	viewChanges uint64
+	second      []allocator.Rate // buffer for secondDemand
+	before      []allocator.Rate // buffer for shareSpare
+}
 
 // Settle recomputes the target rates of the budgets whose inputs have changed. It then has the
 // ledger lend, recall and release capacity to move towards those targets.
-func (s *Set) Settle(now int64) {
-	s.readSizing(now)
-	for n := 0; n < len(s.awake); n++ { // the MarkAll below extends s.awake
-		b := s.awake[n]
+func (p *Planner) Settle(now int64) {
+	p.sizing.read(now)
+	for n := 0; n < len(p.set.awake); n++ { // noteLive may wake more budgets
+		b := p.set.awake[n]
 		i := b.Index
 		// The first budget is always settled: its view shows whether the live nodes changed.
-		if s.node.Ledger.News(i) || i == 0 || s.aged && !s.atRest(now, b) {
-			s.Mark(i)
+		if p.node.Ledger.News(i) || i == 0 || p.set.aged && !b.atRest(now, p.node.Ledger) {
+			p.set.Mark(i)
 		}
-		if s.isStale(i) {
-			s.settleOne(now, b)
+		if p.set.isStale(i) {
+			p.settleOne(now, b)
 		}
-		if i == 0 && !slices.Equal(s.live, b.View.Live) {
-			s.live = append(s.live[:0], b.View.Live...)
-			s.MarkAll()
+		if i == 0 {
+			p.set.noteLive(b.View.Live)
 		}
 	}
 }
 
-func (s *Set) settleOne(now int64, b *Budget) {
-	s.refreshView(now, b)
-	if b.due && !s.allocate(b) {
+func (p *Planner) settleOne(now int64, b *Budget) {
+	p.refreshView(now, b)
+	if b.due && !p.allocate(b) {
 		return
 	}
-	if s.trade(now, b) > s.negligible(b) {
-		s.node.Urgent = true
+	if p.trade(now, b) > b.negligible(p.node) {
+		p.node.Urgent = true
 	}
 }
 
 // refreshView updates b.View. Usually nothing has changed, and the targets stay valid.
-func (s *Set) refreshView(now int64, b *Budget) {
+func (p *Planner) refreshView(now int64, b *Budget) {
 	b.View, b.previousView = b.previousView, b.View
-	s.node.Ledger.View(now, b.Index, &b.View)
+	p.node.Ledger.View(now, b.Index, &b.View)
 	if !sameView(&b.View, &b.previousView) {
 		b.due = true
-		s.viewChanges++
+		p.viewChanges++
 	}
-	s.findReturning(b)
+	p.takeover.findReturning(b)
 }
 
 // ViewChanges returns a counter that increases whenever a budget's view changes, for callers that
 // cache a result.
-func (s *Set) ViewChanges() uint64 { return s.viewChanges }
+func (p *Planner) ViewChanges() uint64 { return p.viewChanges }
 
 func sameView(a, b *ledger.View) bool {
 	return a.Self == b.Self && a.N == b.N && a.K == b.K && slices.Equal(a.Live, b.Live) &&
@@ -62,9 +76,9 @@ func sameView(a, b *ledger.View) bool {
 
 // allocate computes the target of each class at each node from the budget's view of demand. This is
 // where a class borrows unused capacity from other classes.
-func (s *Set) allocate(b *Budget) bool {
-	view := s.source.View(b)
-	ceilings, demand := s.entitled(b, view), view.Demand
+func (p *Planner) allocate(b *Budget) bool {
+	view := p.source.View(b)
+	ceilings, demand := p.takeover.entitled(b, view), view.Demand
 	err := b.Alloc.SetCeilings(ceilings)
 	if err == nil {
 		err = b.Alloc.Allocate(b.Target, demand)
@@ -72,16 +86,20 @@ func (s *Set) allocate(b *Budget) bool {
 	if err != nil {
 		// The only possible error is an overflowing sum, because each row is validated. The
 		// previous targets stay in force.
-		s.node.CountDrop("demand-overflow")
+		p.node.CountDrop("demand-overflow")
 		return false
 	}
 	b.reach, b.RepeatsHold = nil, false
 	if len(view.Pressures) > 0 {
-		s.shareSpare(b, demand)
+		p.shareSpare(b, demand)
 	}
-	s.allocateShed(b, ceilings, view)
+	var repeats []allocator.Rate
+	if len(view.Pressures) > 0 || len(b.Divisions) > 0 {
+		repeats = p.secondDemand(b, 0)
+	}
+	b.allocateShed(ceilings, view, repeats)
 	b.shortage = b.findShortage(view)
-	s.divideByTenants(b, demand)
+	b.divideByTenants(demand, repeats)
 	b.poolForTurn()
 	b.shedTurn()
 	n := len(b.Total)
@@ -101,47 +119,47 @@ func (s *Set) allocate(b *Budget) bool {
 // more, it also computes b.reach, the rate that the class could obtain at this node. That raises
 // only the tenants' own limits and moves no capacity yet. The extra requests that are then admitted
 // count as demand, which raises the node's share.
-func (s *Set) shareSpare(b *Budget, demand []allocator.Rate) {
-	if b.Pressure.Tenants != 0 && s.node.Pos >= 0 {
+func (p *Planner) shareSpare(b *Budget, demand []allocator.Rate) {
+	if b.Pressure.Tenants != 0 && p.node.Pos >= 0 {
 		could := slices.Clone(b.Target)
-		b.Alloc.ShareSpare(could, demand, s.secondDemand(b, b.Doc.Spec.Budget))
+		b.Alloc.ShareSpare(could, demand, p.secondDemand(b, b.Doc.Spec.Budget))
 		b.reach = make([]allocator.Rate, b.Classes())
 		for k := range b.reach {
-			b.reach[k] = could[k*b.View.N+s.node.Pos]
+			b.reach[k] = could[k*b.View.N+p.node.Pos]
 		}
 	}
-	s.before = append(s.before[:0], b.Target...)
-	b.Alloc.ShareSpare(b.Target, demand, s.secondDemand(b, 0))
-	b.RepeatsHold = !slices.Equal(s.before, b.Target)
+	p.before = append(p.before[:0], b.Target...)
+	b.Alloc.ShareSpare(b.Target, demand, p.secondDemand(b, 0))
+	b.RepeatsHold = !slices.Equal(p.before, b.Target)
 }
 
 // secondDemand returns the low-priority demand of each class at each node, in a reused buffer. That
 // is the demand of repeats (early retries), raised to at least forTenants in a class with a tenant
 // that needs more.
-func (s *Set) secondDemand(b *Budget, forTenants allocator.Rate) []allocator.Rate {
-	s.second = append(s.second[:0], b.zero...)
-	for _, p := range b.View.Pressures {
+func (p *Planner) secondDemand(b *Budget, forTenants allocator.Rate) []allocator.Rate {
+	p.second = append(p.second[:0], b.zero...)
+	for _, at := range b.View.Pressures {
 		for k := range b.Classes() {
-			cell := &s.second[k*b.View.N+p.Position]
-			if p.Repeats != nil {
-				*cell = p.Repeats[k]
+			cell := &p.second[k*b.View.N+at.Position]
+			if at.Repeats != nil {
+				*cell = at.Repeats[k]
 			}
-			if p.Tenants>>k&1 != 0 {
+			if at.Tenants>>k&1 != 0 {
 				*cell = max(*cell, forTenants)
 			}
 		}
 	}
-	return s.second
+	return p.second
 }
 
-func (s *Set) trade(now int64, b *Budget) allocator.Rate {
-	floor, pos := max(s.quotas.Floor(now, b), s.lendingFloor(now, b)), s.node.Pos
+func (p *Planner) trade(now int64, b *Budget) allocator.Rate {
+	floor, pos := max(p.quotas.Floor(now, b), p.sizing.lendingFloor(now, b)), p.node.Pos
 	if pos < 0 {
-		return s.source.Trade(now, b)
+		return p.source.Trade(now, b)
 	}
 	target := b.Total[pos]
 	b.Total[pos] = max(target, floor)
-	moved := s.source.Trade(now, b)
+	moved := p.source.Trade(now, b)
 	b.Total[pos] = target
 	return moved
 }
@@ -149,18 +167,18 @@ func (s *Set) trade(now int64, b *Budget) allocator.Rate {
 // negligible returns the largest change in loans that can wait for the next tick: 1 % of the node's
 // base share, and at least one unit per tick. Without that minimum, every gossip message about a
 // small budget would trigger an immediate message from every peer.
-func (s *Set) negligible(b *Budget) allocator.Rate {
-	if s.node.Pos < 0 {
+func (b *Budget) negligible(node *local.Node) allocator.Rate {
+	if node.Pos < 0 {
 		return 0
 	}
-	return max(s.node.Base(b.Index)/100, allocator.Unit*allocator.Rate(time.Second)/allocator.Rate(s.node.Tick))
+	return max(node.Base(b.Index)/100, allocator.Unit*allocator.Rate(time.Second)/allocator.Rate(node.Tick))
 }
 
 // SetCredits calls [allocator.Allocator.SetCredits] for a budget. It retains credits, which must
 // have a rate for each class.
-func (s *Set) SetCredits(b *Budget, credits []allocator.Rate) {
+func (b *Budget) SetCredits(credits []allocator.Rate) {
 	if !slices.Equal(b.Credits, credits) && b.Alloc.SetCredits(credits) == nil {
-		b.Credits, b.due = credits, true
-		s.Mark(b.Index)
+		b.Credits = credits
+		b.invalidate()
 	}
 }

@@ -7,14 +7,21 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/base/varint"
 	"github.com/subak-io/subak/internal/core/demand"
+	"github.com/subak-io/subak/internal/core/local"
 )
 
+// Traffic writes and reads the measured traffic in gossip rows.
+//
 // The traffic that operators see for a peer is normally estimated from the peer's demand. That
-// estimate is wrong for budgets whose demand depends on the bucket level, as it does during bursts, so gossip rows carry the
-// measured traffic of those budgets, for display only.
+// estimate is wrong for budgets whose demand depends on the bucket level, as it does during bursts,
+// so gossip rows carry the measured traffic of those budgets, for display only.
 //
 // The row's extension field has three varints per class: an index for the budget and class, the
 // admitted rate, and the refused rate.
+type Traffic struct {
+	node *local.Node
+	set  *Set
+}
 
 // trafficMax is the size of the extension field, in bytes, at which no further class is added.
 const trafficMax = 128
@@ -23,10 +30,10 @@ func trafficPlace(section, class int) uint64 {
 	return uint64(section*allocator.MaxClasses + class)
 }
 
-// AppendTraffic appends this node's traffic to a row's extension field.
-func (s *Set) AppendTraffic(now int64, dst []byte) []byte {
+// AppendPart appends this node's traffic to a row's extension field.
+func (tr *Traffic) AppendPart(now int64, dst []byte) []byte {
 	end := len(dst) + trafficMax
-	for _, b := range s.awake {
+	for _, b := range tr.set.awake {
 		if !b.Refills() && !b.HasBursts() {
 			continue
 		}
@@ -40,14 +47,14 @@ func (s *Set) AppendTraffic(now int64, dst []byte) []byte {
 	return dst
 }
 
-// PeerTraffic returns the traffic of a class in a peer's newest row, if the row has it. Like the
+// OfPeer returns the traffic of a class in a peer's newest row, if the row has it. Like the
 // demand whose estimate it replaces, it may come from a row of another epoch.
-func (s *Set) PeerTraffic(id ledger.NodeID, b *Budget, class int) (demand.Traffic, bool) {
-	row, part := s.node.PeerPart(id, ledger.TagTraffic)
+func (tr *Traffic) OfPeer(id ledger.NodeID, b *Budget, class int) (demand.Traffic, bool) {
+	row, part := tr.node.PeerPart(id, ledger.TagTraffic)
 	if part == nil {
 		return demand.Traffic{}, false
 	}
-	section := s.node.Ledger.PeerSection(id, b.Index)
+	section := tr.node.Ledger.PeerSection(id, b.Index)
 	if section < 0 || len(row.Sections[section].Demand) != b.Classes() {
 		return demand.Traffic{}, false
 	}

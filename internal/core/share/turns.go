@@ -8,8 +8,8 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/base/varint"
+	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/core/pace"
-	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // A limit of 1/min, divided over three nodes, would admit nothing for three minutes and then three
@@ -41,6 +41,16 @@ const (
 	keepAlive       = allocator.Rate(1)
 	keepAliveWithin = 32
 )
+
+// TurnsFull is the reason that a node counts when its gossip row has no space for a budget's ticket.
+const TurnsFull = "turns-full"
+
+// Turns draws this node's tickets, and reads those of its peers.
+type Turns struct {
+	node       *local.Node
+	set        *Set
+	nextTicket int // the budget at which step begins
+}
 
 // turn is this node's state in a budget whose limit is so low that the nodes queue for turns at the
 // entire rate.
@@ -83,55 +93,47 @@ type firstRequest struct {
 	until int64       // rows announce the handover until this time
 }
 
-// beginsHere reports whether this node gets the initial tokens of a new budget. Only the first node
-// of the roster does, and not after a restart, when the budget is new only to this process.
-func (s *Set) beginsHere(rec *epoch.Record, isNew bool) bool {
-	//mutant:one-first-request set true at 1
-	return isNew && rec.Epoch.Position(s.node.ID) == 0
-}
-
-// takeTurns updates the queues of the budgets whose limit is so low that the nodes take turns to
+// step updates the queues of the budgets whose limit is so low that the nodes take turns to
 // use it, and reports whether a change should be gossiped immediately.
-func (s *Set) takeTurns(now int64, leaving bool) (changed bool) {
+func (ts *Turns) step(now int64, leaving bool) (changed bool) {
 	tickets, peersRead := 0, false
-	for _, b := range s.awake {
+	for _, b := range ts.set.awake {
 		if b.turn.ticket != 0 {
 			tickets++
 		}
 	}
 	// Begin at the budget that first went without a ticket last time, so that it gets the next free one.
-	start, denied := s.firstAwakeFrom(s.nextTicket%max(len(s.budgets), 1)), false
-	for i := range s.awake {
-		b := s.awake[(start+i)%len(s.awake)]
+	start, denied := ts.set.firstAwakeFrom(ts.nextTicket%max(len(ts.set.budgets), 1)), false
+	for i := range ts.set.awake {
+		b := ts.set.awake[(start+i)%len(ts.set.awake)]
 		t := &b.turn
-		if !b.Pace().Kind.TakesTurns() || s.node.Pos < 0 {
+		if !b.Pace().Kind.TakesTurns() || ts.node.Pos < 0 {
 			*t = turn{}
 			continue
 		}
 		if !peersRead {
 			peersRead = true
-			s.readPeerTickets(now)
+			ts.readPeerTickets(now)
 		}
 		before := *t
 		t.queue = b.peerQueue
-		s.passFirstRequest(now, b)
-		s.endTicket(now, b, !leaving && !s.node.Ledger.Frozen())
+		b.passFirstRequest(now, ts.node.Term)
+		b.endTicket(now, !leaving && !ts.node.Ledger.Frozen())
 		switch {
 		case !t.wants || t.ticket != 0:
 		case tickets < TicketsMax: // a ticket that has just ended still counts, so its budget cannot keep the space
-			s.drawTicket(b)
+			b.drawTicket(ts.node.Base(b.Index))
 			if before.ticket == 0 {
 				tickets++
 			}
 		case before.ticket == 0 && !denied:
-			s.nextTicket = b.Index
+			ts.nextTicket = b.Index
 			denied = true
-			s.node.CountDrop(TurnsFull)
+			ts.node.CountDrop(TurnsFull)
 		}
-		s.joinQueue(now, t)
+		ts.joinQueue(now, t)
 		if t.queue != before.queue {
-			b.due = true
-			s.Mark(b.Index)
+			b.invalidate()
 		}
 		changed = changed || t.ticket != before.ticket || t.first.to != before.first.to || t.queue.head != before.queue.head
 	}
@@ -141,47 +143,47 @@ func (s *Set) takeTurns(now int64, leaving bool) (changed bool) {
 // readPeerTickets reads from gossip which live peers are queueing for a turn at a budget's rate,
 // and stores that in Budget.peerQueue. It also accepts a new budget's initial tokens if a peer
 // hands them to this node.
-func (s *Set) readPeerTickets(now int64) {
-	for _, b := range s.awake {
+func (ts *Turns) readPeerTickets(now int64) {
+	for _, b := range ts.set.awake {
 		b.peerQueue = queue{}
 	}
-	for pos, m := range s.node.Epoch.Roster {
-		row, part := s.node.PeerPart(m.ID, ledger.TagTurns)
-		if part == nil || pos == s.node.Pos || row.Epoch != s.node.Epoch.ID || !s.node.Ledger.Live(now, m.ID) {
+	for pos, m := range ts.node.Epoch.Roster {
+		row, part := ts.node.PeerPart(m.ID, ledger.TagTurns)
+		if part == nil || pos == ts.node.Pos || row.Epoch != ts.node.Epoch.ID || !ts.node.Ledger.Live(now, m.ID) {
 			continue
 		}
 		for r := (varint.Reader{Rest: part}); len(r.Rest) > 0; {
-			index, ticket := r.Uint(uint64(len(s.budgets)-1)), r.Uint(ticketMax)
-			to := incarnation{int(r.Uint(uint64(len(s.node.Epoch.Roster)))), r.Uint(1<<64 - 1)}
-			if r.Failed || len(s.budgets) == 0 {
-				s.node.CountDrop("turns-malformed")
+			index, ticket := r.Uint(uint64(len(ts.set.budgets)-1)), r.Uint(ticketMax)
+			to := incarnation{int(r.Uint(uint64(len(ts.node.Epoch.Roster)))), r.Uint(1<<64 - 1)}
+			if r.Failed || len(ts.set.budgets) == 0 {
+				ts.node.CountDrop("turns-malformed")
 				break
 			}
-			b := s.budgets[index]
+			b := ts.set.budgets[index]
 			if b.Asleep() { // this node takes no turns in that budget
 				continue
 			}
 			if ticket != 0 {
 				b.peerQueue.add(incarnation{pos, row.Inc}, ticket)
-				if own := b.turn.ticket; own == 0 || ticket < own || ticket == own && pos < s.node.Pos {
+				if own := b.turn.ticket; own == 0 || ticket < own || ticket == own && pos < ts.node.Pos {
 					b.peerQueue.ahead++
 				}
 			}
-			if first := &b.turn.first; to == s.ownIncarnation() && !first.had && b.turn.admitted == 0 {
+			if first := &b.turn.first; to == ts.ownIncarnation() && !first.had && b.turn.admitted == 0 {
 				first.had, first.due = true, true
 			}
 		}
 	}
 }
 
-func (s *Set) ownIncarnation() incarnation {
-	return incarnation{s.node.Pos, s.node.Ledger.Incarnation()}
+func (ts *Turns) ownIncarnation() incarnation {
+	return incarnation{ts.node.Pos, ts.node.Ledger.Incarnation()}
 }
 
 // passFirstRequest puts a new budget's initial tokens into this node's bucket, or hands them to a
 // peer that is waiting for its turn. So that the tokens are spent only once, they leave the bucket
 // before a row announces the handover, and only the incarnation named in the row accepts them.
-func (s *Set) passFirstRequest(now int64, b *Budget) {
+func (b *Budget) passFirstRequest(now int64, term time.Duration) {
 	t, cost := &b.turn, b.LargestCost()
 	first := &t.first
 	requested, _ := b.Decided()
@@ -189,7 +191,7 @@ func (s *Set) passFirstRequest(now int64, b *Budget) {
 	switch {
 	case first.mine && !t.wants && t.queue.length > 0:
 		if first.due || b.Limiter.Transfer(now, 0, -cost) {
-			first.to, first.until = t.queue.head, now+s.node.Term.Nanoseconds()
+			first.to, first.until = t.queue.head, now+term.Nanoseconds()
 		}
 		first.mine, first.due = false, false
 	case first.due:
@@ -199,7 +201,7 @@ func (s *Set) passFirstRequest(now int64, b *Budget) {
 
 // endTicket gives up this node's ticket, which is its position in the queue for a turn at the
 // budget's rate, if the turn is over or no longer wanted.
-func (s *Set) endTicket(now int64, b *Budget, may bool) {
+func (b *Budget) endTicket(now int64, may bool) {
 	t := &b.turn
 	requested, admitted := b.Decided()
 	// This node's turn at the entire rate ends when its bucket has the tokens for one request, or
@@ -217,18 +219,18 @@ func (s *Set) endTicket(now int64, b *Budget, may bool) {
 
 // drawTicket takes a higher ticket than the node whose turn it is, so that its turn is not cut
 // short. It exceeds that ticket by at most one step, so that this node waits at most one round.
-func (s *Set) drawTicket(b *Budget) {
-	t, step := &b.turn, turnSteps*uint64(b.Doc.Spec.Budget)/uint64(max(s.node.Base(b.Index), 1))
+func (b *Budget) drawTicket(base allocator.Rate) {
+	t, step := &b.turn, turnSteps*uint64(b.Doc.Spec.Budget)/uint64(max(base, 1))
 	t.ticket = min(max(t.last+step, t.queue.ticket+1), t.queue.ticket+step, ticketMax)
 }
 
 // joinQueue adds this node's ticket to those of its peers, and notes when its turn began.
-func (s *Set) joinQueue(now int64, t *turn) {
+func (ts *Turns) joinQueue(now int64, t *turn) {
 	if t.ticket != 0 {
-		t.queue.add(s.ownIncarnation(), t.ticket)
+		t.queue.add(ts.ownIncarnation(), t.ticket)
 	}
 	switch {
-	case t.ticket == 0 || t.queue.head.pos != s.node.Pos:
+	case t.ticket == 0 || t.queue.head.pos != ts.node.Pos:
 		t.since = 0
 	case t.since == 0:
 		t.since = now
@@ -271,11 +273,11 @@ func (b *Budget) waitForTurn() time.Duration {
 	return b.Pace().Turn * time.Duration(1+b.turn.queue.ahead)
 }
 
-// AppendTurns appends to a row's extension field this node's tickets for turns, and its handovers
+// AppendPart appends to a row's extension field this node's tickets for turns, and its handovers
 // of a new budget's initial tokens.
-func (s *Set) AppendTurns(now int64, dst []byte) []byte {
+func (ts *Turns) AppendPart(now int64, dst []byte) []byte {
 	handovers := 0
-	for _, b := range s.awake {
+	for _, b := range ts.set.awake {
 		var to incarnation
 		if first := &b.turn.first; first.to != (incarnation{}) && now < first.until && handovers < TicketsMax/4 {
 			to = first.to

@@ -75,7 +75,7 @@ func (s *Set) Configure(now int64, listeners []Listener) {
 	}
 	for _, b := range s.shares.Budgets() {
 		if !slices.ContainsFunc(listeners, func(l Listener) bool { return l.Sheds && l.Budget == b.Name }) {
-			s.shares.Shed(b, 0)
+			b.Shed(0)
 		}
 	}
 	if len(listeners) > 0 && !s.attached {
@@ -104,7 +104,7 @@ func (s *Set) Tick(now int64, leaving bool) {
 			p.tick(now)
 		}
 		if p.Sheds && p.budget != nil && p.plan != nil {
-			s.shares.Shed(p.budget, p.shedTo())
+			p.budget.Shed(p.shedTo())
 		}
 	}
 }

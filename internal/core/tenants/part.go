@@ -149,7 +149,7 @@ func (t *Tracker) Merged(now int64, row *ledger.Row) {
 		c := t.classes[r.Uint(uint64(len(t.classes)-1))]
 		movedHere = c.read(&r, row.Node, t.validUntil(now, int(r.Uint(roundsMax)))) || movedHere
 		if i := t.node.Epoch.Position(row.Node); i >= 0 {
-			t.shares.SetCurve(c.budget, c.index, i, c.curves[row.Node].curve)
+			c.budget.SetCurve(c.index, i, c.curves[row.Node].curve)
 		}
 	}
 	if movedHere && !t.updatedEarly {

@@ -101,6 +101,6 @@ func (t *Tracker) apply(c *class) {
 		t.node.CountDrop("tenant-rules")
 	}
 	for i, m := range t.node.Epoch.Roster {
-		t.shares.SetCurve(c.budget, c.index, i, c.curves[m.ID].curve)
+		c.budget.SetCurve(c.index, i, c.curves[m.ID].curve)
 	}
 }

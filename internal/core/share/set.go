@@ -1,16 +1,86 @@
 package share
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core/local"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
+// Set holds the budgets of one node, and tracks which of them the control loop must process.
+//
 // Between ticks, Settle and Install process only the budgets that are marked stale (in need of
 // recomputation), so handling a peer's row is cheap however many budgets there are. The renewal of
 // a loan does not mark its budget, because the new expiry need not reach the limiter before the
 // next tick. The periodic refreshes skip sleeping budgets (sleep.go).
+type Set struct {
+	node    *local.Node
+	budgets []*Budget
+	awake   []*Budget            // the budgets that are not sleeping, in the epoch's order
+	signals sharedbucket.Signals // by budget
+
+	allStale bool   // applies to the budgets that are awake
+	stale    []bool // by budget
+	aged     bool   // all schedules are due for a periodic refresh
+	agedAt   int64  // when a tick last triggered a refresh of all budgets
+	wasQuiet bool   // the node had no loans at the last tick
+	// Which nodes were live at the last Settle, by roster position; a copy, because Explain also
+	// refreshes the views.
+	live []bool
+}
+
+// Budgets returns the budgets in the epoch's order.
+func (s *Set) Budgets() []*Budget { return s.budgets }
+
+// replace switches to the budgets of a new epoch, all awake, and returns the previous ones.
+func (s *Set) replace(budgets []*Budget) (old []*Budget) {
+	s.wakeAll()
+	old = s.budgets
+	s.awake = slices.Clone(budgets)
+	s.signals = sharedbucket.NewSignals(len(budgets))
+	s.budgets = budgets
+	return old
+}
+
+// Awake returns the budgets that are not sleeping, in the epoch's order. The result is valid until a
+// sleeping budget is marked.
+func (s *Set) Awake() []*Budget {
+	for i := range s.signals.Take() {
+		s.wake(s.budgets[i])
+	}
+	return s.awake
+}
+
+func (s *Set) wake(b *Budget) {
+	if b.Asleep() {
+		b.resume()
+		s.awake = slices.Insert(s.awake, s.firstAwakeFrom(b.Index), b)
+	}
+}
+
+func (s *Set) wakeAll() {
+	if len(s.awake) == len(s.budgets) {
+		return
+	}
+	for _, b := range s.budgets {
+		if b.Asleep() {
+			b.resume()
+		}
+	}
+	s.awake = slices.Clone(s.budgets)
+}
+
+// firstAwakeFrom returns the position in s.awake of the first budget whose index is at least index.
+func (s *Set) firstAwakeFrom(index int) int {
+	i, _ := slices.BinarySearchFunc(s.awake, index, func(b *Budget, index int) int { return cmp.Compare(b.Index, index) })
+	return i
+}
+
+// dropSleeping removes the budgets that have just gone to sleep from the list of those that are awake.
+func (s *Set) dropSleeping() { s.awake = slices.DeleteFunc(s.awake, (*Budget).Asleep) }
 
 // idleSettleInterval is how often a node without loans refreshes all limiter schedules.
 const idleSettleInterval = int64(time.Second)
@@ -29,9 +99,9 @@ func (s *Set) Tick(now int64) {
 
 // atRest reports whether the periodic refresh can skip Settle for a budget without loans: no node's
 // target exceeds its ceiling, and this node's ceiling is unchanged.
-func (s *Set) atRest(now int64, b *Budget) bool {
+func (b *Budget) atRest(now int64, led *ledger.Ledger) bool {
 	v := &b.View
-	return b.satisfied && !b.due && b.Doc.TakeoverPPM == nil && v.Self >= 0 && v.Ceilings[v.Self] == s.node.Ledger.Ceiling(now, b.Index)
+	return b.satisfied && !b.due && b.Doc.TakeoverPPM == nil && v.Self >= 0 && v.Ceilings[v.Self] == led.Ceiling(now, b.Index)
 }
 
 // MarkAll wakes all budgets, and marks them as stale.
@@ -67,6 +137,19 @@ func (s *Set) Mark(b int) {
 		s.stale = append(s.stale, false)
 	}
 	s.stale[b] = true
+}
+
+// noteLive marks all budgets if the live nodes have changed.
+func (s *Set) noteLive(live []bool) {
+	if !slices.Equal(s.live, live) {
+		s.live = append(s.live[:0], live...)
+		s.MarkAll()
+	}
+}
+
+func (s *Set) clearMarks() {
+	s.allStale, s.aged = false, false
+	clear(s.stale)
 }
 
 func (s *Set) isStale(b int) bool { return s.allStale || b < len(s.stale) && s.stale[b] }

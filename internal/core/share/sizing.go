@@ -1,0 +1,105 @@
+package share
+
+import (
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core/local"
+)
+
+// A node keeps most of its token bucket when it lends its rate, and says so in its row. Two kinds of
+// node cannot do that, because they create a bucket for any rate that they borrow: older releases,
+// and nodes that delegate quotas to proxies. A loan to such a node takes its part of the lender's
+// bucket with it (rule "capacity-with-rate").
+
+// Sizing is how this node sizes its buckets, and what it knows about the sizing of its peers.
+type Sizing struct {
+	node *local.Node
+	set  *Set
+
+	// byRate is set once the node has stopped announcing that it keeps its buckets. Its buckets
+	// follow its rate from byRateFrom on.
+	byRate       bool
+	byRateFrom   int64
+	wokenForRate bool // the budgets have been woken since byRate was set
+	leaving      bool
+
+	// As of the last Settle: the other members whose buckets follow their rate, and whether this node
+	// exchanges tokens with any member.
+	peersByRate []ledger.NodeID
+	anyKeeps    bool
+}
+
+// SizeByRate makes the node's buckets follow its rate from the given time on.
+func (z *Sizing) SizeByRate(from int64) {
+	if !z.byRate {
+		z.byRate = true
+		z.byRateFrom = from
+		z.node.Urgent = true
+	}
+}
+
+// AppendPart appends to a row's extension field whether this node keeps its buckets.
+func (z *Sizing) AppendPart(_ int64, dst []byte) []byte {
+	if z.byRate {
+		return dst
+	}
+	return append(dst, 1)
+}
+
+func (z *Sizing) keepsBucket(id ledger.NodeID) bool {
+	_, part := z.node.PeerPart(id, ledger.TagBuckets)
+	return part != nil
+}
+
+// read updates what the node knows about the sizing of its peers.
+func (z *Sizing) read(now int64) {
+	kept := z.anyKeeps
+	z.peersByRate = z.peersByRate[:0]
+	z.anyKeeps = false
+	for _, m := range z.node.Epoch.Roster {
+		switch {
+		case m.ID == z.node.ID:
+		case !z.keepsBucket(m.ID):
+			z.peersByRate = append(z.peersByRate, m.ID)
+		case !z.byRate && !z.anyKeeps:
+			z.anyKeeps = z.node.Pos >= 0 && !z.node.Ledger.Frozen() && z.node.Ledger.Live(now, m.ID)
+		}
+	}
+	// A change of the configuration may move this node's base to a peer that does not wait for
+	// capacity to settle. So may a stop, by a handover or a rollback.
+	if z.leaving || len(z.peersByRate) > 0 && z.node.Ledger.Active() != z.node.Epoch.ID {
+		z.anyKeeps = false
+	}
+	if z.anyKeeps != kept {
+		z.set.MarkAll()
+	}
+	if z.byRate && !z.wokenForRate { // every budget must resize its buckets at byRateFrom
+		z.wokenForRate = true
+		z.set.wakeAll()
+	}
+}
+
+// exchanges reports whether the node may request and grant tokens of a bucket that holds one burst.
+func (z *Sizing) exchanges(b *Budget) bool {
+	return z.anyKeeps && !b.Paused() && !b.hasShortBurst()
+}
+
+// grantsEnd returns the time by which this node's grants for some budgets have expired, if some peer
+// would not wait for that before it uses this node's base. Otherwise it returns 0.
+func (z *Sizing) grantsEnd(now int64, budgets ...*Budget) (end int64) {
+	for _, b := range budgets {
+		if len(z.peersByRate) > 0 && !b.Pace().Kind.HoldsPeriod() {
+			end = max(end, b.shared.account.GrantsEnd(now))
+		}
+	}
+	return end
+}
+
+// lendingFloor returns the rate that the node must not lend, because some peer would get the
+// capacity with the rate while other peers are still using it.
+func (z *Sizing) lendingFloor(now int64, b *Budget) allocator.Rate {
+	if len(z.peersByRate) == 0 {
+		return 0
+	}
+	return allocator.Rate(b.shared.account.RateWithheld(now))
+}
