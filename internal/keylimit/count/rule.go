@@ -74,7 +74,8 @@ func (r *Rule) Valid() bool {
 
 // Counted returns the rule that is actually used to count r. A strict token bucket becomes a
 // sliding window whose limit is the burst. That has the same rate, never admits more, and needs no
-// common clock for the voters to agree.
+// common clock for the voters to agree. A window frees capacity slightly late, so a small burst
+// lowers the effective rate.
 func (r Rule) Counted() Rule {
 	if r.Kind == Bucket && r.Strict {
 		return Rule{Kind: Sliding, Strict: true, Limit: r.Burst, Period: min(time.Duration(r.timeFor(r.Burst)+1), MaxPeriod)}

@@ -179,6 +179,8 @@ func (cm *commander) handleCommand(request pendingRequest) {
 // awaitsCopies reports whether a command must wait because this process has just been paused. The
 // replicas have served its keys meanwhile, so it lacks the holds that they have opened. And refunds to
 // one shard merge to the higher sum, so a refund that is added to an outdated sum would be lost.
+// The wait is bounded by copiesDue. If the copies arrive later still, a refund can be lost, and a hold
+// that was opened during the pause is reported as not open.
 func (cm *commander) awaitsCopies(m *wire.Command) bool {
 	if outdated := cm.now-cm.tickedAt > stall || cm.now < cm.copiesDue; !outdated || cm.present <= 1 {
 		return false
