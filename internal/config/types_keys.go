@@ -59,7 +59,7 @@ type KeyLimit struct {
 	CostOf string `yaml:"cost_of,omitempty"`
 }
 
-// KeyClass is a guaranteed part of each key's limit. See docs/reference/key-classes.md.
+// KeyClass is a guaranteed part of each key's limit. See docs/reference/keys-file.md.
 type KeyClass struct {
 	// Name identifies the class in metrics and on the dashboard. Required, unique in its limit.
 	Name string `yaml:"name"`

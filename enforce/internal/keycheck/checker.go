@@ -7,7 +7,7 @@
 // does the counting.
 //
 // Keys are read in http.go, envoy.go and calls.go, and value.go rejects ambiguous values;
-// docs/reference/keys-at-frontends.md explains the rules. check.go pays and refunds, result.go
+// docs/reference/keys.md explains the rules. check.go pays and refunds, result.go
 // selects the limit to report to the client, and supply.go serves the wait queue. holds.go renews
 // and settles what a request holds while it runs.
 //
