@@ -41,6 +41,8 @@ import (
 // language model sends nothing. So with Config.KeepsBodies or [DetectHangUp], a FIN followed by
 // silentProbes probes without any response data counts as a disconnect.
 const (
+	// silentProbes is how many probes may pass without response data before a client's FIN counts as
+	// a disconnect, where that rule applies. A client that has only half-closed loses such a response.
 	silentProbes = 6
 
 	probeAfter = time.Second // delay before the first check for a disconnected client; most responses begin sooner

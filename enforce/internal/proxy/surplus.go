@@ -15,7 +15,8 @@ var errSurplus = errors.New("the backend sent bytes after the end of its previou
 // net/http's transport gives a connection to the next request before it checks its read buffer for
 // such bytes. If that request is quick enough, it gets them as its response, and its real response
 // goes to yet another client. A real response needs a read from the socket after the request's first
-// write, so the guard rejects a response that begins without one.
+// write, so the guard rejects a response that begins without one. Surplus bytes that arrive after that
+// write cannot be distinguished from a response.
 type surplusGuard struct {
 	conn  atomic.Pointer[backendConn] // nil unless the attempt reuses an HTTP/1 connection of the transport
 	found atomic.Bool
