@@ -77,7 +77,7 @@ func (m *Meter) endTokens(e Ending) (paid, spent int64, o Outcome) {
 }
 
 // unserved reports whether the request ran no inference, and if so, whether a backend failure was
-// the reason.
+// the reason. A call that failed through such an outage counts in no allowance or key limit.
 func (m *Meter) unserved(sent, complete bool) (is, outage bool) {
 	switch a := m.response; {
 	case !sent, a.Failed() && m.status < http.StatusMultipleChoices:

@@ -52,7 +52,7 @@ func (c *Call) ReadObjects(w http.ResponseWriter, r *http.Request, in *incoming.
 	}
 	if c.objects.Isolate {
 		delete(h, "Sec-Websocket-Extensions") // compressed messages cannot be checked
-		delete(h, "Anthropic-Workspace-Id")
+		delete(h, "Anthropic-Workspace-Id")   // a team must not select another workspace of the account
 	}
 	return true
 }

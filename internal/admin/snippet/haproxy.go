@@ -236,6 +236,9 @@ func (f *frontend) refuse(headers [][2]string, wait, policy, condition string) {
 // tables of the old process, or "" if there are no tenant limits to preserve. Each configuration
 // file gets its own loopback address. The address is TCP because a unix socket would be unreachable
 // from a chroot, and an abstract socket crashes HAProxy 2.6.12 on a reload with -sf.
+//
+// HAProxy itself skips the transfer in the first 5 s after a start, and for 10 s after a reload
+// that skipped it.
 func (p *plan) HAProxyPeer() string {
 	if !slices.ContainsFunc(p.Buckets, func(b *bucket) bool { return len(b.limits()) > 0 }) {
 		return ""

@@ -101,7 +101,8 @@ var layoutOf = func() layouts {
 	}
 }()
 
-// positions returns where the response has IDs, or nil if it has none.
+// positions returns where the response has IDs, or nil if it has none. A chat response gets tags
+// only if its request names an object or may store one, so plain chat calls pass unchanged.
 func (c *Call) positions() *position {
 	switch c.route.action {
 	case chat:
