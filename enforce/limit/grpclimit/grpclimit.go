@@ -61,7 +61,8 @@ type Config struct {
 	// the connection's remote address.
 	TrustedHops int
 	// Messages makes a server charge a stream's cost again for each message that it receives after
-	// the first. If such a charge is refused, the stream ends.
+	// the first. If such a charge is refused, the stream ends. These messages take no slot of a key
+	// limit with concurrent, and a limit with count_status ignores them.
 	Messages bool
 	// Refuse makes client calls fail at once instead of waiting. It has no effect on servers.
 	Refuse bool

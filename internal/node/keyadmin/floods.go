@@ -16,7 +16,9 @@ import (
 
 // A limit may have a million keys, so a node counts requests by key and class only for a few watched
 // keys: those that it has lately refused most, and those for which a survey has asked. The latter
-// make the figures complete at nodes that serve a flooded key but refuse nothing.
+// make the figures complete at nodes that serve a flooded key but refuse nothing. Such a node begins to
+// count at the first survey, so its average covers a shorter time at first. A request that another limit
+// or a budget refuses is not counted at all, nor are the requests of a node that does not answer.
 
 const (
 	floodsMethod = "keys.floods"

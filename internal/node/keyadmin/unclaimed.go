@@ -16,7 +16,9 @@ import (
 const misspelledNote = "it has no usage, but a key that differs only in case, quotation marks or invisible characters has; " +
 	"fix: correct the key, or list both if they are two customers"
 
-// total returns the usage of all keys of a limit.
+// total returns the usage of all keys of a limit. It serves only to check the list of keys: it is too
+// low while requests arrive and after a refund of more than a key had used, and it can include lost
+// counts and estimates that were lowered after their month had ended.
 func (r *monthReader) total(ctx context.Context, e *keylimit.Entry) int64 {
 	charged, refunded := e.TotalIDs()
 	sums := replication.SumMonth(r.read(ctx, []uint64{charged, refunded}))

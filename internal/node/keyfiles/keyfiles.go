@@ -2,8 +2,10 @@
 //
 // A file is a setting of the node, whereas its limit belongs to the cluster's configuration. So the
 // package publishes lists, and each version of a limit takes the list that fits it. A list stays in
-// force until a complete new one has been read. Everything is safe for concurrent use, and only Load
-// and Run wait for the disk.
+// force until a complete new one has been read. If the nodes' files differ, one with a lower amount takes
+// more of a token bucket with each request, because a bucket is charged in time.
+//
+// Everything is safe for concurrent use, and only Load and Run wait for the disk.
 package keyfiles
 
 import (
