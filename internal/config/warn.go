@@ -50,7 +50,7 @@ func (k *checker) warn() {
 	}
 	c.warnEdge(warnf)
 	if len(c.Nodes) > manyNodes {
-		warnf("%d nodes: each sends its row to all others each tick; above about 300 this is too much", len(c.Nodes))
+		warnf("%d nodes: above 100, gossip becomes costly, because each node sends its row to all others each tick; a cluster is made for at most about 300 nodes", len(c.Nodes))
 	}
 	c.warnSize(warnf)
 	if len(c.Listeners)+len(c.Envoy) == 0 && c.LimitAPI == nil {
