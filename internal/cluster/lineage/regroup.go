@@ -244,7 +244,9 @@ type founding struct {
 }
 
 // headStartMax is how far, in milliseconds, a lineage that was created by regrouping may backdate
-// the start of its majority. An earlier start ranks it higher against other lineages.
+// the start of its majority. An earlier start ranks it higher against other lineages. The majority
+// counts from when the group lost its previous one, or from a minute before the regrouping if that
+// is later.
 const headStartMax = 60_000
 
 func (a *Agent) found(now int64, peers []*neighbour) error {

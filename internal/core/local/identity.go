@@ -58,6 +58,10 @@ const incarnationJump = uint64(time.Hour/time.Millisecond) << ledger.Incarnation
 // Overtaken starts a new incarnation or yields, after a peer has reported a higher incarnation of
 // this node's name. The cause is either a duplicate node, or a state file that was replaced by an
 // outdated copy.
+//
+// Of two processes with one name, the one with the lower incarnation gives up all its capacity and
+// rejoins with a higher number. If a process is overtaken again within duplicateWindow, it yields:
+// it admits no requests until it is restarted. Otherwise the two would overtake each other forever.
 func (i *Identity) Overtaken(now int64) {
 	if i.duplicate.Yielded {
 		return
