@@ -232,6 +232,7 @@ func TestExplainAccountsForRepeats(t *testing.T) {
 			want                string
 		}{
 			{0, class, 0, "is not new requests"},
+			{0, class, 0, "those retries count as demand"},
 			{1, class, 0, "includes repeats"},
 			{1, class, 0, "repeats get only what new requests leave"},
 			{0, 0, 1, "of headroom to repeats"},

@@ -37,4 +37,7 @@ func TestAPeersTrafficIsCountedWhereItsDemandFollowsItsBucket(t *testing.T) {
 	if err != nil || !says("30,000 tokens/min") || !says("depends on its bucket") {
 		t.Errorf("explained as %q, %v", e.Words, err)
 	}
+	if !strings.HasPrefix(e.DemandReason, "bucket-") {
+		t.Errorf("the reason for its demand is %q, want its bucket's level", e.DemandReason)
+	}
 }

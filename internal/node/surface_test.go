@@ -87,6 +87,9 @@ func TestExplainAnswersForEveryCellAndRefusesUnknownNames(t *testing.T) {
 			if err != nil || len(e.Words) == 0 || (e.Share >= 0) != (node == "" || node == "a") {
 				t.Errorf("%s at %q: %+v, %v", class, node, e, err)
 			}
+			if node != "" && node != "a" && e.DemandReason != "" {
+				t.Errorf("%s at the peer %q has the reason %q, which only that peer can know", class, node, e.DemandReason)
+			}
 		}
 	}
 	for _, q := range [][3]string{{"nope", "high", ""}, {"origin", "nope", ""}, {"origin", "high", "nope"}} {

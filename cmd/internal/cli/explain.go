@@ -18,6 +18,7 @@ func (p *program) explainCommand() *cobra.Command {
 		Short: "Explain a class's share of a budget, or a listener's choice of backend",
 		Long: `Show how the share of a class on a node was computed, and what limits it. NODE
 defaults to the node that you query. CLASS is optional if the budget has only one.
+For the node that you query, the output also gives the reason for the class's demand.
 
 With the arguments LISTENER [BACKEND [NODE]], show why a listener with steering sends
 requests to a backend, and what would shift that traffic.`,
@@ -94,13 +95,17 @@ func unitOf(s *api.Status, budget string) string {
 
 func explainPage(e *api.Explanation, unit string) *page {
 	p := newPage("%s / %s on %s", e.Budget, e.Class, e.Node)
+	var reason string
+	if e.DemandReason != "" {
+		reason = "reason: " + e.DemandReason
+	}
 	var rows [][]string
 	for _, row := range []struct {
 		label, note string
 		value       float64
 		always      bool
 	}{
-		{"demand", "", e.Demand, true},
+		{"demand", reason, e.Demand, true},
 		{"base", "its own part when nobody borrows", e.Base, true},
 		{"keeps", "of its own base", e.Kept, true},
 		{"+ from peers", "unused by the same class on other nodes", e.Level1, false},

@@ -33,7 +33,7 @@ func (v *view) budgetStatus(b *core.Budget, withCells bool) api.Budget {
 		Mode: epoch.ModeName(b.Spec.Mode), Shadow: b.Doc.Shadow, Base: Units(led.Base), Ceiling: Units(led.Ceiling),
 		Target: Units(ownCell(b.Total, v.Core.Position(), 0, 1)), Lent: Units(led.Lent), Borrow: Units(led.Borrowed),
 		SumShare: Units(v.enforced(b)), Idle: v.idle(b), Takeover: v.takeoverStatus(b), ShedTo: Units(b.ShedTo()),
-		PeriodSeconds: v.periods.Seconds(v.File, b), Refills: b.Refills(), Blocked: b.Doc.Blocks(), Adapt: v.adaptStatus(b),
+		PeriodSeconds: v.periods.Seconds(v.File, b), Refills: b.FollowsLevel(), Blocked: b.Doc.Blocks(), Adapt: v.adaptStatus(b),
 	}
 	if t := b.Doc.Tenant; t != nil && v.Config.Usage.Names {
 		s.Title = t.Budget + "/" + usage.Printable(t.Name)

@@ -46,6 +46,9 @@ func (v *view) explain(budgetName, class, node string) (api.Explanation, error) 
 		Demand: Units(x.Demand), Base: Units(x.Base), Kept: Units(x.Kept), Level1: Units(x.InClass), Borrowed: sumOf(x.Borrowed) + sumOf(x.Seized),
 		Lent: Units(x.GivenInClass+x.Yielded) + sumOf(x.Lent), Headroom: Units(x.Headroom + x.Insurance), Target: Units(x.Target), Share: -1, Words: x.Words(func(r allocator.Rate) string { return api.RateWords(Units(r), v.shownUnit(b)) }),
 	}
+	if x.DemandReason != nil {
+		e.DemandReason = x.DemandReason.String()
+	}
 	if i == c.Position() {
 		shares := make([]allocator.Rate, b.Classes())
 		b.Limiter.ShareWithCarved(v.Now, shares)
@@ -62,11 +65,11 @@ func (v *view) explain(budgetName, class, node string) (api.Explanation, error) 
 	case b.View.Live[i] && b.View.Ceilings[i] == 0 && !v.lacksVotes(&ledger.MemberStatus{Node: c.Epoch().Roster[i].ID, Self: i == c.Position()}):
 		e.Words = append(e.Words, e.Node+" shares no capacity: it is frozen, or was restarted and has no base yet. The rate that it enforces by itself is not shown here.")
 	}
-	if b.Refills() {
+	if b.FollowsLevel() {
 		e.Words = append(e.Words, "Its demand depends on its bucket's level, not its traffic: at least its base until the bucket is full, and then almost zero.")
 	}
-	if _, reports := c.PeerTraffic(c.Epoch().Roster[i].ID, b, k); !b.Refills() && (reports || i == c.Position() && b.HasBursts()) {
-		e.Words = append(e.Words, "Stored tokens serve short bursts, so its demand leaves those out, and includes the rate that refills its bucket.")
+	if _, reports := c.PeerTraffic(c.Epoch().Roster[i].ID, b, k); reports && i != c.Position() && !b.FollowsLevel() {
+		e.Words = append(e.Words, "Its demand may include rate for waiting requests, or to refill its bucket after a burst. Ask that node for the reason.")
 	}
 	e.Words = append(e.Words, v.originWords(b, k, i, e.Node)...)
 	if !b.View.Live[i] {

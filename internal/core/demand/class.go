@@ -10,29 +10,34 @@ import (
 
 // class estimates the rates of one class.
 type class struct {
-	fresh          *gauge
-	repeat         *gauge // measures repeats (early retries); nil while there are none
-	freshRate      allocator.Rate
-	repeatRate     allocator.Rate
-	debtRate       allocator.Rate // the rate that would repay the class's token debt in one second
-	queueRate      allocator.Rate // the rate that would serve the class's queued requests soon
-	repeats        int64          // the limiter's count of repeats at the last reading
-	readAt         int64
-	arrived        int64 // the units that arrived between the last two readings
-	uncounted      int64 // the units that have arrived, but that the limiter has not counted yet
-	claiming       bool  // the class demands its entire base because it refused a request
-	cold           bool  // requests are queued until the class first gets a share, so its real demand is not visible yet
-	queuedByTenant bool  // some queued requests wait for their tenant's own limit
-	refills        bool  // the class's demand depends on its bucket level; see refill.go
-	full           bool  // the class's bucket is full
-	bursts         bursts
-	stocked        bool // the bucket needs only the mean request rate; see stockedRequests
+	fresh      *gauge
+	repeat     *gauge // measures repeats (early retries); nil while there are none
+	freshRate  allocator.Rate
+	repeatRate allocator.Rate
+	debtRate   allocator.Rate // the rate that would repay the class's token debt in one second
+	repeats    int64          // the limiter's count of repeats at the last reading
+	readAt     int64
+	arrived    int64 // the units that arrived between the last two readings
+	uncounted  int64 // the units that have arrived, but that the limiter has not counted yet
+	claiming   bool  // the class demands its entire base because it refused a request
+	queue      queued
+	level      level
+	bursts     bursts
+	demand     decision // as of the last Claim
 
 	withheldFresh, withheldRepeats withheld
 
 	// When the class last had a request, a repeat, a refusal, and a refusal by a tenant's limit.
 	// Lease clock; 0 for never.
 	offeredAt, repeatedAt, refusedAt, tenantAt int64
+}
+
+// queued describes the requests that a frontend has queued for the node's own rate, for example
+// because of a listener's wait setting. burst.go handles those that wait for tokens from peers.
+type queued struct {
+	rate     allocator.Rate // the rate that would serve them soon
+	starting bool           // they wait for the class's first share, so its real demand is not visible yet
+	byTenant bool           // some of them wait for their tenant's own limit
 }
 
 // repeatsWindow is how long repeats (early retries) still count as demand after the last repeat.
@@ -105,17 +110,15 @@ func (m *Meter) queueRate(units int64) allocator.Rate {
 // refused. It reports whether the queue has more than doubled.
 func (m *Meter) readQueue(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	c, q := m.classes[k], l.Awaited(now, k)
-	was := c.queueRate
-	c.queueRate = m.queueRate(q.Units)
-	c.cold = q.Cold
-	c.queuedByTenant = q.ByTenant
+	was := c.queue.rate
+	c.queue = queued{rate: m.queueRate(q.Units), starting: q.Cold, byTenant: q.ByTenant}
 	if q.Units > 0 {
 		c.offeredAt, c.refusedAt = now, now
 	}
 	if q.ByTenant {
 		c.tenantAt = now
 	}
-	return c.queueRate > 2*was
+	return c.queue.rate > 2*was
 }
 
 // hasQueue reports whether requests are queued in any class.

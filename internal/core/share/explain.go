@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/core/demand"
 )
 
 // Explanation extends the allocator's explanation with the second allocation round, for repeats
@@ -17,7 +18,8 @@ type Explanation struct {
 	ForTenants allocator.Rate // the rate that the division by tenants added to Target; may be negative
 
 	// The following fields are set only for the local node.
-	NotNew allocator.Rate // the part of Demand that is not new requests, such as the base that a node demands after a refusal
+	DemandReason *demand.Reason // the rule that decided Demand
+	NotNew       allocator.Rate // the part of Demand that is not new requests, such as the base that a node demands after a refusal
 	// Reach is the rate that the class could obtain at this node. It is set only if the tenants'
 	// limits are computed from that rate instead of from the class's current share.
 	Reach allocator.Rate
@@ -47,6 +49,7 @@ func (p *Planner) Explain(now int64, b *Budget, class, position int, frozen bool
 	e.ForRepeats = min(above, e.Repeats)
 	e.Headroom, e.ToRepeats = above-e.ForRepeats, max(0, first.Target-e.Target)
 	if position == p.node.Pos && !frozen {
+		e.DemandReason = new(b.Reason(class))
 		e.NotNew = max(0, b.Demand[class]-b.Fresh(class))
 		if b.reach != nil && b.Pressure.Tenants>>class&1 != 0 && b.reach[class] > max(e.Target, e.Base) {
 			e.Reach = b.reach[class]
@@ -55,7 +58,8 @@ func (p *Planner) Explain(now int64, b *Budget, class, position int, frozen bool
 	return e, nil
 }
 
-// Words extends [allocator.Explanation.Words] with sentences about repeats and tenants.
+// Words extends [allocator.Explanation.Words] with the reason for the demand, and with sentences about
+// repeats and tenants.
 func (e Explanation) Words(perSecond func(allocator.Rate) string) []string {
 	first := e.Explanation.Words(perSecond)
 	lines := []string{first[0]}
@@ -67,7 +71,10 @@ func (e Explanation) Words(perSecond func(allocator.Rate) string) []string {
 	if e.NotNew == 0 && e.Repeats > 0 {
 		lines = append(lines, "Up to the node's own base, that figure includes repeats of refused requests.")
 	}
-	say(e.NotNew, "Of that, %s is not new requests: a node that refuses requests claims its own base for them.")
+	say(e.NotNew, "Of that, %s is not new requests.")
+	if e.DemandReason != nil {
+		lines = append(lines, e.DemandReason.Words())
+	}
 	lines = append(lines, first[1:len(first)-1]...)
 	say(e.Repeats, "Repeats of refused requests asked for %s more, counted up to the limit.")
 	say(e.ForRepeats, "They got %s that no new request asked for.")

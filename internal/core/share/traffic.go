@@ -34,7 +34,7 @@ func trafficPlace(section, class int) uint64 {
 func (tr *Traffic) AppendPart(now int64, dst []byte) []byte {
 	end := len(dst) + trafficMax
 	for _, b := range tr.set.awake {
-		if !b.Refills() && !b.HasBursts() {
+		if !b.FollowsLevel() && !b.HasBursts() {
 			continue
 		}
 		for k := 0; k < b.Classes() && len(dst) < end; k++ {

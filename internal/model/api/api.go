@@ -249,6 +249,10 @@ type Explanation struct {
 	Target   float64  `json:"target"`
 	Share    float64  `json:"share"` // the enforced rate; -1 for any node but the responding one
 	Words    []string `json:"words"`
+
+	// DemandReason names the rule that decided the demand, such as "traffic" or "refill". It is absent
+	// for any node but the responding one, and while that node is frozen.
+	DemandReason string `json:"demand_reason,omitempty"`
 }
 
 // Error is the JSON body of every error response of the admin interface.

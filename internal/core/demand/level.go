@@ -18,9 +18,16 @@ import (
 // node of a small tenant would lend everything above its mean to the node of a heavy tenant, and
 // refuse a third of its requests.
 
-// Refills reports whether the demand of some class depends on its bucket level.
-func (m *Meter) Refills() bool {
-	return slices.ContainsFunc(m.classes, func(c *class) bool { return c.refills })
+// level is the state of one class for this file.
+type level struct {
+	decides bool // the class's demand depends on its bucket level at present
+	full    bool
+	stocked bool // the bucket needs only the mean request rate; see stockedRequests
+}
+
+// FollowsLevel reports whether the demand of some class depends on its bucket level.
+func (m *Meter) FollowsLevel() bool {
+	return slices.ContainsFunc(m.classes, func(c *class) bool { return c.level.decides })
 }
 
 // A class whose token bucket is full still demands 1/trickle of its base share instead of nothing,
@@ -31,10 +38,10 @@ const trickle = 256
 // request rate plus 1/easedMargin of that rate, instead of its entire base share.
 const easedMargin = 8
 
-// refillWindow applies to low-rate budgets with fair sharing. It is how long after its last request
-// a class still demands enough to refill its bucket, in multiples of Pace.Interval. Beyond that
+// levelWindow applies to low-rate budgets with fair sharing. It is how long after its last request
+// a class still demands enough to fill its bucket, in multiples of Pace.Interval. Beyond that
 // time, the idle node would only withhold its base share from busy nodes.
-const refillWindow = 4 * pace.SlowWindow
+const levelWindow = 4 * pace.SlowWindow
 
 // While only other nodes refuse requests, a class with variable costs does not hurry to fill its
 // bucket of enforce.DeepRequests requests. From stockedRequests on it demands only its mean rate, and
@@ -43,10 +50,10 @@ const refillWindow = 4 * pace.SlowWindow
 // its base back and forth, and nobody can use a rate that is in transit.
 const stockedRequests, enoughRequests = 5, 7
 
-// readBucket reports whether the bucket of class k has changed between full and not full. shortage
+// readLevel reports whether the bucket of class k has changed between full and not full. shortage
 // means that some node is refusing requests.
-func (m *Meter) readBucket(now int64, l *enforce.Limiter, k int, shortage bool) (changed bool) {
-	if !m.classes[k].refills {
+func (m *Meter) readLevel(now int64, l *enforce.Limiter, k int, shortage bool) (changed bool) {
+	if !m.classes[k].level.decides {
 		return false
 	}
 	// Count the bucket as full a little early, because lending the rate to a peer takes a moment.
@@ -55,49 +62,31 @@ func (m *Meter) readBucket(now int64, l *enforce.Limiter, k int, shortage bool) 
 	if !m.cfg.Pace.Kind.FollowsLevel() && !c.claiming {
 		full = full || q.Tokens >= m.cfg.Pace.Enough
 	}
-	c.stocked = false
+	c.level.stocked = false
 	if m.cfg.Pace.Kind.FollowsLevel() && !m.cfg.Pace.Kind.HoldsPeriod() && shortage && !c.claiming {
 		full = full || q.Tokens >= enoughRequests*l.LargestCost()
-		c.stocked = q.Tokens >= stockedRequests*l.LargestCost()
+		c.level.stocked = q.Tokens >= stockedRequests*l.LargestCost()
 	}
-	changed = full != c.full
-	c.full = full
+	changed = full != c.level.full
+	c.level.full = full
 	return changed
 }
 
-// refill adjusts the demand that [Meter.split] computed, for the classes whose demand depends on
-// the bucket level.
-func (m *Meter) refill(alloc *allocator.Allocator, pos int) {
-	if pos < 0 {
-		return
-	}
-	for k, c := range m.classes {
-		if !c.refills {
-			continue
-		}
-		base := alloc.BaseInForce(k, pos)
-		minRate := max(base/trickle, ledger.DemandGrain)
-		switch {
-		case c.full && base > 0:
-			m.first[k], m.second[k] = min(base, minRate), 0
-		case m.Eased, c.stocked:
-			m.first[k] = max(c.freshRate+c.freshRate/easedMargin, min(base, minRate))
-		case m.cfg.Pace.Kind.HoldsPeriod() && base == 0 && k == 0: // at a rate of zero, the bucket could not keep tokens received from a peer
-			m.first[k] = max(m.first[k], minRate)
-		default:
-			m.first[k] = max(m.first[k], base)
-		}
-	}
-}
-
-// repay raises the demand of a class whose bucket has a negative balance (a debt). A debt arises
-// all at once, so the rate estimate does not show it. If the node lent its share while in debt, the
-// bucket would not refill, and the node would refuse its next request however late that request
-// arrived.
-func (m *Meter) repay(alloc *allocator.Allocator, pos int) {
-	for k, c := range m.classes {
-		if c.debtRate > 0 && pos >= 0 {
-			m.first[k] = max(m.first[k], c.debtRate, alloc.BaseInForce(k, pos))
-		}
+// followLevel applies the rules for class k, whose demand depends on its bucket level. The first two
+// replace the demand that the earlier rules have decided, and so may lower it.
+func (m *Meter) followLevel(k int, base allocator.Rate) {
+	c := m.classes[k]
+	minRate := max(base/trickle, ledger.DemandGrain)
+	switch {
+	case c.level.full && base > 0:
+		c.demand = decision{min(base, minRate), ReasonBucketFull}
+		m.excessRetries[k] = 0
+	case m.Eased, c.level.stocked:
+		c.demand = decision{max(c.freshRate+c.freshRate/easedMargin, min(base, minRate)), ReasonBucketStocked}
+	case m.cfg.Pace.Kind.HoldsPeriod() && base == 0 && k == 0:
+		// At a rate of zero, the bucket could not keep tokens received from a peer.
+		c.demand.raise(minRate, ReasonNoBase)
+	default:
+		c.demand.raise(base, ReasonBucketFilling)
 	}
 }
