@@ -104,6 +104,7 @@ type Arrival struct {
 	Cost   int64
 	Tenant uint64
 	Name   string
+	Client uint64        // identifies the sender's early retries; 0 for none
 	Wait   time.Duration // how long it may wait for fetched tokens
 }
 

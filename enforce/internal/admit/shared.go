@@ -76,7 +76,7 @@ func (s *SharedBuckets) Watch(signal *sharedbucket.Signal) bool { return s.bucke
 
 // Arrive implements sharedbucket.Buckets.
 func (s *SharedBuckets) Arrive(now int64, a sharedbucket.Arrival) sharedbucket.Attempt {
-	r := Request{Class: a.Class, Cost: a.Cost, Tenant: a.Tenant, Name: a.Name}
+	r := Request{Class: a.Class, Cost: a.Cost, Tenant: a.Tenant, Name: a.Name, Client: a.Client}
 	at := &attempt{tickets: [1]Ticket{{Limiter: (*Limiter)(s), Request: r}}, most: a.Wait}
 	at.tickets[0].UseLatest()
 	if a.Wait <= 0 {

@@ -38,9 +38,15 @@ func exchangeIn(p Packet) (m sharedbucket.Message, ok bool) {
 }
 
 // GrantsTokens reports whether the packet is a peer's grant of stored tokens.
-func (p Packet) GrantsTokens() bool {
+func (p Packet) GrantsTokens() bool { return p.GrantedTokens() > 0 }
+
+// GrantedTokens returns the micro-units that the packet grants, or 0 if it is no grant.
+func (p Packet) GrantedTokens() int64 {
 	m, ok := exchangeIn(p)
-	return ok && m.Kind == sharedbucket.Grant && m.Tokens > 0
+	if !ok || m.Kind != sharedbucket.Grant {
+		return 0
+	}
+	return m.Tokens
 }
 
 // receiveCounted passes a packet to the core, and checks that a message about a shared bucket creates

@@ -19,6 +19,7 @@ type Request struct {
 	Budget, Class int
 	Cost          int64
 	Tenant        string // may be empty
+	Client        uint64 // identifies the sender's early retries; 0 for none
 	// NoWait makes the frontend refuse at once, instead of waiting for fetched tokens.
 	NoWait bool
 	// Wait is how long the request may wait for fetched tokens. 0 means the reverse proxy's second.
@@ -55,7 +56,7 @@ func (h *Host) Serve(r Request, done func(served bool, wait time.Duration)) {
 		return
 	}
 	h.CheckExpiry()
-	a := sharedbucket.Arrival{Class: r.Class, Cost: r.Cost, Name: r.Tenant, Wait: cmp.Or(r.Wait, time.Second)}
+	a := sharedbucket.Arrival{Class: r.Class, Cost: r.Cost, Name: r.Tenant, Client: r.Client, Wait: cmp.Or(r.Wait, time.Second)}
 	if r.NoWait {
 		a.Wait = 0
 	}
@@ -68,6 +69,7 @@ func (h *Host) Serve(r Request, done func(served bool, wait time.Duration)) {
 		return
 	}
 	r.Cost = 0
+	r.Client = 0
 	i := slices.IndexFunc(h.lanes, func(l *lane) bool { return l.of == r })
 	if i < 0 {
 		l, process := &lane{of: r}, h.Core
