@@ -16,7 +16,7 @@
 //
 // message.go has the wire format, and buckets.go the interface to package enforce. There, and in
 // rule names, capacity is called "room". docs/internals/protocol.md states the rules, and
-// docs/reference/bursts.md and docs/reference/shared-buckets.md the resulting behaviour.
+// docs/reference/demand.md and docs/reference/shared-buckets.md the resulting behaviour.
 //
 // # Invariants
 //
