@@ -7,21 +7,24 @@
 //
 // # Model
 //
-// A class's base at a node is its reserve times the node's part of the weights. Its bucket there holds
-// the base times the budget's burst, which is 1 s by default, or a twentieth of the period for a limit
-// per minute, hour or day. Three equal nodes with 300/s and one class each have a base of 100/s and a
-// bucket of 100 tokens. The buckets of a calm cluster are full.
+// Classes are listed from the highest priority down, and each has a reserve, which is its part of the
+// limit. A class's base at a node is its reserve times the node's part of the weights. Its bucket there
+// holds the base times the budget's burst, which is 1 s by default, or a twentieth of the period for a
+// limit per minute, hour or day. Three equal nodes with 300/s and one class each have a base of 100/s and
+// a bucket of 100 tokens. The buckets are full after a few seconds without traffic.
 //
-// Two things move between nodes. Rate follows demand, by loans: a class gets its reserve at whichever
-// nodes demand it, and also what other classes leave. That takes a few round trips. Stored tokens are
-// fetched from peers in one round trip, and serve a burst until then. A node that has lent all of its
-// rate keeps three quarters of its bucket.
+// Two things move between nodes. Rate follows demand, by loans: the allocation gives a class its reserve
+// at whichever nodes demand it, and also what other classes leave. That takes a few round trips. Stored
+// tokens are fetched from peers in one round trip, and serve a burst until then. Only a quarter of a
+// bucket's size moves with its rate, so a node that has lent all of its rate can still store 75 of those
+// 100 tokens. It earns no new ones until it demands rate again.
 //
 // # Admitted, waiting or refused
 //
 //  1. A request is admitted at once if the node has a token that no waiting request needs. A class that
-//     has run out may also take tokens from the upper half of the other classes' buckets at the node.
-//     So beside a flood, a class finds about half of its tokens.
+//     has run out may also take tokens from the upper half of the other classes' buckets, both at the
+//     node and at the peers that it fetches from. So during another class's flood, a class finds about
+//     half of its tokens at every node, and a little less at one that has lent its rate.
 //  2. Otherwise it is refused at once if its caller cannot wait, if it is an early retry, if its class
 //     is flooded at this node, or if too many requests are waiting already.
 //  3. Otherwise it waits, in order of arrival, for at most a second. It is refused if no token has
@@ -30,19 +33,19 @@
 // As many requests may wait as could be served in time. That is the sum of two parts:
 //
 //   - Half a second of the rate that the class could get at this node, but at least four requests. In
-//     a calm cluster, that rate is the whole limit.
-//   - Half of the class's buckets at the peers that get all of their demand. This part falls linearly
-//     to zero during the first two seconds of a shortage.
+//     a cluster without other traffic, that rate is the whole limit.
+//   - Half of the size of the class's buckets at the peers that get all of their demand, which includes
+//     idle peers. This part falls linearly to zero during the first two seconds of a shortage.
 //
 // So of 500 simultaneous requests at one of the three nodes above, 100 are admitted at once, about
 // 150 + 100 wait and are then admitted, and the others are refused at once.
 //
 // A class has a shortage at a node while any of its requests wait there, or while the allocation does
 // not cover its demand and it has refused a request in the last second. After two seconds of shortage
-// the class is flooded at that node: new requests no longer wait, and those that find no token are
-// refused at once. Other classes and other nodes are not affected. The class may wait again at most
-// 0.2 s after the shortage has ended. In a flooded fair class, a tenant that is far below its share may
-// still wait.
+// the class is flooded at that node: the requests that are waiting continue to wait, but later ones that
+// find no token are refused at once. Other classes, and the same class at other nodes, may still wait.
+// The class may wait again at most 0.2 s after the shortage has ended. In a flooded class that tenants
+// share fairly, a tenant that is far below its share may still wait.
 //
 // An early retry, or repeat, is a request that its client sends again before the Retry-After of a
 // refusal has elapsed. It never begins to wait, and it must leave the last quarter of the bucket to new
@@ -51,11 +54,12 @@
 // # Fetching
 //
 // A class that is not flooded fetches tokens for its waiting requests. It also fetches ahead, before
-// any request waits, if its tokens would not last for another 100 ms like the last. It asks the nearest
-// peers, each for at most half of that peer's bucket, and asks again while it lacks tokens. A peer gives
-// up to three quarters of its bucket at a time, but nothing while requests of that class wait there.
+// any request waits, if its tokens and its rate would not cover as many requests in the next 100 ms as
+// arrived in the last. It asks the nearest peers, each for at most half of that peer's bucket, and asks
+// again while it lacks tokens. A peer's grants of the last two seconds add up to at most three quarters
+// of its bucket, and it grants nothing while requests of that class wait there.
 //
-// A flooded class only collects tokens from the top quarter of quiet peers' buckets, which would soon
+// A flooded class only collects tokens from the top quarter of its peers' buckets, which would soon
 // overflow. A peer that has lent all of its rate has none of those.
 //
 // Nothing waits or is fetched on a single node, with a burst of 250 ms or less, or at a node where a
