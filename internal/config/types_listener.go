@@ -100,8 +100,9 @@ type Listener struct {
 	Charges []Charge `yaml:"charges,omitempty"`
 	// Wait is how long a request may queue for its budgets and key limits before being refused; at
 	// most 1h, or 1s with check. Keep it below the timeout of the clients, or of the proxy that
-	// sends checks. 0s refuses at once. Default none: a request waits only while its node fetches
-	// tokens from peers, for at most 1s, or 200ms in a check.
+	// sends checks. 0s refuses at once, except that a model call still waits for tokens from peers,
+	// and any request for the first share of a node that has just started. Default none: a request
+	// waits only while its node fetches tokens from peers, for at most 1s, or 200ms in a check.
 	Wait *time.Duration `yaml:"wait,omitempty"`
 	// Concurrency limits in-flight requests per tenant and backend. Default none.
 	Concurrency *Concurrency `yaml:"concurrency,omitempty"`
@@ -322,7 +323,7 @@ type ClassRule struct {
 	Tenant *TenantSource `yaml:"tenant,omitempty"`
 	// Charges replace the listener's charges for this rule. Default none.
 	Charges []Charge `yaml:"charges,omitempty"`
-	// Wait overrides the listener's wait for this rule; 0s refuses at once. Default none.
+	// Wait overrides the listener's wait for this rule, and can be 0s too. Default none.
 	Wait *time.Duration `yaml:"wait,omitempty"`
 	// Backends receive this rule's requests. Default the listener's backends.
 	Backends []Backend `yaml:"backends,omitempty"`
