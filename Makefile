@@ -374,7 +374,7 @@ HIDDEN_STEPS = $(GO) run $(filter-out %_test.go,$(wildcard internal/tools/hidden
 lint: $(GOLANGCI) ## check formatting, vet, hidden steps, import direction, clocks in pure packages and links in the docs
 	@scripts/layers.sh
 	@scripts/citations.sh
-	@scripts/check.sh lint-tools $(GO) -C internal/tools test ./hiddensteps
+	@cd internal/tools && ../../scripts/check.sh lint-tools $(GO) test ./hiddensteps
 	@git ls-files '*.go' | $(HIDDEN_STEPS) || { echo "lint: FAILED, make fmt moves these statements"; exit 1; }
 	@! git grep -nE '^\s*go [a-zA-Z]|\.Go\(|sim\.Parallel\(' -- $$($(GO) list -f '{{.ImportPath}}' ./... | grep -E $(IS_PURE) | sed 's|.*subak/|:(glob)|; s|$$|/*.go|') \
 	    ':!allocator/ledger/explore_test.go' \
