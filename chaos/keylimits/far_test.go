@@ -27,9 +27,16 @@ func (w *World) clientOf(owner *Node, r count.Rule) *client {
 
 func TestRuleOptimisticFraction_ABurstAtAllNodesGetsLessThanTwiceTheLimitAndNoMoreLater(t *testing.T) {
 	t.Parallel()
+	// Every node gets a copy of a spent count of an hour or more. For a shorter one it has only its cache.
+	for _, period := range []time.Duration{time.Hour, 30 * time.Minute} {
+		t.Run(period.String(), func(t *testing.T) { burstTwiceAtAllNodes(t, period) })
+	}
+}
+
+func burstTwiceAtAllNodes(t *testing.T, period time.Duration) {
 	const limit = 100
 	w := apart(5)
-	c := w.client(perHour(limit))
+	c := w.client(count.Rule{Limit: limit, Period: period})
 	burst := func() {
 		for i := range 5 * limit {
 			c.call(w.Nodes[i%5])
