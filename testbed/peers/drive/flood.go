@@ -26,13 +26,10 @@ type Flood struct {
 // with which an overloaded server may respond.
 type FloodCounts struct{ Served, Refused, Failed, Reconnects int64 }
 
-// The second byte of the loopback addresses of floods and of visitors.
-const floodNetwork, visitorNetwork = 1, 2
-
-// loopback returns address i of 127.network.0.0/16.
-func loopback(network byte, i int) net.Addr {
+// floodAddress returns address i of 127.1.0.0/16.
+func floodAddress(i int) net.Addr {
 	const perSubnet = 250
-	return &net.TCPAddr{IP: net.IPv4(127, network, byte(i/perSubnet), byte(1+i%perSubnet))}
+	return &net.TCPAddr{IP: net.IPv4(127, 1, byte(i/perSubnet), byte(1+i%perSubnet))}
 }
 
 // StartFlood opens all connections, and then starts to send. In the other order, the last
@@ -75,7 +72,7 @@ type floodConn struct {
 
 // connect opens connection i, which closes when the flood ends.
 func (f *Flood) connect(i int) (floodConn, error) {
-	raw, err := f.d.target.connect(loopback(floodNetwork, i), f.d.target.Addr)
+	raw, err := f.d.target.connect(floodAddress(i), f.d.target.Addr)
 	if err != nil {
 		return floodConn{}, err
 	}

@@ -85,7 +85,7 @@ func TestOneRefusedResourceBreaksItsPage(t *testing.T) {
 			http.SetCookie(w, &http.Cookie{Name: "client", Value: client})
 		case err != nil || cookie.Value != client || r.Host != "a.example":
 			w.WriteHeader(http.StatusForbidden)
-		case client == "127.2.0.2" && r.URL.Path == "/static/2":
+		case client == "127.2.1.1" && r.URL.Path == "/static/2":
 			w.WriteHeader(int(status.Load()))
 		}
 	})

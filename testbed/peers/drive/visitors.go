@@ -35,6 +35,12 @@ type Visitors struct {
 	cookies [][]*http.Cookie // by visitor
 }
 
+// visitorAddress returns an address of 127.2.0.0/16. The first 256 visitors each have their own /24,
+// because the edge job limits the visitors of one such network together.
+func visitorAddress(i int) net.Addr {
+	return &net.TCPAddr{IP: net.IPv4(127, 2, byte(i%256), byte(1+i/256))}
+}
+
 // LogIn logs every visitor in, and checks that a page arrives whole.
 func LogIn(s Site) (*Visitors, error) {
 	v := &Visitors{site: s, cookies: make([][]*http.Cookie, s.Visitors)}
@@ -111,7 +117,7 @@ func (v *Visitors) page(ctx context.Context, visitor int) error {
 }
 
 func (v *Visitors) browser(visitor int) *http.Transport {
-	dialer := &net.Dialer{LocalAddr: loopback(visitorNetwork, visitor), KeepAlive: -1}
+	dialer := &net.Dialer{LocalAddr: visitorAddress(visitor), KeepAlive: -1}
 	t := &http.Transport{DialContext: dialer.DialContext, TLSClientConfig: tlsConfig(v.site.Certificate, "h2"), Protocols: new(http.Protocols)}
 	t.Protocols.SetHTTP2(true)
 	return t
