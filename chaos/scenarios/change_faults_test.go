@@ -157,6 +157,23 @@ func TestARestartInTheMiddleOfAChange(t *testing.T) {
 	}
 }
 
+func TestANodeThatRestartsDuringAChangeReadsTheRowsOfAPeerWithoutIt(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 65, fiveNodes)
+	w.start()
+	w.run(time.Second)
+	behind, restarted := w.hosts[1], w.hosts[2]
+	behind.DiskFull = true // so it cannot adopt the change
+	w.hosts[0].apply(core.Change{Document: w.hosts[0].edit(limited(5000, 30, 70))})
+	w.run(time.Second)
+	restarted.Kill()
+	restarted.Start(false)
+	w.until(5*time.Second, "the restarted node knows whose disk is full", func() bool {
+		names := restarted.Core.UnsavedPeers(restarted.Reading())
+		return len(names) == 1 && names[0] == behind.Name
+	})
+}
+
 func TestAnEditorThatCrashesAfterRespondingHasNotLostTheChange(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 70, fiveNodes)

@@ -192,7 +192,9 @@ func (c *Core) rememberActive(dir *ledger.Directory) {
 	if s == nil || s.ActiveBody == nil {
 		return
 	}
-	if active, err := epoch.Decode(s.Active, s.ActiveBody, dir); err == nil {
+	// A cached epoch is never requested from peers, so the ledger must learn it here. It could otherwise not
+	// read the rows of a peer that has not adopted the change.
+	if active, err := epoch.Decode(s.Active, s.ActiveBody, dir); err == nil && c.node.Ledger.Learn(active.Epoch) == nil {
 		c.lineage.Remember(active)
 	}
 }
