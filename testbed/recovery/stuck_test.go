@@ -109,7 +109,7 @@ func TestNewNodesOfADeadRosterArePromisedNothing(t *testing.T) {
 	d := f.Node("d").Start(fleet.Options{})
 	f.Await("d has the epoch", func() bool { return !d.Status().Provisional })
 	for end := time.Now().Add(15 * time.Second); time.Now().Before(end); time.Sleep(250 * time.Millisecond) { // one entire lease
-		if ready, why := d.Readyz(); ready || !strings.Contains(why, "membership.without_majority") {
+		if ready, why := d.Readyz(); ready || !strings.Contains(why, "When the majority is lost") {
 			t.Fatalf("d says %q", why)
 		}
 	}
