@@ -62,9 +62,9 @@
 // A flooded class only collects tokens from the top quarter of its peers' buckets, which would soon
 // overflow. A peer that has lent all of its rate has none of those.
 //
-// Nothing waits or is fetched on a single node, with a burst of 250 ms or less, or at a node where a
-// class has a cap. A budget whose shared bucket holds a period has other rules for both; see package
-// sharedbucket.
+// Nothing waits or is fetched on a single node, with a burst of 250 ms or less, at a node where a class
+// has a cap, or if the limit is so low that the nodes take turns to get all of it (pace.ScarcePooled). A
+// budget whose shared bucket holds a period has other rules for both; see package sharedbucket.
 //
 // # Reasons for demand
 //
@@ -107,7 +107,7 @@
 //
 // A budget is slow if its limit is written per minute, hour or day, and an average node earns fewer than
 // five requests a second. Its traffic is averaged over the time in which such a node earns 15 requests.
-// Its requests wait and fetch by the same rules as any others.
+// Without turns, its requests wait and fetch by the same rules as any others.
 //
 // # Files, units and concurrency
 //

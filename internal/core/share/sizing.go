@@ -81,7 +81,7 @@ func (z *Sizing) read(now int64) {
 
 // exchanges reports whether the node may request and grant tokens of a bucket that holds one burst.
 func (z *Sizing) exchanges(b *Budget) bool {
-	return z.anyKeeps && !b.Paused() && !b.hasShortBurst()
+	return z.anyKeeps && !b.Paused() && !b.hasShortBurst() && !b.keepsTokensForTurns()
 }
 
 // grantsEnd returns the time by which this node's grants for some budgets have expired, if some peer

@@ -199,6 +199,13 @@ func (b *Budget) passFirstRequest(now int64, term time.Duration) {
 	}
 }
 
+// keepsTokensForTurns reports whether turns alone may move this node's tokens. A grant is usually a
+// fraction of a request, which would leave neither node with enough: the initial tokens could not be
+// handed over any more, and a pooled turn would take longer.
+func (b *Budget) keepsTokensForTurns() bool {
+	return b.turn.first.mine || b.Pace().Kind == pace.ScarcePooled
+}
+
 // endTicket gives up this node's ticket, which is its position in the queue for a turn at the
 // budget's rate, if the turn is over or no longer wanted.
 func (b *Budget) endTicket(now int64, may bool) {
