@@ -93,10 +93,10 @@ test-long: setup ## run the random searches at full length
 	@scripts/check.sh test-long $(GO_TEST) $$($(call NAMES,long))
 
 # A pure package starts no goroutine, which make lint checks, so its tests run without the race
-# detector. They are the longest tests, and the detector would make them ten times slower. The one
-# exception is the ledger's explorer, whose workers share no ledger.
+# detector. They are the longest tests, and the detector would make them ten times slower. The
+# exceptions are the ledger's explorer and the scorecard, whose workers share no ledger or cluster.
 PURE  = allocator allocator/ledger(/.*)? allocator/steer gossip/wire enforce/(drf|glob|wide)
-PURE += chaos chaos/(adapt|churn|figures|keylimits|mixed|nodes/history|scenarios|schedule|serving|timed) testbed/(checker|render|scenario)
+PURE += chaos chaos/(adapt|churn|figures|keylimits|mixed|nodes/history|scenarios|schedule|scorecard|serving|timed) testbed/(checker|render|scenario)
 PURE += internal/sim/(bound|contention|engine|service|topology|visitors) internal/admin/(scaffold|snippet) internal/cluster/lineage
 PURE += internal/base/(calendar|csvfile|glob|promseries|textfile|wide|yamlfile) internal/model/epoch
 PURE += internal/keylimit/(count|replication|table|wire) internal/ratelimit/tree
@@ -377,7 +377,7 @@ lint: $(GOLANGCI) ## check formatting, vet, hidden steps, import direction, cloc
 	@cd internal/tools && ../../scripts/check.sh lint-tools $(GO) test ./hiddensteps
 	@git ls-files '*.go' | $(HIDDEN_STEPS) || { echo "lint: FAILED, make fmt moves these statements"; exit 1; }
 	@! git grep -nE '^\s*go [a-zA-Z]|\.Go\(|sim\.Parallel\(' -- $$($(GO) list -f '{{.ImportPath}}' ./... | grep -E $(IS_PURE) | sed 's|.*subak/|:(glob)|; s|$$|/*.go|') \
-	    ':!allocator/ledger/explore_test.go' \
+	    ':!allocator/ledger/explore_test.go' ':!chaos/scorecard/main.go' \
 	    || { echo "lint: FAILED, a pure package starts a goroutine: take it out of PURE in the Makefile"; exit 1; }
 	@cd internal/tools && ../../$(GOLANGCI) run ./hiddensteps
 	@$(GOLANGCI) run ./... && echo "lint: ok"
