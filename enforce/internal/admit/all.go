@@ -34,7 +34,7 @@ func DecideAll(now int64, ts []Ticket) bool {
 		// computing Retry-After has ranked the tenant as for a new request, although this one may
 		// be an early retry.
 		if (t.sharesLimiter(ts[:i]) || !ok && t.mark.Repeat()) && t.valid() {
-			t.mark = t.Limiter.markOf(now, &t.Request)
+			t.findMark(now)
 			t.refreshTenant(t.mark.Repeat())
 		}
 		t.count(now, dominant(ts, nil, i), wait)

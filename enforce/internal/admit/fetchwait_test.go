@@ -88,6 +88,19 @@ func TestAWaitingRequestIsQueuedInEveryAttemptAndCountedOnce(t *testing.T) {
 	}
 }
 
+func TestAWaitingRequestIsServedAlthoughALaterOneOfItsClientWasRefused(t *testing.T) {
+	f := newFetching(time.Second)
+	f.tickets[0].Request.Client = 7
+	f.decide(0)
+	later := admit.Ticket{Limiter: admit.Of(f.limiter), Request: f.tickets[0].Request}
+	if later.Decide(now) {
+		t.Fatal("the later request was admitted")
+	}
+	if admitted, _ := f.decide(120 * time.Millisecond); !admitted {
+		t.Errorf("the waiting request did not get its token: %v", f.tickets[0].Cause())
+	}
+}
+
 func TestAnAbandonedRequestIsCountedOnce(t *testing.T) {
 	f := newFetching(time.Second)
 	f.decide(0)

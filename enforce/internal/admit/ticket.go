@@ -81,7 +81,7 @@ func (t *Ticket) resolve(now int64) bool {
 	t.stripe = l.buckets.StripeOf(core, r.Class)
 	t.mark = repeat.Mark{}
 	if r.Client != 0 {
-		t.mark = l.markOf(now, r)
+		t.findMark(now)
 	}
 	switch table := l.tenants[r.Class]; {
 	case r.Cost < 1:
@@ -93,6 +93,15 @@ func (t *Ticket) resolve(now int64) bool {
 		table.Find(&t.tenant, r, t.mark.Repeat())
 	}
 	return t.why == cause.None
+}
+
+// findMark looks up an earlier refusal of the same request. A request that is waiting was new when it
+// arrived, and stays new if its client is refused another one meanwhile.
+func (t *Ticket) findMark(now int64) {
+	t.mark = t.Limiter.markOf(now, &t.Request)
+	if t.Queued && t.mark.Repeat() {
+		t.mark = repeat.Mark{}
+	}
 }
 
 // check predicts the outcome of take, assuming that the call's earlier tickets are charged first. A
