@@ -108,7 +108,7 @@ func TestInstalledAndEmbeddedNodesShareOneLimit(t *testing.T) {
 	}
 	u.sh("old", `cp ../`+released[0].name+`/* .`) // only the first release used the module path "subak"
 	out = u.sh("root", `cp ../old/* .; go mod edit -replace subak=../subak; ! go build 2>&1; go mod tidy; ! go build 2>&1`)
-	for _, documented := range []string{"no required module provides package " + module, "use of internal package " + module} {
+	for _, documented := range []string{"updates to go.mod needed", "use of internal package " + module} {
 		if !strings.Contains(out, documented) {
 			t.Errorf("a replace line that names the root does not fail with %q:\n%s", documented, out)
 		}
