@@ -1,6 +1,7 @@
 package serving
 
 import (
+	"cmp"
 	"fmt"
 	"testing"
 	"time"
@@ -21,10 +22,9 @@ type site struct {
 	// By default, the flood has the lower of two classes. Otherwise there is one class, and the flood
 	// is at a node without visitors or, with fair, belongs to another tenant.
 	oneClass, fair bool
+	tenants        int           // among the visitors of a fair class; 10 by default
+	wait           time.Duration // of each request; a second by default
 }
-
-// fairVisitors is the number of tenants among the visitors of a fair class.
-const fairVisitors = 10
 
 func nearby(nodes int) [][]int64 {
 	return engine.Matrix(nodes, func(int, int) int64 { return int64(time.Millisecond) })
@@ -32,7 +32,7 @@ func nearby(nodes int) [][]int64 {
 
 func (s site) trial(seed uint64, span time.Duration) service.Trial {
 	t := service.Trial{Setup: engine.DefaultSetup(seed, s.limit, s.delay), Span: span}
-	nodes, visitor, flood := visitors.Zipf(len(s.delay)), engine.Request{Cost: 1}, engine.Request{Class: 1, Cost: 1}
+	nodes, visitor, flood := visitors.Zipf(len(s.delay)), engine.Request{Cost: 1, Wait: s.wait}, engine.Request{Class: 1, Cost: 1, Wait: s.wait}
 	flooded := len(nodes) / 2
 	switch {
 	case s.fair:
@@ -50,7 +50,7 @@ func (s site) trial(seed uint64, span time.Duration) service.Trial {
 	traffic := visitors.Traffic{Pages: s.pages, Rate: 0.3 * float64(s.limit), Nodes: nodes}
 	for i, v := range traffic.Visits(seed, span) {
 		if s.fair {
-			visitor.Tenant = fmt.Sprint("visitor", i%fairVisitors)
+			visitor.Tenant = fmt.Sprint("visitor", i%cmp.Or(s.tenants, 10))
 		}
 		t.Groups = append(t.Groups, service.Group{Request: visitor, Visits: []visitors.Visit{v}})
 	}
@@ -142,6 +142,48 @@ func TestPagesArriveWholeAsAtOneNode(t *testing.T) {
 				t.Error("want 90 % of the limit used")
 			}
 		})
+	}
+}
+
+// The same tenants return to a quiet node, where they are then the most served.
+func TestPagesOfTwoTenantsArriveWholeWhileAThirdFloods(t *testing.T) {
+	t.Parallel()
+	s := site{delay: nearby(5), limit: 400, pages: visitors.Typical(), floods: "one", fair: true, tenants: 2}
+	got, central := s.compare(t, seeds(9))
+	if want := max(99, central.visitors.WholePercent()); got.visitors.WholePercent() < want {
+		t.Errorf("want %.1f %% of the pages whole", want)
+	}
+}
+
+// That is the wait of a check for another proxy.
+func TestPagesThatWaitFor200msArriveWholeAsAtOneNode(t *testing.T) {
+	t.Parallel()
+	s := site{delay: nearby(5), limit: 200, pages: visitors.Typical(), floods: "one", wait: 200 * time.Millisecond}
+	got, central := s.compare(t, seeds(18))
+	if want := central.visitors.WholePercent(); got.visitors.WholePercent() < want {
+		t.Errorf("want %.1f %% of the pages whole", want)
+	}
+}
+
+// The flood asks the peers for their overflow all the time. That must not delay the page's fetch.
+func TestAPageAtAFloodedNodeGetsThePeersTokensAtOnce(t *testing.T) {
+	t.Parallel()
+	for offset := time.Duration(0); offset < 200*time.Millisecond; offset += 25 * time.Millisecond {
+		s := site{delay: nearby(5), limit: 200, pages: visitors.Typical(), floods: "one"}
+		trial := s.trial(1, 4*time.Second)
+		visit := visitors.Visit{At: 2*time.Second + offset, Node: trial.Streams[0].Node, Page: visitors.Even(30, time.Millisecond)}
+		trial.Groups = []service.Group{{Request: engine.Request{Cost: 1}, Visits: []visitors.Visit{visit}}}
+		// A little traffic keeps some rate at each peer, so that its bucket may overflow.
+		for node := range s.delay {
+			trial.Streams = append(trial.Streams, service.Stream{Request: engine.Request{Class: 1, Cost: 1}, Node: node, Rate: 2})
+		}
+		got, err := trial.Run()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if page := &got.Groups[0]; page.Whole != 1 || page.Wait(100) > 60*time.Millisecond {
+			t.Errorf("at %s: %s, the longest wait %s", visit.At, page, page.Wait(100))
+		}
 	}
 }
 

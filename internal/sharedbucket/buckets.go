@@ -51,6 +51,9 @@ type Buckets interface {
 	// Waiting returns the units of a class that wait for fetched tokens now, and those that have
 	// ever waited.
 	Waiting(class int) (now, total int64)
+	// ShortestWait returns the shortest time for which a request in the present queue of a class could
+	// wait when it arrived, or 0 if none waits.
+	ShortestWait(class int) time.Duration
 	// AllowWaiting sets how many units of a class may wait for fetched tokens.
 	AllowWaiting(class int, limit WaitLimit)
 	// SetShortage passes the set of classes whose demand in the cluster exceeds what they get.

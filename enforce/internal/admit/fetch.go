@@ -57,15 +57,15 @@ type Fetch struct {
 }
 
 // BeginFetch makes the node fetch the tokens that a refused ticket lacks, until f.End is called. f
-// may hold an earlier registration of the same request.
-func (t *Ticket) BeginFetch(f *Fetch) {
+// may hold an earlier registration of the same request, which can wait for the time most.
+func (t *Ticket) BeginFetch(f *Fetch, most time.Duration) {
 	if w := t.waiters(); w != nil && w != f.waiters {
 		f.End()
 		f.waiters, f.units = w, t.Request.Cost
 		if f.Offered {
 			w.AddOffered(f.units)
 		}
-		w.Join(f.units)
+		w.Join(f.units, most)
 	}
 }
 

@@ -123,7 +123,7 @@ func (w *Wait) register(now int64, ts []Ticket, most func() time.Duration) bool 
 			w.registrations = append(w.registrations, registration{Fetch: Fetch{Offered: w.Offered}})
 		}
 		if t, r := &ts[i], &w.registrations[i]; t.Refuses() {
-			t.BeginFetch(&r.Fetch)
+			t.BeginFetch(&r.Fetch, w.most)
 			r.limiter, r.request = t.Limiter, t.Request
 			w.fair = w.fair && t.Limiter.Fair(t.Request.Class)
 		}

@@ -65,6 +65,11 @@ func (s *SharedBuckets) Waiting(class int) (now, total int64) {
 	return s.buckets.Waiters(class).Units()
 }
 
+// ShortestWait implements sharedbucket.Buckets.
+func (s *SharedBuckets) ShortestWait(class int) time.Duration {
+	return s.buckets.Waiters(class).ShortestWait()
+}
+
 // AllowWaiting implements sharedbucket.Buckets.
 func (s *SharedBuckets) AllowWaiting(class int, limit sharedbucket.WaitLimit) {
 	s.buckets.Waiters(class).Allow(limit)

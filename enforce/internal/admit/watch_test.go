@@ -42,11 +42,11 @@ func TestEveryUseOfAWatchedLimiterRaisesItsSignal(t *testing.T) {
 		"reserved quota":             {full, func(l limiter) { l.Reserve(now, 1, now+sec) }},
 		"queue":                      {empty, func(l limiter) { waiting(l).ReportWaiting(now, time.Second, 1, 1) }},
 		"queue before the start":     {empty, func(l limiter) { waiting(l).ReportWaitingCold(now) }},
-		"fetch":                      {empty, func(l limiter) { waiting(l).BeginFetch(&admit.Fetch{}) }},
+		"fetch":                      {empty, func(l limiter) { waiting(l).BeginFetch(&admit.Fetch{}, time.Second) }},
 		"tenant's limit admits":      {full, func(l limiter) { limitOfTenant(l).DecideRequest(now, one) }},
 		"tenant's limit refuses":     {empty, func(l limiter) { limitOfTenant(l).DecideRequest(now, one) }},
 		"queue for a tenant's limit": {empty, func(l limiter) { waiting(limitOfTenant(l)).ReportWaiting(now, time.Second, 1, 1) }},
-		"fetch for a tenant's limit": {empty, func(l limiter) { waiting(limitOfTenant(l)).BeginFetch(&admit.Fetch{}) }},
+		"fetch for a tenant's limit": {empty, func(l limiter) { waiting(limitOfTenant(l)).BeginFetch(&admit.Fetch{}, time.Second) }},
 	} {
 		l, signals := c.watched(), sharedbucket.NewSignals(100)
 		if !l.Savings().Watch(signals.Of(70)) {

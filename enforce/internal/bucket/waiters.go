@@ -14,6 +14,7 @@ type Waiters struct {
 	waiting, total      atomic.Int64 // units that wait now, and that have ever waited
 	offered             atomic.Int64 // the part of waiting that has been counted as demand already
 	all, behind, earned atomic.Int64 // the fields of sharedbucket.WaitLimit
+	shortest            atomic.Int64 // see ShortestWait
 	wakeup              atomic.Pointer[sharedbucket.Wakeup]
 	signal              atomic.Pointer[sharedbucket.Signal] // see Group.Watch
 }
@@ -77,12 +78,23 @@ func (v View) owed(class int, cost int64) int64 {
 // Fetchable returns an upper bound on the micro-units that waiting requests can get from peers.
 func (w *Waiters) Fetchable() int64 { return BoundCost(w.all.Load()) * Unit }
 
-// Join counts a request that begins to wait.
-func (w *Waiters) Join(cost int64) {
-	w.waiting.Add(cost)
+// Join counts a request that begins to wait, for at most the time most.
+func (w *Waiters) Join(cost int64, most time.Duration) {
+	if first := w.waiting.Add(cost) == cost; first || int64(most) < w.shortest.Load() {
+		w.shortest.Store(int64(most))
+	}
 	w.total.Add(cost)
 	w.signal.Load().Raise() // before the control loop is woken, so that it reads this budget
 	w.wakeup.Load().Trigger()
+}
+
+// ShortestWait returns the shortest time that a request has passed to Join since the queue was last empty,
+// or 0 if it is empty now.
+func (w *Waiters) ShortestWait() time.Duration {
+	if w.waiting.Load() <= 0 {
+		return 0
+	}
+	return time.Duration(w.shortest.Load())
 }
 
 // Leave counts a request that has stopped waiting.

@@ -34,8 +34,9 @@
 //
 //   - Half a second of the rate that the class could get at this node, but at least four requests. In
 //     a cluster without other traffic, that rate is the whole limit.
-//   - Half of the size of the class's buckets at the peers that get all of their demand, which includes
-//     idle peers. This part falls linearly to zero during the first two seconds of a shortage.
+//   - Half of the size of the class's buckets at the peers that get all of their demand or demand at
+//     most their base, which includes idle peers. This part falls linearly to zero during the first two
+//     seconds of a shortage.
 //
 // So of 500 simultaneous requests at one of the three nodes above, 100 are admitted at once, about
 // 150 + 100 wait and are then admitted, and the others are refused at once.
@@ -49,15 +50,17 @@
 //
 // An early retry, or repeat, is a request that its client sends again before the Retry-After of a
 // refusal has elapsed. It never begins to wait, and it must leave the last quarter of the bucket to new
-// requests. One request in each Retry-After interval counts as new.
+// requests. One request in each Retry-After interval counts as new, and so do those that were waiting
+// already at the time of the refusal.
 //
 // # Fetching
 //
 // A class that is not flooded fetches tokens for its waiting requests. It also fetches ahead, before
 // any request waits, if its tokens and its rate would not cover as many requests in the next 100 ms as
 // arrived in the last. It asks the nearest peers, each for at most half of that peer's bucket, and asks
-// again while it lacks tokens. A peer's grants of the last two seconds add up to at most three quarters
-// of its bucket, and it grants nothing while requests of that class wait there.
+// again while it lacks tokens: a peer that had too few after 200 ms, or after a quarter of the shortest
+// wait if that is sooner. A peer's grants of the last two seconds add up to at most three quarters of its
+// bucket, and it grants nothing while requests of that class wait there.
 //
 // A flooded class only collects tokens from the top quarter of its peers' buckets, which would soon
 // overflow. A peer that has lent all of its rate has none of those.

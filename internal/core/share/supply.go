@@ -97,15 +97,20 @@ func (b *Budget) most(k, pos int, ofClass allocator.Rate) allocator.Rate {
 	return max(b.ShedTargets()[k*n+pos], scale(max(left, 0), own, max(short, 1)), scale(ofClass, own, max(all, 1)))
 }
 
-// stocked returns the sum of the bases of class k at the other nodes whose demand is covered, and
-// whether the demand of some other node is not.
+// stocked returns the sum of the bases of class k at the other nodes that probably store tokens, and
+// whether some other node is short of them.
+//
+// In an overloaded fair class the rate follows the tenants, so a quiet node often gets less than its
+// small demand. Its bucket has tokens nevertheless.
 func (b *Budget) stocked(k, pos int) (sum allocator.Rate, contested bool) {
 	n := len(b.Total)
 	for i := range n {
+		cell := k*n + i
+		base := b.shedAlloc().BaseInForce(k, i)
 		switch {
 		case i == pos || !b.View.Live[i]:
-		case b.covers(k*n + i):
-			sum += b.shedAlloc().BaseInForce(k, i)
+		case b.View.Demand[cell] <= max(b.ShedTargets()[cell], base) && !b.floods(cell):
+			sum += base
 		default:
 			contested = true
 		}
