@@ -304,7 +304,7 @@ incidents-test: ## cut, kill, pause and fill the disks of five real nodes, and e
 	@scripts/check.sh incidents-test $(GO) test -tags recovery -count=1 -parallel 2 -timeout 20m -v -run '$(RUN)' ./testbed/incidents
 
 .PHONY: pages-test
-pages-test: ## visitors' pages and downloads at real nodes during a flood, beside one node: four minutes; RUN=regexp for some, PAGES=file for recorded pages
+pages-test: ## visitors' pages and downloads at real nodes during a flood, beside one node: eight minutes; RUN=regexp for some, PAGES=file for recorded pages
 	@scripts/check.sh pages-test $(GO) test -tags pages -count=1 -timeout 20m -v -run '$(RUN)' ./testbed/pages -pages '$(abspath $(PAGES))'
 
 .PHONY: edge-test

@@ -76,7 +76,7 @@ func flood(t *testing.T, sites ...*site) (stop func()) {
 	var wg sync.WaitGroup
 	for _, s := range sites {
 		g, err := load.New(load.Config{
-			Seed: *seed, Phases: []load.Phase{phases[0], {Name: "browsing", Length: 2 * loads * browserWait}},
+			Seed: *seed, Phases: []load.Phase{warmUpPhase, {Name: "browsing", Length: 2 * loads * browserWait}},
 			Streams: []load.Stream{s.steady("second", 0, 3*s.limit)},
 		})
 		must(t, err)

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/subak-io/subak/internal/sim/rig"
 )
@@ -16,8 +17,10 @@ import (
 // guideFile is the forward-auth configuration that the nginx guide shows.
 const guideFile = "../proxies/nginx.conf"
 
+// Checks wait so briefly that about one page in twenty breaks at either site, often by one request. The run
+// needs enough pages that the comparison does not depend on a single one of them.
 func TestPagesArriveWholeBehindNginxWithForwardAuth(t *testing.T) {
-	s := setup{nodes: 5, limit: 200, budget: twoClasses, listener: byPath, nginx: true}
+	s := setup{nodes: 5, limit: 200, budget: twoClasses, listener: byPath, nginx: true, measured: 2 * time.Minute}
 	cluster, single := s.start(t)
 	got, one := offer(t, cluster, single, s.visitorsAndFlood(t))
 	wantPagesAsAtOneNode(t, got, one)

@@ -3,6 +3,7 @@
 package pages
 
 import (
+	"cmp"
 	"flag"
 	"net/http"
 	"testing"
@@ -24,7 +25,10 @@ const (
 	measured = 20 * time.Second
 )
 
-var phases = []load.Phase{{Name: "warm-up", Length: warmUp}, {Name: "measured", Length: measured}}
+var warmUpPhase = load.Phase{Name: "warm-up", Length: warmUp}
+
+// span returns the length of the measured phase.
+func (s setup) span() time.Duration { return cmp.Or(s.measured, measured) }
 
 // wholePercent is how many pages must arrive whole, in percent.
 const wholePercent = 98
@@ -51,7 +55,7 @@ func TestPagesWithoutWaiting(t *testing.T) {
 // node therefore refuses both alike, and a cluster, in which each node has a guarantee, must do better.
 func TestPagesArriveWholeAtQuietNodesWithOneClass(t *testing.T) {
 	s := setup{nodes: 3, limit: 300, listener: "budget: origin"}
-	all := visits(visitors.Traffic{Pages: []visitors.Page{visitors.Even(10, 10*time.Millisecond)}, Rate: 30, Nodes: []int{0, 1, 1}})
+	all := s.visits(visitors.Traffic{Pages: []visitors.Page{visitors.Even(10, 10*time.Millisecond)}, Rate: 30, Nodes: []int{0, 1, 1}})
 	cluster, single := s.start(t)
 	got, _ := offer(t, cluster, single, func(at *site) []load.Stream {
 		return append(at.visitors("first", all, s.nodes), at.steady("first", 0, 3*s.limit))
@@ -65,7 +69,7 @@ func TestPagesArriveWholeWhileAnotherTenantFloods(t *testing.T) {
 	s := setup{nodes: 5, limit: 300, budget: "tenants: {fair: true}", listener: "budget: origin, tenant: {header: X-Tenant}"}
 	tenants := []string{"acme", "globex"}
 	byTenant := make([][]visitors.Visit, len(tenants))
-	for i, v := range visits(visitors.Traffic{Pages: pages(t), Rate: 0.2 * float64(s.limit), Nodes: visitors.Zipf(s.nodes)}) {
+	for i, v := range s.visits(visitors.Traffic{Pages: pages(t), Rate: 0.2 * float64(s.limit), Nodes: visitors.Zipf(s.nodes)}) {
 		byTenant[i%len(tenants)] = append(byTenant[i%len(tenants)], v)
 	}
 	cluster, single := s.start(t)
@@ -103,7 +107,7 @@ func (s setup) visitDuringAFlood(t *testing.T) (got, one load.Report) {
 }
 
 func (s setup) visitorsAndFlood(t *testing.T) func(*site) []load.Stream {
-	all := visits(visitors.Traffic{Pages: pages(t), Rate: 0.25 * float64(s.limit), Nodes: visitors.Zipf(s.nodes)})
+	all := s.visits(visitors.Traffic{Pages: pages(t), Rate: 0.25 * float64(s.limit), Nodes: visitors.Zipf(s.nodes)})
 	return func(at *site) []load.Stream {
 		return append(at.visitors("first", all, s.nodes), at.steady("second", 0, 3*s.limit))
 	}
@@ -120,8 +124,8 @@ func pages(t *testing.T) []visitors.Page {
 }
 
 // visits returns the visits of the measured phase.
-func visits(traffic visitors.Traffic) []visitors.Visit {
-	all := traffic.Visits(*seed, measured)
+func (s setup) visits(traffic visitors.Traffic) []visitors.Visit {
+	all := traffic.Visits(*seed, s.span())
 	for i := range all {
 		all[i].At += warmUp
 	}
@@ -160,6 +164,7 @@ func offer(t *testing.T, cluster, one *site, streams func(*site) []load.Stream) 
 	t.Helper()
 	generators := map[*site]*load.Generator{}
 	for _, s := range []*site{cluster, one} {
+		phases := []load.Phase{warmUpPhase, {Name: "measured", Length: s.span()}}
 		g, err := load.New(load.Config{Seed: *seed, Phases: phases, Streams: streams(s)})
 		must(t, err)
 		generators[s] = g
@@ -176,9 +181,9 @@ func offer(t *testing.T, cluster, one *site, streams func(*site) []load.Stream) 
 func (s *site) review(t *testing.T, r load.Report) {
 	t.Helper()
 	all := r.Sum(0, len(r.Streams), 1)
-	t.Logf("%s: %.0f %% of the limit in use", s.name, 100*perSecond(all.Admitted)/float64(s.limit))
+	t.Logf("%s: %.0f %% of the limit in use", s.name, s.percentOfLimit(all.Admitted))
 	if pages := r.Pages(nil); pages.Pages > 0 {
-		t.Logf("%s: %s; the visitors asked for %.0f %% of the limit", s.name, pages, 100*perSecond(uint64(pages.Requests))/float64(s.limit))
+		t.Logf("%s: %s; the visitors asked for %.0f %% of the limit", s.name, pages, s.percentOfLimit(uint64(pages.Requests)))
 	}
 	if len(all.Errors) > 0 || !flooded(all) {
 		t.Errorf("%s: want a flood and no errors, got %d admitted, %d refused and the errors %v", s.name, all.Admitted, all.Refused, all.Errors)
@@ -202,3 +207,8 @@ func wantPagesAsAtOneNode(t *testing.T, got, one load.Report) {
 
 // perSecond returns the rate of n requests in the measured phase.
 func perSecond(n uint64) float64 { return float64(n) / measured.Seconds() }
+
+// percentOfLimit returns which part of the limit n requests in the site's measured phase are.
+func (s setup) percentOfLimit(n uint64) float64 {
+	return 100 * float64(n) / s.span().Seconds() / float64(s.limit)
+}

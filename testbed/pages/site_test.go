@@ -46,6 +46,8 @@ type setup struct {
 	nginx bool
 	// envoy replaces the listener by Envoy's rate limit service, which takes the class from the path.
 	envoy bool
+	// measured, if set, replaces the constant of that name for visitors and floods.
+	measured time.Duration
 	// content, if set, responds at the origin, after the arrival is recorded.
 	content http.Handler
 }
