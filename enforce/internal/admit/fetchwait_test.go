@@ -101,6 +101,27 @@ func TestAWaitingRequestIsServedAlthoughALaterOneOfItsClientWasRefused(t *testin
 	}
 }
 
+func TestAWaitInVainDoesNotForgiveItsClientsEarlyRetries(t *testing.T) {
+	f := newFetching(20 * time.Millisecond)
+	f.tickets[0].Request.Client = 7
+	f.decide(0)
+	later := admit.Ticket{Limiter: admit.Of(f.limiter), Request: f.tickets[0].Request}
+	later.Decide(now) // the first refusal
+	later.Decide(now) // an early retry, after which admissions no longer clear the record
+	if admitted, done := f.decide(20 * time.Millisecond); admitted || !done {
+		t.Fatalf("the waiting request: admitted %v, done %v", admitted, done)
+	}
+	before := f.limiter.Repeats(0)
+	for range 2 {
+		if !later.Decide(now + int64(900*time.Millisecond)) {
+			t.Fatalf("an early retry is refused although the bucket is almost full: %v", later.Cause())
+		}
+	}
+	if got := f.limiter.Repeats(0) - before; got != 2 {
+		t.Errorf("%d of two requests count as early retries", got)
+	}
+}
+
 func TestAnAbandonedRequestIsCountedOnce(t *testing.T) {
 	f := newFetching(time.Second)
 	f.decide(0)

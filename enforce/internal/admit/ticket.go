@@ -95,12 +95,11 @@ func (t *Ticket) resolve(now int64) bool {
 	return t.why == cause.None
 }
 
-// findMark looks up an earlier refusal of the same request. A request that is waiting was new when it
-// arrived, and stays new if its client is refused another one meanwhile.
+// findMark looks up an earlier refusal of the same request.
 func (t *Ticket) findMark(now int64) {
 	t.mark = t.Limiter.markOf(now, &t.Request)
-	if t.Queued && t.mark.Repeat() {
-		t.mark = repeat.Mark{}
+	if t.Queued {
+		t.mark = t.mark.OfWaiting()
 	}
 }
 

@@ -96,6 +96,9 @@ const (
 	// waited means that the sender was refused once and has obeyed Retry-After. The state is
 	// derived and never stored.
 	waited
+	// overtaken means that the request was waiting already when a later one of its sender was refused.
+	// The stored mark belongs to that later request. The state is derived and never stored.
+	overtaken
 )
 
 const (
@@ -123,6 +126,15 @@ func (m Mark) Waited() bool { return m.state == waited }
 
 // Known reports whether the request was refused before.
 func (m Mark) Known() bool { return m.state != unmarked }
+
+// OfWaiting returns the mark for a request that has been waiting. Such a request was new when it
+// arrived, so it is no early retry, and its outcome must not change the record of those that are.
+func (m Mark) OfWaiting() Mark {
+	if m.Repeat() {
+		m.state = overtaken
+	}
+	return m
+}
 
 // Find returns the mark of a request.
 func (t *Table) Find(now int64, key uint64) Mark {
@@ -169,6 +181,9 @@ func (m Mark) RefusedAgain() {
 
 // Refused records the refusal of a request that is not an early retry, and its Retry-After.
 func (t *Table) Refused(now int64, key uint64, m Mark, after time.Duration) {
+	if m.state == overtaken {
+		return
+	}
 	if m.state == due {
 		m.watch(now, after)
 		return
