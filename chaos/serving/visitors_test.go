@@ -155,7 +155,7 @@ func TestPagesOfTwoTenantsArriveWholeWhileAThirdFloods(t *testing.T) {
 	}
 }
 
-// That is the wait of a check for another proxy.
+// A forward-auth check waits for 200 ms by default.
 func TestPagesThatWaitFor200msArriveWholeAsAtOneNode(t *testing.T) {
 	t.Parallel()
 	s := site{delay: nearby(5), limit: 200, pages: visitors.Typical(), floods: "one", wait: 200 * time.Millisecond}

@@ -51,8 +51,8 @@ type Buckets interface {
 	// Waiting returns the units of a class that wait for fetched tokens now, and those that have
 	// ever waited.
 	Waiting(class int) (now, total int64)
-	// ShortestWait returns the shortest time for which a request in the present queue of a class could
-	// wait when it arrived, or 0 if none waits.
+	// ShortestWait returns the shortest time that any request of a class was allowed to wait, since the
+	// class's queue was last empty. It returns 0 if the queue is empty now.
 	ShortestWait(class int) time.Duration
 	// AllowWaiting sets how many units of a class may wait for fetched tokens.
 	AllowWaiting(class int, limit WaitLimit)

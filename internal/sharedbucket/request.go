@@ -10,8 +10,9 @@ const (
 	fanoutMax = 8
 	// repeatAfter is the interval at which a pending request is retransmitted.
 	repeatAfter = int64(150 * time.Millisecond)
-	// After a peer has granted less than was requested, this node waits pollAfter before its next
-	// request to that peer, and assumes for emptyFor that the peer has no tokens.
+	// After a peer has granted less than was requested, this node waits up to pollAfter before its
+	// next request to that peer, and assumes for emptyFor that the peer has no tokens. notePartialGrant
+	// has the exceptions.
 	pollAfter, emptyFor = int64(200 * time.Millisecond), int64(time.Second)
 	// renewAfter is the interval at which borrowed bucket capacity is renewed. It allows two
 	// renewals to be lost.
@@ -250,7 +251,7 @@ func (a *Account) notePartialGrant(now int64, d *peerState, class int) {
 	}
 	d.due = now + pollAfter
 	if wait := a.Buckets.ShortestWait(class); wait > 0 {
-		d.due = now + min(pollAfter, int64(wait)/fetchesPerWait)
+		d.due = now + min(max(int64(wait)/fetchesPerWait, pollMin), pollAfter)
 	}
 	d.emptyUntil = now + emptyFor
 }

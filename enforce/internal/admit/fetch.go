@@ -57,7 +57,7 @@ type Fetch struct {
 }
 
 // BeginFetch makes the node fetch the tokens that a refused ticket lacks, until f.End is called. f
-// may hold an earlier registration of the same request, which can wait for the time most.
+// may hold an earlier registration of the same request. most is how long the request can wait.
 func (t *Ticket) BeginFetch(f *Fetch, most time.Duration) {
 	if w := t.waiters(); w != nil && w != f.waiters {
 		f.End()
