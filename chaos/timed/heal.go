@@ -40,6 +40,7 @@ func (w *world) heal(f Fault) {
 		h.stage = -1
 		h.armed = -1
 		clear(h.targets)
+		clear(h.shares)
 		if h.Up && h.Core.Duplicate().Yielded { // an operator would restart a process that has yielded to a duplicate
 			h.kill()
 		}
@@ -193,8 +194,9 @@ type recentRates []allocator.Rate
 func (p *recentRates) add(x allocator.Rate) { *p = append((*p)[max(0, len(*p)+1-reaction):], x) }
 
 // problem describes what has not yet recovered from the faults, or returns "" if the cluster is
-// healthy. Noise in the measured demand makes target shares fluctuate, so each share is compared
-// with its lowest target of the last second.
+// healthy. Noise in the measured demand makes target shares fluctuate. Refills and queues also move
+// loans without a fault, and a node whose lender changes lacks that rate for a round trip. So each
+// node's highest share of the last second is compared with its lowest target of that second.
 func (w *world) problem() (wrong string) {
 	if !w.oneEpochInForce() {
 		wrong = "no one epoch is in force everywhere"
@@ -209,13 +211,14 @@ func (w *world) problem() (wrong string) {
 			share, target := h.Share(s.Name), &h.targets[i]
 			sum += share
 			target.add(b.Total[h.Core.Position()])
+			h.shares[i].add(share)
 			st := h.Ledger.Standing()
 			switch least := slices.Min(*target); {
 			case wrong != "":
 			case st.Quarantine || !st.Proved:
 				wrong = h.Name + " is not proved, or in quarantine"
-			case share < least*99/100-grain:
-				wrong = fmt.Sprintf("%s enforces %d of %s, its target has been %d or more for a second", h.Name, share, s.Name, least)
+			case slices.Max(h.shares[i]) < least*99/100-grain:
+				wrong = fmt.Sprintf("%s has enforced at most %d of %s for a second, with a target of %d or more", h.Name, slices.Max(h.shares[i]), s.Name, least)
 			case share == 0 && slices.Max(h.Load[i]) > 0 && least > 0:
 				wrong = h.Name + " enforces nothing of " + s.Name
 			}
