@@ -71,6 +71,19 @@ func TestRecallTakesFromTheLastBorrowerFirst(t *testing.T) {
 	f.wantLoans(Loan{b, 2})
 }
 
+func TestARecallThatTheLenderNeedsIsNotReplacedByALaterOne(t *testing.T) {
+	f := newFixture(t, bootstrapped, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
+	f.meet()
+	f.settle(0, 15, 15)
+	f.wantLoans(Loan{b, 5}, Loan{c, 5})
+	f.settle(3, 15, 12)
+	f.wantLoans(Loan{b, 5}, Loan{c, 2})
+	f.settle(3, 10, 17) // b's loan ends, but b may never acknowledge that
+	f.wantLoans(Loan{c, 2})
+	f.settle(1, 10, 19)
+	f.wantLoans(Loan{c, 4})
+}
+
 func TestAnnouncedReleasesCountAsDone(t *testing.T) {
 	f := three(t)
 	f.meet()

@@ -62,7 +62,7 @@ func TestFetchingKeepsTheBoundInEveryCaseThatItCovers(t *testing.T) {
 func TestSeedsThatOnceFailedPass(t *testing.T) {
 	const faults = 40 // the number of faults per seed with which the campaign found these seeds
 	r := Runner{}
-	seeds := []uint64{1075, 1090, 1110, 1200, 1224, 1695, 1736}
+	seeds := []uint64{1075, 1090, 1110, 1200, 1224, 1695, 1736, 50, 77}
 	if testing.Short() {
 		seeds = seeds[:2]
 	}
