@@ -34,3 +34,22 @@ func TestARightIsVoidIfAnotherNodeHasIncrementedItsShard(t *testing.T) {
 		t.Error("the node increments that shard too")
 	}
 }
+
+func TestShardsKeepTheirCountsAtAPeerIfTheRandomTagRepeats(t *testing.T) {
+	r := Rule{Kind: Sliding, Strict: true, Limit: 4, Period: time.Minute}
+	for _, random := range []uint64{0, 0xfffe, 0xffff_fffe} {
+		owner := New(100, true, func() uint64 { return random })
+		peer := New(100, true, rand.Uint64)
+		owner.Seal()
+		for i := range r.Limit {
+			now := (1 + i) * second
+			k := open(owner, now, r)
+			taken, _ := k.Take(1, TakeOptions{Exclusive: true})
+			shard, _ := k.Copy(taken.Tag)
+			peer.Merge(now, shard, true)
+		}
+		if left := open(peer, 5*second, r).Remaining; left != 0 {
+			t.Errorf("random %#x: the peer has %d of %d left, want none", random, left, r.Limit)
+		}
+	}
+}

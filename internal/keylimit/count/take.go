@@ -90,7 +90,7 @@ func (k *Key) takeSliding(n int64, t TakeOptions) (Taken, bool) {
 		if k.rule.Limit > slidingShards || len(k.shards) > slidingShards {
 			end += (minEnd - k.now) / slidingShards
 		}
-		if l = k.open(k.counts.newTag(), end); l == nil {
+		if l = k.open(k.unusedTag(), end); l == nil {
 			return Taken{}, false
 		}
 	}
@@ -139,7 +139,18 @@ func (k *Key) shardIn(end int64, t TakeOptions) *table.Shard {
 	if l := k.writable(t, func(e int64) bool { return e == end || k.near(e, end) }); l != nil {
 		return l
 	}
-	return k.open(k.counts.newTag(), end)
+	return k.open(k.unusedTag(), end)
+}
+
+// unusedTag returns a tag that none of the key's shards has, expired or not. Peers would merge two
+// shards with one tag, and lose the smaller. That is likely enough on a busy key, because a sealed
+// node's tags have only 16 random bits.
+func (k *Key) unusedTag() uint32 {
+	tag := k.counts.newTag()
+	for tag == bucketTag || withTag(k.shards, tag) != nil || withTag(k.shards, tag|refundBit) != nil {
+		tag = tag&seriesBits | (tag+2)&^seriesBits
+	}
+	return tag
 }
 
 func (k *Key) remainingIn(end int64) int64 {
