@@ -135,8 +135,8 @@ func (p prometheus) check(panels, alerts []query, noticed, silent []string) (pro
 	}
 	for _, name := range metrics(slices.Concat(panels, alerts)) {
 		// This cluster uses neither key limits nor adaptive limits; testbed/recovery and
-		// internal/node check those metrics.
-		if !strings.HasPrefix(name, "budget_key_") && !strings.HasPrefix(name, "budget_adapt_") {
+		// internal/node check those metrics. None of its disks fails either, as in testbed/incidents.
+		if !strings.HasPrefix(name, "budget_key_") && !strings.HasPrefix(name, "budget_adapt_") && name != "budget_node_disk_failing" {
 			ask("metric "+name, "last_over_time("+name+"[10m])", some, "no node exports it")
 		}
 	}
