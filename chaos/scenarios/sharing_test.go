@@ -58,9 +58,18 @@ func TestADemandStepIsServedWithinTwoTicks(t *testing.T) {
 		w.run(10 * time.Second)
 		busy := w.hosts[seed%5]
 		busy.load[1] = 30_000
-		// The demand of the high class is served at every node, so the busy node's target is the
-		// budget minus 500/s for each of the four other nodes.
-		took := w.until(time.Second, "99 % of the new target", func() bool { return busy.share() >= (w.limit-4*500*allocator.Unit)*99/100 })
+		// The four other nodes keep 200/s each for the low class, and the high class's demand. That is
+		// 300/s, and more at a node that refills its bucket after the busy one has fetched from it.
+		target := func() allocator.Rate {
+			left := w.limit
+			for _, h := range w.hosts {
+				if h != busy {
+					left -= h.Core.Budgets()[0].Demand[0] + 200*allocator.Unit
+				}
+			}
+			return left
+		}
+		took := w.until(time.Second, "99 % of the new target", func() bool { return busy.share() >= target()*99/100 })
 		t.Logf("99 %% of the new target after %s", took)
 		if took > 2*testTick {
 			t.Errorf("seed %d: took %s, want at most two ticks", seed, took)

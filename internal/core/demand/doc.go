@@ -43,10 +43,11 @@
 //
 // A class has a shortage at a node while any of its requests wait there, or while the allocation does
 // not cover its demand and it has refused a request in the last second. After two seconds of shortage
-// the class is flooded at that node: the requests that are waiting continue to wait, but later ones that
-// find no token are refused at once. Other classes, and the same class at other nodes, may still wait.
-// The class may wait again at most 0.2 s after the shortage has ended. In a flooded class that tenants
-// share fairly, a tenant that is far below its share may still wait.
+// the class is flooded at that node, and any request then counts like a refusal, except in an overloaded
+// fair class. The requests that are waiting continue to wait, but later ones that find no token are
+// refused at once. Other classes, and the same class at other nodes, may still wait. The class may wait
+// again at most 0.2 s after the shortage has ended. In a flooded class that tenants share fairly, a
+// tenant that is far below its share may still wait.
 //
 // An early retry, or repeat, is a request that its client sends again before the Retry-After of a
 // refusal has elapsed. It never begins to wait, and it must leave the last quarter of the bucket to new
@@ -64,7 +65,8 @@
 // there.
 //
 // A flooded class only collects tokens from the top quarter of its peers' buckets, which would soon
-// overflow. A peer that has lent all of its rate has none of those.
+// overflow. A peer that has lent all of its rate has none of those. Nothing is collected while demand
+// follows the bucket level.
 //
 // Nothing waits or is fetched on a single node, with a burst of 250 ms or less, at a node where a class
 // has a cap, or if the limit is so low that the nodes take turns to get all of it (pace.ScarcePooled). A

@@ -32,7 +32,7 @@ func (x *Exchange) supply(b *Budget) {
 			Most:        b.most(k, pos, ofClass),
 			Stocked:     stocked,
 			Contested:   contested,
-			AskerFloods: b.shared.askers[k] >= 0 && b.floods(k*n+b.shared.askers[k]),
+			AskerFloods: b.askerFloods(k),
 			Satisfied:   b.covers(k*n + pos),
 			Fetches:     x.sizing.exchanges(b) && !b.cappedAt(pos),
 			// A node that keeps granting cannot lend that rate to a peer whose bucket follows its rate.
@@ -56,6 +56,19 @@ func (b *Budget) covers(cell int) bool {
 // are capped, or it has early retries beyond its base.
 func (b *Budget) floods(cell int) bool {
 	return b.View.Demand[cell] >= b.Doc.Spec.Budget || b.shared.retried[cell]
+}
+
+// noteAsker records the roster position of a peer that asks for tokens of class k. A flooding peer stays
+// on record, because the nodes that it has drained soon ask too.
+func (b *Budget) noteAsker(k, pos int) {
+	if len(b.View.Demand) != len(b.Target) || !b.askerFloods(k) {
+		b.shared.askers[k] = pos
+	}
+}
+
+func (b *Budget) askerFloods(k int) bool {
+	pos := b.shared.askers[k]
+	return pos >= 0 && b.floods(k*len(b.Total)+pos)
 }
 
 // findRetried records the cells whose early retries exceed their base.
