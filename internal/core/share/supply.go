@@ -2,6 +2,7 @@ package share
 
 import (
 	"slices"
+	"time"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/core/demand"
@@ -58,16 +59,24 @@ func (b *Budget) floods(cell int) bool {
 	return b.View.Demand[cell] >= b.Doc.Spec.Budget || b.shared.retried[cell]
 }
 
-// noteAsker records the roster position of a peer that asks for tokens of class k. A flooding peer stays
-// on record, because the nodes that it has drained soon ask too.
-func (b *Budget) noteAsker(k, pos int) {
-	if len(b.View.Demand) != len(b.Target) || !b.askerFloods(k) {
-		b.shared.askers[k] = pos
+// asker is a peer that has asked for tokens.
+type asker struct {
+	pos int // in the roster, or -1 for nobody
+	at  int64
+}
+
+// noteAsker records a peer that asks for tokens of class k. A flooding peer stays on record for a
+// second, because the nodes that it has drained soon ask too.
+func (b *Budget) noteAsker(now int64, k, pos int) {
+	recent := now-b.shared.askers[k].at < int64(time.Second)
+	if recent && pos != b.shared.askers[k].pos && len(b.View.Demand) == len(b.Target) && b.askerFloods(k) {
+		return
 	}
+	b.shared.askers[k] = asker{pos, now}
 }
 
 func (b *Budget) askerFloods(k int) bool {
-	pos := b.shared.askers[k]
+	pos := b.shared.askers[k].pos
 	return pos >= 0 && b.floods(k*len(b.Total)+pos)
 }
 
