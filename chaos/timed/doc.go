@@ -14,10 +14,11 @@
 // The engine checks safety after every event. At the end of each recovery period this package adds
 // two checks (heal.go):
 //
-//   - heal: all nodes are confirmed by their peers and have one epoch in force, and within the last second
-//     every share has reached 99 % of its lowest target, and their sum 99 % of the budget. This may
-//     take a second if only the network had failed and round trips are at most 283 ms.
-//     Otherwise it may take a quarantine plus 2.5 s.
+//   - heal: all nodes are confirmed by their peers and have one epoch in force, every share is at
+//     99 % of its lowest target of the last second, and together the shares reach 99 % of the
+//     budget. This may take a second if only the network had failed and round trips are at most 283
+//     ms. Otherwise it may take a quarantine plus 2.5 s. While a peer's refill or queue moves loans, a
+//     share may dip for less than a second.
 //   - reservation: in the last two seconds each class was admitted its reservation.
 //
 // With [Runner.Fetching], batches of requests make the nodes fetch stored tokens during the faults

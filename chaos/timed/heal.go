@@ -193,10 +193,25 @@ type recentRates []allocator.Rate
 
 func (p *recentRates) add(x allocator.Rate) { *p = append((*p)[max(0, len(*p)+1-reaction):], x) }
 
+// shareReached returns the share by which a node's recovery is judged. That is its present share,
+// unless a peer has had a refill or a queue in the last second. Those move loans without a fault, and
+// a node whose lender changes lacks that rate for a round trip. Its highest share of that second counts then.
+func (w *world) shareReached(h *host, i int, share allocator.Rate) allocator.Rate {
+	h.shares[i].add(share)
+	for _, peer := range w.hosts {
+		if b := peer.Budget(w.Budgets[i].Name); peer != h && b != nil && b.HasBursts() {
+			h.peerBurstAt = w.Now
+		}
+	}
+	if w.Now-h.peerBurstAt < int64(time.Second) {
+		return slices.Max(h.shares[i])
+	}
+	return share
+}
+
 // problem describes what has not yet recovered from the faults, or returns "" if the cluster is
-// healthy. Noise in the measured demand makes target shares fluctuate. Refills and queues also move
-// loans without a fault, and a node whose lender changes lacks that rate for a round trip. So each
-// node's highest share of the last second is compared with its lowest target of that second.
+// healthy. Noise in the measured demand makes target shares fluctuate. So each share is compared
+// with its lowest target of the last second.
 func (w *world) problem() (wrong string) {
 	if !w.oneEpochInForce() {
 		wrong = "no one epoch is in force everywhere"
@@ -211,14 +226,14 @@ func (w *world) problem() (wrong string) {
 			share, target := h.Share(s.Name), &h.targets[i]
 			sum += share
 			target.add(b.Total[h.Core.Position()])
-			h.shares[i].add(share)
+			reached := w.shareReached(h, i, share)
 			st := h.Ledger.Standing()
 			switch least := slices.Min(*target); {
 			case wrong != "":
 			case st.Quarantine || !st.Proved:
 				wrong = h.Name + " is not proved, or in quarantine"
-			case slices.Max(h.shares[i]) < least*99/100-grain:
-				wrong = fmt.Sprintf("%s has enforced at most %d of %s for a second, with a target of %d or more", h.Name, slices.Max(h.shares[i]), s.Name, least)
+			case reached < least*99/100-grain:
+				wrong = fmt.Sprintf("%s enforces %d of %s, its target has been %d or more for a second", h.Name, reached, s.Name, least)
 			case share == 0 && slices.Max(h.Load[i]) > 0 && least > 0:
 				wrong = h.Name + " enforces nothing of " + s.Name
 			}

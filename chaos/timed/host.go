@@ -28,6 +28,8 @@ type host struct {
 	leaving bool
 	targets []recentRates // recent target shares, by budget
 	shares  []recentRates // recent enforced shares, by budget
+	// peerBurstAt is when a probe last found a peer that demands more than its traffic.
+	peerBurstAt int64
 
 	older  bool  // the latest process runs as an older release
 	diedAt int64 // when the previous process ended
