@@ -4,6 +4,7 @@ The process may open only a few hundred descriptors. It has a node of its own, w
 """
 
 import asyncio
+import gc
 import os
 import signal
 import threading
@@ -49,6 +50,7 @@ async def in_tasks(size: int, call: Callable[[], Awaitable[object]]) -> list[obj
 
 @contextmanager
 def no_descriptors() -> Iterator[None]:
+    gc.collect()  # a later collection could close an earlier test's socket, and so free a descriptor
     with ExitStack() as files:
         with suppress(OSError):
             while True:
