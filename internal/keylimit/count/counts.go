@@ -61,9 +61,7 @@ type Counts struct {
 	marked [table.Slots / 64]uint64 // bitmap of the slots that may have minority markers; see minority.go
 	// horizon is the latest expiry time of any persistent shard that the table has held.
 	horizon int64
-	// series is a random value that this node puts into the seriesBits of the tags of new strict
-	// shards. The node increments only shards with that value. It is 0 before the first Seal.
-	series uint32
+	sealed  bool // Seal has been called
 	// hasRecords is set once the table has had a record (see holds.go). Until then none is looked up.
 	hasRecords bool
 	duplicates []duplicate // see receipts.go
@@ -189,13 +187,7 @@ func (c *Counts) reportNoSpace(now int64, id uint64, end int64) {
 	c.Discarding(now, &l)
 }
 
-func (c *Counts) newTag() uint32 {
-	tag := max(2, uint32(c.random())&^refundBit)
-	if c.series != 0 {
-		tag = tag&^seriesBits | c.series
-	}
-	return tag
-}
+func (c *Counts) newTag() uint32 { return max(2, uint32(c.random())&^refundBit) }
 
 func (c *Counts) touch(l *table.Shard) {
 	if !l.Is(table.Dirty) {

@@ -23,21 +23,26 @@ const (
 // increment. The chain breaks when nodes resume without a majority of the previous voters, or from
 // a possibly outdated disk or snapshot. Another copy of a shard may then be higher, or be
 // incremented elsewhere, and merging it would hide this node's increments (rule "fresh-shards").
-// Such a node increments only shards that it has created since the break, and identifies them by
-// the seriesBits of their tags.
-const (
-	seriesBits = 0x7fff << 16
-	// maxShardsStrict is the number of counter shards in a strict window at which even a sealed
-	// node (see Seal) reuses an older shard. It is well below the 30 shards that fit in a vote.
-	maxShardsStrict = 12
-)
+// Such a node gives up its write rights, and from then on needs one for strict counts too. So it
+// increments only shards that it has created since the break.
+
+// maxShardsStrict is the number of counter shards in a strict window at which even a sealed node (see
+// Seal) reuses an older shard. It is well below the 30 shards that fit in a vote.
+const maxShardsStrict = 12
 
 // Seal stops this node from incrementing the existing counter shards, whose local copies may be
 // outdated, so that it creates new shards. It affects only strict limits with fixed windows that
 // are long enough to be saved to disk.
 func (c *Counts) Seal() {
 	//mutant:fresh-shards drop
-	c.series = max(1<<16, uint32(c.random())&seriesBits)
+	c.sealed = true
+	for slot := range table.Slots {
+		for shards := c.Next(slot, table.First(slot)); shards != nil; shards = c.After(shards[0].ID) {
+			for i := range shards {
+				shards[i].Clear(table.Writable)
+			}
+		}
+	}
 }
 
 // SealIfAhead calls Seal if a counter shard from a disk or snapshot is higher than the local copy.
@@ -45,7 +50,7 @@ func (c *Counts) Seal() {
 // increments. A node that has already called Seal never increments a restored shard, and need not
 // call it again.
 func (c *Counts) SealIfAhead(shard Copy) {
-	if l := withTag(c.Find(shard.ID), shard.Tag); c.series == 0 && (l == nil || l.Used() < shard.Used) {
+	if l := withTag(c.Find(shard.ID), shard.Tag); !c.sealed && (l == nil || l.Used() < shard.Used) {
 		c.Seal()
 	}
 }
@@ -53,8 +58,8 @@ func (c *Counts) SealIfAhead(shard Copy) {
 // mayIncrement reports whether this node may increment a counter shard with no risk that another
 // node's increments of the same shard are lost.
 func (k *Key) mayIncrement(l *table.Shard, t TakeOptions) bool {
-	if series := k.counts.series; series != 0 && k.rule.Kind == Window && l.Is(table.Persistent) {
-		return l.Tag&seriesBits == series
+	if k.counts.sealed && k.rule.Kind == Window && l.Is(table.Persistent) {
+		return l.Is(table.Writable)
 	}
 	//mutant:own-shard set true at 1
 	return l.Is(table.Writable) || k.rule.Strict && t.Exclusive

@@ -53,3 +53,33 @@ func TestShardsKeepTheirCountsAtAPeerIfTheRandomTagRepeats(t *testing.T) {
 		}
 	}
 }
+
+func TestAfterASealAHigherCopyHidesNoIncrementOfAnyKey(t *testing.T) {
+	const keys = 200_000 // enough for a rule that fails for one key in tens of thousands
+	r := Rule{Strict: true, Limit: 10, Period: 24 * time.Hour}
+	random := rand.New(rand.NewPCG(1, 2))
+	c := New(2*keys, false, random.Uint64)
+	take := func(id uint64, n int64) Copy {
+		var k Key
+		k.Open(c, second, id, &r)
+		taken, _ := k.Take(n, TakeOptions{Exclusive: true})
+		shard, _ := k.Copy(taken.Tag)
+		return shard
+	}
+	var outdated []Copy
+	for range keys {
+		outdated = append(outdated, take(random.Uint64()|1, 1))
+	}
+	c.Seal()
+	for _, shard := range outdated {
+		take(shard.ID, 2)
+		take(shard.ID, 1)
+		shard.Used = 5
+		c.Merge(second, shard, false)
+		var k Key
+		k.Open(c, second, shard.ID, &r)
+		if k.Remaining != 2 || len(k.shards) != 2 {
+			t.Fatalf("key %#x has %d left in %d shards, want 2 in 2", shard.ID, k.Remaining, len(k.shards))
+		}
+	}
+}

@@ -143,12 +143,11 @@ func (k *Key) shardIn(end int64, t TakeOptions) *table.Shard {
 }
 
 // unusedTag returns a tag that none of the key's shards has, expired or not. Peers would merge two
-// shards with one tag, and lose the smaller. That is likely enough on a busy key, because a sealed
-// node's tags have only 16 random bits.
+// shards with one tag, and lose the smaller.
 func (k *Key) unusedTag() uint32 {
 	tag := k.counts.newTag()
 	for tag == bucketTag || withTag(k.shards, tag) != nil || withTag(k.shards, tag|refundBit) != nil {
-		tag = tag&seriesBits | (tag+2)&^seriesBits
+		tag += 2
 	}
 	return tag
 }
