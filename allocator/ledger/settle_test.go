@@ -78,7 +78,9 @@ func TestARecallThatTheLenderNeedsIsNotReplacedByALaterOne(t *testing.T) {
 	f.wantLoans(Loan{b, 5}, Loan{c, 5})
 	f.settle(3, 15, 12)
 	f.wantLoans(Loan{b, 5}, Loan{c, 2})
-	f.settle(3, 10, 17) // b's loan ends, but b may never acknowledge that
+	f.settle(3, 11, 16) // b's loan shrinks, but b may never acknowledge that
+	f.wantLoans(Loan{b, 1}, Loan{c, 2})
+	f.settle(3, 10, 17)
 	f.wantLoans(Loan{c, 2})
 	f.settle(1, 10, 19)
 	f.wantLoans(Loan{c, 4})

@@ -36,16 +36,21 @@ func (b *Book) Requested() []model.Loan { return b.want }
 // returns the incarnation of a node that may borrow, and 0 for any other node.
 func (b *Book) Plan(now int64, limit allocator.Rate, borrower func(k int) uint64, dst []Planned) []Planned {
 	dst = dst[:0]
+	lacking := b.Outstanding(now) + b.keep - limit
 	//mutant:own-base-only add $0.Borrowed($1)
 	remaining := limit
 	for _, w := range b.want {
 		if inc := borrower(w.To); inc != 0 {
-			x := Planned{w.To, inc, w.Amount, min(w.Amount, b.renewable(w.To, inc, now), LoanTo(b.loans, w.To), remaining)}
+			// A recall stays in force as far as this node needs it for its own target. Recalls from other
+			// borrowers do not replace it, because those may be dead. Waiting for their loans to expire
+			// could leave the node without its base for two terms.
+			renewable := b.renewable(w.To, inc, now)
+			unrecalled := max(LoanTo(b.loans, w.To), renewable-lacking)
+			x := Planned{w.To, inc, w.Amount, min(w.Amount, renewable, unrecalled, remaining)}
 			remaining -= x.give
 			dst = append(dst, x)
 		}
 	}
-	remaining -= b.cancelRecalls(now, dst, remaining)
 	//mutant:own-base-only add $0.Borrowed($1) at 1
 	free := min(limit-b.Outstanding(now)-b.keep, remaining)
 	kept := dst[:0]
@@ -59,27 +64,6 @@ func (b *Book) Plan(now int64, limit allocator.Rate, borrower func(k int) uint64
 		}
 	}
 	return kept
-}
-
-// cancelRecalls raises the planned loans by amounts that were recalled but are still outstanding, and
-// returns their sum. unplanned is the part of the limit that the plan leaves.
-//
-// A recall stays in force as far as this node needs it for its own target. What is lent to borrowers
-// outside the plan does not count towards that target, because they may be dead. Waiting for their
-// loans to expire instead could leave the node without its base for two terms.
-func (b *Book) cancelRecalls(now int64, plan []Planned, unplanned allocator.Rate) (raised allocator.Rate) {
-	spare := unplanned - b.keep - b.Outstanding(now)
-	for _, x := range plan {
-		spare += b.renewable(x.To, x.inc, now)
-	}
-	for i := range plan {
-		x := &plan[i]
-		if more := min(min(x.want, b.renewable(x.To, x.inc, now))-x.give, spare-raised); more > 0 {
-			x.give += more
-			raised += more
-		}
-	}
-	return raised
 }
 
 // CoveredUntil returns the first time, from now on, at which this node would have lent more than
