@@ -30,7 +30,6 @@ type peerState struct {
 	pending       bool
 	request       Message
 	repeatAt, due int64
-	collectDue    int64 // like due, but only for [Account.collect]
 	borrowed      BorrowedCapacity
 	// needsAck is set while the peer's last grant of tokens is unacknowledged. The peer cannot
 	// refill that part of its bucket until this node's next request acknowledges the grant.
@@ -245,13 +244,11 @@ func (a *Account) handleGrant(now int64, from string, class int, grant *Message)
 // notePartialGrant delays the next request to a peer that has granted less than was requested.
 func (a *Account) notePartialGrant(now int64, d *peerState, class int) {
 	if a.Burst > 0 && d.request.Urgency == Sustained {
-		// A flood asks only for the top of a bucket, so the peer may well have tokens for another class.
-		d.collectDue = now + pollAfter
-		return
+		return // a flood asks only for the top of a bucket, so the peer may well have tokens for another class
 	}
 	d.due = now + pollAfter
 	if wait := a.Buckets.ShortestWait(class); wait > 0 {
-		d.due = now + min(max(int64(wait)/fetchesPerWait, pollMin), pollAfter)
+		d.due = now + min(int64(wait)/fetchesPerWait, pollAfter)
 	}
 	d.emptyUntil = now + emptyFor
 }

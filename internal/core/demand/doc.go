@@ -60,7 +60,7 @@
 // any request waits, if its tokens and its rate would not cover as many requests in the next 100 ms as
 // arrived in the last. It asks the nearest peers, each for at most half of that peer's bucket, and asks
 // again while it lacks tokens. A peer that had too few is asked again after a quarter of the time that
-// the callers can wait, but after 50 to 200 ms. A peer's grants of the last two seconds, of all classes,
+// the callers can wait, but after at most 200 ms. A peer's grants of the last two seconds, of all classes,
 // add up to at most three quarters of its bucket, and it grants nothing while requests of that class wait
 // there.
 //
