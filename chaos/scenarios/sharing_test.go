@@ -59,12 +59,14 @@ func TestADemandStepIsServedWithinTwoTicks(t *testing.T) {
 		busy := w.hosts[seed%5]
 		busy.load[1] = 30_000
 		// The four other nodes keep 200/s each for the low class, and the high class's demand. That is
-		// 300/s, and more at a node that refills its bucket after the busy one has fetched from it.
+		// 300/s. A node that refills its bucket after the busy one has fetched from it may add half of the
+		// rest of its base.
 		target := func() allocator.Rate {
 			left := w.limit
 			for _, h := range w.hosts {
 				if h != busy {
-					left -= h.Core.Budgets()[0].Demand[0] + 200*allocator.Unit
+					b := h.Core.Budgets()[0]
+					left -= min(b.Demand[0], (b.Supplies[0].Base+300*allocator.Unit)/2) + 200*allocator.Unit
 				}
 			}
 			return left
@@ -74,6 +76,7 @@ func TestADemandStepIsServedWithinTwoTicks(t *testing.T) {
 		if took > 2*testTick {
 			t.Errorf("seed %d: took %s, want at most two ticks", seed, took)
 		}
+		w.until(3*time.Second, "the end of the refills", func() bool { return busy.share() >= (w.limit-4*500*allocator.Unit)*99/100 })
 	}
 }
 

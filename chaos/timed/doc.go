@@ -18,7 +18,7 @@
 //     99 % of its lowest target of the last second, and together the shares reach 99 % of the
 //     budget. This may take a second if only the network had failed and round trips are at most 283
 //     ms. Otherwise it may take a quarantine plus 2.5 s. While a peer's refill or queue moves loans, a
-//     share may dip for less than a second.
+//     share may dip for a round trip and a tick.
 //   - reservation: in the last two seconds each class was admitted its reservation.
 //
 // With [Runner.Fetching], batches of requests make the nodes fetch stored tokens during the faults

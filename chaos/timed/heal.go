@@ -40,7 +40,7 @@ func (w *world) heal(f Fault) {
 		h.stage = -1
 		h.armed = -1
 		clear(h.targets)
-		clear(h.shares)
+		clear(h.history)
 		if h.Up && h.Core.Duplicate().Yielded { // an operator would restart a process that has yielded to a duplicate
 			h.kill()
 		}
@@ -193,20 +193,28 @@ type recentRates []allocator.Rate
 
 func (p *recentRates) add(x allocator.Rate) { *p = append((*p)[max(0, len(*p)+1-reaction):], x) }
 
-// shareReached returns the share by which a node's recovery is judged. That is its present share,
-// unless a peer has had a refill or a queue in the last second. Those move loans without a fault, and
-// a node whose lender changes lacks that rate for a round trip. Its highest share of that second counts then.
-func (w *world) shareReached(h *host, i int, share allocator.Rate) allocator.Rate {
-	h.shares[i].add(share)
+// shareHistory holds the times of the last probes that saw each event in one budget of a node. 0 is never.
+type shareHistory struct {
+	reachedAt   int64 // the node had its target share
+	peerBurstAt int64 // a peer demanded more than its traffic
+}
+
+// hasShare reports whether a node counts as having its target share of budget i. reached says whether it
+// has it at present. A peer's refill or queue moves loans without a fault, and a node whose lender changes
+// lacks that rate until the lender has noticed and the new loan has arrived. Only such a dip is excused.
+func (w *world) hasShare(h *host, i int, reached bool) bool {
+	seen := &h.history[i]
 	for _, peer := range w.hosts {
 		if b := peer.Budget(w.Budgets[i].Name); peer != h && b != nil && b.HasBursts() {
-			h.peerBurstAt = w.Now
+			seen.peerBurstAt = w.Now
 		}
 	}
-	if w.Now-h.peerBurstAt < int64(time.Second) {
-		return slices.Max(h.shares[i])
+	if reached {
+		seen.reachedAt = w.Now
+		return true
 	}
-	return share
+	dip := engine.LongestRoundTrip(w.Setup.Delay) + w.Setup.Tick
+	return w.Now-seen.peerBurstAt < int64(time.Second) && w.Now-seen.reachedAt <= int64(dip)
 }
 
 // problem describes what has not yet recovered from the faults, or returns "" if the cluster is
@@ -226,14 +234,15 @@ func (w *world) problem() (wrong string) {
 			share, target := h.Share(s.Name), &h.targets[i]
 			sum += share
 			target.add(b.Total[h.Core.Position()])
-			reached := w.shareReached(h, i, share)
+			least := slices.Min(*target)
+			reached := w.hasShare(h, i, share >= least*99/100-grain)
 			st := h.Ledger.Standing()
-			switch least := slices.Min(*target); {
+			switch {
 			case wrong != "":
 			case st.Quarantine || !st.Proved:
 				wrong = h.Name + " is not proved, or in quarantine"
-			case reached < least*99/100-grain:
-				wrong = fmt.Sprintf("%s enforces %d of %s, its target has been %d or more for a second", h.Name, reached, s.Name, least)
+			case !reached:
+				wrong = fmt.Sprintf("%s enforces %d of %s, its target has been %d or more for a second", h.Name, share, s.Name, least)
 			case share == 0 && slices.Max(h.Load[i]) > 0 && least > 0:
 				wrong = h.Name + " enforces nothing of " + s.Name
 			}

@@ -26,10 +26,8 @@ type host struct {
 	killer  int // index of the pending DieInPublish fault
 	dying   bool
 	leaving bool
-	targets []recentRates // recent target shares, by budget
-	shares  []recentRates // recent enforced shares, by budget
-	// peerBurstAt is when a probe last found a peer that demands more than its traffic.
-	peerBurstAt int64
+	targets []recentRates  // recent target shares, by budget
+	history []shareHistory // by budget
 
 	older  bool  // the latest process runs as an older release
 	diedAt int64 // when the previous process ended
@@ -50,7 +48,7 @@ type oldRequest struct {
 }
 
 func newHost(w *world, e *engine.Host) *host {
-	h := &host{Host: e, w: w, armed: -1, stage: -1, targets: make([]recentRates, w.Setup.Budgets), shares: make([]recentRates, w.Setup.Budgets)}
+	h := &host{Host: e, w: w, armed: -1, stage: -1, targets: make([]recentRates, w.Setup.Budgets), history: make([]shareHistory, w.Setup.Budgets)}
 	h.Hooks = engine.Hooks{
 		Outbox: h, Intercept: h.intercept, Receiving: h.noteRow, Died: h.died, Turned: h.turned, Expired: h.countExpiry,
 		Configure: h.configure,
