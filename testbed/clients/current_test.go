@@ -21,13 +21,22 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// loadSettings returns the sizes of bursts, and the clients' timeout in seconds. FULL=1 selects the
-// default timeout, which needs an idle machine: a node that gets no CPU for a second has failed.
-func loadSettings() []string {
+// loadTimeout returns the clients' timeout. FULL=1 selects the default, which needs an idle machine: a
+// node that gets no CPU for a second has failed.
+func loadTimeout() time.Duration {
 	if os.Getenv("FULL") != "" {
-		return []string{"BURSTS=100,1000,10000", "TIMEOUT=1"}
+		return time.Second
 	}
-	return []string{"BURSTS=100,1000", "TIMEOUT=30"}
+	return 30 * time.Second
+}
+
+// loadSettings returns the sizes of bursts, and the clients' timeout in seconds.
+func loadSettings() []string {
+	timeout := fmt.Sprint("TIMEOUT=", loadTimeout().Seconds())
+	if os.Getenv("FULL") != "" {
+		return []string{"BURSTS=100,1000,10000", timeout}
+	}
+	return []string{"BURSTS=100,1000", timeout}
 }
 
 func withDescriptors(limit int, command ...string) []string {
@@ -89,7 +98,15 @@ func TestCurrentApplicationsAdmitTheirLimitOfABurst(t *testing.T) {
 				return len(open) >= min(app.clients, app.descriptors)
 			}))
 			want := map[int]int{http.StatusOK: 10, http.StatusTooManyRequests: app.clients - 10}
-			if got := sendAtOnce(t, connections); !maps.Equal(got, want) {
+			began := time.Now()
+			got := sendAtOnce(t, connections)
+			// A call that has been queued for three timeouts gives up, and the application responds with 503.
+			if gaveUp := got[http.StatusServiceUnavailable]; gaveUp > 0 && time.Since(began) > 3*loadTimeout() {
+				t.Logf("%d calls gave up in the queue", gaveUp)
+				want[http.StatusServiceUnavailable] = gaveUp
+				want[http.StatusTooManyRequests] -= gaveUp
+			}
+			if !maps.Equal(got, want) {
 				t.Errorf("got the statuses %v, want %v", got, want)
 			}
 		})

@@ -37,7 +37,7 @@ async function burst(size, allowed) {
 const tenAnHour = (client) => async (key) => (await client.limit("burst", key, { limit: "10/1h" })).allowed;
 
 function unlessExhausted(error) {
-  assert(error instanceof ExhaustedError || error.actual instanceof ExhaustedError, error); // flexible wraps it
+  assert(error instanceof ExhaustedError, error);
   return false;
 }
 
@@ -57,7 +57,8 @@ async function express(store) {
 
 function flexible(Limiter, storeClient) {
   const limiter = new Limiter({ storeClient, points: 10, duration: 3600 });
-  return (key) => limiter.consume(key).catch((refusal) => assert.ifError(refusal.stack));
+  // The limiter rejects with a result for a refusal, and with an error for a failure.
+  return (key) => limiter.consume(key).catch((reason) => (reason instanceof Error ? Promise.reject(reason) : false));
 }
 
 for (const size of BURSTS.split(",").map(Number)) {
