@@ -304,8 +304,8 @@ incidents-test: ## cut, kill, pause and fill the disks of five real nodes, and e
 	@scripts/check.sh incidents-test $(GO) test -tags recovery -count=1 -parallel 2 -timeout 20m -v -run '$(RUN)' ./testbed/incidents
 
 .PHONY: pages-test
-pages-test: ## visitors' pages and downloads at real nodes during a flood, beside one node: eight minutes; RUN=regexp for some, PAGES=file for recorded pages
-	@scripts/check.sh pages-test $(GO) test -tags pages -count=1 -timeout 20m -v -run '$(RUN)' ./testbed/pages -pages '$(abspath $(PAGES))'
+pages-test: ## visitors' pages and downloads at real nodes during a flood, beside one node: eight minutes; RUN=regexp for some, PAGES=file for recorded pages, MIXED=executable for every second node
+	@scripts/check.sh pages-test $(GO) test -tags pages -count=1 -timeout 20m -v -run '$(RUN)' ./testbed/pages -pages '$(abspath $(PAGES))' -mixed '$(abspath $(MIXED))'
 
 .PHONY: edge-test
 edge-test: ## domains' caps, clearance and the challenge at real nodes, in Chromium and behind proxies: about fifteen minutes; RUN=regexp for some

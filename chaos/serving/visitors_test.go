@@ -24,6 +24,7 @@ type site struct {
 	oneClass, fair bool
 	tenants        int           // among the visitors of a fair class; 10 by default
 	wait           time.Duration // of each request; a second by default
+	lossPPM        int64         // of the packets between nodes
 }
 
 func nearby(nodes int) [][]int64 {
@@ -33,6 +34,7 @@ func nearby(nodes int) [][]int64 {
 func (s site) trial(seed uint64, span time.Duration) service.Trial {
 	t := service.Trial{Setup: engine.DefaultSetup(seed, s.limit, s.delay), Span: span}
 	nodes, visitor, flood := visitors.Zipf(len(s.delay)), engine.Request{Cost: 1, Wait: s.wait}, engine.Request{Class: 1, Cost: 1, Wait: s.wait}
+	t.Prepare = func(w *engine.World) { w.Net.Loss = s.lossPPM }
 	flooded := len(nodes) / 2
 	switch {
 	case s.fair:
@@ -160,6 +162,15 @@ func TestPagesThatWaitFor200msArriveWholeAsAtOneNode(t *testing.T) {
 	t.Parallel()
 	s := site{delay: nearby(5), limit: 200, pages: visitors.Typical(), floods: "one", wait: 200 * time.Millisecond}
 	got, central := s.compare(t, seeds(18))
+	if want := central.visitors.WholePercent(); got.visitors.WholePercent() < want {
+		t.Errorf("want %.1f %% of the pages whole", want)
+	}
+}
+
+func TestPagesArriveWholeAsAtOneNodeWhilePacketsAreLost(t *testing.T) {
+	t.Parallel()
+	s := site{delay: nearby(7), limit: 200, pages: visitors.Typical(), floods: "one", lossPPM: 50_000}
+	got, central := s.compare(t, seeds(9))
 	if want := central.visitors.WholePercent(); got.visitors.WholePercent() < want {
 		t.Errorf("want %.1f %% of the pages whole", want)
 	}

@@ -15,6 +15,7 @@ import (
 
 var (
 	pagesFile = flag.String("pages", "", "a JSON file of recorded pages, to use instead of the made-up ones")
+	mixed     = flag.String("mixed", "", "another release's executable for every second node, as during a rolling upgrade")
 	seed      = flag.Uint64("seed", 1, "the seed of all arrivals")
 )
 

@@ -107,7 +107,11 @@ func (s setup) launch(t *testing.T, name string) *site {
 	t.Cleanup(func() { out.rig.Close(0) })
 	cfg := rig.ClusterConfig{Binary: rig.Subak(), Policy: func(n rig.ClusterNode) string { return s.policy(n.Proxy, server.URL) }}
 	for i := range s.nodes {
-		cfg.Nodes = append(cfg.Nodes, rig.ClusterNode{Name: fmt.Sprint("n", i)})
+		node := rig.ClusterNode{Name: fmt.Sprint("n", i)}
+		if i%2 == 1 {
+			node.Binary = *mixed
+		}
+		cfg.Nodes = append(cfg.Nodes, node)
 	}
 	out.cluster, err = rig.NewCluster(out.rig, cfg)
 	must(t, err)
