@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
@@ -15,7 +16,7 @@ import (
 //
 // The copy has a later timestamp than all the other records, but their removals do not. So the
 // record survives in whichever order the steps arrive, even if two nodes move it in opposite
-// directions at once.
+// directions at once. A node accepts a removal only after the copy, so the record never lapses meanwhile.
 
 // stamps holds the timestamps of one key's Limits record, even if that has expired, and of its
 // active reset.
@@ -81,6 +82,20 @@ func (s *Set) MovedTo(key uint64) uint64 {
 		}
 	}
 	return key
+}
+
+// precedesCopy reports whether r is the tombstone of a move whose copy has not arrived yet. The copy may
+// have been moved on since.
+func (s *Set) precedesCopy(r *Record) bool {
+	to, moved := r.movedTo()
+	if !moved {
+		return false
+	}
+	for range keylimit.MaxSecrets {
+		to = s.MovedTo(to)
+	}
+	stamp, _ := s.Stamps(to)
+	return stamp < r.Stamp
 }
 
 // CopyToCurrent returns a copy of the key's latest record under any of its hashes, rewritten for

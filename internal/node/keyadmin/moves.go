@@ -58,7 +58,7 @@ func (mgr *Manager) moveLoop(ctx context.Context) {
 }
 
 // move copies overrides to their current hashes. It removes the old records only after the peers
-// have confirmed the copies, so that a block never lapses on any node.
+// have confirmed the copies, because nodes of v0.5.0 or older accept a removal that overtakes its copy.
 func (mgr *Manager) move(ctx context.Context, moves ...move) {
 	if !mgr.inRoster(mgr.deps.Name) { // members ignore records from a node outside the roster
 		return
