@@ -205,7 +205,7 @@ func (n *Node) Receive(now Time, from string, b []byte) bool {
 
 func (n *Node) merge(records []Record) {
 	for i := range records {
-		if n.set.Merge(n.now.Wall, &records[i]) {
+		if !n.set.precedesCopy(&records[i]) && n.set.Merge(n.now.Wall, &records[i]) {
 			n.lastNewRecordAt = n.now.Monotonic
 			n.cfg.Changed(&records[i])
 		}

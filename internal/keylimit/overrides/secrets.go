@@ -16,7 +16,7 @@ import (
 //
 // The copy has a later timestamp than all the other records, but their removals do not. So the
 // record survives in whichever order the steps arrive, even if two nodes move it in opposite
-// directions at once. A node accepts a removal only after the copy, so the record never lapses meanwhile.
+// directions at once. A node accepts a peer's removal only after the copy, so the record never lapses meanwhile.
 
 // stamps holds the timestamps of one key's Limits record, even if that has expired, and of its
 // active reset.
@@ -84,11 +84,12 @@ func (s *Set) MovedTo(key uint64) uint64 {
 	return key
 }
 
-// precedesCopy reports whether r is the tombstone of a move whose copy has not arrived yet. The copy may
-// have been moved on since.
+// precedesCopy reports whether r would remove an override whose moved copy has not arrived yet. The copy
+// may have been moved on since. Only a peer's record can be put off, because the peer sends it again. A
+// file or a snapshot is read once, and may no longer have the copy.
 func (s *Set) precedesCopy(r *Record) bool {
 	to, moved := r.movedTo()
-	if !moved {
+	if !moved || s.Get(r.Key, r.Kind) == nil {
 		return false
 	}
 	for range keylimit.MaxSecrets {

@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 func TestABlockNeverLapsesInWhicheverOrderItsMovesArrive(t *testing.T) {
@@ -18,6 +20,7 @@ func TestABlockNeverLapsesInWhicheverOrderItsMovesArrive(t *testing.T) {
 		}
 		peer.Merge(now, &first)
 
+		node := &Node{set: peer, now: Time{Wall: now}, cfg: Config{Changed: func(*Record) {}}}
 		var sent []Record
 		for range 3 {
 			current := hashes[random.IntN(len(hashes))]
@@ -33,16 +36,33 @@ func TestABlockNeverLapsesInWhicheverOrderItsMovesArrive(t *testing.T) {
 		}
 
 		for _, i := range random.Perm(len(sent)) {
-			peer.Merge(now, &sent[i])
+			node.merge([]Record{sent[i]})
 			if !slices.ContainsFunc(hashes, func(h uint64) bool { return peer.Get(h, Limits) != nil }) {
 				t.Fatalf("seed %d: the key is not blocked after %+v", seed, sent[i])
 			}
 		}
 		for r := range mover.From(0) { // the periodic synchronization
-			peer.Merge(now, r)
+			node.merge([]Record{*r})
 		}
 		if peer.groupSums() != mover.groupSums() {
 			t.Fatalf("seed %d: the sets still differ", seed)
 		}
+	}
+}
+
+func TestAMovedAndRemovedBlockDoesNotReturnFromALogAfterItsRetention(t *testing.T) {
+	const now, former, current = 1_000_000, 1 << 60, 2 << 60
+	blocked := block(former)
+	blocked.Stamp = now
+	removed := RemovalOf(now, &Record{Key: current, Stamp: now + 1})
+	moved := RemovalOf(now, &blocked)
+	moved.Note = policy.KeyID(current)
+
+	var s Set
+	for _, r := range []Record{blocked, removed, moved} {
+		s.Merge(now+Retention.Milliseconds()+day, &r)
+	}
+	if s.HasAny() {
+		t.Error("the block is in force again")
 	}
 }

@@ -151,16 +151,12 @@ func RemovalOf(now int64, r *Record) Record {
 	return Record{Key: r.Key, Kind: r.Kind, Stamp: r.Stamp + 1, Ends: now, Removed: true}
 }
 
-// Merge adds a valid record, and reports whether the set changed. It ignores the record if the set has a
-// later one, or if it would remove an override whose moved copy has not arrived yet.
+// Merge adds a valid record unless the set has a later one, and reports whether the set changed.
 func (s *Set) Merge(now int64, r *Record) bool {
 	b, h := bucketOf(r.Key), newStoredRecord(r)
 	i, exists := s.search(r.Key, r.Kind)
 	if exists && !h.supersedes(s.records[b][i]) || !exists && (r.pastRetention(now) || s.retained >= maxMerged) {
 		return false
-	}
-	if exists && s.records[b][i].applied && s.precedesCopy(r) {
-		return false // the next synchronization brings the tombstone again
 	}
 	if exists {
 		s.sums[b] -= s.records[b][i].sum
