@@ -90,6 +90,8 @@ type pacer struct {
 
 	// recent is the bytes sent, decayed with the time constant recentSpan, as of sentAt.
 	recent, sentAt int64
+	// tenantLimitedAt is when a piece last waited for its tenant's own limit; 0 for never.
+	tenantLimitedAt int64
 }
 
 // newPacer returns a pacer for one response. r identifies its tenant, if the class has tenants.
@@ -202,7 +204,16 @@ func (p *pacer) attempt(n int, depth queue.Depth, fetchLeft func() time.Duration
 	// The proxy holds only n bytes of the body. The response is expected to go on for as many bytes
 	// as it has sent recently, and so is each of the other queued responses.
 	pieces := int((int64(n) + p.recentAt(now)) / t.Request.Cost)
-	t.ReportWaiting(now, rest, depth.InLane*pieces, depth.InPool*pieces)
+	if t.Cause().OfTenant() {
+		p.tenantLimitedAt = now
+	}
+	// More of the class's rate would not speed up a response that its tenant's limit holds back. Each of
+	// its brief waits for the class would claim several times its rate, and leave that idle.
+	ofClass := pieces
+	if p.tenantLimitedAt != 0 && now-p.tenantLimitedAt < recentSpan {
+		ofClass = 1
+	}
+	t.ReportWaiting(now, rest, depth.InLane*pieces, depth.InPool*ofClass)
 	return queue.AttemptResult{Shared: !t.Cause().OfTenant(), Fair: t.Limiter.Fair(t.Request.Class), RetryAfter: rest}
 }
 
