@@ -136,7 +136,7 @@ func TestPagesArriveWholeAsAtOneNode(t *testing.T) {
 			s.delay = nearby(7)
 			s.limit = 200
 			s.pages = visitors.Typical()
-			got, central := s.compare(t, seeds(9))
+			got, central := s.compare(t, 9) // also in short mode, because three seeds have too few pages to resolve a percent
 			if want := max(97, central.visitors.WholePercent()-1); got.visitors.WholePercent() < want {
 				t.Errorf("want %.0f %% of the pages whole", want)
 			}
