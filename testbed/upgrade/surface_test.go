@@ -28,6 +28,7 @@ const (
 	v030
 	v040
 	v050
+	v060
 )
 
 // release is a released commit, unpacked and built.
