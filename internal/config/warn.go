@@ -117,7 +117,11 @@ func (c *Config) warnListener(l *Listener, warnf func(string, ...any)) {
 			} else if r.Class == "" {
 				choice = "choose this rule"
 			}
-			warnf("listener %s, rule %d trusts headers from any client: add trusted_peers, unless clients may %s", l.Name, i, choice)
+			fix := "add trusted_peers"
+			if len(l.Backends) == 0 { // every request comes from the proxy, so listing it protects nothing
+				fix = "let your proxy overwrite them, and only then add trusted_peers"
+			}
+			warnf("listener %s, rule %d trusts headers from any client: %s, unless clients may %s", l.Name, i, fix, choice)
 		}
 		if r.Cost > 1 {
 			if b := c.budget(r.Budget); b != nil && r.Cost > unitsIn(b.Limit.Rate, b.BurstInForce()) {

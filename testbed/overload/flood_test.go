@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"github.com/subak-io/subak/internal/admin/scaffold"
+	"github.com/subak-io/subak/internal/admin/snippet"
 )
 
 var floodFor = flag.Duration("flood", 40*time.Second, "how long each job is flooded")
@@ -60,6 +61,9 @@ func TestEveryJobSurvivesAFloodWithAStalledOrigin(t *testing.T) {
 			flags, clients = []string{"--backend", stalledOrigin(t)}, visitors
 		}
 		all = append(all, &flooded{site: newSite(t, job.Name, floodDisk, flags), clients: clients})
+	}
+	for _, proxy := range snippet.Proxies() {
+		all = append(all, &flooded{site: newSite(t, proxy, floodDisk, nil), clients: checkers})
 	}
 	for _, f := range all {
 		send := f.sender()

@@ -44,12 +44,17 @@ func (p *program) initCommand() *cobra.Command {
 		Long: `Write subak.yaml and a gossip key into this directory, and print what to do next.
 At a terminal, init prompts for settings that have no flag; otherwise it uses defaults.
 It overwrites configuration files only with --force, and never overwrites a key or domains.csv.
---job selects the use case:
+--job selects what to limit:
 
-` + jobList(),
+` + jobList() + `
+
+--proxy selects where: at your nginx, HAProxy, Caddy, Traefik or Envoy, instead of the node's own
+reverse proxy. It applies to all jobs but gateway and api. A proxy's name as the job, as in
+--job nginx, means --job limit --proxy nginx.`,
 		Example: `  subak init
   subak init --nodes 3 --limit 100/s --backend localhost:3000
   subak init --nodes ams=10.0.0.1,fra=10.0.0.2,sin=10.0.0.3 --weights 3,1,1 --classes paid=70%,free=30% --each 100k/month
+  subak init --proxy nginx --classes paid=70%,free=30% --each 100k/month
   subak init --job per-key --each 100/min --nodes 3
   subak init --job edge --backend 10.0.1.1:80 --nodes 10.0.0.1,10.0.0.2,10.0.0.3
   subak init --job gateway --provider anthropic --limit 1000/min --tokens 450k/min --teams search,support

@@ -30,7 +30,7 @@ func TestInitAsksWhatTheFlagsLeaveOpenAndAgainAfterAMistake(t *testing.T) {
 	if got := runInteractive(t, "2\n", "init", "--nodes", machines); got.code != exitUsage || exists("subak.yaml") || exists("gossip.keys") {
 		t.Fatalf("after half of the answers: %+v", got)
 	}
-	got := runInteractive(t, "2\n600\n600/min\r\n\nlocalhost:3000\n", "init", "--nodes", machines)
+	got := runInteractive(t, "2\n\n600\n600/min\r\n\nlocalhost:3000\n", "init", "--nodes", machines)
 	if got.code != exitOK || strings.Count(got.err, "The limit of all nodes") != 2 || strings.Contains(got.err, "How many") || strings.Contains(got.err, "The header") {
 		t.Fatalf("got %+v", got)
 	}

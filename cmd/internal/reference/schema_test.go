@@ -12,6 +12,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/subak-io/subak/internal/admin/scaffold"
+	"github.com/subak-io/subak/internal/admin/snippet"
 	"github.com/subak-io/subak/internal/config"
 )
 
@@ -53,14 +54,18 @@ func TestTheSchemaAcceptsTheFilesOfTheManualTheExamplesAndInit(t *testing.T) {
 	if len(files) < 15 {
 		t.Fatalf("only %d files were found", len(files))
 	}
+	jobs := snippet.Proxies()
 	for _, job := range scaffold.Jobs() {
+		jobs = append(jobs, job.Name)
+	}
+	for _, job := range jobs {
 		for _, nodes := range []string{"1", "2"} {
 			start, err := scaffold.New(scaffold.Options{
-				Answers: scaffold.Answers{scaffold.JobName: job.Name, scaffold.Nodes: nodes}, Auto: nodes == "2", Free: func(netip.AddrPort) bool { return true },
+				Answers: scaffold.Answers{scaffold.JobName: job, scaffold.Nodes: nodes}, Auto: nodes == "2", Free: func(netip.AddrPort) bool { return true },
 			})
 			must(t, err)
 			for _, f := range start.Files {
-				files[job.Name+" on "+nodes+": "+f.Name] = f.Text
+				files[job+" on "+nodes+": "+f.Name] = f.Text
 			}
 		}
 	}

@@ -63,10 +63,10 @@ func (x *examination) checkTLS() {
 // adviseBursts names a burst that covers a page, if the node has callers that cannot wait for tokens from
 // peers. That is no warning, because only the operator knows whether the traffic has pages.
 func (x *examination) adviseBursts() {
-	callers := "proxies with quotas"
+	callers := "Envoys with quotas"
 	if len(frontends(x.cfg)) == 0 { // only a Go program can use such a node
 		callers = "calls of Allow"
-	} else if !hasQuotas(x.cfg) {
+	} else if !slices.ContainsFunc(x.cfg.Envoy, func(e config.Envoy) bool { return e.Quota.Enabled }) {
 		return
 	}
 	var own, all int64
@@ -85,11 +85,6 @@ func (x *examination) adviseBursts() {
 			x.ok("burst", "budget %s: %s cannot wait for tokens from peers; if pages of %d requests must arrive whole, set burst: %v", b.Name, callers, config.PageRequests, burst)
 		}
 	}
-}
-
-func hasQuotas(cfg *config.Config) bool {
-	return slices.ContainsFunc(cfg.Listeners, func(l config.Listener) bool { return l.Quota.Enabled }) ||
-		slices.ContainsFunc(cfg.Envoy, func(e config.Envoy) bool { return e.Quota.Enabled })
 }
 
 // checkTraffic warns if the node has received no requests, because a proxy that bypasses the node

@@ -51,16 +51,18 @@ func TestFrontendsThatCannotStartAreReported(t *testing.T) {
 }
 
 func TestABurstIsAdvisedForCallersThatCannotWait(t *testing.T) {
+	const envoy = `envoy: [{name: e, listen: "127.0.0.1:0", default: {budget: api}, quota: {enabled: true, ttl: 1s}}]`
 	const listener = `listeners: [{name: web, listen: "127.0.0.1:0", budget: api, %s: {enabled: true}}]`
 	for name, tc := range map[string]struct {
 		budget, frontend string
 		want             []string
 	}{
-		"quotas":       {"limit: 100/s", fmt.Sprintf(listener, "quota"), []string{"proxies with quotas", "burst: 3s"}},
-		"a Go program": {"limit: 100/s", "", []string{"Allow", "burst: 3s"}},
-		"checks":       {"limit: 100/s", fmt.Sprintf(listener, "check"), nil},
-		"enough":       {"limit: 100/s, burst: 3s", "", nil},
-		"bytes":        {"limit: 100B/s", "", nil},
+		"quotas":         {"limit: 100/s", fmt.Sprintf(listener, "quota"), nil},
+		"Envoy's quotas": {"limit: 100/s", envoy, []string{"Envoys with quotas", "burst: 3s"}},
+		"a Go program":   {"limit: 100/s", "", []string{"Allow", "burst: 3s"}},
+		"checks":         {"limit: 100/s", fmt.Sprintf(listener, "check"), nil},
+		"enough":         {"limit: 100/s, burst: 3s", "", nil},
+		"bytes":          {"limit: 100B/s", "", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg, err := config.Parse("test.yaml", fmt.Appendf(nil, `

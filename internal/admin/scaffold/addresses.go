@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/subak-io/subak/internal/admin/snippet"
 	"github.com/subak-io/subak/internal/base/yamlfile"
 	"github.com/subak-io/subak/internal/config"
 )
@@ -161,7 +162,7 @@ func (p *ports) choose(address *netip.AddrPort, question, text string) error {
 	case a.Port() == 0 || a.Addr().Zone() != "":
 		return &AnswerError{question, text + " is no address that a command can name", "write one such as " + address.String()}
 	case slices.Contains(p.taken, a.Port()):
-		return &AnswerError{question, fmt.Sprintf("port %d is that of your service, or of another flag", a.Port()), "choose another port"}
+		return &AnswerError{question, fmt.Sprintf("port %d is that of your service, of your proxy's snippet, or of another flag", a.Port()), "choose another port"}
 	}
 	*address, p.taken = a, append(p.taken, a.Port())
 	return nil
@@ -188,9 +189,9 @@ func (p *plan) assignAddresses(free func(netip.AddrPort) bool) error {
 	first.frontend = frontend
 	first.gossip = gossip
 	first.admin = netip.MustParseAddrPort(defaults.Admin.Listen.Address)
-	// Reserve the backend's port, so that it is not assigned to a node. The port looks free if the
-	// user's service is not running yet.
-	here := &ports{free, []uint16{p.servicePort()}}
+	// Reserve the ports of the backend and of the proxy's snippet, so that they are not assigned to a
+	// node. They look free until those run.
+	here := &ports{free, []uint16{p.servicePort(), snippet.OwnPort(p.proxy.name)}}
 	var open []*netip.AddrPort
 	for _, a := range []struct {
 		question string

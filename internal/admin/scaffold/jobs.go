@@ -3,6 +3,7 @@ package scaffold
 import (
 	"slices"
 
+	"github.com/subak-io/subak/internal/admin/snippet"
 	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
@@ -14,6 +15,8 @@ type Job struct {
 	Asks []string
 	// file is the template for the budgets, key limits and frontends.
 	file string
+	// parts is zero unless the job can be enforced at the user's proxy; see proxies.go.
+	parts
 	// port is the frontend's default port. If public is set, and each node has its own machine, the
 	// frontend listens on all IP addresses. If public is not set, the frontend serves a proxy on
 	// the same machine, and listens on loopback only.
@@ -27,37 +30,34 @@ type Job struct {
 	gateway bool
 	// limitAPI is set if the frontend is the limit API, which needs a token unless it is on loopback.
 	limitAPI bool
-	// quotas is set if the proxy decides from quotas, and so cannot wait for tokens from peers.
-	quotas bool
 	// list is a sample of a file that the user fills in, or zero.
 	list File
+	// prepare says what to do before command, in whole lines.
+	prepare string
+}
+
+// parts holds the templates from which a job's file is composed, wherever the job is enforced.
+type parts struct {
+	limits   string // the budgets and key limits
+	listener string // without the fields that say how requests arrive
+	envoy    string // replaces the listener for Envoy; empty if Envoy cannot do the job
 }
 
 // Jobs returns all jobs. The first is the default.
 func Jobs() []Job {
-	return []Job{
-		limit(),
-		proxy("per-client", "the same, and a limit for each client address", budget("")+keyLimit("per-client", "client: true")+listener, Limit, Each),
-		perKey(),
-		proxy("fair", "one limit, shared fairly among tenants that a header names",
-			budget(", tenants: {fair: true}")+listener+"\n    tenant: {header: {{.header}}}", Limit, Header),
-		withQuotas("nginx", "nginx decides, from quotas that the node assigns", "subak.conf"),
-		withQuotas("haproxy", "HAProxy decides, from quotas that the node assigns", "subak.cfg"),
-		externalProxy("caddy", "Caddy asks the node about each request", checkListener, "subak.caddy"),
-		externalProxy("traefik", "Traefik asks the node about each request", checkListener, "traefik-subak.yaml"),
-		externalProxy("envoy", "Envoy asks the node about each request", envoyFrontend, "envoy-subak.yaml"),
-		gateway(),
-		limitAPI(),
-		edge(),
-	}
+	return []Job{limit(), perClient(), perKey(), fair(), gateway(), limitAPI(), edge()}
 }
 
 const (
 	bareListener  = "listeners:\n  - name: web\n    listen: {{.listen}}"
 	listener      = bareListener + "\n    budget: api"
-	quotaListener = listener + "\n    quota: {enabled: true}"
-	checkListener = listener + "\n    check: {enabled: true, refusal_status: 429}\n    trusted_hops: 1"
-	envoyFrontend = "envoy:\n  - name: envoys\n    listen: {{.listen}}\n    rls: true\n    default: {budget: api, class: default}\n    domains: [{name: edge, budget: api, class: default}]"
+	bareEnvoy     = "envoy:\n  - name: envoys\n    listen: {{.listen}}\n    rls: true"
+	envoyFrontend = bareEnvoy + `
+    default: {budget: api, class: {{.lastClass}}}
+    domains:
+      - name: edge
+        budget: api
+        class: {{.lastClass}}`
 )
 
 // budgetsHead begins the list of budgets, and explains the takeover that they have in a cluster.
@@ -75,8 +75,22 @@ func keyLimit(name, per string) string {
 
 func limitPerKey() string { return keyLimit("per-key", `header: {{index . "`+KeyHeader+`"}}`) }
 
+func perClient() Job {
+	file := parts{budget("") + keyLimit("per-client", "client: true"), listener, envoyFrontend}
+	return proxy("per-client", "one limit, and a limit for each client address", file, Limit, Each)
+}
+
+func fair() Job {
+	file := parts{
+		limits:   budget(", tenants: {fair: true}"),
+		listener: listener + "\n    tenant: {header: {{.header}}}",
+		envoy:    envoyFrontend + "\n        rules: [{match: { {{- .tenantKey}}: \"*\"}, tenant: {{.tenantKey}}}]",
+	}
+	return proxy("fair", "one limit, shared fairly among tenants that a header names", file, Limit, Header)
+}
+
 func perKey() Job {
-	job := proxy("per-key", "a limit for each API key, over all nodes", limitPerKey()+bareListener, Each, KeyHeader)
+	job := proxy("per-key", "a limit for each API key, over all nodes", parts{limitPerKey(), bareListener, bareEnvoy}, Each, KeyHeader)
 	job.command = "curl -i -H {{.sample}} {{.url}}"
 	return job
 }
@@ -90,37 +104,16 @@ func limitAPI() Job {
 	}
 }
 
-// proxy returns a job in which the node itself is the reverse proxy. The template file must end
-// with the listener's section, because proxy appends the backends field to that section.
-func proxy(name, about, file string, asks ...string) Job {
+// proxy returns a job that limits HTTP requests. The node is the reverse proxy, unless the user names
+// another.
+func proxy(name, about string, file parts, asks ...string) Job {
 	return Job{
-		Name: name, About: about, Asks: append(asks, Backend), port: 8080, public: true,
-		file:    file + "\n    backends: [{url: {{.backend}}}]",
+		Name: name, About: about, Asks: append(asks, Proxy, Backend), port: 8080, public: true,
+		parts:   file,
+		file:    file.limits + file.listener + withBackend,
 		purpose: "Send a request. Over the limit it gets 429; 502 means that your service does not answer",
 		command: "curl -i {{.url}}",
 	}
-}
-
-// externalProxy returns a job in which the node makes the decisions for the named proxy.
-func externalProxy(name, about, frontend, output string) Job {
-	return Job{
-		Name: name, About: about, Asks: []string{Limit}, file: budget("") + frontend, port: 8081,
-		purpose: "Write the proxy's side. Its first lines say how to include it",
-		command: "subak snippet " + name + " -c " + SharedFile + " > " + output,
-	}
-}
-
-// withQuotas returns a job for an external proxy that enforces quotas with a Lua module. The job's
-// commands include one that writes the module to a file, because the module is preinstalled only by
-// the deb and rpm packages.
-func withQuotas(name, about, output string) Job {
-	job, module := externalProxy(name, about, quotaListener, output), "subak-"+name+".lua"
-	job.quotas = true
-	job.purpose = "Write the Lua module, which the proxy's user must be able to read, and the proxy's side.\n" +
-		"The first lines of " + output + " say how to include it"
-	job.command = "subak snippet " + name + " --lua > " + module + "\n" +
-		"subak snippet " + name + " -c " + SharedFile + " --module " + module + " > " + output
-	return job
 }
 
 func findJob(name string) (Job, error) {
@@ -131,5 +124,5 @@ func findJob(name string) (Job, error) {
 	if i := slices.Index(names, name); i >= 0 {
 		return Jobs()[i], nil
 	}
-	return Job{}, &AnswerError{JobName, "there is no job " + quote(name), yamlfile.Suggestion(name, names)}
+	return Job{}, &AnswerError{JobName, "there is no job " + quote(name), yamlfile.Suggestion(name, append(names, snippet.Proxies()...))}
 }

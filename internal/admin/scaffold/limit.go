@@ -14,14 +14,20 @@ const budgetWithClasses = budgetsHead + `  - name: api
 `
 
 const classRules = `
-    rules:     # any client can send this header: list the proxy that sets it in trusted_peers, or match a path{{.classRules}}
+    rules:     # any client can send this header: let a proxy overwrite it and list that proxy in trusted_peers, or match a path{{.classRules}}
     default: {class: {{.lastClass}}}`
+
+const envoyClassRules = `
+        rules:   # any client can send this header: let an earlier filter overwrite it, or match a path{{.envoyClassRules}}`
 
 // limit returns the default job, whose classes and limit for each key are optional.
 func limit() Job {
-	file := "{{if .classList}}" + budgetWithClasses + "{{else}}" + budget("") + "{{end}}" +
-		"{{if .perKey}}" + limitPerKey() + "{{end}}" +
-		listener + "{{if .classList}}" + classRules + "{{end}}"
+	file := parts{
+		limits: "{{if .classList}}" + budgetWithClasses + "{{else}}" + budget("") + "{{end}}" +
+			"{{if .perKey}}" + limitPerKey() + "{{end}}",
+		listener: listener + "{{if .classList}}" + classRules + "{{end}}",
+		envoy:    envoyFrontend + "{{if .classList}}" + envoyClassRules + "{{end}}",
+	}
 	job := proxy(limitJob, "one limit in front of a service, optionally with classes and a limit for each API key", file, Limit, Classes, ClassHeader, Each, KeyHeader)
 	job.command = "curl -i {{if .classList}}-H {{.classSample}} {{end}}{{if .perKey}}-H {{.sample}} {{end}}{{.url}}"
 	return job
@@ -54,6 +60,7 @@ func readClasses(text string) (classes []class, err error) {
 // addClasses adds the template values for the optional parts of the default job.
 func (p *plan) addClasses(v values) {
 	v["perKey"], v["classList"] = "", ""
+	v["lastClass"] = "default"
 	if p.answers.wants(Each) {
 		v["perKey"] = "yes"
 	}
@@ -66,6 +73,7 @@ func (p *plan) addClasses(v values) {
 	last := len(p.classes) - 1
 	for _, c := range p.classes[:last] {
 		v["classRules"] += fmt.Sprintf("\n      - {match: {header: {%s: %s}}, class: %[2]s}", v[ClassHeader], scalar(c.name))
+		v["envoyClassRules"] += fmt.Sprintf("\n          - {match: {%s: %s}, class: %[2]s}", p.descriptorKey(ClassHeader), scalar(c.name))
 	}
 	v["lastClass"] = scalar(p.classes[last].name)
 	v["classSample"] = singleQuote(p.answers.get(ClassHeader) + ": " + p.classes[0].name)

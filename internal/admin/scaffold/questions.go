@@ -11,6 +11,7 @@ import (
 // The names of the questions, which are also their flags.
 const (
 	JobName     = "job"
+	Proxy       = "proxy"
 	Nodes       = "nodes"
 	Weights     = "weights"
 	Limit       = "limit"
@@ -49,6 +50,8 @@ type Question struct {
 func Questions() []Question {
 	return []Question{
 		{JobName, Jobs()[0].Name, "Which job?", "the use case: the `NAME` of a job listed above", ""},
+		{Proxy, none, "Which proxy of yours enforces it: nginx, haproxy, caddy, traefik or envoy? With none, Subak is the proxy",
+			"your `PROXY` that enforces the limits: nginx, haproxy, caddy, traefik or envoy; with none, the node is the reverse proxy", ""},
 		{Nodes, "1", "How many nodes on this machine? Or list machines, such as 10.0.0.1,10.0.0.2,10.0.0.3",
 			"a number of `NODES` on this machine, or a list of machines, each as HOST or NAME=HOST", `^(nodes(\[\d+\](\.name)?)?$|node\.|gossip\.)`},
 		{Weights, "", "", "the nodes' `WEIGHTS`, such as 60,10,30 or ams=6; a node that is cut off serves this part of a limit (default: 1 each)", `\.weight$`},
@@ -75,10 +78,20 @@ type Answers map[string]string
 
 // get returns the answer or its default.
 func (a Answers) get(name string) string {
+	if name == JobName && a.proxyAsJob() != "" {
+		return limitJob
+	}
 	if text, ok := a[name]; ok {
 		return strings.TrimSpace(text)
 	}
 	return a.Default(name)
+}
+
+// proxyAsJob returns the proxy that is given in place of a job, or "". It stands for the default job at
+// that proxy.
+func (a Answers) proxyAsJob() string {
+	x, _ := findProxy(strings.TrimSpace(a[JobName]))
+	return x.name
 }
 
 // Default returns the default of a question, which may depend on earlier answers.
@@ -90,6 +103,9 @@ func (a Answers) Default(name string) string {
 		case Backend:
 			return a.provider().url
 		}
+	}
+	if name == Proxy && a.proxyAsJob() != "" {
+		return a.proxyAsJob()
 	}
 	if name == Each && a.get(JobName) == limitJob {
 		return none
@@ -115,6 +131,9 @@ func (a Answers) needs(question string) string {
 func (a Answers) Applies(question string) bool {
 	if other := a.needs(question); other != "" {
 		return a.wants(other)
+	}
+	if question == Backend && a.wants(Proxy) {
+		return false
 	}
 	asks := func(job Job) bool { return slices.Contains(job.Asks, question) }
 	job, _ := findJob(a.get(JobName))

@@ -10,12 +10,10 @@ package scaffold
 import (
 	"errors"
 	"fmt"
-	"math"
 	"net/netip"
 	"slices"
 	"strings"
 	"text/template"
-	"time"
 
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/keylimit/policy"
@@ -79,14 +77,14 @@ type Step struct {
 
 // plan holds the parsed and validated answers.
 type plan struct {
-	answers   Answers
-	job       Job
-	auto      bool
-	nodes     []node
-	classes   []class
-	teams     []string      // only for the gateway job
-	hasQuota  bool          // a key has a daily or monthly amount
-	pageBurst time.Duration // to advise; 0 for none
+	answers  Answers
+	job      Job
+	proxy    externalProxy // zero if the node takes the requests itself
+	auto     bool
+	nodes    []node
+	classes  []class
+	teams    []string // only for the gateway job
+	hasQuota bool     // a key has a daily or monthly amount
 }
 
 // New generates the setup of a cluster. If an answer is invalid, the error is an [*AnswerError].
@@ -100,6 +98,9 @@ func New(o Options) (*Setup, error) {
 		if _, given := o.Answers[q.Name]; given && !o.Answers.Applies(q.Name) {
 			return nil, p.withoutEffect(q.Name)
 		}
+	}
+	if err := p.planProxy(); err != nil {
+		return nil, err
 	}
 	if p.nodes, err = readNodes(o.Answers.get(Nodes)); err != nil {
 		return nil, err
@@ -127,9 +128,6 @@ func New(o Options) (*Setup, error) {
 	if err != nil {
 		return nil, toAnswerError(err)
 	}
-	if p.job.quotas && len(p.nodes) > 1 {
-		p.pageBurst = cfg.Budgets[0].BurstForPage(p.smallestPart())
-	}
 	p.hasQuota = slices.ContainsFunc(cfg.KeyPolicy(), func(l policy.Limit) bool {
 		return slices.ContainsFunc(l.Default.Amounts, func(a policy.Amount) bool { return a.Calendar != "" })
 	})
@@ -145,6 +143,8 @@ func New(o Options) (*Setup, error) {
 func (p *plan) withoutEffect(question string) error {
 	what := "has no effect in the job " + p.job.Name
 	switch other, list := p.answers.needs(question), p.job.list.Name; {
+	case question == Backend && p.answers.wants(Proxy):
+		return &AnswerError{question, "has no effect, because " + p.answers.get(Proxy) + " forwards the requests", "leave it out"}
 	case other != "":
 		return &AnswerError{question, "has no effect without --" + other, "leave it out, or add --" + other}
 	case list != "" && (question == Limit || question == Each):
@@ -154,16 +154,6 @@ func (p *plan) withoutEffect(question string) error {
 	}
 	job := Jobs()[slices.IndexFunc(Jobs(), func(job Job) bool { return slices.Contains(job.Asks, question) })]
 	return &AnswerError{question, what, "leave it out, or choose --job " + job.Name}
-}
-
-// smallestPart returns the smallest part of all weights that a node has.
-func (p *plan) smallestPart() float64 {
-	least, sum := math.MaxInt, 0
-	for _, n := range p.nodes {
-		least = min(least, max(n.weight, 1))
-		sum += max(n.weight, 1)
-	}
-	return float64(least) / float64(sum)
 }
 
 // toAnswerError attributes the first error in a generated file to the answer that caused it.
@@ -268,9 +258,6 @@ func (p *plan) sharedFile(frontend string) string {
 		fmt.Fprintf(&b, "nodes: [%s]\n", strings.Join(roster, ", "))
 	}
 	b.WriteString("access_log: {requests: refused}\n")
-	if p.pageBurst > 0 {
-		fmt.Fprintf(&b, "# A proxy with quotas cannot wait for tokens from other nodes. If pages of %d requests\n# must arrive whole, add to the budget: burst: %v\n", config.PageRequests, p.pageBurst)
-	}
 	return b.String() + p.fill(p.job.file, frontend) + "\n"
 }
 
@@ -294,6 +281,8 @@ func (p *plan) fill(text, frontend string) string {
 	if len(p.nodes) > 1 && !p.auto { // with nodes: auto, a node that stops leaves the cluster
 		v["takeover"] = "0%"
 	}
+	v["behindProxy"] = p.proxy.name
+	v["tenantKey"] = p.descriptorKey(Header)
 	p.addClasses(v)
 	p.addGateway(v)
 	var b strings.Builder
@@ -316,7 +305,7 @@ func (p *plan) steps() []Step {
 	}
 	return append(start,
 		Step{"Wait until it is ready", []string{"subak health --wait" + find}},
-		Step{p.job.purpose, strings.Split(p.fill(p.job.command, ""), "\n")},
+		Step{p.job.prepare + p.job.purpose, strings.Split(p.fill(p.job.command, ""), "\n")},
 		Step{"See what the cluster does", []string{"subak status" + find}})
 }
 

@@ -75,11 +75,6 @@ func TestEveryJobLoadsByItsCommandsWithAKeyAndNoWarning(t *testing.T) {
 						t.Errorf("%s on %s, auto %v: %s", job.Name, nodes, auto, w)
 					}
 				}
-				if slices.Contains(snippet.Proxies(), job.Name) {
-					if _, err := snippet.Write(job.Name, all[0], snippet.Options{Module: "/m.lua"}); err != nil {
-						t.Errorf("%s on %s: %v", job.Name, nodes, err)
-					}
-				}
 			}
 		}
 	}
@@ -128,6 +123,7 @@ func TestAnswersStayText(t *testing.T) {
 func TestAWrongAnswerIsNamedByItsQuestion(t *testing.T) {
 	for question, answers := range map[string][]Answers{
 		JobName: {{JobName: "ngnix"}},
+		Proxy:   {{Proxy: "ngnix"}, {Proxy: ""}, {JobName: "nginx", Proxy: "caddy"}, {JobName: "api", Proxy: "nginx"}, {JobName: gatewayJob, Proxy: "nginx"}, {JobName: "edge", Proxy: "envoy"}},
 		Nodes: {
 			{Nodes: "0"}, {Nodes: "10"}, {Nodes: ""}, {Nodes: ","}, {Nodes: "auto"}, {Nodes: "a,a"}, {Nodes: "x=a,x=b"}, {Nodes: "10.0.0.1:7946"},
 			{Nodes: "10.0.0.300,b"}, {Nodes: "localhost,b"}, {Nodes: "a b=c$(d)"}, {Nodes: "$x=a,b"},
@@ -135,15 +131,15 @@ func TestAWrongAnswerIsNamedByItsQuestion(t *testing.T) {
 		Limit:       {{Limit: "100"}, {Limit: ""}, {Limit: "1,000/s"}, {Limit: "1/s}\nx: {"}, {JobName: "per-key", Limit: "5/s"}},
 		KeyHeader:   {{JobName: "per-key", KeyHeader: "API key"}, {JobName: "per-key", KeyHeader: ""}, {KeyHeader: "X-Key"}},
 		Each:        {{JobName: "per-client", Each: "many"}, {JobName: "fair", Each: "5/s"}, {Each: "many"}, {JobName: "per-key", Each: "5 tokens/s"}},
-		Header:      {{JobName: "fair", Header: "X Tenant"}},
+		Header:      {{JobName: "fair", Header: "X Tenant"}, {JobName: "fair", Proxy: "envoy", Header: "X Tenant"}},
 		Backend:     {{Backend: "ftp://x"}, {JobName: gatewayJob, Provider: "azure"}, {Backend: ""}, {JobName: "nginx", Backend: "x:1"}},
-		Listen:      {{Listen: "here"}, {Listen: "0"}, {Listen: "9000"}},
+		Listen:      {{Listen: "here"}, {Listen: "0"}, {Listen: "9000"}, {Proxy: "traefik", Listen: "8084"}},
 		Provider:    {{JobName: gatewayJob, Provider: "opneai"}, {Provider: "openai"}},
 		Tokens:      {{JobName: gatewayJob, Tokens: "many"}, {JobName: gatewayJob, Tokens: "200k"}},
 		Teams:       {{JobName: gatewayJob, Teams: ""}, {JobName: gatewayJob, Teams: "a:b"}, {JobName: gatewayJob, Teams: "#a"}},
 		Weights:     {{Nodes: "3", Weights: "1,2"}, {Nodes: "2", Weights: "1,0"}, {Nodes: "2", Weights: "n3=2"}, {Nodes: "2", Weights: "n1=2,1"}, {Nodes: "2", Weights: "1,99999999999"}},
 		Classes:     {{Classes: "paid"}, {Classes: ""}, {Classes: "a,a"}, {Classes: "a=60,b"}, {Classes: "a=60,b=60"}, {Classes: "a=x,b=y"}, {Classes: "a},b"}, {JobName: "api", Classes: "a,b"}},
-		ClassHeader: {{ClassHeader: "X-Plan"}, {Classes: "a,b", ClassHeader: "X Plan"}},
+		ClassHeader: {{ClassHeader: "X-Plan"}, {Classes: "a,b", ClassHeader: "X Plan"}, {Proxy: "envoy", Classes: "a,b", ClassHeader: "X Plan"}},
 		Cluster:     {{Cluster: "my shop"}},
 		Admin:       {{Listen: "8000", Admin: "8000"}},
 	} {
@@ -207,26 +203,6 @@ func TestTheUsualFileOfEveryJobNamesItsSchema(t *testing.T) {
 		}
 		if !slices.ContainsFunc(start.Files, func(f File) bool { return f.Name == SharedFile && strings.HasPrefix(f.Text, schemaComment) }) {
 			t.Errorf("%s: no comment for editors", job.Name)
-		}
-	}
-}
-
-func TestJobsWithQuotasAdviseABurstThatCoversAPage(t *testing.T) {
-	for _, tc := range []struct{ job, nodes, limit, want string }{
-		{"nginx", "7", "200/s", "3s"},
-		{"haproxy", "3", "60/min", "3m20s"},
-		{"nginx", "3", "1000/s", ""},
-		{"nginx", "3", "1/hour", ""},
-		{"nginx", "1", "10/s", ""},
-		{"envoy", "7", "200/s", ""},
-	} {
-		setup, err := New(Options{Answers: Answers{JobName: tc.job, Nodes: tc.nodes, Limit: tc.limit}, Free: allFree})
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, rest, _ := strings.Cut(setup.Files[0].Text, "burst: ")
-		if got, _, _ := strings.Cut(rest, "\n"); got != tc.want {
-			t.Errorf("%+v: the advice is %q", tc, got)
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/subak-io/subak/internal/config"
@@ -17,6 +16,18 @@ import (
 // and it skips the directives that would have followed the check.
 const caddyFallbackPort = 7950
 
+// traefikChecksPort is the port of the entry point through which Traefik sends its own checks.
+const traefikChecksPort = 8084
+
+// checkTimeout is how long every proxy waits for a decision. It covers a second's wait for tokens, or a
+// vote on a strict key across continents. A snippet states it to the node, which then responds in time.
+const checkTimeout = "1500ms"
+
+// OwnPort returns the loopback port on which a proxy listens because of its snippet, or 0.
+func OwnPort(proxy string) uint16 {
+	return map[string]uint16{"caddy": caddyFallbackPort, "traefik": traefikChecksPort}[proxy]
+}
+
 // checkPlan is the template data with which a proxy sends the node a check for each request.
 type checkPlan struct {
 	Name, Path   string
@@ -25,7 +36,7 @@ type checkPlan struct {
 	Clearance    bool   // the listener has clearances
 	Timeout      string // for the node's response
 	BodyBytesMax int    // of the node's response
-	CaddyPort    uint16
+	OwnPort      uint16 // see [OwnPort]
 }
 
 // hasPages reports whether the listener may send browsers a page in place of a refusal.
@@ -61,25 +72,14 @@ func (w *writer) checks(l *config.Listener, at netip.AddrPort) (p *checkPlan, er
 	}
 	p = &checkPlan{
 		Name: l.Name, Path: l.Check.Path, Address: at, Clearance: l.Clearance != nil,
-		Timeout: "300ms", BodyBytesMax: 1024, CaddyPort: caddyFallbackPort,
+		Timeout: checkTimeout, BodyBytesMax: 1024, OwnPort: OwnPort(w.proxy),
 	}
-	if at.Port() == p.CaddyPort {
-		p.CaddyPort++
+	if at.Port() == p.OwnPort {
+		p.OwnPort++
 	}
 	if hasPages(l) {
 		p.BodyBytesMax = 2 * page.FileBytesMax // the node appends a script to the file
 	}
-	// An overloaded class waits for the key's owner, however far away that is. A proxy that gave up
-	// sooner would let the waiting requests pass uncounted.
-	if hasPages(l) || w.waitsForOwners() {
-		p.Timeout = "1500ms"
-	}
 	p.Pass, err = w.passOrRefuse(true)
 	return p, err
-}
-
-// waitsForOwners reports whether a key limit has classes, so that a decision may take two round trips
-// to a distant node.
-func (w *writer) waitsForOwners() bool {
-	return slices.ContainsFunc(w.cfg.KeyLimits, func(k config.KeyLimit) bool { return len(k.Classes) > 0 })
 }

@@ -18,9 +18,8 @@ import (
 // clientKey is the descriptor key under which Envoy sends a client's address.
 const clientKey = "remote_address"
 
-// envoyTimeout lets a call wait for tokens from the most distant peer, which is about 300 ms away. The
-// node waits for two thirds of the timeout.
-const envoyTimeout = "0.6s"
+// envoyTimeout is checkTimeout in Envoy's notation. gRPC states it to the node.
+const envoyTimeout = "1.5s"
 
 // envoyPlan is the data of Envoy's template. Values in JSON are valid YAML.
 type envoyPlan struct {
@@ -62,9 +61,6 @@ func (w *writer) envoy() (*envoyPlan, error) {
 		}
 	}
 	p := &envoyPlan{Name: e.Name, Domain: inline(d.Name), Quotas: e.Quota.Enabled, Timeout: envoyTimeout}
-	if w.waitsForOwners() {
-		p.Timeout = "1.5s"
-	}
 	if p.Address, err = w.envoyAddress(e); err != nil {
 		return nil, err
 	}

@@ -117,7 +117,7 @@ func TestSnippetsFitTheFileOrSayWhatToChange(t *testing.T) {
 		{"nginx", quota, Options{Server: true}, "--server applies only to nginx, for a listener with check"},
 		{"haproxy", passes + "  clearance: true\n", Options{}, "docs/guides/haproxy.md"},
 		{"caddy", strings.Replace(passes, "check: {", "check: {enabled: true, ", 1) + "  clearance: true\n  backends: [{url: 'http://o'}]\n", Options{}, "needs to be without backends"},
-		{"caddy", passes, Options{}, "response_header_timeout 300ms"},
+		{"caddy", passes, Options{}, "response_header_timeout 1500ms"},
 		{"caddy", passes + classes, Options{}, "response_header_timeout 1500ms"},
 		{"traefik", passes + "  clearance: true\n", Options{}, "only the challenge clears visitors"},
 	} {
