@@ -10,7 +10,6 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 )
 
@@ -108,9 +107,6 @@ func (s *Service) evaluate(ctx context.Context, c *call) bool {
 	s.detectLateCosts(c, ok)
 	s.count(ok)
 	s.write(c, ok || s.cfg.Shadow)
-	if ok && c.keyCheck.Late() && httpserver.Abandoned(ctx) {
-		c.keyCheck.Finish(false) // Envoy has given up, and may have sent the call to another node
-	}
 	c.descriptors = c.descriptors[:max(c.count, 1)] // drop the descriptors that addOverridden appended
 	return ok
 }

@@ -14,7 +14,7 @@ func (s *Service) payKeys(ctx context.Context, c *call) bool {
 	if c.keyCheck == nil {
 		return true
 	}
-	c.keyCheck.Shadow, c.keyCheck.Remote = s.cfg.Shadow, true
+	c.keyCheck.Shadow = s.cfg.Shadow
 	c.entries, c.keyed = c.entries[:0], c.keyed[:0]
 	for _, p := range c.pairs {
 		c.entries = append(c.entries, keycheck.Entry(p))

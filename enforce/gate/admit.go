@@ -129,7 +129,8 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 		return http.StatusOK
 	}
 	c.keyCheck.WillRetry = c.wait.mayWait
-	c.keyCheck.Remote = true
+	c.keyCheck.Remote = proxied != nil
+	c.keyCheck.Until = c.deadline.until
 	c.keyCheck.MayChallenge = c.visitor.mayChallenge
 	if proxied != nil {
 		c.keyCheck.HoldFor = keycheck.RenewedTTL
@@ -155,8 +156,8 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 	// A probe does not show whether a class is flooded, and a navigation must not queue for its challenge.
 	c.keyCheck.ProbeOnly = a.yields(c) && !c.keyCheck.Clearable()
 	if c.keyCheck.Pay(ctx) {
-		// A check is refunded after its response. A proxied request must not be, because a client
-		// could then get the backend's work for free.
+		// Refund only a request that certainly reaches no backend. A proxy that has given up on a
+		// check may have admitted it.
 		if proxied != nil && c.keyCheck.Late() && httpserver.Abandoned(ctx) {
 			c.keyCheck.Finish(false)
 			c.Parsed.Problem = "the client closed the connection before the request was decided"
@@ -191,18 +192,6 @@ func (a *admitter) domainHasRoom(c *call) bool {
 	}
 	c.Problem = c.Backends.Proxy.RefuseDomain(name, c.Parsed.Trusted && len(a.rules.cfg.proxies()) > 0)
 	return false
-}
-
-// refundUndelivered refunds the keys of an admitted check whose proxy has given up, and may have sent
-// the check to another node. Call it after the response is written.
-func (g *Gate) refundUndelivered(w http.ResponseWriter, r *http.Request, c *call) {
-	if c.verdict != http.StatusOK || c.keyCheck.Empty() || !c.viaServeAsk && !g.isCheck(r) {
-		return
-	}
-	httpserver.Send(w)
-	if c.keyCheck.Late() && httpserver.Undelivered(r.Context(), w) {
-		c.keyCheck.Finish(false)
-	}
 }
 
 // billHasOutcome reports whether the response headers may describe the request's budgets. They may

@@ -308,6 +308,9 @@ type Deps struct {
 	// as matching no rule, so OnUnknown applies. If the default's budget is missing too, they are
 	// refused. If Missing is nil, a missing class is an error.
 	Missing func(Target)
+	// Abandoned, if not nil, is called when a proxy that states no timeout has given up on a check. It must
+	// be safe for concurrent use.
+	Abandoned func()
 	// Now returns the time in nanoseconds on the lease clock, the clock that the limiters' rate
 	// schedules use.
 	Now func() int64

@@ -29,6 +29,7 @@
 //   - Before steps 3 and 4: limits on requests in flight (internal/proxy/concurrency.go, which also
 //     refuses CONNECT and loops, and slots.go).
 //   - Before step 3, and in steps 9 and 12: clearances and the pages for browsers (gate/clearance.go).
+//   - In steps 4 to 8: the deadline of a check from another proxy (gate/deadline.go).
 //   - After step 4: a refused request may wait, and repeat steps 4 to 8 (gate/wait.go).
 //   - From step 5 to step 12: costs measured from the response (internal/charging/measure.go).
 //   - In step 6: several tickets, of which all or none are charged (internal/admit/all.go).

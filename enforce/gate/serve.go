@@ -18,8 +18,9 @@ type call struct {
 	viaServeAsk, mayKeep bool           // the request came through ServeAsk; the proxy that sent it may cache a refusal
 	failingOver          bool           // the call admits a forwarded request to its next backend, so the request has its slots
 
-	visitor visitor // zero at a listener without clearances
-	closes  bool    // see announceClose
+	deadline checkDeadline
+	visitor  visitor // zero at a listener without clearances
+	closes   bool    // see announceClose
 
 	// The ruleSet sets these.
 	bill   charging.Bill
@@ -71,7 +72,7 @@ func (g *Gate) handle(w http.ResponseWriter, r *http.Request, c *call) {
 	if g.cfg.Limits.Refusals > 0 {
 		g.reportToConnection(r, c)
 	}
-	g.refundUndelivered(w, r, c)
+	g.reportAbandoned(w, r, c)
 	c.keyCheck.Close()
 	g.releaseRequest(w, r, c)
 }
@@ -231,6 +232,7 @@ func (g *Gate) serveCheck(w http.ResponseWriter, r *http.Request, c *call) {
 		g.responder.refuseCheck(w, r, http.StatusForbidden)
 		return
 	}
+	c.deadline = deadlineOf(r)
 	g.match(c)
 	c.verdict = g.admitter.decide(r.Context(), c, nil)
 	g.respondToCheck(w, r, c)

@@ -26,7 +26,7 @@ const (
 	// maxRefusalTTL bounds how long an external proxy caches a refusal. After an operator resets a
 	// key or raises its limit, the key's requests are therefore admitted again within a second.
 	maxRefusalTTL = time.Second
-	// askTimeout is shorter than the time for which nginx and HAProxy wait for the decision.
+	// askTimeout is shorter than the time for which a Lua module that states no timeout waits.
 	askTimeout = 900 * time.Millisecond
 	// askBytesMax bounds a request description. It is far above the header sizes that nginx and
 	// HAProxy accept.
@@ -41,6 +41,9 @@ const (
 // host, followed by a "name: value" line for each header. Like a quota request, it carries the
 // digest of the proxy's generated configuration snippet in X-Subak-Keys.
 //
+// With a query such as timeout=1500ms, which states how long the proxy waits for the decision, the
+// request may wait for tokens from peers as a check does.
+//
 // With the query scheme=http or scheme=https, an admission offers a clearance cookie as a check does.
 // A proxy must opt in like this, because earlier Lua modules pass all headers of a decision to the client.
 //
@@ -51,8 +54,12 @@ func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
 		http.Error(w, "send a POST with Content-Type: "+askType, http.StatusUnsupportedMediaType)
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), askTimeout)
-	defer cancel()
+	ctx, deadline := r.Context(), deadlineOf(r)
+	if !deadline.stated {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, askTimeout)
+		defer cancel()
+	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(DefaultHeaderTimeout))
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, askBytesMax))
 	// Set this on errors too: without the header the proxy applies its fallback for an unreachable
@@ -65,7 +72,7 @@ func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
 	}
 	// The proxy would reuse a refusal for visitors with another clearance, or a page for an API client.
 	mayKeep = mayKeep && g.pages == nil
-	described, c := parseDescribedRequest(lines).WithContext(ctx), &call{viaServeAsk: true, mayKeep: mayKeep}
+	described, c := parseDescribedRequest(lines).WithContext(ctx), &call{viaServeAsk: true, mayKeep: mayKeep, deadline: deadline}
 	if g.cfg.Clearance != nil {
 		scheme := r.URL.Query().Get("scheme")
 		c.visitor.proxyGrants = scheme != ""

@@ -47,19 +47,18 @@ type waitState struct {
 // set applies the result of waitOf.
 func (s *waitState) set(limit time.Duration) { s.limit, s.never = max(limit, 0), limit < 0 }
 
-// checkFetchWait is the default wait of a forward-auth check for fetched tokens. The proxies'
-// documented configurations give up on a check after 300 ms, and then admit its request.
-const checkFetchWait = 200 * time.Millisecond
-
 // payOrFetch charges the request to its budgets. If they lack tokens that peers may have, it waits
 // for those, unless the request is going to wait in admitOrWait anyway.
 func (a *admitter) payOrFetch(ctx context.Context, c *call, proxied *http.Request) (admitted bool) {
-	if c.wait.never || c.wait.mayWait || c.wait.retrying || c.viaServeAsk || !c.bill.MayFetch() {
+	// A Lua module that states no timeout expects no wait for tokens.
+	forbidden := c.wait.never || c.viaServeAsk && !c.deadline.stated
+	queues := c.wait.mayWait || c.wait.retrying
+	if forbidden || queues || !c.bill.MayFetch() {
 		return c.pay(a.biller, proxied)
 	}
 	w := charging.FetchWait{Queue: a.queue, Most: admit.FetchWaitMax, Waiting: &a.counters.waits.current}
 	if proxied == nil {
-		w.Most = min(cmp.Or(c.wait.limit, checkFetchWait), w.Most)
+		w.Most = c.deadline.fetchWait(c.wait.limit)
 	}
 	admitted = c.bill.PayOrFetch(ctx, &w, func() bool { return c.pay(a.biller, proxied) })
 	c.wait.took = w.Took

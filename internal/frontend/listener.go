@@ -24,6 +24,7 @@ type listener struct {
 	quota       atomic.Pointer[quotaHandler] // nil unless the listener assigns quotas
 
 	snippets snippetWatch
+	outdated snippetAlarm
 	keys     *keyFile // nil without auth
 	page     string   // the content of the file in refusal_page
 }
@@ -114,6 +115,7 @@ func (d *listener) nextGate(l *config.Listener, gc gate.Config) (*gate.Gate, err
 		Limits: d.deps.Budgets(), Now: d.deps.Relaxed, Hash: d.deps.Tenant, Rand: rand.Uint64, Log: d.deps.Log, Access: d.deps.access,
 		Keys: d.deps.Keys, Room: d.deps.waitQueue, Slots: d.deps.slots, Prices: &d.deps.prices.Prices, Spending: d.deps.Spending,
 		TagKeys: d.deps.TagKeys, ClearanceKeys: d.deps.ClearanceKeys, Transport: d.deps.Backends,
+		Abandoned: func() { d.outdated.raise(abandonsChecks, d.deps.Now()) },
 		Missing: func(t gate.Target) {
 			d.deps.Log.Warn("a rule's budget or class is not in force; see the alarm in subak status", "listener", l.Name, "budget", t.Budget, "class", t.Class)
 		},

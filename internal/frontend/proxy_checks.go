@@ -3,7 +3,6 @@ package frontend
 import (
 	"net/http"
 	"sync/atomic"
-	"time"
 
 	"github.com/subak-io/subak/enforce/envoy/quota"
 	"github.com/subak-io/subak/internal/keylimit"
@@ -14,14 +13,10 @@ import (
 // subject to a key limit.
 const checkPath = quota.Path + "/ask"
 
-// staleWarningEvery is the minimum time between two log warnings about an outdated proxy snippet.
-const staleWarningEvery = time.Minute
-
 // snippetWatch detects proxies whose configuration snippet (from `subak snippet`) was generated for
 // key limits other than the current ones.
 type snippetWatch struct {
-	expected    atomic.Pointer[limitsDigest]
-	nextWarning atomic.Int64 // earliest time of the next warning, on the lease clock
+	expected atomic.Pointer[limitsDigest]
 }
 
 type limitsDigest struct {
@@ -42,21 +37,14 @@ func (s *snippetWatch) digestOf(limits *keylimit.Limits) string {
 	return d.text
 }
 
-// isCurrent reports whether the snippet of the requesting proxy matches the current key limits, and
-// logs a warning if it does not.
+// isCurrent reports whether the snippet of the requesting proxy matches the current key limits.
 func (s *snippetWatch) isCurrent(r *http.Request, deps *Deps) bool {
 	limits := deps.Keys.Limits()
 	if limits == nil {
 		return true
 	}
-	if want := s.digestOf(limits); want == "" || want == r.Header.Get(policy.DigestField) {
-		return true
-	}
-	if now, nextWarning := deps.Now(), s.nextWarning.Load(); now >= nextWarning && s.nextWarning.CompareAndSwap(nextWarning, now+int64(staleWarningEvery)) {
-		deps.Log.Warn("a proxy's snippet was written for other key limits, so some may not apply there",
-			"proxy", r.RemoteAddr, "fix", "run subak snippet again, add the lines that it names, and reload the proxy")
-	}
-	return false
+	want := s.digestOf(limits)
+	return want == "" || want == r.Header.Get(policy.DigestField)
 }
 
 // serveProxies serves the quota requests and key limit checks of nginx and HAProxy.
@@ -65,6 +53,9 @@ func (d *listener) serveProxies(w http.ResponseWriter, r *http.Request, q *quota
 		return
 	}
 	current := d.snippets.isCurrent(r, &d.deps)
+	if !current {
+		d.outdated.raise(otherKeyLimits, d.deps.Now())
+	}
 	if r.URL.Path == checkPath {
 		d.gate.Load().ServeAsk(w, r, current)
 	} else {

@@ -172,7 +172,7 @@ func (m *Manager) Steered() []steering.Listener {
 	return m.steering.listeners
 }
 
-// Alarms reports unusable key files, rules without their class,
+// Alarms reports unusable key files, rules without their class, outdated snippets,
 // failing backends, failed weight exports, untrusted proxies,
 // and Envoy domains whose reported costs are not charged.
 func (m *Manager) Alarms() []api.Alarm {
@@ -200,5 +200,5 @@ func (m *Manager) Alarms() []api.Alarm {
 		}
 	}
 	return slices.Concat(m.keyAlarms(), m.ruleAlarms(), api.AlarmOf(api.AlarmBackend, backends), api.AlarmOf(api.AlarmWeights, problems), api.AlarmOf(api.AlarmUnbooked, unbooked),
-		api.AlarmOf(api.AlarmUntrustedProxy, proxies))
+		api.AlarmOf(api.AlarmUntrustedProxy, proxies), m.snippetAlarms())
 }

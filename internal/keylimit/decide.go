@@ -31,10 +31,6 @@ type Charge struct {
 // never does.
 func (ch *Charge) Refuses() bool { return !ch.OK && !ch.Entry.Shadow }
 
-// responseTimeDivisor reserves a third of the time until a caller's deadline for sending the
-// response back to the client.
-const responseTimeDivisor = 3
-
 // Decide takes the tokens for either all charges or none, and reports whether it took them. It may
 // wait for other nodes until ctx is done. If one charge is refused, Decide still checks the others
 // without taking tokens, so that the caller sees every limit that would refuse the request. A
@@ -232,11 +228,7 @@ func (c *Counter) awaitLocked(ctx context.Context, now int64, charges []Charge, 
 // While Run is active, the replication core times out every wait by itself. The timer here is
 // needed only for an earlier deadline in ctx, and for a shutdown, when Run has already stopped.
 func (w *wait) sleep(ctx context.Context, maxWait time.Duration) bool {
-	if deadline, ok := ctx.Deadline(); ok {
-		left := time.Until(deadline)
-		maxWait = min(maxWait, left-left/responseTimeDivisor)
-	}
-	w.timer.Reset(maxWait)
+	w.timer.Reset(waitLeft(ctx, maxWait))
 	defer w.timer.Stop()
 	select {
 	case <-w.done:

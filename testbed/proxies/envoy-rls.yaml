@@ -17,7 +17,7 @@ static_resources:
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
                       domain: edge
-                      timeout: 0.6s
+                      timeout: 1.5s
                       failure_mode_deny: false # true fails closed, with status_on_error or 500
                       rate_limit_service:
                         transport_api_version: V3

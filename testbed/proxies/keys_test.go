@@ -109,6 +109,7 @@ func TestAProxyWithQuotasAsksItsNodeAboutKeys(t *testing.T) {
 			t.Fatal(err)
 		}
 		d.pollSlowly("the warning of an old snippet", func() bool { return strings.Contains(r.node.Last(200), stale) })
+		d.pollSlowly("its alarm", func() bool { return r.metric(`budget_node_alarm{kind="snippet"`) == 1 })
 
 		r.node.Kill()
 		d.await("/api/x", http.StatusOK, "X-Key: a")

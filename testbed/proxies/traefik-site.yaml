@@ -9,7 +9,7 @@ http:
           X-Original-Method: ""
     subak:
       forwardAuth:
-        address: https://127.0.0.1:8084/v1/check
+        address: https://127.0.0.1:8084/v1/check?timeout=1500ms
         tls: {insecureSkipVerify: true} # Traefik's own certificate
         trustForwardHeader: false
         maxResponseBodySize: 1024
@@ -59,4 +59,4 @@ http:
       maxIdleConnsPerHost: 200
       forwardingTimeouts:
         dialTimeout: 100ms
-        responseHeaderTimeout: 300ms
+        responseHeaderTimeout: 1500ms

@@ -49,7 +49,10 @@ type Check struct {
 	MayQueue, Queued bool
 	// Behind is the number of requests with the same keys that are queued behind this one.
 	Behind int
+	// Until is the time at which all of Pay's waits for other nodes end, or zero.
+	Until time.Time
 
+	waits    keylimit.WaitContext // a field, so that Until costs no allocation
 	costs    []Cost
 	items    []item
 	charges  []keylimit.Charge
@@ -218,6 +221,10 @@ func (h *Check) Pay(ctx context.Context) bool {
 			// the wait for the owner. The counter bounds that wait.
 			ctx = context.WithoutCancel(ctx)
 		}
+	}
+	if !h.Until.IsZero() {
+		h.waits = keylimit.WaitContext{Context: ctx, Until: h.Until}
+		ctx = &h.waits
 	}
 	if !h.ok {
 		for i := range h.charges {

@@ -31,6 +31,7 @@ const (
 	AlarmBound       AlarmKind = "bound"       // a fixed bound of the node leaves requests within their limit unserved
 
 	AlarmRule     AlarmKind = "rule"     // a rule charges a budget or class that is not in force
+	AlarmSnippet  AlarmKind = "snippet"  // a proxy's files should be generated again
 	AlarmUnbooked AlarmKind = "unbooked" // a gateway reports costs after the response, but costs_afterwards is not set
 	AlarmApart    AlarmKind = "apart"    // replicas of subak ratelimit are not connected, so each may allow the entire limit
 

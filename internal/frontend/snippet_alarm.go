@@ -1,0 +1,66 @@
+package frontend
+
+import (
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// snippetFault is a reason to generate a proxy's files again.
+type snippetFault int
+
+const (
+	abandonsChecks snippetFault = iota
+	otherKeyLimits
+	snippetFaults // the number of faults
+)
+
+// describe returns the alarm's text, and how long the alarm outlasts the fault's latest sign. That is
+// short for a fault that shows in every poll for quotas.
+func (f snippetFault) describe() (words string, lasts time.Duration) {
+	switch f {
+	case abandonsChecks:
+		return "a proxy gives up on checks before the node has decided them, so requests over a limit may pass; " +
+			"fix: run subak snippet again, or copy the files from the proxy's guide again, and reload the proxy. " +
+			"They wait 1.5 s, and state that in the check's URL as ?timeout=1500ms", 10 * time.Minute
+	case otherKeyLimits:
+		return "a proxy's snippet was written for other key limits, so some may not apply there; " +
+			"fix: run subak snippet again, add the lines that it names, and reload the proxy", 10 * time.Second
+	}
+	panic(fmt.Sprintf("frontend: snippet fault %d has no description", f))
+}
+
+// snippetAlarm holds the recent faults of one listener's proxies. It is safe for concurrent use.
+type snippetAlarm struct {
+	until [snippetFaults]atomic.Int64 // on the lease clock; 0 if the fault was never seen
+}
+
+// raise records a sign of a fault.
+func (a *snippetAlarm) raise(f snippetFault, now int64) {
+	_, lasts := f.describe()
+	a.until[f].Store(now + int64(lasts))
+}
+
+// problems describes the recent faults.
+func (a *snippetAlarm) problems(now int64) (all []string) {
+	for f := range snippetFaults {
+		if until := a.until[f].Load(); until != 0 && now < until {
+			words, _ := f.describe()
+			all = append(all, words)
+		}
+	}
+	return all
+}
+
+// snippetAlarms reports the proxies whose files are outdated. The caller holds the manager's lock.
+func (m *Manager) snippetAlarms() []api.Alarm {
+	var problems []string
+	for _, d := range m.listeners {
+		for _, words := range d.kind.outdated.problems(d.kind.deps.Now()) {
+			problems = append(problems, fmt.Sprintf("at listener %s, %s", d.kind.cfg.Name, words))
+		}
+	}
+	return api.AlarmOf(api.AlarmSnippet, problems)
+}
