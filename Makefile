@@ -307,6 +307,10 @@ incidents-test: ## cut, kill, pause and fill the disks of five real nodes, and e
 pages-test: ## visitors' pages and downloads at real nodes during a flood, beside one node: eight minutes; RUN=regexp for some, PAGES=file for recorded pages, MIXED=executable for every second node
 	@scripts/check.sh pages-test $(GO) test -tags pages -count=1 -timeout 20m -v -run '$(RUN)' ./testbed/pages -pages '$(abspath $(PAGES))' -mixed '$(abspath $(MIXED))'
 
+.PHONY: frontends-test
+frontends-test: ## every promise through every frontend, near and across continents: ten minutes; RUN=Promises/near/nginx/pages for some, FLAGS=-update writes the manual's table
+	@scripts/check.sh frontends-test $(GO) test -tags frontends -vet=off -count=1 -parallel 5 -timeout 30m -v -run '$(RUN)' ./testbed/frontends $(FLAGS)
+
 .PHONY: edge-test
 edge-test: ## domains' caps, clearance and the challenge at real nodes, in Chromium and behind proxies: about fifteen minutes; RUN=regexp for some
 	@scripts/check.sh edge-test $(GO) test -tags edge -count=1 -timeout 30m -v -p 1 -run '$(RUN)' ./testbed/edge/...
@@ -399,7 +403,7 @@ ci: ## the checks for every change, in at most 30 minutes on two cores; prints t
 # Each step of CI_STEPS is here too, or is a part of a step that is. The fuzzer reports a long delay
 # as a hang, so it starts when the foreground steps mostly wait for real processes.
 CI_FULL_STEPS = setup build bin/sim lint beside:sim-smoke,sim-mixed-smoke,sim-nodes-smoke,sim-hour beside:evaluation-check,mutants,golden,sim-keys-smoke,sim-takeover-smoke \
-    test test-race test-long in-pairs chart-test recovery-test beside:fuzz-smoke upgrade-test scale-smoke sdk-test clients-test clients-burst pages-test edge-test overload-test demo demo-short demo-changes testbed-ci docker
+    test test-race test-long in-pairs chart-test recovery-test beside:fuzz-smoke upgrade-test scale-smoke sdk-test clients-test clients-burst pages-test frontends-test edge-test overload-test demo demo-short demo-changes testbed-ci docker
 
 .PHONY: ci-full
 ci-full: ## the checks for a release: those of make ci, the race detector, all releases, longer campaigns, packages and containers

@@ -1,0 +1,136 @@
+//go:build linux && frontends
+
+package frontends
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/admin/scaffold"
+	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/internal/operator"
+	"github.com/subak-io/subak/testbed/wan"
+)
+
+// The machines, by the place that they have on three continents.
+const (
+	amsterdam = iota
+	frankfurt
+	newYork
+	chicago
+	singapore
+	machines
+)
+
+// distance is a set of round trip times between the machines.
+type distance struct {
+	name, title string
+	millis      [machines][machines]int
+}
+
+func distances() []distance {
+	return []distance{
+		{name: "near", title: "One data centre"},
+		{name: "far", title: "Three continents", millis: [machines][machines]int{
+			{0, 8, 80, 95, 165},
+			{8, 0, 85, 100, 160},
+			{80, 85, 0, 20, 230},
+			{95, 100, 20, 0, 210},
+			{165, 160, 230, 210, 0},
+		}},
+	}
+}
+
+// deployment says where a cluster enforces its policy.
+type deployment struct {
+	distance distance
+	frontend frontend
+	snippets string // the executable that writes the proxies' files
+}
+
+// cluster is five machines and their origin. It may outlive the test that starts it, so its owner
+// must close it, even if the start fails.
+type cluster struct {
+	deployment
+	policy policy
+	logs   string // the directory for the logs of all processes
+
+	rig      *rig.Rig
+	origin   origin
+	machines []*machine
+	cleanups []func()
+}
+
+// start returns when every node is ready and every frontend serves.
+func (c *cluster) start(t *testing.T) {
+	t.Helper()
+	network, err := wan.New(wan.Config{Hosts: []string{"ams", "fra", "nyc", "chi", "sin"}})
+	must(t, err)
+	c.onClose(func() { network.Close() })
+	network.Set(func(from, to int, rule *wan.Rule) {
+		rule.Delay = time.Duration(c.distance.millis[from][to]) * time.Millisecond / 2
+	})
+	c.rig, err = rig.New("frontends-")
+	must(t, err)
+	c.onClose(func() { c.rig.Close(0) })
+
+	files, starts := c.initialize(t, network.Hosts())
+	for i, host := range network.Hosts() {
+		m := newMachine(t, c, host)
+		c.machines = append(c.machines, m)
+		operator.CopyFiles(t, files, m.dir)
+		m.nodeArgs = starts[i]
+		m.startNode(t)
+	}
+	for _, m := range c.machines {
+		m.installFrontend(t)
+	}
+	for _, m := range c.machines {
+		m.awaitReady(t)
+	}
+}
+
+// initialize runs subak init. It returns its directory, and the arguments that start each node.
+func (c *cluster) initialize(t *testing.T, hosts []*wan.Host) (dir string, starts [][]string) {
+	var nodes []string
+	for _, host := range hosts {
+		nodes = append(nodes, host.Name+"="+host.V4.String())
+	}
+	flags := append(c.policy.initFlags(), "--nodes", strings.Join(nodes, ","))
+	if c.frontend.initProxy != "" {
+		flags = append(flags, "--proxy", c.frontend.initProxy)
+	}
+	dir = t.TempDir()
+	starts = operator.Init(t, dir, thisBuild(), flags...)
+
+	path := filepath.Join(dir, scaffold.SharedFile)
+	written, err := os.ReadFile(path)
+	must(t, err)
+	file := c.policy.complete(t, string(written))
+	if c.frontend.edit != nil {
+		file = c.frontend.edit(t, file)
+	}
+	must(t, os.WriteFile(path, []byte(file), 0o600))
+	return dir, starts
+}
+
+// report logs the end of each process's log.
+func (c *cluster) report(t *testing.T) {
+	for _, m := range c.machines {
+		for _, p := range m.processes() {
+			t.Logf("the log of %s ends with:\n%s", p.Name(), p.Last(3))
+		}
+	}
+}
+
+func (c *cluster) onClose(f func()) { c.cleanups = append(c.cleanups, f) }
+
+func (c *cluster) close() {
+	for _, f := range slices.Backward(c.cleanups) {
+		f()
+	}
+}

@@ -1,0 +1,23 @@
+// Package frontends checks that Subak is the same limiter at every frontend. Each promise is written
+// once, and runs through each frontend at each distance.
+//
+// A cluster is five machines, which are network namespaces. Each has a real node, its own frontend,
+// clients and a listener of the one origin. The files are those that subak init and subak snippet write.
+// A request counts as served if the origin got it, and every run checks the bound there.
+//
+// The tests need the build tag frontends. Their names are TestPromises/DISTANCE/FRONTEND/PROMISE, and
+// an empty part of RUN matches every name:
+//
+//	make frontends-test                                    # everything
+//	make frontends-test RUN=Promises/near/nginx-1/pages    # one cell
+//	make frontends-test RUN='Promises//haproxy/(batch|flood)'
+//	make frontends-test RUN=Released                       # the proxies' files of each release
+//
+// The distances are near and far. The functions frontends and promises list the other names.
+// FLAGS passes these flags:
+//
+//	-update             write the cells that ran into docs/reference/promises.md
+//	-nodes FILE         run the nodes from another executable, except those that httplimit embeds
+//	-snippets FILE      let another executable write the proxies' files
+//	-artifacts          keep all logs, under -outputdir
+package frontends

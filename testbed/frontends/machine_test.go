@@ -1,0 +1,210 @@
+//go:build linux && frontends
+
+package frontends
+
+import (
+	"cmp"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/wan"
+)
+
+// Each machine has its own loopback, so the default ports are free. The first four are those of subak init.
+const (
+	originAddress   = "127.0.0.1:9000"
+	listenerAddress = "127.0.0.1:8080"
+	adminAddress    = "127.0.0.1:7947"
+	limitAPIAddress = "127.0.0.1:7900"
+	siteAddress     = "127.0.0.1:8000"
+)
+
+// patience is the timeout of a request and of a planned stop. Only a fault should reach it.
+const patience = 20 * time.Second
+
+// machine is a network namespace with a node and its frontend.
+type machine struct {
+	cluster *cluster
+	host    *wan.Host
+	dir     string
+	dialer  dialer
+	client  *http.Client
+	send    sender
+
+	nodeArgs     []string
+	proxyCommand []string
+	node, proxy  *rig.Process // nil unless the process should be running
+}
+
+func newMachine(t *testing.T, c *cluster, host *wan.Host) *machine {
+	d, err := newDialer(host)
+	must(t, err)
+	c.onClose(d.close)
+	m := &machine{cluster: c, host: host, dialer: d, dir: filepath.Join(c.rig.Dir, host.Name)}
+	m.client = &http.Client{Timeout: patience, Transport: &http.Transport{DialContext: d.dial, MaxIdleConnsPerHost: 128}}
+	listener, err := host.Listen("tcp", originAddress)
+	must(t, err)
+	server := &http.Server{Handler: &c.origin}
+	go server.Serve(listener)
+	c.onClose(func() {
+		m.killProxy()
+		m.killNode()
+		m.client.CloseIdleConnections()
+		server.Close()
+	})
+	return m
+}
+
+func (m *machine) startNode(t *testing.T) {
+	launch := rig.Launch{Name: "node", Path: cmp.Or(*nodesFlag, thisBuild()), Args: m.nodeArgs, Stdout: io.Discard}
+	if m.cluster.frontend.embedded {
+		launch.Path = "/proc/self/exe"
+		launch.Env = []string{applicationVariable + "=" + m.host.Name}
+	}
+	m.node = m.start(t, launch)
+	m.nodeArgs = slices.DeleteFunc(m.nodeArgs, func(arg string) bool { return arg == "--bootstrap" })
+}
+
+// restartNode does what systemctl restart does.
+func (m *machine) restartNode(t *testing.T) {
+	if killed := m.node.Stop(patience); killed {
+		t.Errorf("%s did not stop within %s", m.node.Name(), patience)
+	}
+	m.startNode(t)
+}
+
+func (m *machine) killNode() {
+	if m.node != nil {
+		m.node.Kill()
+		m.node = nil
+	}
+}
+
+func (m *machine) installFrontend(t *testing.T) {
+	f := m.cluster.frontend
+	if f.mock != nil {
+		m.send = f.mock(t, m)
+		return
+	}
+	m.send = func(r *request) int { return m.forward(r, cmp.Or(f.address, siteAddress)) }
+	if f.proxy != nil {
+		m.proxyCommand = f.proxy.install(t, m)
+		m.startProxy(t)
+	}
+}
+
+func (m *machine) startProxy(t *testing.T) {
+	m.proxy = m.start(t, rig.Launch{Name: "proxy", Path: m.proxyCommand[0], Args: m.proxyCommand[1:]})
+}
+
+// killProxy kills the proxy's process group, which includes its workers.
+func (m *machine) killProxy() {
+	if m.proxy != nil {
+		syscall.Kill(-m.proxy.PID(), syscall.SIGKILL)
+		m.proxy.Kill()
+		m.proxy = nil
+	}
+}
+
+// reloadFrontend reloads the process that takes the clients' requests.
+func (m *machine) reloadFrontend(t *testing.T) {
+	if m.proxy == nil {
+		must(t, m.node.Signal(syscall.SIGHUP))
+		return
+	}
+	m.cluster.frontend.proxy.reload(t, m)
+}
+
+// crashFrontend kills the process that takes the clients' requests, and starts it again at once.
+func (m *machine) crashFrontend(t *testing.T) {
+	if m.proxy == nil {
+		m.killNode()
+		m.startNode(t)
+		return
+	}
+	m.killProxy()
+	m.startProxy(t)
+}
+
+// awaitReady waits until the node is ready and a request reaches the origin.
+func (m *machine) awaitReady(t *testing.T) {
+	t.Helper()
+	must(t, m.node.Await(t.Context(), "readiness", paced(m.ready)))
+	served := func() bool { return m.send(m.cluster.origin.expect(m.cluster.policy.anyone())) == http.StatusOK }
+	must(t, cmp.Or(m.proxy, m.node).Await(t.Context(), "a served request", paced(served)))
+}
+
+// paced evaluates a condition at most ten times a second, so that waiting for it is no flood.
+func paced(holds func() bool) func() bool {
+	var last time.Time
+	return func() bool {
+		if time.Since(last) < 100*time.Millisecond {
+			return false
+		}
+		last = time.Now()
+		return holds()
+	}
+}
+
+func (m *machine) ready() bool {
+	status, _ := m.call(http.MethodGet, adminAddress+"/readyz", nil, "")
+	return status == http.StatusOK
+}
+
+func (m *machine) processes() []*rig.Process {
+	return slices.DeleteFunc([]*rig.Process{m.node, m.proxy}, func(p *rig.Process) bool { return p == nil })
+}
+
+// start starts a process in the machine's namespace and directory.
+func (m *machine) start(t *testing.T, l rig.Launch) *rig.Process {
+	t.Helper()
+	l.Name = m.host.Name + "-" + l.Name
+	l.Dir = m.dir
+	l.Env = slices.Concat(rig.CleanEnv(), l.Env, []string{"XDG_CONFIG_HOME=" + m.dir, "XDG_DATA_HOME=" + m.dir})
+	l.LogFile = filepath.Join(m.cluster.logs, l.Name+".log")
+	l.Start = m.host.Start
+	p, err := m.cluster.rig.Start(l)
+	must(t, err)
+	return p
+}
+
+// write puts a file into the machine's directory, and returns its path.
+func (m *machine) write(t *testing.T, name, text string) string {
+	path := filepath.Join(m.dir, name)
+	must(t, os.MkdirAll(filepath.Dir(path), 0o700))
+	must(t, os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+// forward sends a client's request to an address of this machine, and returns the status.
+func (m *machine) forward(r *request, address string) int {
+	status, _ := m.call(http.MethodGet, address+r.path, r.header(), "")
+	return status
+}
+
+// call sends an HTTP request to a target, which is an address of this machine and a path.
+func (m *machine) call(method, target string, header http.Header, body string) (status int, response string) {
+	req, err := http.NewRequest(method, "http://"+target, strings.NewReader(body))
+	if err != nil {
+		return noResponse, err.Error()
+	}
+	req.Header = header
+	res, err := m.client.Do(req)
+	if err != nil {
+		return noResponse, err.Error()
+	}
+	defer res.Body.Close()
+	text, err := io.ReadAll(res.Body)
+	if err != nil {
+		return noResponse, err.Error()
+	}
+	return res.StatusCode, string(text)
+}

@@ -1,0 +1,59 @@
+//go:build linux && frontends
+
+package frontends
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/subak-io/subak/internal/sim/bound"
+)
+
+// origin is the service that a cluster protects. It records when each request arrives. The zero value
+// is ready, and is safe for concurrent use.
+type origin struct {
+	mu       sync.Mutex // guards what follows
+	expected int
+	arrivals map[string][]time.Time // by path; a proxy or client may send a request again
+}
+
+// expect returns a request that the origin can tell from all others.
+func (o *origin) expect(from caller) *request {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.expected++
+	from.key = cmp.Or(from.key, fmt.Sprint("key-", o.expected))
+	return &request{caller: from, path: fmt.Sprint("/item/", o.expected)}
+}
+
+func (o *origin) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.arrivals == nil {
+		o.arrivals = map[string][]time.Time{}
+	}
+	o.arrivals[r.URL.Path] = append(o.arrivals[r.URL.Path], time.Now())
+}
+
+func (o *origin) arrivalsOf(r *request) []time.Time {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.Clone(o.arrivals[r.path])
+}
+
+// excess returns the most requests that any window admitted beyond the limit, and that window's length.
+// A request was admitted between its start and its arrival, so no delay can raise the result.
+func excess(requests traffic, limit int) (most float64, window time.Duration) {
+	var admitted []bound.Exchange
+	for _, r := range requests {
+		for _, at := range r.arrivals {
+			admitted = append(admitted, bound.Exchange{Sent: r.sent, Received: at})
+		}
+	}
+	slices.SortFunc(admitted, func(a, b bound.Exchange) int { return a.Received.Compare(b.Received) })
+	return bound.Excess(admitted, float64(limit))
+}

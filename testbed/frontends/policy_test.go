@@ -1,0 +1,67 @@
+//go:build linux && frontends
+
+package frontends
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// The names that subak init chooses.
+const (
+	budgetName   = "api"
+	keyLimitName = "per-key"
+	classHeader  = "X-Class"
+	tenantHeader = "X-Tenant"
+	keyHeader    = "X-Api-Key"
+)
+
+// policy says what a cluster limits.
+type policy struct {
+	limit   int    // requests/s, with the default burst of one second
+	classes string // as for subak init --classes
+	fair    bool
+	each    int // requests of one key in an hour, or 0 for no key limit
+	strict  bool
+	shadow  bool
+}
+
+func (p policy) initFlags() []string {
+	flags := []string{"--limit", fmt.Sprint(p.limit, "/s")}
+	if p.classes != "" {
+		flags = append(flags, "--classes", p.classes)
+	}
+	if p.fair {
+		flags = append(flags, "--job", "fair")
+	}
+	if p.each > 0 {
+		flags = append(flags, "--each", fmt.Sprint(p.each, "/hour"))
+	}
+	return flags
+}
+
+// complete adds to the file of subak init the settings for which init has no flag.
+func (p policy) complete(t *testing.T, file string) string {
+	if p.strict {
+		file = replaceOnce(t, file, "{name: "+keyLimitName+",", "{name: "+keyLimitName+", strict: true,")
+	}
+	if p.shadow {
+		file = replaceOnce(t, file, "{name: "+budgetName+",", "{name: "+budgetName+", shadow: true,")
+	}
+	return file
+}
+
+func replaceOnce(t *testing.T, text, old, with string) string {
+	t.Helper()
+	if n := strings.Count(text, old); n != 1 {
+		t.Fatalf("got %q %d times, want once:\n%s", old, n, text)
+	}
+	return strings.Replace(text, old, with, 1)
+}
+
+// anyone returns a caller that the policy accepts: of the first class, and with a key of its own.
+func (p policy) anyone() caller {
+	class, _, _ := strings.Cut(p.classes, "=")
+	return caller{class: class}
+}

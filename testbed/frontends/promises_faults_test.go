@@ -1,0 +1,66 @@
+//go:build linux && frontends
+
+package frontends
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+func restartRefusesNothing(t *testing.T, c *cluster) string {
+	var readyAt time.Time
+	restart := func(m *machine, t *testing.T) {
+		m.restartNode(t)
+		m.awaitReady(t)
+		readyAt = time.Now()
+	}
+	r := &run{cluster: c, faults: []fault{{2 * time.Second, amsterdam, restart}}}
+	steady := r.steady(caller{machine: amsterdam, class: "paid"}, 10, 10*time.Second)
+	r.play(t)
+	if steady.refused() > 0 {
+		t.Errorf("want no refusal: %s", steady)
+	}
+	if late := readyAt.Sub(steady[len(steady)-1].sent); late > 0 {
+		t.Errorf("the node was ready only %s after the last request", late)
+	}
+	return fmt.Sprint(steady.refused())
+}
+
+// The flood spends the stored tokens first, so any that a new process creates would exceed the bound.
+func boundSurvivesAReloadAndAKill(t *testing.T, c *cluster) string {
+	const recovered = 11 * time.Second
+	r := &run{cluster: c, faults: []fault{
+		{2 * time.Second, newYork, (*machine).reloadFrontend},
+		{5 * time.Second, newYork, (*machine).crashFrontend},
+	}}
+	flood := r.steady(caller{machine: newYork, class: "paid"}, floodRate, recovered+3*time.Second)
+	r.play(t)
+	most, _ := excess(flood, budgetLimit)
+	return fmt.Sprintf("%.0f, %s", most, wantRate(t, "afterwards, the flood", flood.since(recovered), budgetLimit, floodPercent))
+}
+
+func deadNodeAffectsOnlyItsClients(t *testing.T, c *cluster) string {
+	const quotasExpired = warmUp + 3*time.Second
+	kill := func(m *machine, _ *testing.T) { m.killNode() }
+	r := &run{cluster: c, faults: []fault{{warmUp, chicago, kill}}}
+	r.steady(caller{machine: newYork, class: "free"}, floodRate, warmUp+measured)
+	pages := schedulePages(r, warmUp, measured)
+	local := r.steady(caller{machine: chicago, class: "paid"}, 5, warmUp+measured)
+	fallback := c.frontend.withoutNode
+	if fallback == passes {
+		r.unchecked = local.since(warmUp)
+	}
+	r.play(t)
+
+	local = local.since(quotasExpired)
+	want := len(local)
+	if fallback == refuses {
+		want = 0
+	}
+	unanswered := local.where(func(req *request) bool { return req.status == noResponse })
+	if local.served() != want || len(unanswered) > 0 {
+		t.Errorf("want a frontend that %s without its node: %s", fallback, local)
+	}
+	return fmt.Sprintf("%s, %d%%", wantWhole(t, pages), 100*local.served()/len(local))
+}

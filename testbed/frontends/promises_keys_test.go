@@ -1,0 +1,57 @@
+//go:build linux && frontends
+
+package frontends
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+)
+
+// Each key visits all machines in turn. There are enough keys that some have a distant owner.
+func keysGetTheirAmount(t *testing.T, c *cluster) string {
+	const requests, interval = 20, 250 * time.Millisecond
+	r := &run{cluster: c}
+	keys := make([]traffic, 20)
+	for k := range keys {
+		offset := interval * time.Duration(k) / time.Duration(len(keys))
+		for i := range requests {
+			from := caller{machine: (k + i) % machines, key: fmt.Sprint("customer-", k)}
+			keys[k] = append(keys[k], r.atOnce(from, 1, offset+time.Duration(i)*interval)...)
+		}
+	}
+	r.play(t)
+
+	var served []int
+	for _, key := range keys {
+		served = append(served, key.served())
+	}
+	allowed := c.policy.each
+	if !c.policy.strict {
+		allowed += machines - 1 // each node but the owner may admit one request optimistically
+	}
+	least, most := slices.Min(served), slices.Max(served)
+	if least < c.policy.each || most > allowed {
+		t.Errorf("the keys got %v, want %d to %d each: %s", served, c.policy.each, allowed, r.requests)
+	}
+	if least == most {
+		return fmt.Sprint(most)
+	}
+	return fmt.Sprintf("%d to %d", least, most)
+}
+
+// One paying key spends its amount during the warm-up, and keeps sending. Its refused requests must cost
+// the budget nothing. The flood has a new key for each request, so only the budget can stop it.
+func keyLimitAndBudgetBothApply(t *testing.T, c *cluster) string {
+	r := &run{cluster: c}
+	spender := r.steady(caller{machine: amsterdam, class: "paid", key: "spender"}, c.policy.each/2, warmUp+measured)
+	flood := r.steady(caller{machine: newYork, class: "free"}, floodRate, warmUp+measured)
+	pages := schedulePages(r, warmUp, measured)
+	r.play(t)
+	allowed := c.policy.each + c.policy.each/4 // one node may admit a quarter optimistically
+	if got := spender.served(); got < c.policy.each || got > allowed {
+		t.Errorf("want %d to %d requests of one key: %s", c.policy.each, allowed, spender)
+	}
+	return fmt.Sprintf("%d, %s, %s", spender.served(), wantWhole(t, pages), wantRate(t, "the flood", flood.since(warmUp), budgetLimit-pageSize, floodPercent))
+}

@@ -1,0 +1,142 @@
+//go:build linux && frontends
+
+package frontends
+
+import (
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/subak-io/subak/internal/admin/scaffold"
+	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/internal/operator"
+)
+
+// proxy is a real proxy with a minimal site, to which Subak is added as the snippet's comment says.
+type proxy interface {
+	// install writes the proxy's files, and returns the command that starts it.
+	install(t *testing.T, m *machine) (command []string)
+	reload(t *testing.T, m *machine)
+}
+
+// snippet returns the output of subak snippet for the machine's node.
+func (m *machine) snippet(t *testing.T, proxy string, flags ...string) string {
+	args := append([]string{"snippet", proxy, "-c", scaffold.SharedFile}, flags...)
+	return operator.Run(t, m.dir, m.cluster.snippets, args...)
+}
+
+// writeModule saves a proxy's Lua module, and returns its path.
+func (m *machine) writeModule(t *testing.T, proxy string) string {
+	return m.write(t, "subak.lua", operator.Run(t, m.dir, m.cluster.snippets, "snippet", proxy, "--lua"))
+}
+
+type nginx struct{ workers int }
+
+// Without reuseport, one worker would accept nearly all connections.
+const nginxSite = `
+server {
+    listen ` + siteAddress + ` reuseport;
+    %s
+    location %s { proxy_pass http://` + originAddress + `; }
+}
+`
+
+func (n nginx) install(t *testing.T, m *machine) []string {
+	snippet := m.snippet(t, "nginx", "--module", m.writeModule(t, "nginx"))
+	return n.command(t, m, operator.NginxLua(""), snippet+fmt.Sprintf(nginxSite, operator.LinesToAdd(snippet), "/"))
+}
+
+func (n nginx) command(t *testing.T, m *machine, modules, site string) []string {
+	main := operator.NginxMain(m.dir, modules, n.workers, m.write(t, "site.conf", site))
+	return []string{operator.Program(t, "nginx"), "-e", "stderr", "-p", m.dir, "-c", m.write(t, "nginx.conf", main)}
+}
+
+func (nginx) reload(t *testing.T, m *machine) { must(t, m.proxy.Signal(syscall.SIGHUP)) }
+
+type nginxWithoutLua struct{ nginx }
+
+func (n nginxWithoutLua) install(t *testing.T, m *machine) []string {
+	snippet := m.snippet(t, "nginx")
+	m.write(t, "snippets/subak.conf", m.snippet(t, "nginx", "--server"))
+	return n.command(t, m, "", snippet+fmt.Sprintf(nginxSite, operator.LinesToAdd(snippet), "@site"))
+}
+
+type haproxy struct{ threads int }
+
+const haproxySite = `
+global
+    nbthread %d
+defaults
+    mode http
+    timeout connect 5s
+    timeout client 50s
+    timeout server 50s
+%s
+    bind ` + siteAddress + `
+    default_backend site
+backend site
+    server origin ` + originAddress + `
+`
+
+func (h haproxy) install(t *testing.T, m *machine) []string {
+	module := m.writeModule(t, "haproxy")
+	snippet := m.snippet(t, "haproxy", "--module", module)
+	added := operator.LinesToAdd(snippet)
+	command := []string{operator.Program(t, "haproxy"), "-W", "-db"}
+	if strings.HasPrefix(added, "frontend") { // a release without --into
+		site := m.write(t, "haproxy.cfg", fmt.Sprintf(haproxySite, h.threads, added))
+		return append(command, "-f", m.write(t, "subak.cfg", snippet), "-f", site)
+	}
+	site := m.write(t, "haproxy.cfg", fmt.Sprintf(haproxySite, h.threads, "frontend web\n    "+added))
+	m.snippet(t, "haproxy", "--module", module, "--into", site)
+	return append(command, "-f", site)
+}
+
+func (haproxy) reload(t *testing.T, m *machine) { must(t, m.proxy.Signal(syscall.SIGUSR2)) }
+
+type caddy struct{}
+
+func (caddy) install(t *testing.T, m *machine) []string {
+	snippet := m.snippet(t, "caddy")
+	site := operator.LinesToAdd(snippet)
+	if !strings.Contains(site, "ORIGIN") { // the line of an early release includes the reverse proxy
+		site += "reverse_proxy ORIGIN\n"
+	}
+	site = strings.ReplaceAll(site, "ORIGIN", originAddress)
+	m.write(t, "Caddyfile", fmt.Sprintf("import %s\nhttp://%s {\n%s}\n", m.write(t, "subak.caddy", snippet), siteAddress, site))
+	return []string{operator.Program(t, "caddy"), "run"}
+}
+
+func (caddy) reload(t *testing.T, m *machine) {
+	p := m.start(t, rig.Launch{Name: "reload", Path: m.proxyCommand[0], Args: []string{"reload", "--force"}})
+	if p.Wait() != 0 {
+		t.Error(p.Failure())
+	}
+}
+
+type traefik struct{}
+
+// traefikStatic continues the snippet's list of entry points.
+const traefikStatic = `  web: {address: "` + siteAddress + `", asDefault: true}
+providers: {file: {directory: dynamic}}
+global: {checkNewVersion: false, sendAnonymousUsage: false}
+`
+
+const traefikSite = `http:
+  routers: {site: {rule: 'PathPrefix("/")', middlewares: [subak@file], service: site}}
+  services: {site: {loadBalancer: {servers: [{url: "http://` + originAddress + `"}]}}}
+`
+
+func (traefik) install(t *testing.T, m *machine) []string {
+	snippet := m.snippet(t, "traefik")
+	m.write(t, "dynamic/subak.yaml", snippet)
+	m.write(t, "dynamic/site.yaml", traefikSite)
+	static := m.write(t, "traefik.yaml", operator.LinesToAdd(snippet)+traefikStatic)
+	return []string{operator.Program(t, "traefik"), "--configFile=" + static}
+}
+
+// reload adds a router, because Traefik reloads only if its configuration has changed.
+func (traefik) reload(t *testing.T, m *machine) {
+	m.write(t, "dynamic/other.yaml", `http: {routers: {other: {rule: 'Path("/other")', service: site}}}`)
+}
