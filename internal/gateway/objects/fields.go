@@ -76,7 +76,7 @@ func (c *Call) fieldOf(in scope, key []byte) (field, scope) {
 		return field{optional, kindOther}, inOther
 	case in == inQuery && is("callid"): // joins a realtime call in progress
 		return field{required, kindOther}, inOther
-	case c.route.action == session && is("responseid"): // valid only within the session
+	case c.route.action == session && (is("responseid") || is("previousitemid")): // valid only within the session
 		return field{}, inOther
 	case (in == inRequest || in == inQuery) && c.Known():
 		return c.topField(key)
@@ -167,7 +167,7 @@ func anyField(key []byte) (field, scope) {
 		return field{required, kindFile}, inOther
 	case "cachedcontent":
 		return field{required, kindCache}, inOther
-	case "previousmessageid", "partids", "tunnelid", "inputblob", "filesearchstorenames", "ragcorpus", "ragcorpora", "datastore", "datastores",
+	case "partids", "tunnelid", "inputblob", "filesearchstorenames", "ragcorpus", "ragcorpora", "datastore", "datastores",
 		"apikeysecret", "apikeysecretversion", "credentialsecret", "serviceaccount":
 		return field{required, kindOther}, inOther
 	case "fileuri", "gcsuri":
@@ -194,6 +194,8 @@ func fieldBySuffix(key []byte) field {
 		return field{required, kindFile}
 	case ends("skill"):
 		return field{required, kindSkill}
+	case bytes.HasPrefix(noun, []byte("previous")): // continues from something that the provider has stored
+		return field{required, kindOther}
 	case ends("response"), ends("interaction"), ends("vectorstore"), ends("container"), ends("conversation"), ends("batch"), ends("upload"), ends("video"), ends("library"):
 		return field{required, kindOther}
 	}

@@ -104,6 +104,8 @@ var references = []string{
 	`POST /v1/messages/batches {"requests":[{"custom_id":"1","params":{"messages":[{"content":[{"source":{"file_id":"<file_1>"}}]}]}}]}`,
 	`POST /v1beta/models/g:generateContent {"cachedContent":"<cachedContents/1>","contents":[{"parts":[{"file_data":{"fileUri":"<files/1>"}}]}]}`,
 	`POST /v1/fine_tuning/jobs {"training_file":"<file-1>"}`,
+	`POST /v1/images/edits {"previous_request_id":"<req_1>","options":{"previousTurnIds":["<turn_1>"]}}`,
+	`POST /v1/images/edits ` + form("prompt", "a cat", "previous_request_id", "<req_1>"),
 	`POST /v1/uploads/<upload_1>/complete {"part_ids":["<part_1>"]}`,
 	`POST /v1/videos/edits ` + form("prompt", "{a cat", "video[id]", "<video_1>", "input_reference", `{"file_id":"<file-1>"}`),
 	batchOf(`{"url":"/v1/responses","body":{"input":[{"id":"<msg_1>"}]}}` + "\r\n\n" + `{"body":{"previous_response_id":"<resp_1>"}}`),
@@ -290,6 +292,7 @@ func TestASessionsMessagesAreCheckedWhole(t *testing.T) {
 	mask := []byte{1, 2, 3, 4}
 	for message, passes := range map[string]bool{
 		`{"response_id":"resp_1","item":{"id":"mine"},"response":{"conversation":"none"}}`: true,
+		`{"type":"conversation.item.create","previous_item_id":"item_1"}`:                  true,
 		`{"audio":"` + strings.Repeat("A", 70_000) + `"}`:                                  true,
 		`{"session":{"prompt":{"id":"pmpt_1"}}}`:                                           false, `{"file_id":"file-1"}`: false, `not JSON`: false,
 	} {
