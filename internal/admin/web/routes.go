@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"math"
 	"net/http"
-	"net/http/pprof"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -50,14 +48,9 @@ func (s *Server) routes() []route {
 		{"/v1/abandon", http.MethodPost, private, s.serveEndTrial(false)},
 		{"/healthz", http.MethodGet, probe, serveProbe(s.backend.Healthy)},
 		{"/readyz", http.MethodGet, probe, serveProbe(s.backend.Ready)},
-		{"/debug/pprof/", http.MethodGet, private, profile(pprof.Index)},
-		{"/debug/pprof/cmdline", http.MethodGet, private, pprof.Cmdline},
-		{"/debug/pprof/symbol", http.MethodGet, private, pprof.Symbol},
-		{"/debug/pprof/profile", http.MethodGet, private, profile(pprof.Profile)},
-		{"/debug/pprof/trace", http.MethodGet, private, profile(pprof.Trace)},
 		{"/", http.MethodGet, public, serveNotFound},
 	}
-	list = slices.Concat(list, s.keyRoutes(), s.snapshotRoutes())
+	list = slices.Concat(list, s.keyRoutes(), s.snapshotRoutes(), profileRoutes())
 	if s.cfg.Gatherer != nil {
 		// Compression is half the cost of a scrape and gains nothing on loopback.
 		opts := promhttp.HandlerOpts{MaxRequestsInFlight: 4, DisableCompression: !s.address.exposed()}
@@ -256,21 +249,6 @@ func serveProbe(ask func() (bool, string)) http.HandlerFunc {
 
 func serveNotFound(w http.ResponseWriter, _ *http.Request) {
 	fail(w, http.StatusNotFound, "no such page: the dashboard is at /, the figures at /v1/status")
-}
-
-// profile wraps a pprof handler, and refuses a profile or trace longer than profileSecondsMax. The
-// pprof handlers extend the write deadline by the profile's duration themselves.
-func profile(next http.HandlerFunc) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		if text := r.URL.Query().Get("seconds"); text != "" {
-			n, err := strconv.ParseFloat(text, 64)
-			if err != nil || !(n > 0 && n <= profileSecondsMax) {
-				fail(w, http.StatusBadRequest, fmt.Sprintf("seconds must be over 0 and at most %d", profileSecondsMax))
-				return
-			}
-		}
-		next(w, r)
-	}
 }
 
 // queryName reads a query parameter of bounded length into v. On failure it writes the error
