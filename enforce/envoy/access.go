@@ -23,7 +23,7 @@ func (s *Service) logAccess(ctx context.Context, c *call) {
 	if e.Decision == accesslog.Refused && s.cfg.Shadow {
 		e.Decision = accesslog.Shadowed
 	}
-	if !s.deps.Access.Records(e.Decision) {
+	if c.prediction == nil && !s.deps.Access.Records(e.Decision) {
 		return
 	}
 	if c.tree.decisive {
@@ -37,7 +37,7 @@ func (s *Service) logAccess(ctx context.Context, c *call) {
 		e.Traceparent = parents[0]
 	}
 	e.Time = time.Now()
-	s.deps.Access.Write(&e)
+	c.prediction.Log(s.deps.Access, &e)
 }
 
 // explain fills in the log entry from the descriptor that determined the response. In shadow mode,

@@ -11,6 +11,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
+	"github.com/subak-io/subak/enforce/internal/tokenwait"
 )
 
 // call is the state of one RPC. It is pooled, so nothing may keep a reference into it.
@@ -26,6 +27,8 @@ type call struct {
 	now     int64
 	waited  time.Duration // for tokens from peers
 	out     out
+
+	prediction *tokenwait.Prediction // nil unless tickets wait without the call, in shadow mode
 
 	keyCheck *keycheck.Check // nil without key limits
 	entries  []keycheck.Entry
@@ -43,6 +46,8 @@ type result struct {
 	exempt bool   // matched a rule with Allow
 	tenant string // the descriptor key whose value names the tenant
 	reason enforce.Reason
+	// predicted is set if call.prediction counts the ticket.
+	predicted bool
 	// afterwards is set if CostsAfterwards applies to the descriptor. done is the cost that the
 	// descriptor reports for completed work, in units of its budget.
 	afterwards bool
@@ -105,7 +110,7 @@ func (s *Service) evaluate(ctx context.Context, c *call) bool {
 		s.chargeReported(c)
 	}
 	s.detectLateCosts(c, ok)
-	s.count(ok)
+	s.countCall(c, ok)
 	s.write(c, ok || s.cfg.Shadow)
 	c.descriptors = c.descriptors[:max(c.count, 1)] // drop the descriptors that addOverridden appended
 	return ok
@@ -191,7 +196,7 @@ func (s *Service) fill(t *admit.Ticket, c *call, d *descriptor, p boundTarget, a
 // decide makes either all of the call's budget charges (tickets) or none, and reports whether it
 // made them.
 func (s *Service) decide(ctx context.Context, c *call) bool {
-	ok := s.payOrFetch(ctx, c)
+	ok := s.pay(ctx, c)
 	for i := range c.results {
 		j := &c.results[i]
 		if j.ticket < 0 {
@@ -204,7 +209,8 @@ func (s *Service) decide(ctx context.Context, c *call) bool {
 		}
 		// Do not count a peek (0 hits) as a decision, except with CostsAfterwards, where the peek
 		// is the only admission decision that its request gets.
-		if !t.Peek || j.afterwards && j.done == 0 {
+		isDecision := !t.Peek || j.afterwards && j.done == 0
+		if isDecision && !j.predicted {
 			j.class.counts[t.Cause()].Add(1)
 		}
 	}

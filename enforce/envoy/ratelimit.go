@@ -60,7 +60,7 @@ func (s *Service) mayCharge(domain string) bool {
 // serveAny is like serve, but first checks the envoyproxy/ratelimit descriptor tree if there is
 // one.
 func (s *Service) serveAny(ctx context.Context, c *call) error {
-	c.waited = 0
+	c.waited, c.prediction = 0, nil
 	if c.count > chargedDescriptors && s.mayCharge(c.domain) {
 		c.descriptors = c.descriptors[:0] // the call is then refused as oversized, and counts against no limit
 	}

@@ -22,15 +22,16 @@ import (
 
 // Service decides rate limit calls by the rules of one configuration.
 type Service struct {
-	cfg      Config
-	deps     Deps
-	seed     maphash.Seed // for hashing descriptors
-	matcher  *Matcher
-	targets  []boundTarget // by Target.at
-	classes  []*class
-	counters *counters
-	keys     *keycheck.Checker
-	queue    *queue.Queue // of the calls that wait for tokens from peers; survives Renew
+	cfg         Config
+	deps        Deps
+	seed        maphash.Seed // for hashing descriptors
+	matcher     *Matcher
+	targets     []boundTarget // by Target.at
+	classes     []*class
+	counters    *counters
+	keys        *keycheck.Checker
+	queue       *queue.Queue // of the calls that wait for tokens from peers; survives Renew
+	predictions *queue.Queue // likewise, of the tickets that wait in shadow mode
 
 	suspect  atomic.Uint64 // hash of the descriptor whose cost was last refused; see detectLateCosts
 	unbooked atomic.Pointer[string]
@@ -72,7 +73,10 @@ func New(cfg Config, deps Deps) (*Service, error) {
 		seed := maphash.MakeSeed()
 		deps.Hash = func(name string) uint64 { return keyed.Hash(seed, name) }
 	}
-	return compile(cfg, deps, &Service{seed: maphash.MakeSeed(), counters: &counters{decisions: map[[2]string]*cause.Counts{}}, queue: new(queue.Queue)})
+	return compile(cfg, deps, &Service{
+		seed: maphash.MakeSeed(), counters: &counters{decisions: map[[2]string]*cause.Counts{}},
+		queue: new(queue.Queue), predictions: new(queue.Queue),
+	})
 }
 
 // Renew returns a service for another configuration or other limiters, with the same
@@ -83,13 +87,16 @@ func (s *Service) Renew(cfg Config, limits enforce.Limits) (*Service, error) {
 	return compile(cfg, deps, s)
 }
 
-// compile returns a service that takes over the seed, the counters and the queue of before.
+// compile returns a service that takes over the seed, the counters and the queues of before.
 func compile(cfg Config, deps Deps, before *Service) (*Service, error) {
 	m, err := NewMatcher(cfg)
 	if err != nil {
 		return nil, err
 	}
-	s := &Service{cfg: cfg, deps: deps, seed: before.seed, matcher: m, counters: before.counters, queue: before.queue, keys: keycheck.New(deps.Keys, answer.Plain)}
+	s := &Service{
+		cfg: cfg, deps: deps, matcher: m, keys: keycheck.New(deps.Keys, answer.Plain),
+		seed: before.seed, counters: before.counters, queue: before.queue, predictions: before.predictions,
+	}
 	var errs []error
 	for _, to := range m.Targets() {
 		c, err := s.class(to)

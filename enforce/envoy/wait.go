@@ -9,14 +9,29 @@ import (
 	"github.com/subak-io/subak/enforce/internal/tokenwait"
 )
 
-// payOrFetch makes either all of the call's budget charges or none, and reports whether it made them.
-// If the budgets lack tokens that peers may have, it waits for those within the call's deadline. The
-// call keeps the charges to its keys meanwhile.
+// pay makes either all of the call's budget charges or none, and reports whether it made them. A call
+// whose tickets wait without it, in shadow mode, is reported as admitted.
+func (s *Service) pay(ctx context.Context, c *call) (admitted bool) {
+	mayWait := c.mayWait()
+	for i := range c.tickets {
+		c.tickets[i].Defers = mayWait
+	}
+	switch {
+	case !mayWait:
+		admit.Mode{}.Apply(c.tickets)
+		return admit.DecideAll(c.now, c.tickets)
+	case s.cfg.Shadow:
+		return s.payInShadow(ctx, c)
+	}
+	admitted = s.payOrFetch(ctx, c)
+	s.predict(ctx, c, (*admit.Ticket).Deferred)
+	return admitted
+}
+
+// payOrFetch waits within the call's deadline if the budgets lack tokens that peers may have. The call
+// keeps the charges to its keys meanwhile.
 func (s *Service) payOrFetch(ctx context.Context, c *call) (admitted bool) {
 	var wait admit.Wait
-	if !s.mayWait(c) {
-		wait.GiveUp()
-	}
 	most := func() time.Duration { return tokenwait.BeforeResponse(ctx) }
 	admitted, done := wait.Decide(c.now, c.tickets, most)
 	if done {
@@ -32,15 +47,21 @@ func (s *Service) payOrFetch(ctx context.Context, c *call) (admitted bool) {
 	return admitted
 }
 
-// mayWait is false in shadow mode, which must not delay requests. It is also false for a peek and with
-// CostsAfterwards, because such a call does not state how many tokens its request needs.
-func (s *Service) mayWait(c *call) bool {
+// mayWait is false for a flood. It is also false for a peek and with CostsAfterwards, because such a call
+// does not state how many tokens its request needs.
+func (c *call) mayWait() (mayFetch bool) {
 	for i := range c.results {
-		if j := &c.results[i]; j.ticket >= 0 && (j.afterwards || c.tickets[j.ticket].Peek) {
+		j := &c.results[i]
+		if j.ticket < 0 {
+			continue
+		}
+		t := &c.tickets[j.ticket]
+		if j.afterwards || t.Peek {
 			return false
 		}
+		mayFetch = mayFetch || t.Limiter.MayFetch(t.Request.Class)
 	}
-	return !s.cfg.Shadow
+	return mayFetch
 }
 
 // pool identifies the classes that a call is charged to.

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
@@ -45,6 +46,7 @@ func TestACallWaitsForTokensWithinItsDeadline(t *testing.T) {
 				if took := time.Since(began); err != nil || took != tc.want || (res.GetOverallCode() == codeOK) != cfg.Shadow {
 					t.Errorf("%v, %v after %v, want a refusal after %v", res.GetOverallCode(), err, took, tc.want)
 				}
+				time.Sleep(2 * time.Second) // in shadow mode, the call's ticket still waits
 			})
 		})
 	}
@@ -79,4 +81,38 @@ func TestWaitingCallsAreAdmittedInTheOrderOfArrivalAcrossAReload(t *testing.T) {
 		}
 		calls.Wait()
 	})
+}
+
+func TestShadowModeCountsWhatAWaitWouldAdmit(t *testing.T) {
+	for _, c := range []struct {
+		service, budget bool
+		shadowedCalls   float64
+	}{{true, false, 3}, {false, true, 0}, {true, true, 3}} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newFixtureOf(t, enforce.LimiterConfig{Classes: 2, Shadow: c.budget}, 0, 10)
+			for w.lim.Decide(w.now.Load(), 1, 1).Reason == enforce.Admitted {
+			}
+			w.lim.Savings().AllowWaiting(1, sharedbucket.WaitLimit{All: 4})
+			cfg := rules()
+			cfg.Shadow = c.service
+			s, began := w.service(cfg), time.Now()
+			for range 5 {
+				if res := ask(t, s, edge(web())); res.GetOverallCode() != codeOK || time.Since(began) > 0 {
+					t.Errorf("%+v: %v after %v", c, res, time.Since(began))
+				}
+			}
+			for range 2 {
+				w.now.Add(int64(101 * time.Millisecond)) // one token
+				time.Sleep(101 * time.Millisecond)
+			}
+			time.Sleep(time.Second)
+			got := [...]float64{
+				metric(t, s, "decisions_total"), metric(t, s, "refusals_total"),
+				metric(t, s, "calls_total"), metric(t, s, "calls_total", "outcome=shadowed"),
+			}
+			if want := [...]float64{5, 3, 5, c.shadowedCalls}; got != want {
+				t.Errorf("%+v: decisions, refusals, calls and shadowed calls are %v, want %v", c, got, want)
+			}
+		})
+	}
 }

@@ -60,7 +60,7 @@ func (g *Gate) logAccess(w *recorder, r *http.Request, c *call) {
 		e.Frontend = "check"
 	}
 	c.explain(&e, w.problem)
-	if !g.deps.Access.Records(e.Decision) {
+	if c.bill.Prediction == nil && !g.deps.Access.Records(e.Decision) {
 		return
 	}
 	f := &c.Parsed
@@ -80,7 +80,7 @@ func (g *Gate) logAccess(w *recorder, r *http.Request, c *call) {
 	}
 	e.Took, e.Waited = time.Since(w.began), c.wait.took
 	e.Time = w.began.Add(e.Took)
-	g.deps.Access.Write(&e)
+	c.bill.Prediction.Log(g.deps.Access, &e)
 }
 
 // explain fills in the log entry's budget, class, tenant and cost, and the decision with its cause.

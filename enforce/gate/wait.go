@@ -110,6 +110,7 @@ func (c *call) setMayWait(hopeful bool) {
 // admitOrWait is admit for a request that may wait.
 func (a *admitter) admitOrWait(w http.ResponseWriter, r *http.Request, c *call) {
 	c.setMayWait(true)
+	c.bill.QueuesFor(r.Context(), a.queue, c.wait.limit)
 	if c.wait.limit > 0 {
 		c.bill.NoRepeat()
 	}

@@ -20,13 +20,29 @@ func (c *Class) decideRequest(ctx context.Context, call Call) Decision {
 	t := &tickets[0]
 	c.fill(&t.Request, &call)
 	t.Limiter, t.Request.Class = b.admitter, b.class
+	t.Defers = true
 	ok, now := decideOrWait(ctx, c.now(), []Use{{Class: c}}, tickets[:], tokenwait.BeforeResponse)
 	if !ok && c.target.Load().admitter != t.Limiter && ctx.Err() == nil {
 		return c.Decide(call) // a retired limiter has refused
 	}
+	if t.Deferred() {
+		c.predict(ctx, tickets[:])
+	}
 	verdict := enforce.Verdict{OK: ok, Reason: enforce.Reason(t.Cause().Reason()), From: t.Verdict().From}
 	return Decision{Verdict: verdict, admitter: t.Limiter, request: t.Request, now: now, why: t.Cause()}
 }
+
+// predict lets the ticket of a request that shadow mode has admitted wait without it.
+func (c *Class) predict(ctx context.Context, tickets []admit.Ticket) {
+	p := new(tokenwait.Prediction)
+	p.Add(tickets, tokenwait.Source{})
+	entry := tokenwait.Call(c.pool(), tickets)
+	entry.Most = tokenwait.BeforeResponse(ctx)
+	p.Fetch(tickets, &c.set.predictions, entry, c.now)
+}
+
+// pool identifies the class in a queue.
+func (c *Class) pool() uint64 { return maphash.Comparable(c.set.seed, [2]string{c.budget, c.name}) }
 
 // decideOrWait decides on a ticket for each use, and returns the time of the decision. If the node lacks
 // tokens that peers may have, it waits for them for at most left(ctx).
@@ -39,7 +55,7 @@ func decideOrWait(ctx context.Context, now int64, uses []Use, tickets []admit.Ti
 	}
 	set, pool := uses[0].Class.set, uint64(0)
 	for _, u := range uses {
-		pool += maphash.Comparable(set.seed, [2]string{u.Class.budget, u.Class.name})
+		pool += u.Class.pool()
 	}
 	tokenwait.Block(ctx, &set.queue, tokenwait.Call(pool, tickets), &wait, func() bool {
 		for i, u := range uses {

@@ -114,7 +114,10 @@ func TestAServersRequestWaitsForTokensWithinItsContext(t *testing.T) {
 
 // newOpenClass returns a class that earns 10/s and may fetch, and its set.
 func newOpenClass(t *testing.T, now func() int64) (*limit.Class, *limit.Set) {
-	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
+	return openClassOf(t, enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0), now)
+}
+
+func openClassOf(t *testing.T, l *enforce.Limiter, now func() int64) (*limit.Class, *limit.Set) {
 	rate := 10 * allocator.Unit
 	l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
 	l.Savings().AllowWaiting(0, sharedbucket.WaitLimit{All: 100})
@@ -152,4 +155,25 @@ func TestARequestThatFindsATokenAllocatesNothingAndReadsTheClockOnce(t *testing.
 	if allocs != 0 || readings != 100 {
 		t.Errorf("%v allocations a request, and %d readings for 100 requests", allocs, readings)
 	}
+}
+
+func TestShadowModeCountsWhatARequestsWaitWouldAdmit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Shadow: true}, 0)
+		class, _ := openClassOf(t, l, func() int64 { return int64(time.Since(began)) })
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		for range 20 {
+			if d := tokenwait.Decide(ctx, class, limit.Call{}); !d.OK || time.Since(began) > 0 {
+				t.Errorf("%+v after %v", d.Verdict, time.Since(began))
+			}
+		}
+		cancel() // the tickets outlive their requests
+		time.Sleep(time.Second)
+		counts := make([]enforce.Counts, 1)
+		l.Counts(counts)
+		if got := counts[0]; got.Admitted != 6 || got.Refused != 14 {
+			t.Errorf("got %+v, want the 6 tokens of two thirds of a second", got)
+		}
+	})
 }

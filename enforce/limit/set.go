@@ -41,9 +41,10 @@ const DefaultWaiters = 10_000
 
 // Set hands out the handles of one node.
 type Set struct {
-	cfg   Config
-	queue queue.Queue // of the calls in decideOrWait
-	seed  maphash.Seed
+	cfg         Config
+	queue       queue.Queue // of the calls in decideOrWait
+	predictions queue.Queue // see tokenwait.Prediction
+	seed        maphash.Seed
 
 	mu      sync.Mutex
 	limits  enforce.Limits       // guarded by mu; nil when closed

@@ -46,7 +46,7 @@
 // instead, and reports its queue as demand with [Ticket.ReportWaiting].
 //
 // The wait for tokens from peers is a [Wait], at every frontend and in the simulator. Package tokenwait
-// blocks a goroutine for it.
+// blocks a goroutine for it. In shadow mode, a copy of the ticket waits in place of the request (shadow.go).
 //
 // # Concurrency
 //

@@ -9,7 +9,7 @@ import (
 // AppendSupplies appends an upper bound on the future admissions of each of the ticket's limits.
 func (t *Ticket) AppendSupplies(to []queue.Supply, now int64) []queue.Supply {
 	l, class := t.Limiter, t.Request.Class
-	if !t.valid() || l.shadow {
+	if !t.valid() || t.shadow() {
 		return to
 	}
 	v := l.buckets.At(now)

@@ -31,12 +31,16 @@ type Ticket struct {
 	// Queued means that the request has been waiting for fetched tokens. Other requests must leave
 	// those tokens for it.
 	Queued bool
+	// Defers means that a refusal which shadow mode overrides is not counted, because the caller will
+	// [Ticket.Detach] the ticket and let it wait.
+	Defers bool
 
-	ahead   int64 // the prepaid part of Extra, until the cost is corrected
-	counted int64 // see Admitted
-	why     cause.Cause
-	from    int8 // the class that paid, or -1
-	probing bool // see Probe
+	ahead    int64 // the prepaid part of Extra, until the cost is corrected
+	counted  int64 // see Admitted
+	why      cause.Cause
+	from     int8 // the class that paid, or -1
+	probing  bool // see Probe
+	detached bool // see Detach
 
 	// The remaining fields are set by resolve.
 	core   int32
@@ -55,7 +59,7 @@ func (t *Ticket) Decide(now int64) bool {
 }
 
 // OK reports whether the request may pass. In shadow mode it may although it has a cause.
-func (t *Ticket) OK() bool { return t.why == cause.None || t.Limiter.shadow && t.why != cause.Sibling }
+func (t *Ticket) OK() bool { return t.why == cause.None || t.shadow() && t.why != cause.Sibling }
 
 // Cause returns why the request was refused, or None.
 func (t *Ticket) Cause() cause.Cause { return t.why }
@@ -215,7 +219,7 @@ func (t *Ticket) count(now, dominant int64, wait time.Duration) {
 	if t.why != cause.None {
 		t.why = l.attributeToOrigin(now, t.why)
 	}
-	if t.Waits && !t.OK() {
+	if t.Waits && !t.OK() || t.Deferred() {
 		t.tenant.CountAgain(now, int(t.core), t.why)
 		return
 	} else if t.Waits && t.stripe != nil {

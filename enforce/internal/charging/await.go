@@ -182,6 +182,15 @@ func (b *Biller) AppendSupplies(to []queue.Supply, bill *Bill) []queue.Supply {
 // RefuseFor refuses a bill that the wait queue predicts cannot be paid in time, and counts the
 // refusal. It does nothing and returns false if the shortfall concerns none of the bill's limits.
 func (b *Biller) RefuseFor(bill *Bill, short queue.Shortfall) bool {
+	refused := b.refuseTickets(bill, short)
+	if refused {
+		bill.count()
+	}
+	return refused
+}
+
+// refuseTickets is RefuseFor without the listener's counters.
+func (b *Biller) refuseTickets(bill *Bill, short queue.Shortfall) bool {
 	tickets := bill.tickets()
 	for by := range tickets {
 		if bill.limitID(by) != short.Limit {
@@ -192,7 +201,6 @@ func (b *Biller) RefuseFor(bill *Bill, short queue.Shortfall) bool {
 		}
 		bill.Decided, bill.queueDelay = b.now(), short.Wait
 		admit.RefuseAll(bill.Decided, tickets, by, cause.Cause(short.Cause))
-		bill.count()
 		return true
 	}
 	return false

@@ -14,6 +14,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/enforce/internal/match"
+	"github.com/subak-io/subak/enforce/internal/tokenwait"
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
@@ -63,6 +64,8 @@ func (c Charge) sameBucket(other Charge) bool {
 type Bill struct {
 	Decided int64     // when Pay was called, on the node's monotonic lease clock
 	Model   ModelCall // zero unless the request calls a language model; set it before Prepare
+	// Prediction is set by Pay if charges in shadow mode wait without the request.
+	Prediction *tokenwait.Prediction
 
 	charges        []Charge
 	one            [1]admit.Ticket
@@ -72,6 +75,7 @@ type Bill struct {
 	mode           admit.Mode     // of all tickets, also of those that SetBackend adds
 	noRepeat       bool           // see NoRepeat
 	queueDelay     time.Duration  // set by RefuseFor: the time until the queued requests ahead of this one are served
+	shadowWait     shadowWait
 }
 
 func (bill *Bill) tickets() []admit.Ticket {
@@ -189,6 +193,7 @@ func (b *Biller) Pay(bill *Bill, proxied *http.Request) (m *Measurement, admitte
 	tickets := bill.tickets()
 	for i := range tickets {
 		tickets[i].UseLatest()
+		tickets[i].Defers = bill.shadowWait.request != nil
 	}
 	bill.Decided = b.now()
 	if proxied != nil && slices.ContainsFunc(bill.charges, func(c Charge) bool { return c.Variable != nil }) {
@@ -200,6 +205,9 @@ func (b *Biller) Pay(bill *Bill, proxied *http.Request) (m *Measurement, admitte
 	if admitted || !bill.mode.Waits {
 		bill.count()
 	}
+	if admitted {
+		b.predict(bill, m)
+	}
 	return m, admitted
 }
 
@@ -208,7 +216,9 @@ func (b *Biller) Pay(bill *Bill, proxied *http.Request) (m *Measurement, admitte
 func (bill *Bill) count() {
 	tickets, refused := bill.tickets(), false
 	for i := range tickets {
-		bill.charges[i].To.Decisions[tickets[i].Cause()].Add(1)
+		if !tickets[i].Deferred() {
+			bill.charges[i].To.Decisions[tickets[i].Cause()].Add(1)
+		}
 		refused = refused || !tickets[i].OK()
 	}
 	if refused && len(tickets) > 1 {

@@ -4,6 +4,7 @@
 //     handles failover.
 //   - await.go and retry.go describe a refused request to the wait queue.
 //   - fetch.go lets it wait for tokens from peers.
+//   - shadow.go lets charges in shadow mode wait without their request.
 //   - measure.go corrects the charges from the response. Package cost has the arithmetic.
 //   - keys.go applies the same costs to key limits.
 //   - clearance.go finds out whether a clearance would help a request.
@@ -59,6 +60,7 @@ type sharedState struct {
 	seed          maphash.Seed // secret, so that a client cannot craft a hash collision with another client
 	waits         atomic.Int64
 	egress        queue.Queue                 // of response pieces; separate from the node's queue, so that they evict no request
+	predictions   queue.Queue                 // see tokenwait.Prediction
 	decisions     map[[2]string]*cause.Counts // by budget and class
 	outcomes      map[string]*Outcomes        // by budget
 	variableCosts map[string]*VariableCost    // keyed by the %#v form of their Terms

@@ -39,6 +39,7 @@ func (bill *Bill) MayFetch() bool {
 // The request keeps what it holds meanwhile, such as the charges to its keys. So a request that a
 // key limit refuses never gets here, and costs no second decision.
 func (bill *Bill) PayOrFetch(ctx context.Context, w *FetchWait, pay func() (admitted bool)) (admitted bool) {
+	bill.shadowWait = shadowWait{request: ctx, most: w.Most}
 	var wait admit.Wait
 	try := func() (done bool) {
 		step := admit.TryNow

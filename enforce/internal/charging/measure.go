@@ -15,6 +15,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/billstate"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/enforce/internal/tokenwait"
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
@@ -46,7 +47,8 @@ type Measurement struct {
 	usageSkipped   bool // the gate omitted include_usage, because the model rejects it
 	tapped         bool // the streamed request body is already being copied to the field prompt; this stays true after a failover
 	response       *http.Response
-	inflater       *inflater // nil unless the body is compressed
+	prediction     *tokenwait.Prediction // see Bill.Prediction
+	inflater       *inflater             // nil unless the body is compressed
 
 	mu          sync.Mutex // guards meters and the fields below, which the timers and the transport also access
 	prompt      cost.Prompt
@@ -270,6 +272,9 @@ func (m *Measurement) End() {
 	if !m.ended {
 		m.interrupted = m.client.Err() == nil
 		m.endLocked(false)
+	}
+	if m.prediction != nil {
+		m.prediction.Correct(m.tickets, m.now)
 	}
 }
 

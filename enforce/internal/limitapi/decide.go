@@ -22,12 +22,11 @@ const (
 
 // limit serves /v1/limit.
 func (q *request) limit(ctx context.Context) (p *problem) {
-	var wait time.Duration
+	wait := q.maxWait()
 	spends, noWait := false, false
 	for i := range q.calls {
 		c := &q.calls[i]
 		noWait = noWait || c.given&fieldWait != 0 && c.wait == 0
-		wait = max(wait, c.wait)
 		q.ttl = max(q.ttl, c.ttl)
 		spends = spends || c.cost > 0
 	}
@@ -46,6 +45,14 @@ func (q *request) limit(ctx context.Context) (p *problem) {
 		q.respond()
 	}
 	return p
+}
+
+// maxWait returns the longest wait that a call of the request asks for.
+func (q *request) maxWait() (wait time.Duration) {
+	for i := range q.calls {
+		wait = max(wait, q.calls[i].wait)
+	}
+	return wait
 }
 
 // look reads the counts. It counts as neither an admission nor a refusal.
@@ -70,6 +77,9 @@ func (q *request) admit(ctx context.Context, kind attempt) *problem {
 	yields := kind == firstAttempt && !q.deps.Queue.Empty() && q.deps.Queue.Ahead(q.queueEntry().LaneKey)
 	retries := kind == firstAttempt || kind == queuedAttempt
 	q.bill.SetWaits(retries)
+	if retries {
+		q.bill.QueuesFor(ctx, q.deps.Queue, q.maxWait())
+	}
 	if c := q.check; c != nil {
 		c.HoldFor = q.ttl
 		c.HoldEstimates = true

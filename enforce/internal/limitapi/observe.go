@@ -85,7 +85,7 @@ func (q *request) log(r *http.Request, rt *route, status int, began time.Time) {
 	default:
 		q.explain(&e)
 	}
-	if !q.deps.Access.Records(e.Decision) {
+	if q.bill.Prediction == nil && !q.deps.Access.Records(e.Decision) {
 		return
 	}
 	if rt.serve != nil {
@@ -97,7 +97,7 @@ func (q *request) log(r *http.Request, rt *route, status int, began time.Time) {
 	e.Traceparent = r.Header.Get("Traceparent")
 	e.Time = time.Now()
 	e.Took, e.Waited = e.Time.Sub(began), q.waited
-	q.deps.Access.Write(&e)
+	q.bill.Prediction.Log(q.deps.Access, &e)
 }
 
 // explain fills in the limits and the decision of a request that was served.
