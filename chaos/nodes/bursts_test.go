@@ -31,9 +31,16 @@ func (c apiCluster) proxied() bool {
 	return c.post("http://"+c.Listener(0), "").status == http.StatusOK
 }
 
-func (c apiCluster) checked() bool {
-	r, _ := http.NewRequest(http.MethodGet, "http://"+c.Listener(0)+"/v1/check", nil)
-	r.Header = http.Header{"X-Original-Method": {"GET"}, "X-Original-Uri": {"/"}, "User": {"alice"}}
+func (c apiCluster) checked() bool { return c.checkedWith("", "/") }
+
+// stating returns a sender of checks with a timeout.
+func stating(timeout, clientURI string) func(apiCluster) bool {
+	return func(c apiCluster) bool { return c.checkedWith("?timeout="+timeout, clientURI) }
+}
+
+func (c apiCluster) checkedWith(query, clientURI string) bool {
+	r, _ := http.NewRequest(http.MethodGet, "http://"+c.Listener(0)+"/v1/check"+query, nil)
+	r.Header = http.Header{"X-Forwarded-Method": {"GET"}, "X-Forwarded-Uri": {clientURI}, "User": {"alice"}}
 	res, err := c.transport.RoundTrip(r)
 	c.check(err)
 	defer res.Body.Close()
@@ -94,6 +101,10 @@ func TestARequestWaitsNoLongerThanItsFrontendAllows(t *testing.T) {
 		"proxy":           {"", apiCluster.proxied, time.Second},
 		"check":           {"", apiCluster.checked, 200 * time.Millisecond},
 		"check with wait": {"wait: 600ms", apiCluster.checked, 600 * time.Millisecond},
+
+		"stated timeout":       {"", stating("1500ms", "/"), time.Second},
+		"short stated timeout": {"", stating("800ms", "/"), 600 * time.Millisecond},
+		"the client's timeout": {"", stating("1500ms", "/?timeout=1500ms"), 200 * time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFullBuckets(t, tc.fields, func(c apiCluster) {

@@ -98,8 +98,8 @@ type Config struct {
 	Shed shed.Load
 	// Wait is how long a proxied request may wait for its budgets and key limits. With 0, it waits
 	// only for tokens that the node fetches from peers, for at most a second. A check waits only
-	// for such tokens: for Wait, at most a second, or by default 200 ms. A negative value disables
-	// waiting.
+	// for such tokens: for Wait, at most a second, and within the timeout that its query states. If it
+	// states none, the default is 200 ms. A negative value disables waiting.
 	Wait time.Duration
 	// RewriteHost sends the backend's own name as Host, in place of the client's.
 	RewriteHost bool

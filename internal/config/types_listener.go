@@ -102,7 +102,8 @@ type Listener struct {
 	// most 1h, or 1s with check. Keep it below the timeout of the clients, or of the proxy that
 	// sends checks. 0s refuses at once, except that a model call still waits for tokens from peers,
 	// and any request for the first share of a node that has just started. Default none: a request
-	// waits only while its node fetches tokens from peers, for at most 1s, or 200ms in a check.
+	// waits only while its node fetches tokens from peers, for at most 1s, or 200ms in a check that
+	// states no timeout.
 	Wait *time.Duration `yaml:"wait,omitempty"`
 	// Concurrency limits in-flight requests per tenant and backend. Default none.
 	Concurrency *Concurrency `yaml:"concurrency,omitempty"`

@@ -21,13 +21,13 @@ const (
 	// backlogWait bounds how long HTTP/2's reader gets to reach a cancellation that follows the request
 	// in the socket's buffer.
 	backlogWait = 500 * time.Millisecond
-	// cancelWait takes its place for other servers, such as gRPC's, whose progress cannot be observed.
+	// cancelWait takes its place for other servers, whose progress cannot be observed.
 	// It also covers a reader that has just received its input.
 	cancelWait = 5 * time.Millisecond
 )
 
-// Abandoned reports whether the client of a request is gone. Call it before responding. It also
-// accepts the context of a gRPC call. It may wait, unless the client uses HTTP/1 and is still connected.
+// Abandoned reports whether the client of a request is gone. Call it before responding. It may wait,
+// unless the client uses HTTP/1 and is still connected.
 func Abandoned(request context.Context) bool {
 	canceled := func() bool { return errors.Is(request.Err(), context.Canceled) } // a deadline is this process's own
 	if c := http1Of(request); c != nil {
