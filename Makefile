@@ -309,7 +309,12 @@ pages-test: ## visitors' pages and downloads at real nodes during a flood, besid
 
 .PHONY: frontends-test
 frontends-test: ## every promise through every frontend, near and across continents: ten minutes; RUN=Promises/near/nginx/pages for some, FLAGS=-update writes the manual's table
-	@scripts/check.sh frontends-test $(GO) test -tags frontends -vet=off -count=1 -parallel 5 -timeout 30m -v -run '$(RUN)' ./testbed/frontends $(FLAGS)
+	@scripts/check.sh frontends-test $(GO) test -tags frontends -vet=off -count=1 -parallel 6 -timeout 30m -v -run '$(RUN)' ./testbed/frontends $(FLAGS)
+
+# These promises count requests that fit the limit. They measure no rate, and wait for no distant node.
+.PHONY: frontends-slice
+frontends-slice: ## pages and a strict key limit through each kind of proxy, as in make ci
+	@$(MAKE) --no-print-directory frontends-test RUN='PartialRun|Promises/near/(nginx-4|haproxy-4|caddy|traefik|envoy)/(pages|key-strict)'
 
 .PHONY: edge-test
 edge-test: ## domains' caps, clearance and the challenge at real nodes, in Chromium and behind proxies: about fifteen minutes; RUN=regexp for some
@@ -395,7 +400,7 @@ fmt: ## format the Go sources, and give each step that an if hides its own line
 	@gofmt -w $$(git ls-files '*.go') && echo "fmt: ok"
 
 # Steps marked "beside:" only compute, and run in the background at low priority.
-CI_STEPS = setup build bin/sim lint beside:sim-slices test api-check upgrade-last recovery-slice clients-test demo
+CI_STEPS = setup build bin/sim lint beside:sim-slices test api-check upgrade-last recovery-slice frontends-slice clients-test demo
 
 ci: ## the checks for every change, in at most 30 minutes on two cores; prints the time of each step
 	@MAKE='$(MAKE)' scripts/steps.sh $(CI_STEPS)

@@ -47,9 +47,11 @@ func distances() []distance {
 
 // deployment says where a cluster enforces its policy.
 type deployment struct {
+	computer *computer
 	distance distance
 	frontend frontend
-	snippets string // the executable that writes the proxies' files
+	// generators are the executables that write the proxies' files. The machines use them in turn.
+	generators []string
 }
 
 // cluster is five machines and their origin. It may outlive the test that starts it, so its owner
@@ -83,6 +85,7 @@ func (c *cluster) start(t *testing.T) {
 		m := newMachine(t, c, host)
 		c.machines = append(c.machines, m)
 		operator.CopyFiles(t, files, m.dir)
+		m.generator = c.generators[i%len(c.generators)]
 		m.nodeArgs = starts[i]
 		m.startNode(t)
 	}

@@ -21,6 +21,8 @@ type frontend struct {
 	// quotaWorkers is the number of workers that decide from quotas. Each may add a request to the bound.
 	quotaWorkers int
 	withoutNode  fallback
+	// cost is the CPU time of a request, relative to most frontends. 0 means 1.
+	cost int
 }
 
 // sender sends a request through a machine's frontend, and returns the status that the client gets.
@@ -44,8 +46,8 @@ func frontends() []frontend {
 		{name: "auth-request", title: "nginx without Lua", initProxy: "caddy", edit: refuseWith403, proxy: nginxWithoutLua{nginx{workers: 1}}, withoutNode: passes},
 		{name: "haproxy-1", title: "HAProxy, 1 thread", initProxy: "haproxy", proxy: haproxy{threads: 1}, quotaWorkers: 1, withoutNode: refuses},
 		{name: "haproxy-4", title: "HAProxy, 4 threads", initProxy: "haproxy", proxy: haproxy{threads: 4}, quotaWorkers: 4, withoutNode: refuses},
-		{name: "caddy", title: "Caddy", initProxy: "caddy", proxy: caddy{}, withoutNode: passes},
-		{name: "traefik", title: "Traefik", initProxy: "traefik", proxy: traefik{}, withoutNode: passes},
+		{name: "caddy", title: "Caddy", initProxy: "caddy", proxy: caddy{}, withoutNode: passes, cost: 2},
+		{name: "traefik", title: "Traefik", initProxy: "traefik", proxy: traefik{}, withoutNode: passes, cost: 2},
 		{name: "envoy", title: "Envoy's service", initProxy: "envoy", mock: newEnvoy, withoutNode: passes},
 		{name: "api", title: "Limit API", edit: addLimitAPI, mock: newLimitAPIClient, withoutNode: failsOver},
 		{name: "httplimit", title: "`httplimit`", embedded: true, withoutNode: failsOver},

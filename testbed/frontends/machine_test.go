@@ -39,6 +39,7 @@ type machine struct {
 	client  *http.Client
 	send    sender
 
+	generator    string // the executable that writes the proxy's files
 	nodeArgs     []string
 	proxyCommand []string
 	node, proxy  *rig.Process // nil unless the process should be running
@@ -65,9 +66,11 @@ func newMachine(t *testing.T, c *cluster, host *wan.Host) *machine {
 
 func (m *machine) startNode(t *testing.T) {
 	launch := rig.Launch{Name: "node", Path: cmp.Or(*nodesFlag, thisBuild()), Args: m.nodeArgs, Stdout: io.Discard}
+	// Dozens of nodes share the cores, and would waste them on idle threads that look for work.
+	launch.Env = []string{"GOMAXPROCS=1"}
 	if m.cluster.frontend.embedded {
 		launch.Path = "/proc/self/exe"
-		launch.Env = []string{applicationVariable + "=" + m.host.Name}
+		launch.Env = append(launch.Env, applicationVariable+"="+m.host.Name)
 	}
 	m.node = m.start(t, launch)
 	m.nodeArgs = slices.DeleteFunc(m.nodeArgs, func(arg string) bool { return arg == "--bootstrap" })

@@ -30,7 +30,8 @@ func TestMain(m *testing.M) {
 }
 
 func TestPromises(t *testing.T) {
-	t.Cleanup(rig.RaisePriority())
+	shared := newComputer(t)
+	generators := []string{cmp.Or(*snippetsFlag, thisBuild())}
 	results := &table{}
 	if *update {
 		t.Cleanup(func() { must(t, results.writeInto(manualPage)) })
@@ -41,7 +42,7 @@ func TestPromises(t *testing.T) {
 			for _, f := range frontends() {
 				t.Run(f.name, func(t *testing.T) {
 					t.Parallel()
-					checkPromises(t, deployment{distance: d, frontend: f, snippets: cmp.Or(*snippetsFlag, thisBuild())}, results)
+					checkPromises(t, deployment{computer: shared, distance: d, frontend: f, generators: generators}, results)
 				})
 			}
 		})

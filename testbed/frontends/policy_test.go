@@ -60,6 +60,9 @@ func replaceOnce(t *testing.T, text, old, with string) string {
 	return strings.Replace(text, old, with, 1)
 }
 
+// flood returns the requests/s of a flood.
+func (p policy) flood() int { return p.limit * 3 / 2 }
+
 // anyone returns a caller that the policy accepts: of the first class, and with a key of its own.
 func (p policy) anyone() caller {
 	class, _, _ := strings.Cut(p.classes, "=")

@@ -34,17 +34,17 @@ func boundSurvivesAReloadAndAKill(t *testing.T, c *cluster) string {
 		{2 * time.Second, newYork, (*machine).reloadFrontend},
 		{5 * time.Second, newYork, (*machine).crashFrontend},
 	}}
-	flood := r.steady(caller{machine: newYork, class: "paid"}, floodRate, recovered+3*time.Second)
+	flood := r.steady(caller{machine: newYork, class: "gold"}, c.policy.flood(), recovered+3*time.Second)
 	r.play(t)
-	most, _ := excess(flood, budgetLimit)
-	return fmt.Sprintf("%.0f, %s", most, wantRate(t, "afterwards, the flood", flood.since(recovered), budgetLimit, floodPercent))
+	most, _ := excess(flood, c.policy.limit)
+	return fmt.Sprintf("%.0f, %s", most, wantRate(t, "afterwards, the flood", flood.since(recovered), c.policy.limit, floodPercent))
 }
 
 func deadNodeAffectsOnlyItsClients(t *testing.T, c *cluster) string {
 	const quotasExpired = warmUp + 3*time.Second
 	kill := func(m *machine, _ *testing.T) { m.killNode() }
 	r := &run{cluster: c, faults: []fault{{warmUp, chicago, kill}}}
-	r.steady(caller{machine: newYork, class: "free"}, floodRate, warmUp+measured)
+	r.steady(caller{machine: newYork, class: "free"}, c.policy.limit, warmUp+measured)
 	pages := schedulePages(r, warmUp, measured)
 	local := r.steady(caller{machine: chicago, class: "paid"}, 5, warmUp+measured)
 	fallback := c.frontend.withoutNode

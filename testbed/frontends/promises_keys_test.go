@@ -44,14 +44,17 @@ func keysGetTheirAmount(t *testing.T, c *cluster) string {
 // One paying key spends its amount during the warm-up, and keeps sending. Its refused requests must cost
 // the budget nothing. The flood has a new key for each request, so only the budget can stop it.
 func keyLimitAndBudgetBothApply(t *testing.T, c *cluster) string {
+	const othersRate = 20
 	r := &run{cluster: c}
 	spender := r.steady(caller{machine: amsterdam, class: "paid", key: "spender"}, c.policy.each/2, warmUp+measured)
-	flood := r.steady(caller{machine: newYork, class: "free"}, floodRate, warmUp+measured)
-	pages := schedulePages(r, warmUp, measured)
+	flood := r.steady(caller{machine: newYork, class: "free"}, c.policy.flood(), warmUp+measured)
+	others := r.steady(caller{machine: amsterdam, class: "paid"}, othersRate, warmUp+measured)
 	r.play(t)
 	allowed := c.policy.each + c.policy.each/4 // one node may admit a quarter optimistically
 	if got := spender.served(); got < c.policy.each || got > allowed {
 		t.Errorf("want %d to %d requests of one key: %s", c.policy.each, allowed, spender)
 	}
-	return fmt.Sprintf("%d, %s, %s", spender.served(), wantWhole(t, pages), wantRate(t, "the flood", flood.since(warmUp), budgetLimit-pageSize, floodPercent))
+	return fmt.Sprintf("%d, %s, %s", spender.served(),
+		wantRate(t, "the other paying keys", others.since(warmUp), othersRate, servedPercent),
+		wantRate(t, "the flood", flood.since(warmUp), c.policy.limit-othersRate, floodPercent))
 }

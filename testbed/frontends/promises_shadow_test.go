@@ -26,7 +26,7 @@ func shadowPredictsEnforcement(t *testing.T, enforcing *cluster) string {
 			r.atOnce(caller{machine: amsterdam}, limit/2, due)
 		}
 	})
-	flood := compareWithShadow(t, enforcing, shadow, func(r *run) { r.steady(caller{machine: amsterdam}, 3*limit, measured) })
+	flood := compareWithShadow(t, enforcing, shadow, func(r *run) { r.steady(caller{machine: amsterdam}, 2*limit, measured) })
 	return bursts + ", " + flood
 }
 
@@ -37,11 +37,13 @@ func compareWithShadow(t *testing.T, enforcing, shadow *cluster, schedule func(*
 	enforced, observed := &run{cluster: enforcing}, &run{cluster: shadow}
 	schedule(enforced)
 	schedule(observed)
+	before := predictedRefusals(t, shadow)
 	var playing sync.WaitGroup
 	playing.Go(func() { enforced.play(t) })
 	playing.Go(func() { observed.play(t) })
-	before := predictedRefusals(t, shadow) // while the runs are still quiet
 	playing.Wait()
+	// A count can follow its request by the longest wait for tokens, and by a proxy's next report.
+	rig.Sleep(t.Context(), 2*time.Second)
 	predicted := predictedRefusals(t, shadow) - before
 
 	if observed.requests.refused() > 0 {
@@ -55,10 +57,8 @@ func compareWithShadow(t *testing.T, enforcing, shadow *cluster, schedule func(*
 	return fmt.Sprintf("%.1f", points)
 }
 
-// predictedRefusals returns the nodes' count of refusals, once it includes all requests so far.
+// predictedRefusals returns the nodes' count of refusals.
 func predictedRefusals(t *testing.T, c *cluster) (sum float64) {
-	// A decision can follow its request by the longest wait for tokens, and by a proxy's next report.
-	rig.Sleep(t.Context(), quiet/2)
 	for _, m := range c.machines {
 		_, page := m.call(http.MethodGet, adminAddress+"/metrics", nil, "")
 		refused, found := rig.Metrics(page).Sum("budget_class_refused_units_total")

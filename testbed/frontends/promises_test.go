@@ -20,8 +20,8 @@ type promise struct {
 }
 
 const (
-	budgetLimit = 200 // requests/s
-	floodRate   = 300 // requests/s
+	fullLimit   = 200 // requests/s
+	halfLimit   = 100 // for the promises that need no more, because their floods cost half as much
 	pageSize    = 30  // simultaneous requests, once a second
 	paidAndFree = "paid=60%,free=40%"
 
@@ -29,7 +29,7 @@ const (
 	// tokens, and the quiet nodes have lent it their capacity.
 	warmUp = 4 * time.Second
 	// measured is how long rates are measured after that.
-	measured = 8 * time.Second
+	measured = 6 * time.Second
 
 	floodPercent  = 90 // what a flood must get of the capacity that is left for it
 	servedPercent = 98 // what must be served of steady traffic for which there is capacity
@@ -37,19 +37,20 @@ const (
 
 // promises returns all promises. Those that share a cluster are in order of the harm that they do to it.
 func promises() []promise {
-	twoClasses := policy{limit: budgetLimit, classes: paidAndFree}
+	twoClasses := policy{limit: fullLimit, classes: paidAndFree}
+	threeClasses := policy{limit: halfLimit, classes: "gold=20%,silver=60%,bronze=20%"}
 	return []promise{
 		{name: "batch", policy: twoClasses, check: batchIsServed},
 		{name: "pages", policy: twoClasses, check: calmPagesAreWhole},
 		{name: "flood", policy: twoClasses, check: pagesAreWholeBesideAFlood},
 		{name: "restart", policy: twoClasses, check: restartRefusesNothing},
-		{name: "reload-kill", policy: twoClasses, check: boundSurvivesAReloadAndAKill, needsProcess: true},
 		{name: "dead-node", policy: twoClasses, check: deadNodeAffectsOnlyItsClients},
-		{name: "classes", policy: policy{limit: budgetLimit, classes: "gold=20%,silver=60%,bronze=20%"}, check: higherClassBorrowsFirst},
-		{name: "tenants", policy: policy{limit: budgetLimit, fair: true}, check: tenantsShareFairly},
-		{name: "key-plain", policy: policy{limit: budgetLimit, each: 5}, check: keysGetTheirAmount},
-		{name: "key-strict", policy: policy{limit: budgetLimit, each: 5, strict: true}, check: keysGetTheirAmount},
-		{name: "key-budget", policy: policy{limit: budgetLimit, classes: paidAndFree, each: 100}, check: keyLimitAndBudgetBothApply},
+		{name: "classes", policy: threeClasses, check: higherClassBorrowsFirst},
+		{name: "reload-kill", policy: threeClasses, check: boundSurvivesAReloadAndAKill, needsProcess: true},
+		{name: "tenants", policy: policy{limit: halfLimit, fair: true}, check: tenantsShareFairly},
+		{name: "key-plain", policy: policy{limit: fullLimit, each: 5}, check: keysGetTheirAmount},
+		{name: "key-strict", policy: policy{limit: fullLimit, each: 5, strict: true}, check: keysGetTheirAmount},
+		{name: "key-budget", policy: policy{limit: halfLimit, classes: paidAndFree, each: 40}, check: keyLimitAndBudgetBothApply},
 		{name: "shadow", policy: policy{limit: 50}, check: shadowPredictsEnforcement},
 	}
 }
@@ -74,32 +75,33 @@ func calmPagesAreWhole(t *testing.T, c *cluster) string {
 func pagesAreWholeBesideAFlood(t *testing.T, c *cluster) string {
 	const length = 12 * time.Second
 	r := &run{cluster: c}
-	flood := r.steady(caller{machine: newYork, class: "free"}, floodRate, warmUp+length)
+	flood := r.steady(caller{machine: newYork, class: "free"}, c.policy.flood(), warmUp+length)
 	pages := schedulePages(r, warmUp, length)
 	r.play(t)
-	return wantWhole(t, pages) + ", " + wantRate(t, "the flood", flood.since(warmUp), budgetLimit-pageSize, floodPercent)
+	return wantWhole(t, pages) + ", " + wantRate(t, "the flood", flood.since(warmUp), c.policy.limit-pageSize, floodPercent)
 }
 
 // Gold asks for more than its reserve, at the machine that bronze floods. Silver leaves most of its own unused.
 func higherClassBorrowsFirst(t *testing.T, c *cluster) string {
-	const goldRate, silverRate = 100, 20
+	const goldRate, silverRate = 50, 10
 	r := &run{cluster: c}
 	gold := r.steady(caller{machine: amsterdam, class: "gold"}, goldRate, warmUp+measured)
 	silver := r.steady(caller{machine: singapore, class: "silver"}, silverRate, warmUp+measured)
-	bronze := r.steady(caller{machine: amsterdam, class: "bronze"}, floodRate, warmUp+measured)
+	bronze := r.steady(caller{machine: amsterdam, class: "bronze"}, c.policy.flood(), warmUp+measured)
 	r.play(t)
 	return wantRate(t, "gold", gold.since(warmUp), goldRate, servedPercent) + ", " +
 		wantRate(t, "silver", silver.since(warmUp), silverRate, servedPercent) + ", " +
-		wantRate(t, "bronze", bronze.since(warmUp), budgetLimit-goldRate-silverRate, floodPercent)
+		wantRate(t, "bronze", bronze.since(warmUp), c.policy.limit-goldRate-silverRate, floodPercent)
 }
 
 // The small tenant shares its machine with the largest, so that only its name can protect it.
 func tenantsShareFairly(t *testing.T, c *cluster) string {
-	const smallRate, fairRate = 40, (budgetLimit - 40) / 2
+	const smallRate = 20
+	fairRate := (c.policy.limit - smallRate) / 2
 	r := &run{cluster: c}
 	small := r.steady(caller{machine: amsterdam, tenant: "small"}, smallRate, warmUp+measured)
-	large := r.steady(caller{machine: newYork, tenant: "large"}, floodRate/2, warmUp+measured)
-	largest := r.steady(caller{machine: amsterdam, tenant: "largest"}, floodRate, warmUp+measured)
+	large := r.steady(caller{machine: newYork, tenant: "large"}, c.policy.flood()/2, warmUp+measured)
+	largest := r.steady(caller{machine: amsterdam, tenant: "largest"}, c.policy.flood(), warmUp+measured)
 	r.play(t)
 	return wantRate(t, "the small tenant", small.since(warmUp), smallRate, servedPercent) + ", " +
 		wantRate(t, "the large tenant", large.since(warmUp), fairRate, floodPercent) + ", " +

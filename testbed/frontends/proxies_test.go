@@ -4,6 +4,7 @@ package frontends
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -23,12 +24,12 @@ type proxy interface {
 // snippet returns the output of subak snippet for the machine's node.
 func (m *machine) snippet(t *testing.T, proxy string, flags ...string) string {
 	args := append([]string{"snippet", proxy, "-c", scaffold.SharedFile}, flags...)
-	return operator.Run(t, m.dir, m.cluster.snippets, args...)
+	return operator.Run(t, m.dir, m.generator, args...)
 }
 
 // writeModule saves a proxy's Lua module, and returns its path.
 func (m *machine) writeModule(t *testing.T, proxy string) string {
-	return m.write(t, "subak.lua", operator.Run(t, m.dir, m.cluster.snippets, "snippet", proxy, "--lua"))
+	return m.write(t, "subak.lua", operator.Run(t, m.dir, m.generator, "snippet", proxy, "--lua"))
 }
 
 type nginx struct{ workers int }
@@ -38,13 +39,13 @@ const nginxSite = `
 server {
     listen ` + siteAddress + ` reuseport;
     %s
-    location %s { proxy_pass http://` + originAddress + `; }
+    location / { proxy_pass http://` + originAddress + `; }
 }
 `
 
 func (n nginx) install(t *testing.T, m *machine) []string {
 	snippet := m.snippet(t, "nginx", "--module", m.writeModule(t, "nginx"))
-	return n.command(t, m, operator.NginxLua(""), snippet+fmt.Sprintf(nginxSite, operator.LinesToAdd(snippet), "/"))
+	return n.command(t, m, operator.NginxLua(""), snippet+fmt.Sprintf(nginxSite, operator.LinesToAdd(snippet)))
 }
 
 func (n nginx) command(t *testing.T, m *machine, modules, site string) []string {
@@ -54,12 +55,13 @@ func (n nginx) command(t *testing.T, m *machine, modules, site string) []string 
 
 func (nginx) reload(t *testing.T, m *machine) { must(t, m.proxy.Signal(syscall.SIGHUP)) }
 
+// nginxWithoutLua runs the manual's recipe, of which only the site's address changes.
 type nginxWithoutLua struct{ nginx }
 
 func (n nginxWithoutLua) install(t *testing.T, m *machine) []string {
-	snippet := m.snippet(t, "nginx")
-	m.write(t, "snippets/subak.conf", m.snippet(t, "nginx", "--server"))
-	return n.command(t, m, "", snippet+fmt.Sprintf(nginxSite, operator.LinesToAdd(snippet), "@site"))
+	recipe, err := os.ReadFile("../proxies/nginx.conf")
+	must(t, err)
+	return n.command(t, m, "", replaceOnce(t, string(recipe), "listen 80;", "listen "+siteAddress+";"))
 }
 
 type haproxy struct{ threads int }

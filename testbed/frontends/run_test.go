@@ -4,7 +4,9 @@ package frontends
 
 import (
 	"cmp"
+	"math/rand/v2"
 	"net/http"
+	"reflect"
 	"slices"
 	"sync"
 	"testing"
@@ -13,9 +15,12 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// quiet is the time without traffic before each run. Buckets fill with time alone, and the loans of an
-// earlier run expire within it.
-const quiet = 4 * time.Second
+// quiet is the time without traffic before each run, because buckets fill with time alone.
+const quiet = 3 * time.Second
+
+// tick is the resolution of steady traffic. Waking each process for every single request would cost
+// more CPU than the request itself.
+const tick = 25 * time.Millisecond
 
 // run is a schedule of requests and faults. Requests start on time, whether or not earlier ones have ended.
 type run struct {
@@ -47,7 +52,8 @@ func (r *run) atOnce(from caller, n int, due time.Duration) (added traffic) {
 // steady schedules evenly spaced requests, from the start of the run.
 func (r *run) steady(from caller, perSecond int, length time.Duration) (added traffic) {
 	for i := range perSecond * int(length.Seconds()) {
-		added = append(added, r.atOnce(from, 1, time.Duration(i)*time.Second/time.Duration(perSecond))...)
+		due := time.Duration(i) * time.Second / time.Duration(perSecond)
+		added = append(added, r.atOnce(from, 1, due.Truncate(tick))...)
 	}
 	return added
 }
@@ -73,8 +79,16 @@ func (r *run) play(t *testing.T) {
 }
 
 func (r *run) send(t *testing.T) {
+	// The callers of one tick must not always arrive in the same order.
+	rand.New(rand.NewPCG(1, 1)).Shuffle(len(r.requests), reflect.Swapper(r.requests))
 	slices.SortStableFunc(r.requests, func(a, b *request) int { return cmp.Compare(a.due, b.due) })
-	start := time.Now().Add(quiet)
+	rig.Sleep(t.Context(), quiet)
+	length := r.requests[len(r.requests)-1].due + time.Second
+	rate := int(float64(len(r.requests)) / length.Seconds())
+	release := r.cluster.computer.reserve(rate * cmp.Or(r.cluster.frontend.cost, 1))
+	defer release()
+
+	start := time.Now()
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	sending.Go(func() {

@@ -3,7 +3,6 @@
 package pages
 
 import (
-	"cmp"
 	"flag"
 	"net/http"
 	"testing"
@@ -27,9 +26,6 @@ const (
 )
 
 var warmUpPhase = load.Phase{Name: "warm-up", Length: warmUp}
-
-// span returns the length of the measured phase.
-func (s setup) span() time.Duration { return cmp.Or(s.measured, measured) }
 
 // wholePercent is how many pages must arrive whole, in percent.
 const wholePercent = 98
@@ -126,7 +122,7 @@ func pages(t *testing.T) []visitors.Page {
 
 // visits returns the visits of the measured phase.
 func (s setup) visits(traffic visitors.Traffic) []visitors.Visit {
-	all := traffic.Visits(*seed, s.span())
+	all := traffic.Visits(*seed, measured)
 	for i := range all {
 		all[i].At += warmUp
 	}
@@ -165,7 +161,7 @@ func offer(t *testing.T, cluster, one *site, streams func(*site) []load.Stream) 
 	t.Helper()
 	generators := map[*site]*load.Generator{}
 	for _, s := range []*site{cluster, one} {
-		phases := []load.Phase{warmUpPhase, {Name: "measured", Length: s.span()}}
+		phases := []load.Phase{warmUpPhase, {Name: "measured", Length: measured}}
 		g, err := load.New(load.Config{Seed: *seed, Phases: phases, Streams: streams(s)})
 		must(t, err)
 		generators[s] = g
@@ -209,7 +205,7 @@ func wantPagesAsAtOneNode(t *testing.T, got, one load.Report) {
 // perSecond returns the rate of n requests in the measured phase.
 func perSecond(n uint64) float64 { return float64(n) / measured.Seconds() }
 
-// percentOfLimit returns which part of the limit n requests in the site's measured phase are.
+// percentOfLimit returns which part of the limit n requests in the measured phase are.
 func (s setup) percentOfLimit(n uint64) float64 {
-	return 100 * float64(n) / s.span().Seconds() / float64(s.limit)
+	return 100 * float64(n) / measured.Seconds() / float64(s.limit)
 }

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
 	"sync"
 	"testing"
 	"time"
@@ -42,12 +40,8 @@ type setup struct {
 	// budget and listener are further settings of that budget and of the one listener, and bytes is a
 	// second budget. All are YAML in flow style.
 	budget, listener, bytes string
-	// nginx puts nginx in front of each node, which then only decides.
-	nginx bool
 	// envoy replaces the listener by Envoy's rate limit service, which takes the class from the path.
 	envoy bool
-	// measured, if set, replaces the constant of that name for visitors and floods.
-	measured time.Duration
 	// content, if set, responds at the origin, after the arrival is recorded.
 	content http.Handler
 }
@@ -60,7 +54,6 @@ type site struct {
 	cluster *rig.Cluster
 	origin  *origin.Origin
 	fronts  []string // where each node's clients connect
-	logs    []string // the log file of each nginx
 }
 
 // start starts the cluster and one node with the whole budget, and waits until both are ready. When
@@ -117,11 +110,7 @@ func (s setup) launch(t *testing.T, name string) *site {
 	must(t, err)
 	for i := range s.nodes {
 		must(t, out.cluster.Start(i))
-		front := out.cluster.Node(i).Proxy
-		if s.nginx {
-			front = out.startNginx(t, front, server.URL)
-		}
-		out.fronts = append(out.fronts, front)
+		out.fronts = append(out.fronts, out.cluster.Node(i).Proxy)
 	}
 	return out
 }
@@ -134,12 +123,8 @@ func (s setup) policy(listen, originURL string) string {
 		return fmt.Sprintf("budgets: [{name: origin, limit: %d/s, %s}]\nenvoy: [{name: edge, listen: %q, default: {budget: origin, class: second}, domains: [%s]}]\n",
 			s.limit, s.budget, listen, domain)
 	}
-	role := fmt.Sprintf("backends: [{url: %q}]", originURL)
-	if s.nginx {
-		role = "check: {enabled: true, path: /v1/check, refusal_status: 403}, trusted_peers: [127.0.0.1/32]"
-	}
-	return fmt.Sprintf("budgets: [{name: origin, limit: %d/s, %s}, %s]\nlisteners: [{name: edge, listen: %q, trusted_hops: 1, %s, %s}]\n",
-		s.limit, s.budget, s.bytes, listen, role, s.listener)
+	return fmt.Sprintf("budgets: [{name: origin, limit: %d/s, %s}, %s]\nlisteners: [{name: edge, listen: %q, trusted_hops: 1, backends: [{url: %q}], %s}]\n",
+		s.limit, s.budget, s.bytes, listen, originURL, s.listener)
 }
 
 func (s *site) serveOrigin(w http.ResponseWriter, r *http.Request) {
@@ -182,23 +167,6 @@ func atBoth[T any](cluster, one *site, f func(*site) T) (got, reference T) {
 	wg.Go(func() { reference = f(one) })
 	wg.Wait()
 	return got, reference
-}
-
-// program finds a program by one of its names, or skips the test. With CI=true, a missing program
-// fails the test instead.
-func program(t *testing.T, names ...string) string {
-	t.Helper()
-	for _, name := range names {
-		if path, err := exec.LookPath(name); err == nil {
-			return path
-		}
-	}
-	text := "no " + names[0] + " on the path; scripts/setup.sh installs it on Debian"
-	if os.Getenv("CI") == "true" {
-		t.Fatal(text)
-	}
-	t.Skip(text)
-	return ""
 }
 
 func must(t *testing.T, err error) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
+	"github.com/subak-io/subak/testbed/internal/operator"
 )
 
 const quotaNode = `
@@ -56,16 +57,7 @@ func (r *stage) subak(args ...string) string {
 func (r *stage) snippet(proxy string, flags ...string) (text, added string) {
 	r.t.Helper()
 	text = r.subak(append([]string{"snippet", proxy, r.dir + "/subak.yaml"}, flags...)...)
-	return text, linesToAdd(text)
-}
-
-func linesToAdd(snippet string) (added string) {
-	for line := range strings.Lines(snippet) {
-		if rest, ok := strings.CutPrefix(line, "#     "); ok {
-			added += rest
-		}
-	}
-	return added
+	return text, operator.LinesToAdd(text)
 }
 
 // module saves a proxy's Lua module, and returns its path.
@@ -95,8 +87,6 @@ func eachQuotaProxy(t *testing.T, f func(t *testing.T, name string)) {
 		})
 	}
 }
-
-const luaModules = "load_module %[1]s/usr/lib/nginx/modules/ndk_http_module.so;\nload_module %[1]s/usr/lib/nginx/modules/ngx_http_lua_module.so;\n"
 
 const nginxSite = `
 server {
@@ -157,7 +147,7 @@ func (r *stage) quotaProxy(name string) *quotaProxy {
 }
 
 func (d *quotaProxy) startNginx(workers int, snippet string) {
-	modules, text := d.withNginxLua(snippet + fmt.Sprintf(nginxSite, d.site, linesToAdd(snippet), d.origin.addr))
+	modules, text := d.withNginxLua(snippet + fmt.Sprintf(nginxSite, d.site, operator.LinesToAdd(snippet), d.origin.addr))
 	d.process = runNginx(d.stage, modules, workers, text)
 }
 
@@ -168,7 +158,7 @@ func (r *stage) withNginxLua(block string) (modules, text string) {
 		root = absolute(r.t, currentRoot)
 		block = "lua_package_path '" + root + "/usr/share/lua/5.1/?.lua';\n" + block
 	}
-	return fmt.Sprintf(luaModules, root), block
+	return operator.NginxLua(root), block
 }
 
 // checkWith registers a cleanup that checks that the stage's node accepted the proxy's usage

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/internal/operator"
 )
 
 // The addresses used in the configuration files that the manual shows.
@@ -224,9 +225,6 @@ func (r *stage) until(p *rig.Process, what string, holds func() bool) {
 	}
 }
 
-// tools is the directory in which scripts/setup.sh installs programs that Debian does not package.
-const tools = "../../bin/tools/bin"
-
 // Alternative releases of two proxies, which scripts/setup.sh installs. Pass these names to
 // program.
 const (
@@ -238,22 +236,7 @@ const (
 // fails when CI=true.
 func program(t *testing.T, name string) string {
 	t.Helper()
-	for _, dir := range append(filepath.SplitList(os.Getenv("PATH")), "/usr/sbin", "/usr/local/sbin", tools, "../../bin") {
-		if path, err := exec.LookPath(filepath.Join(dir, name)); err == nil {
-			return path
-		}
-	}
-	lacks(t, name)
-	return ""
-}
-
-func lacks(t *testing.T, name string) {
-	t.Helper()
-	text := "no " + name + " on this machine: what the manual says of it is NOT tested; scripts/setup.sh installs it, or says how"
-	if os.Getenv("CI") == "true" {
-		t.Fatal(text)
-	}
-	t.Skip(text)
+	return operator.Program(t, name)
 }
 
 // scripts/current-proxies.sh unpacks the current releases of nginx and HAProxy here.
@@ -270,7 +253,7 @@ func (r *stage) program(name string) string {
 	}
 	path, err := exec.LookPath(filepath.Join(currentPrograms, name))
 	if err != nil {
-		lacks(r.t, "current "+name)
+		operator.Lacks(r.t, "current "+name)
 	}
 	return absolute(r.t, path)
 }

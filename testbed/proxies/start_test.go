@@ -1,14 +1,13 @@
 package proxies
 
 import (
-	"fmt"
 	"net/http"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/internal/operator"
 )
 
 // policy selects how a proxy behaves when the node does not respond.
@@ -66,25 +65,7 @@ func runNginx(r *stage, head string, workers int, text string) *rig.Process {
 
 // nginxMain writes the file for runNginx and returns its path.
 func nginxMain(r *stage, head string, workers int, text string) string {
-	if os.Geteuid() == 0 {
-		head += "user root;" // only root can read the stage's directory
-	}
-	return r.write("main.conf", fmt.Sprintf(`%s
-worker_processes %[4]d;
-daemon off;
-pid %[2]s/nginx.pid;
-error_log stderr warn;
-events { worker_connections 512; }
-http {
-    access_log off;
-    client_body_temp_path %[2]s/body;
-    proxy_temp_path       %[2]s/proxy;
-    fastcgi_temp_path     %[2]s/fastcgi;
-    uwsgi_temp_path       %[2]s/uwsgi;
-    scgi_temp_path        %[2]s/scgi;
-    include %[3]s;
-}
-`, head, r.dir, r.write("site.conf", text), workers))
+	return r.write("main.conf", operator.NginxMain(r.dir, head, workers, r.write("site.conf", text)))
 }
 
 func startCaddy(t *testing.T, r *stage, p policy) *rig.Process {

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/subak-io/subak/testbed/internal/operator"
 )
 
 const (
@@ -45,7 +47,7 @@ backend site
 func (r *stage) stockHAProxy(syslog string) string {
 	text, err := os.ReadFile(currentRoot + "/etc/haproxy/haproxy.cfg")
 	if err != nil {
-		lacks(r.t, "current haproxy")
+		operator.Lacks(r.t, "current haproxy")
 	}
 	moved := []string{
 		"/dev/log", syslog, "/run/haproxy/admin.sock", r.dir + "/stats", "/etc/haproxy/errors", absolute(r.t, currentRoot+"/etc/haproxy/errors"),

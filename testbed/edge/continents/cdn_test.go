@@ -5,14 +5,12 @@ package continents
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/cookiejar"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -23,6 +21,7 @@ import (
 	"github.com/subak-io/subak/internal/admin/scaffold"
 	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
+	"github.com/subak-io/subak/testbed/internal/operator"
 	"github.com/subak-io/subak/testbed/wan"
 )
 
@@ -71,15 +70,13 @@ func startCDN(t *testing.T, binaries [nodes]string) *cdn {
 	t.Cleanup(func() { network.Close() })
 	c, r := &cdn{net: network}, fleet.Rig(t)
 	c.heal()
-	files, commands := initialize(t, binary, network.Hosts())
+	files, starts := initialize(t, binary, network.Hosts())
 	var processes []*rig.Process
 	for i, host := range network.Hosts() {
 		dir := filepath.Join(r.Dir, host.Name)
-		must(t, os.CopyFS(dir, os.DirFS(files)))
-		must(t, os.Chmod(filepath.Join(dir, "gossip.keys"), 0o600))
+		operator.CopyFiles(t, files, dir)
 		c.serveOrigin(t, host)
-		command := "exec " + cmp.Or(binaries[i], binary) + strings.TrimSuffix(strings.TrimPrefix(commands[i], "subak"), "&")
-		p, err := r.Start(rig.Launch{Name: host.Name, Path: "/bin/sh", Args: []string{"-c", command}, Dir: dir, Env: rig.CleanEnv(), Start: host.Start})
+		p, err := r.Start(rig.Launch{Name: host.Name, Path: cmp.Or(binaries[i], binary), Args: starts[i], Dir: dir, Stdout: io.Discard, Env: rig.CleanEnv(), Start: host.Start})
 		must(t, err)
 		processes = append(processes, p)
 		transport := &http.Transport{MaxIdleConnsPerHost: 128, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -97,8 +94,8 @@ func startCDN(t *testing.T, binaries [nodes]string) *cdn {
 	return c
 }
 
-// initialize runs subak init. It returns its directory, and the command that starts each node.
-func initialize(t *testing.T, binary string, hosts []*wan.Host) (dir string, commands []string) {
+// initialize runs subak init. It returns its directory, and the arguments that start each node.
+func initialize(t *testing.T, binary string, hosts []*wan.Host) (dir string, starts [][]string) {
 	dir = t.TempDir()
 	list := []string{unlimited + ",unlimited"}
 	for _, rate := range []int{5, 10, 100} {
@@ -111,13 +108,7 @@ func initialize(t *testing.T, binary string, hosts []*wan.Host) (dir string, com
 	for _, host := range hosts {
 		addresses = append(addresses, host.V4.String())
 	}
-	cmd := exec.Command(binary, "init", "--json", "--yes", "--job", "edge", "--nodes", strings.Join(addresses, ","), "--backend", originAddress)
-	cmd.Dir = dir
-	out, err := cmd.Output()
-	must(t, err)
-	var done struct{ Steps []scaffold.Step }
-	must(t, json.Unmarshal(out, &done))
-	return dir, done.Steps[0].Commands
+	return dir, operator.Init(t, dir, binary, "--job", "edge", "--nodes", strings.Join(addresses, ","), "--backend", originAddress)
 }
 
 func domain(rate, number int) string { return fmt.Sprintf("site%d-%d.example", rate, number) }
