@@ -45,7 +45,7 @@ func deadNodeAffectsOnlyItsClients(t *testing.T, c *cluster) string {
 	kill := func(m *machine, _ *testing.T) { m.killNode() }
 	r := &run{cluster: c, faults: []fault{{warmUp, chicago, kill}}}
 	r.steady(caller{machine: newYork, class: "free"}, c.policy.limit, warmUp+measured)
-	pages := schedulePages(r, warmUp, measured)
+	pages := schedulePages(r, warmUp, measured, amsterdam, singapore, frankfurt)
 	local := r.steady(caller{machine: chicago, class: "paid"}, 5, warmUp+measured)
 	fallback := c.frontend.withoutNode
 	if fallback == passes {

@@ -67,7 +67,7 @@ func batchIsServed(t *testing.T, c *cluster) string {
 
 func calmPagesAreWhole(t *testing.T, c *cluster) string {
 	r := &run{cluster: c}
-	pages := schedulePages(r, 0, 12*time.Second)
+	pages := schedulePages(r, 0, 12*time.Second, amsterdam, newYork, singapore, frankfurt, chicago)
 	r.play(t)
 	return wantWhole(t, pages)
 }
@@ -76,7 +76,7 @@ func pagesAreWholeBesideAFlood(t *testing.T, c *cluster) string {
 	const length = 12 * time.Second
 	r := &run{cluster: c}
 	flood := r.steady(caller{machine: newYork, class: "free"}, c.policy.flood(), warmUp+length)
-	pages := schedulePages(r, warmUp, length)
+	pages := schedulePages(r, warmUp, length, amsterdam, singapore, frankfurt, chicago)
 	r.play(t)
 	return wantWhole(t, pages) + ", " + wantRate(t, "the flood", flood.since(warmUp), c.policy.limit-pageSize, floodPercent)
 }
@@ -108,10 +108,11 @@ func tenantsShareFairly(t *testing.T, c *cluster) string {
 		wantRate(t, "the largest tenant", largest.since(warmUp), fairRate, floodPercent)
 }
 
-// schedulePages adds a paying visitor in each second, who has a key of their own.
-func schedulePages(r *run, start, length time.Duration) (pages []traffic) {
+// schedulePages adds a paying visitor in each second, at the given machines in turn. At a single machine,
+// the rate would follow the visitors, and only the first page would need tokens from other nodes.
+func schedulePages(r *run, start, length time.Duration, at ...int) (pages []traffic) {
 	for due := start; due < start+length; due += time.Second {
-		visitor := caller{machine: amsterdam, class: "paid", key: fmt.Sprint("visitor-", due)}
+		visitor := caller{machine: at[len(pages)%len(at)], class: "paid"}
 		pages = append(pages, r.atOnce(visitor, pageSize, due))
 	}
 	return pages

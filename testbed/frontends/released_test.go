@@ -26,6 +26,7 @@ func TestReleasedSnippetsWorkWithThisNode(t *testing.T) {
 		if !slices.Contains([]string{"nginx-4", "haproxy-4", "caddy", "traefik", "envoy"}, f.name) {
 			continue
 		}
+		f.edit = withoutAccessLog
 		t.Run(f.name, func(t *testing.T) {
 			t.Parallel()
 			for generators := range slices.Chunk(releases, machines) {
@@ -33,6 +34,11 @@ func TestReleasedSnippetsWorkWithThisNode(t *testing.T) {
 			}
 		})
 	}
+}
+
+// withoutAccessLog removes the one setting of subak init that not every release can read.
+func withoutAccessLog(t *testing.T, file string) string {
+	return replaceOnce(t, file, "access_log: {requests: refused}\n", "")
 }
 
 func checkReleased(t *testing.T, d deployment) {

@@ -18,8 +18,7 @@ import (
 // quiet is the time without traffic before each run, because buckets fill with time alone.
 const quiet = 3 * time.Second
 
-// tick is the resolution of steady traffic. Waking each process for every single request would cost
-// more CPU than the request itself.
+// tick is the resolution of steady traffic. It saves waking each process for every single request.
 const tick = 25 * time.Millisecond
 
 // run is a schedule of requests and faults. Requests start on time, whether or not earlier ones have ended.
