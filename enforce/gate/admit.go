@@ -155,6 +155,9 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 	}
 	// A probe does not show whether a class is flooded, and a navigation must not queue for its challenge.
 	c.keyCheck.ProbeOnly = a.yields(c) && !c.keyCheck.Clearable()
+	if proxied == nil {
+		ctx = outliveProxy(ctx)
+	}
 	if c.keyCheck.Pay(ctx) {
 		// Refund only a request that certainly reaches no backend. A proxy that has given up on a
 		// check may have admitted it.

@@ -1,6 +1,7 @@
 package gate_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -93,4 +94,28 @@ func TestAnAskedRequestHasTheDeadlineOfACheck(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAnAbandonedCheckIsCharged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := distantGate(t)
+		check := func(patience time.Duration) int {
+			ctx, giveUp := context.WithCancel(t.Context())
+			defer giveUp()
+			defer time.AfterFunc(patience, giveUp).Stop()
+			w := httptest.NewRecorder()
+			g.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, "/v1/check", nil))
+			time.Sleep(5 * time.Second) // for any refund to arrive
+			return w.Code
+		}
+		if got := check(time.Minute); got != http.StatusOK {
+			t.Fatalf("the first check got %d", got)
+		}
+		for range 4 {
+			check(300 * time.Millisecond)
+		}
+		if got := check(time.Minute); got != http.StatusTooManyRequests {
+			t.Errorf("the sixth check got %d under a limit of five", got)
+		}
+	})
 }
