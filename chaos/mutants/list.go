@@ -85,6 +85,7 @@ func Mutants() []Mutant {
 		{"own-capacity-only", "a donor grants more tokens than it has capacity to withhold", sharedBucket},
 		{"capacity-settles", "a restarted node uses its capacity at once", sharedBucket},
 		{"capacity-with-rate", "a lender keeps the bucket of a loan to an older node", Adversary{Tests: "chaos/serving"}},
+		{"quota-depth", "a proxy stores a whole burst although its node keeps its bucket", fetching},
 		{"full-once", "a restart fills a shared bucket", Adversary{Tests: "chaos/scenarios"}},
 		{"scaled-burst", "each bucket is sized for five nodes", timed},
 		{"fallback-waits", "the watchdog uses the ceiling a term early", search("all", "", 500)},

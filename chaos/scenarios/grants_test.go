@@ -25,7 +25,7 @@ func TestBesideAnOlderNodeGrantsDelayOnlyAChangeThatEnlargesABucket(t *testing.T
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := reserveWorld(t, reserveSettings{})
-			w.alter = func(c *core.Config) { c.Delegates = c.Self == "n0" }
+			w.alter = func(c *core.Config) { c.SizesByRate = c.Self == "n0" }
 			w.start()
 			w.run(5 * time.Second)
 			page := w.hosts[1].send(300, enforce.Request{}) // for which n1 fetches tokens

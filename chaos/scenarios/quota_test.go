@@ -156,7 +156,7 @@ func (p *population) shorts() (n int64) {
 }
 
 // delegates configures a node as one with a quota service.
-func delegates(c *core.Config) { c.Delegates = true }
+func delegates(c *core.Config) { c.SizesByRate = true }
 
 func twoBudgets() *epoch.Document {
 	d := testDocument(10_000, 55, 40, 45, 80)

@@ -129,7 +129,7 @@ func TestNodesThatDisagreeOnTheModeLeaveOnlyTheDisputedRateUnused(t *testing.T) 
 			w.alter = func(c *core.Config) {
 				if slices.Contains(old, c.Self) {
 					c.File = epoch.File{Sizes: explicitPoolFirst.document(t).Sizes}
-					c.Delegates = true // its buckets follow its rate, as in an earlier release
+					c.SizesByRate = true // its buckets follow its rate, as in an earlier release
 				}
 			}
 			w.start()

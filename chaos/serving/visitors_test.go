@@ -237,7 +237,7 @@ func TestRuleCapacityWithRate_ALoanToAnOlderNodeTakesItsBucketAlong(t *testing.T
 	s := site{delay: nearby(5), limit: 1000, pages: visitors.Typical(), floods: "one"}
 	trial := s.trial(1, 10*time.Second)
 	trial.Prepare = func(w *engine.World) {
-		w.Hosts[trial.Streams[0].Node].Configure = func(c *core.Config) { c.Delegates = true }
+		w.Hosts[trial.Streams[0].Node].Configure = func(c *core.Config) { c.SizesByRate = true }
 	}
 	if _, err := trial.Run(); err != nil {
 		t.Errorf(`checker "buckets" objects at a peak of 1000000 ppm: %v`, err)

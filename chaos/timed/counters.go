@@ -46,8 +46,11 @@ type seenTakeover struct {
 
 // seenFetching holds the additional counters of a run with fetching.
 type seenFetching struct {
-	PausedAtGrant   int64 `must:"pauses between a reading of the clock and a deposit"`
-	StartedOlder    int64 `must:"starts as an older release"`
-	BeganDelegating int64 `must:"nodes that began to delegate"`
-	BurstChanged    int64 `must:"epochs with another burst"`
+	PausedAtGrant    int64 `must:"pauses between a reading of the clock and a deposit"`
+	StartedOlder     int64 `must:"starts as an older release"`
+	Quotas           int64 `must:"quotas of proxies"`
+	WholeBursts      int64 `must:"quotas with a whole burst"`
+	FetchedWithQuota int64 `must:"grants to a delegating node"`
+	GrantedWithQuota int64 `must:"grants by a delegating node"`
+	BurstChanged     int64 `must:"epochs with another burst"`
 }

@@ -64,7 +64,8 @@ const (
 	// Batch sends Who simultaneous requests for Arg units, which may wait for tokens. Fault.With is
 	// as for Demand.
 	Batch
-	// Delegate has a proxy ask Who for quotas.
+	// Delegate gives Who a proxy that takes Arg percent of the class With, which is numbered as for Batch.
+	// If Arg is negative, the proxy also claims whole bursts.
 	Delegate
 	// Heal ends all faults and starts a recovery period of length For, at whose end recovery is
 	// checked.

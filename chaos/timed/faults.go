@@ -95,7 +95,7 @@ func (w *world) applyInstantFault(h *host, f Fault) {
 	case Batch:
 		w.batch(h, f)
 	case Delegate:
-		w.delegate(h)
+		w.delegate(h, f)
 	case Edit:
 		w.edit(h, f.Arg)
 	case Heal:

@@ -80,8 +80,9 @@ func drawBatch(s *Setup, r *sim.Rand, before Fault) []Fault {
 	case r.Chance(10):
 		pause := sharedbucket.Term/2 + r.Int64N(2*sharedbucket.Term)
 		return []Fault{batch, {At: batch.At, For: pause, Kind: Pause, Who: batch.Who, With: -1, Arg: CutGrant}}
-	case s.OlderPercent > 0 && r.Chance(5):
-		return []Fault{batch, {At: before.At, Kind: Delegate, Who: int16(r.IntN(s.Nodes)), With: -1}}
+	case r.Chance(15):
+		percent := sim.Pick[int64](r, 50, 100, 100, -100)
+		return []Fault{batch, {At: batch.At, Kind: Delegate, Who: int16(r.IntN(s.Nodes)), With: batch.With, Arg: percent}}
 	}
 	return []Fault{batch}
 }
@@ -100,21 +101,36 @@ func (w *world) countWait(served bool, wait time.Duration) {
 	}
 }
 
-// delegate has a proxy ask the node for quotas. The node then stops keeping its buckets, although the
-// proxy takes none.
-func (w *world) delegate(h *host) {
-	if !h.Up || h.Paused > 0 {
-		return
+// delegate puts a proxy with quotas in front of the node, or changes what its proxy takes.
+func (w *world) delegate(h *host, f Fault) {
+	if h.Proxy == nil {
+		h.Proxy = &engine.Proxy{Budget: int(f.With / 8), Class: int(f.With % 8)}
 	}
-	h.CheckExpiry()
-	w.seenFetching.BeganDelegating++
-	for _, b := range h.Core.Budgets() {
-		b.Limiter.Carvable(h.Reading(), 0, "proxy", h.Reading())
+	h.Proxy.Percent = max(f.Arg, -f.Arg)
+	h.Proxy.WholeBursts = f.Arg < 0
+}
+
+func (h *host) poll() {
+	switch rate, wholeBurst := h.Poll(); {
+	case rate > 0 && wholeBurst:
+		h.w.seenFetching.WholeBursts++
+	case rate > 0:
+		h.w.seenFetching.Quotas++
+	}
+}
+
+// countDelegatedGrant counts a grant of tokens to or from a node whose proxy has a quota.
+func (h *host) countDelegatedGrant(p engine.Packet) {
+	if h.HasQuota() && p.GrantsTokens() {
+		h.w.seenFetching.FetchedWithQuota++
+	}
+	if p.From.HasQuota() && p.GrantsTokens() {
+		h.w.seenFetching.GrantedWithQuota++
 	}
 }
 
 // chooseRelease decides whether the host's next process sizes its buckets by its rate and exchanges
-// no tokens. Releases before v0.5.0 do that, and so does a node that is configured to delegate quotas.
+// no tokens. Releases before v0.5.0 do that, and so does a node that delegates quotas to Envoy.
 func (h *host) chooseRelease(c *core.Config) {
 	w := h.w
 	if w.drawn.OlderPercent == 0 {
@@ -124,7 +140,7 @@ func (h *host) chooseRelease(c *core.Config) {
 		h.older = h.Rand.Chance(w.drawn.OlderPercent)
 	}
 	if h.older {
-		c.Delegates = true
+		c.SizesByRate = true
 		w.seenFetching.StartedOlder++
 	}
 }

@@ -50,10 +50,15 @@ type oldRequest struct {
 func newHost(w *world, e *engine.Host) *host {
 	h := &host{Host: e, w: w, armed: -1, stage: -1, targets: make([]recentRates, w.Setup.Budgets), history: make([]shareHistory, w.Setup.Budgets)}
 	h.Hooks = engine.Hooks{
-		Outbox: h, Intercept: h.intercept, Receiving: h.noteRow, Died: h.died, Turned: h.turned, Expired: h.countExpiry,
+		Outbox: h, Intercept: h.intercept, Receiving: h.receiving, Died: h.died, Turned: h.turned, Expired: h.countExpiry,
 		Configure: h.configure,
 	}
 	return h
+}
+
+func (h *host) receiving(p engine.Packet) {
+	h.noteRow(p)
+	h.countDelegatedGrant(p)
 }
 
 func (h *host) configure(c *core.Config) {
@@ -128,6 +133,7 @@ func (h *host) turned() {
 	if h.w.hasTakeover() {
 		h.countTakeover()
 	}
+	h.poll()
 	h.edges()
 }
 

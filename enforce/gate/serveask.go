@@ -23,6 +23,10 @@ const (
 	// keepField is the response header that marks a response as a decision. Its value is the number
 	// of seconds for which the proxy may cache the decision.
 	keepField = "X-Subak-Keep"
+	// floodedField marks a refusal that the proxy may briefly repeat for the whole class.
+	floodedField = "X-Subak-Flooded"
+	// startingField marks a response that is no decision, because the node has just started.
+	startingField = "X-Subak-Starting"
 	// maxRefusalTTL bounds how long an external proxy caches a refusal. After an operator resets a
 	// key or raises its limit, the key's requests are therefore admitted again within a second.
 	maxRefusalTTL = time.Second
@@ -42,7 +46,8 @@ const (
 // digest of the proxy's generated configuration snippet in X-Subak-Keys.
 //
 // With a query such as timeout=1500ms, which states how long the proxy waits for the decision, the
-// request may wait for tokens from peers as a check does.
+// request may wait for tokens from peers as a check does. With the query holds, a node that has just
+// started responds 503 instead of refusing for lack of tokens, and the proxy asks again.
 //
 // With the query scheme=http or scheme=https, an admission offers a clearance cookie as a check does.
 // A proxy must opt in like this, because earlier Lua modules pass all headers of a decision to the client.
@@ -73,8 +78,10 @@ func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
 	// The proxy would reuse a refusal for visitors with another clearance, or a page for an API client.
 	mayKeep = mayKeep && g.pages == nil
 	described, c := parseDescribedRequest(lines).WithContext(ctx), &call{viaServeAsk: true, mayKeep: mayKeep, deadline: deadline}
+	query := r.URL.Query()
+	c.wait.proxyHolds = query.Has("holds")
 	if g.cfg.Clearance != nil {
-		scheme := r.URL.Query().Get("scheme")
+		scheme := query.Get("scheme")
 		c.visitor.proxyGrants = scheme != ""
 		if scheme == "https" {
 			described.TLS = &tls.ConnectionState{}
@@ -109,6 +116,11 @@ func (g *Gate) serveAsked(w http.ResponseWriter, r *http.Request, c *call) {
 	g.match(c)
 	c.verdict = g.admitter.decide(r.Context(), c, nil)
 	r.Header.Del("Content-Type") // the proxy treats status 200 as an admission, so a refused gRPC call must get 429 too
+	if c.wait.undecided {
+		w.Header()[startingField] = []string{"true"}
+		g.responder.writeProblem(w, r, &proxy.Problem{Status: http.StatusServiceUnavailable, Detail: "the node has just started; ask again"})
+		return
+	}
 	switch c.verdict {
 	case http.StatusOK:
 		if !g.cfg.QuietAdmitted {
@@ -118,11 +130,22 @@ func (g *Gate) serveAsked(w http.ResponseWriter, r *http.Request, c *call) {
 		w.WriteHeader(http.StatusOK)
 	case http.StatusTooManyRequests:
 		w.Header()[keepField] = []string{strconv.FormatFloat(c.refusalTTL().Seconds(), 'f', 3, 64)}
+		c.markFlood(w.Header())
 		g.refuse(w, r, c)
 	case http.StatusForbidden:
 		g.responder.writeProblem(w, r, errNoRule)
 	default:
 		g.responder.writeProblem(w, r, &proxy.Problem{Status: http.StatusBadRequest, Detail: c.Parsed.Problem})
+	}
+}
+
+// markFlood adds floodedField if it applies. A Lua module that states no timeout would pass it to the client.
+func (c *call) markFlood(h http.Header) {
+	if !c.deadline.stated || c.keyRefused {
+		return
+	}
+	if mark := c.bill.FloodMark(); mark != "" {
+		h[floodedField] = []string{mark}
 	}
 }
 

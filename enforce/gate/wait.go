@@ -34,14 +34,16 @@ var (
 
 // waitState is the state of a request that may wait in the queue.
 type waitState struct {
-	limit    time.Duration // the maximum wait that its rules allow
-	never    bool          // its rules also forbid the wait for fetched tokens
-	mayWait  bool          // a refusal is provisional, because the request may still wait
-	retrying bool          // an earlier attempt was refused
-	inFlight bool          // the request, which does not count as in flight while it is queued, counts as in flight again
-	forClass bool          // it waits for its class of a key limit, without a Wait setting
-	behind   int32         // the requests behind it in its lane of the queue
-	took     time.Duration
+	limit      time.Duration // the maximum wait that its rules allow
+	never      bool          // its rules also forbid the wait for fetched tokens
+	mayWait    bool          // a refusal is provisional, because the request may still wait
+	retrying   bool          // an earlier attempt was refused
+	inFlight   bool          // the request, which does not count as in flight while it is queued, counts as in flight again
+	forClass   bool          // it waits for its class of a key limit, without a Wait setting
+	proxyHolds bool          // its proxy sends it again if it stays undecided
+	undecided  bool          // the node has just started, and has no token for it yet
+	behind     int32         // the requests behind it in its lane of the queue
+	took       time.Duration
 }
 
 // set applies the result of waitOf.
@@ -53,14 +55,20 @@ func (a *admitter) payOrFetch(ctx context.Context, c *call, proxied *http.Reques
 	// A Lua module that states no timeout expects no wait for tokens.
 	forbidden := c.wait.never || c.viaServeAsk && !c.deadline.stated
 	queues := c.wait.mayWait || c.wait.retrying
-	if forbidden || queues || !c.bill.MayFetch() {
+	cold := c.wait.proxyHolds && a.queue.Cold()
+	if !cold && (forbidden || queues || !c.bill.MayFetch()) {
 		return c.pay(a.biller, proxied)
 	}
 	w := charging.FetchWait{Queue: a.queue, Most: admit.FetchWaitMax, Waiting: &a.counters.waits.current}
 	if proxied == nil {
 		w.Most = c.deadline.fetchWait(c.wait.limit)
 	}
-	admitted = c.bill.PayOrFetch(ctx, &w, func() bool { return c.pay(a.biller, proxied) })
+	pay := func() bool { return c.pay(a.biller, proxied) }
+	if cold {
+		admitted, c.wait.undecided = a.biller.PayWhileCold(ctx, &c.bill, &w, pay)
+	} else {
+		admitted = c.bill.PayOrFetch(ctx, &w, pay)
+	}
 	c.wait.took = w.Took
 	if admitted {
 		w.Ending = waitAdmitted

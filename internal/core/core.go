@@ -14,6 +14,7 @@ import (
 	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/core/steering"
 	"github.com/subak-io/subak/internal/model/epoch"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // Aliases for the types of subpackages that most callers need.
@@ -71,9 +72,10 @@ type Config struct {
 	// DelegatedBefore is how long Envoys may still spend the quotas that this node's previous
 	// incarnation delegated. The node does not use its base share during that time.
 	DelegatedBefore time.Duration
-	// Delegates means that the node is configured to delegate quotas to proxies. Without it, the
-	// first quota is delayed by two terms.
-	Delegates bool
+	// SizesByRate makes the node's buckets always follow their rate, as Envoy's quotas need. Otherwise they
+	// do so only while a proxy has a claim in WholeBursts, which may be nil.
+	SizesByRate bool
+	WholeBursts *sharedbucket.WholeBursts
 	// Baseline replaces the loan protocol with a simpler one, for comparisons (baseline.go). It
 	// must be empty unless the build has the tag baseline.
 	Baseline string
@@ -149,9 +151,7 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	c.quotas = newQuotaGuard(node, source, now+cfg.DelegatedBefore.Nanoseconds())
 	c.shares = share.New(node, cfg.CoarseClock, source, c.quotas)
 	c.shares.Sampler.Wakeup.Wake = cfg.Wake
-	if cfg.Delegates || cfg.DelegatedBefore > 0 || cfg.Baseline != "" {
-		c.shares.Sizing.SizeByRate(now)
-	}
+	c.shares.Sizing.Begin(now, cfg.initialClaims(now))
 	c.agreement = newAgreementTracker(node, c.shares.Set, c.shares.Planner)
 	c.steering = steering.New(node, c.shares.Set)
 	c.adapting = newAdaptiveBudgets(node, c.shares.Set, func(id ledger.EpochID) *epoch.Record { return c.changes.Record(id) })

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/core/share"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // This file prevents a node from giving away capacity that it has delegated to Envoy proxies.
@@ -53,6 +55,18 @@ func newQuotaGuard(node *local.Node, source share.Source, formerEnd int64) *quot
 	// so take over none until they expire.
 	node.Ledger.DeferPortions(formerEnd)
 	return &quotaGuard{node: node, source: source, formerEnd: formerEnd, delayed: map[ledger.NodeID]delayedRow{}}
+}
+
+// initialClaims returns the claims on whole bursts with which the node starts.
+func (cfg *Config) initialClaims(now int64) *sharedbucket.WholeBursts {
+	claims := cmp.Or(cfg.WholeBursts, &sharedbucket.WholeBursts{})
+	switch {
+	case cfg.SizesByRate || cfg.Baseline != "":
+		claims.Claim(math.MaxInt64)
+	case cfg.DelegatedBefore > 0: // the previous incarnation's proxies may still have whole bursts
+		claims.Claim(now + cfg.DelegatedBefore.Nanoseconds())
+	}
+	return claims
 }
 
 func (g *quotaGuard) allowed(now int64, b *share.Budget) []ledger.Step {

@@ -59,6 +59,7 @@ import (
 	"github.com/subak-io/subak/internal/gateway/spending"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/queue"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // Deps holds the frontends' dependencies on the node. The functions may be called from any
@@ -93,6 +94,8 @@ type Deps struct {
 	OnCut func(quota.Cut)
 	// OnQuotasFull is called when a proxy gets no quota because the node has too many proxies or buckets.
 	OnQuotasFull func(problem string)
+	// WholeBursts is shared with the node's core. It may be nil.
+	WholeBursts *sharedbucket.WholeBursts
 	// DrainMax overrides node.drain unless it is 0.
 	DrainMax time.Duration
 	// Listen and Backends, if set, replace the system's network for the frontends.
@@ -111,6 +114,7 @@ type Deps struct {
 type Manager struct {
 	deps      Deps
 	planners  *planners
+	warmUpMin time.Duration
 	steering  steeringWorkers
 	apiTokens atomic.Pointer[bearer.Tokens]
 
@@ -137,7 +141,7 @@ func New(cfg *config.Config, deps Deps) *Manager {
 	deps.slots = capacity.NewPool(capacity.OfProcess().Requests())
 	deps.names = cfg.Usage.Names
 	deps.prices = &prices{log: deps.Log, fileNamed: make(chan struct{}, 1)}
-	return &Manager{deps: deps, cfg: &config.Config{}, planners: newPlanners(cfg, deps), steering: steeringWorkers{next: make(chan []worker, 1)}}
+	return &Manager{warmUpMin: quotaWarmUp(cfg), deps: deps, cfg: &config.Config{}, planners: newPlanners(cfg, deps), steering: steeringWorkers{next: make(chan []worker, 1)}}
 }
 
 // Set applies a configuration to all frontends, or to none if any cannot be opened. A frontend
@@ -216,13 +220,13 @@ func (m *Manager) Serve(start func(func(context.Context) error)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.start = start
-	if !m.isWarm() {
+	if m.warmUpMin > 0 || !m.isWarm() {
 		m.deps.waitQueue.SetCold(true)
 		start(m.warmUp)
 	}
 	for _, d := range m.listeners {
 		run := d.socket.lease.run
-		if len(d.kind.cfg.Backends) > 0 {
+		if len(d.kind.cfg.Backends) > 0 || d.kind.cfg.Quota.Enabled {
 			start(m.onceKeysCount(run))
 		} else {
 			start(run)

@@ -9,8 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// checkPath is the endpoint at which nginx and HAProxy ask the node to decide a request that may be
-// subject to a key limit.
+// checkPath is the endpoint at which nginx and HAProxy ask the node to decide a request that has no
+// token, or may be subject to a key limit.
 const checkPath = quota.Path + "/ask"
 
 // snippetWatch detects proxies whose configuration snippet (from `subak snippet`) was generated for
@@ -47,7 +47,7 @@ func (s *snippetWatch) isCurrent(r *http.Request, deps *Deps) bool {
 	return want == "" || want == r.Header.Get(policy.DigestField)
 }
 
-// serveProxies serves the quota requests and key limit checks of nginx and HAProxy.
+// serveProxies serves the quota requests and the questions of nginx and HAProxy.
 func (d *listener) serveProxies(w http.ResponseWriter, r *http.Request, q *quotaHandler) {
 	if !q.authorize(w, r) {
 		return
@@ -58,7 +58,10 @@ func (d *listener) serveProxies(w http.ResponseWriter, r *http.Request, q *quota
 	}
 	if r.URL.Path == checkPath {
 		d.gate.Load().ServeAsk(w, r, current)
-	} else {
-		q.service.ServePoll(w, r, q.onUnknown)
+		return
 	}
+	if r.Method == http.MethodPost && !r.URL.Query().Has("asks") {
+		d.outdated.raise(cannotAsk, d.deps.Now())
+	}
+	q.service.ServePoll(w, r, q.onUnknown)
 }

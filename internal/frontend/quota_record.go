@@ -124,10 +124,19 @@ func DelegatedBefore(cfg *config.Config) (longest time.Duration) {
 			longest = max(longest, quota.Config{TTL: e.Quota.TTL}.Hold())
 		}
 	}
-	if ttl, err := cfg.ProxyTTL(); err == nil && slices.ContainsFunc(cfg.Listeners, func(l config.Listener) bool { return l.Quota.Enabled }) {
+	if ttl, err := cfg.ProxyTTL(); err == nil && listenersAssignQuotas(cfg) {
 		longest = max(longest, quota.Config{TTL: ttl}.Hold())
 	}
 	return longest
+}
+
+func listenersAssignQuotas(cfg *config.Config) bool {
+	return slices.ContainsFunc(cfg.Listeners, func(l config.Listener) bool { return l.Quota.Enabled })
+}
+
+// DelegatesToEnvoy reports whether the node has a quota service for Envoy.
+func DelegatesToEnvoy(cfg *config.Config) bool {
+	return slices.ContainsFunc(cfg.Envoy, func(e config.Envoy) bool { return e.Quota.Enabled })
 }
 
 // LoadQuotas reads the quota record that the node wrote before it restarted, and reserves the

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/envoy/quota"
@@ -87,6 +88,7 @@ func (ps *planners) next(present *planner, qc quota.Config) (*planner, error) {
 		qc.Name = fmt.Sprintf("%s~%d", qc.Name, ps.countByName[qc.Name])
 	}
 	deps := quota.Deps{Limits: ps.deps.Budgets(), Now: ps.deps.Now, Hash: ps.deps.Tenant, Limit: ps.deps.Limit, OnCut: ps.deps.OnCut, OnFull: ps.deps.OnQuotasFull}
+	deps.WholeBursts = ps.deps.WholeBursts
 	ps.recorder.connect(qc.Name, &deps)
 	s, err := quota.New(qc, deps)
 	if err != nil {
@@ -221,4 +223,21 @@ func (m *Manager) SuspendQuotas() {
 			s.Suspend()
 		}
 	}
+}
+
+// recallMax is enough for the two polls in which a proxy gets a quota of zero and acknowledges it.
+const recallMax = 600 * time.Millisecond
+
+// RecallQuotas takes the quotas of nginx and HAProxy back while the listeners still decide their requests.
+// A stopping node would otherwise have to wait with closed listeners until those quotas have expired.
+func (m *Manager) RecallQuotas() {
+	m.mu.Lock()
+	p := m.planners.proxies
+	m.mu.Unlock()
+	if p == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), recallMax)
+	defer cancel()
+	_ = p.Drain(ctx) // Manager.Drain waits for the quotas that remain
 }

@@ -14,6 +14,7 @@ type snippetFault int
 const (
 	abandonsChecks snippetFault = iota
 	otherKeyLimits
+	cannotAsk
 	snippetFaults // the number of faults
 )
 
@@ -28,6 +29,9 @@ func (f snippetFault) describe() (words string, lasts time.Duration) {
 	case otherKeyLimits:
 		return "a proxy's snippet was written for other key limits, so some may not apply there; " +
 			"fix: run subak snippet again, add the lines that it names, and reload the proxy", 10 * time.Second
+	case cannotAsk:
+		return "a proxy with quotas refuses requests without asking its node, so pages and batches break far below the limit; " +
+			"fix: run subak snippet again, also with --lua if you have copied the module, use the lines that it names, and reload the proxy", 10 * time.Second
 	}
 	panic(fmt.Sprintf("frontend: snippet fault %d has no description", f))
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/config"
 )
 
 // These constants control the warm-up after a start.
@@ -13,8 +14,8 @@ import (
 // balancer without health checks sends it requests as soon as the port is open, and clients would
 // get 429 far below the limit. A reverse proxy listener therefore briefly lets such requests wait
 // for tokens. The listener cannot just delay accepting them, because a node borrows capacity only
-// for demand that it has seen. Other frontends respond immediately, since their callers have short
-// timeouts and a fallback.
+// for demand that it has seen. nginx and HAProxy with quotas hold their requests too. Other frontends
+// respond immediately, since their callers have short timeouts and a fallback.
 const (
 	warmMax  = 1500 * time.Millisecond
 	warmPoll = 10 * time.Millisecond
@@ -25,10 +26,21 @@ const (
 // period lasts for another t.
 func (m *Manager) warmUp(ctx context.Context) error {
 	defer m.deps.waitQueue.SetCold(false)
+	earliestEnd := time.Now().Add(m.warmUpMin)
 	if waited, ok := await(ctx, m.isWarm); ok {
 		pause(ctx, waited) // buckets start empty, and need time to collect tokens for the queued requests
 	}
+	pause(ctx, time.Until(earliestEnd))
 	return nil
+}
+
+// quotaWarmUp returns the shortest warm-up of a node whose listeners assign quotas. Until its earlier quotas
+// have expired, it fetches no tokens and may lack its base. Its buckets then need a second to fill.
+func quotaWarmUp(cfg *config.Config) time.Duration {
+	if !listenersAssignQuotas(cfg) {
+		return 0
+	}
+	return DelegatedBefore(cfg) + time.Second
 }
 
 // onceKeysCount wraps a server's run function so that it starts only when the node can enforce key

@@ -48,6 +48,7 @@ func (n *Node) leave() {
 	if n.opts.Stopping != nil {
 		n.opts.Stopping(drain + n.removalMax() + savingMax)
 	}
+	n.frontends.RecallQuotas()
 	n.keyAdmin.Leave()
 	n.durable.Leave()
 	n.keys.Leave()

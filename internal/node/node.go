@@ -85,6 +85,7 @@ import (
 	"github.com/subak-io/subak/internal/node/keyfiles"
 	"github.com/subak-io/subak/internal/node/keylimits"
 	"github.com/subak-io/subak/internal/node/overload"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // Options are the settings of a node that do not come from its configuration file.
@@ -141,6 +142,7 @@ type Node struct {
 	rpc          peer.RPC // register all handlers before openParts connects it
 	outbox       *outbox
 	frontends    *frontend.Manager
+	wholeBursts  sharedbucket.WholeBursts
 	handles      *limit.Set // for a program that embeds the node
 	web          *web.Server
 	backups      *snapshot.Service

@@ -69,7 +69,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 		Keys: n.keys.Service(), CountsKeys: n.keys.CanCount, Spending: n.bills.Spending, TagKeys: n.keys.TagKeys(), ClearanceKeys: n.keys.ClearanceKeys(),
 		Listen: opts.Host.Listen, Backends: opts.Host.Backends,
 		Log: n.log, Now: n.clock.Now, Relaxed: n.clock.Relaxed, Tenant: tenant, Ready: n.Ready, RecentlyReady: n.recentlyReady, DrainMax: opts.DrainMax,
-		OnCut: n.incidents.Cut, OnQuotasFull: n.incidents.QuotasFull,
+		OnCut: n.incidents.Cut, OnQuotasFull: n.incidents.QuotasFull, WholeBursts: &n.wholeBursts,
 		Budgets: func() gate.Budgets { return n.inForce.Load().budgets },
 		Limit:   func(budget string) allocator.Rate { return n.inForce.Load().limits[budget] },
 	})

@@ -125,6 +125,7 @@ func (n *Node) begin(s lineage.Start, provisional bool) error {
 		Bootstrap: s.Bootstrap, Durable: n.state != nil, Stored: s.Stored, Stowed: stowed, KeepsBase: n.cfg.Membership.WithoutMajority == config.Regroup,
 		NewIncarnation: newIncarnation, Wake: n.wakeLoop, Baseline: n.opts.Baseline, DelegatedBefore: frontend.DelegatedBefore(n.cfg),
 		File: epoch.FileOf(n.loadedConfig.Document()), CoarseClock: n.cfg.Node.CoarseClock, CountDrop: func(reason string) { n.drops.Count(reason); n.incidents.Dropped(reason) },
+		SizesByRate: frontend.DelegatesToEnvoy(n.cfg), WholeBursts: &n.wholeBursts,
 		Installed: n.installed, Usage: usage, QuickRestart: n.restartsQuickly(s.Stored),
 	}, out, s.Directory, s.Record.Epoch, s.Record.Doc, n.clock.Now())
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // Config describes one quota service. Name and Matcher are required.
@@ -106,7 +107,7 @@ type Deps struct {
 	Former   []Assignment
 	FormerAt int64
 	// AnswerFrom is the time by which all quotas issued before the node's restart have expired.
-	// Until then, a polling proxy gets an error instead of a rate of 0, so that it keeps using its
+	// Until then, a proxy that cannot ask gets an error instead of a rate of 0, so that it keeps using its
 	// previous quota or its fallback limit.
 	AnswerFrom int64
 	// Limit returns a budget's limit over all nodes. If Limit is set, the admitted count in each
@@ -118,4 +119,6 @@ type Deps struct {
 	// OnFull, if set, is called when a proxy or one of its buckets gets no quota because of a bound
 	// of Config. It must not call the service.
 	OnFull func(problem string)
+	// WholeBursts is set by a node whose limiters share their buckets with peers. Others leave it nil.
+	WholeBursts *sharedbucket.WholeBursts
 }

@@ -1,7 +1,8 @@
 // Package quota implements Envoy's rate limit quota service (RLQS), version 3
 // (envoy.service.rate_limit_quota.v3). Each Envoy decides requests locally, from token buckets that
 // this node assigns and renews. The same planner serves nginx and HAProxy, which poll over HTTP
-// (poll.go); proxy.go explains how they differ, and steady.go how their idle classes stay out of polls.
+// (poll.go); proxy.go explains how they differ, asking.go which quotas they get, and steady.go how their
+// idle classes stay out of polls.
 //
 // quota.go and stream.go are the I/O layer. planner.go, pool.go and sub.go decide the assignments,
 // meter.go estimates demand, and plausibility.go caps implausible reports.

@@ -3,6 +3,7 @@ package quota
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +14,8 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 const (
@@ -42,20 +45,23 @@ type planner struct {
 	limit        func(budget string) allocator.Rate // as in Deps
 	onCut        func(Cut)
 	onFull       func(problem string)
+	wholeBursts  *sharedbucket.WholeBursts
 	out          []action // actions collected during one planning round
 }
 
 // stream is the planner's state for one connected Envoy or one polling proxy.
 type stream struct {
-	id         int64
-	domain     string
-	envoy      string // the Envoy's address and name
-	returned   bool   // the Envoy admitted requests before this stream opened, so it may still have assignments
-	returnedAt int64
-	polledAt   int64 // of a polling proxy
-	session    session
-	subs       map[string]*sub
-	full       string // why a bucket of the latest message was refused; empty if none was
+	id          int64
+	domain      string
+	envoy       string // the Envoy's address and name
+	returned    bool   // the Envoy admitted requests before this stream opened, so it may still have assignments
+	returnedAt  int64
+	polledAt    int64 // of a polling proxy
+	asks        bool  // see asking.go
+	wholeBursts bool  // the polling proxy's buckets may hold a whole burst
+	session     session
+	subs        map[string]*sub
+	full        string // why a bucket of the latest message was refused; empty if none was
 }
 
 // counters holds the service's metrics.
@@ -356,7 +362,7 @@ func (p *planner) planPool(now int64, x *pool) {
 	ttl := p.ttlFor(now, x)
 	horizon := p.t.horizon(now, ttl)
 	total := x.limiter.Carvable(now, x.class, x.delegator, horizon)
-	if p.stopped {
+	if p.stopped || !p.claimForEnvoys(x) {
 		total = 0
 	}
 	x.plan(now, total, p.t, p.stopped)
@@ -368,6 +374,15 @@ func (p *planner) planPool(now int64, x *pool) {
 	for _, s := range x.subs {
 		p.send(now, s, ttl, horizon)
 	}
+}
+
+// claimForEnvoys reports whether the pool's Envoys, if it has any, may get assignments. Envoy refills a bucket
+// that is replaced, and needs the whole burst to pay for that.
+func (p *planner) claimForEnvoys(x *pool) bool {
+	if !slices.ContainsFunc(x.subs, func(s *sub) bool { return s.poll == nil }) {
+		return true
+	}
+	return p.wholeBursts.Claim(math.MaxInt64) && !admit.Of(x.limiter).KeepsBucket()
 }
 
 // ttlFor chooses the time to live of the pool's assignments. It returns the configured TTL if the

@@ -37,6 +37,7 @@ type pollRequest struct {
 	// for all buckets.
 	Session *int64 `json:"session"`
 
+	asks       bool // the proxy asks the node about a request for which it has no token
 	substitute bool // a budget's lowest class stands in for a class that has gone
 }
 
@@ -58,12 +59,13 @@ type bucketUse struct {
 	Budget string `json:"budget"`
 	Class  string `json:"class"`
 	Cost   int64  `json:"cost"`
-	Got    int64  `json:"got"` // replaces the poll's Got for this bucket, unless it is 0
+	Got    int64  `json:"got"`   // replaces the poll's Got for this bucket, unless it is 0
+	Asked  uint64 `json:"asked"` // units that found no token, and that the node has decided and counted itself
 	use
 	Tenants []tenantUse `json:"tenants"`
 }
 
-func (b *bucketUse) used() bool { return b.use != use{} || len(b.Tenants) > 0 }
+func (b *bucketUse) used() bool { return b.use != use{} || b.Asked > 0 || len(b.Tenants) > 0 }
 
 type tenantUse struct {
 	Name string `json:"name"`
@@ -146,6 +148,7 @@ func (s *Service) ServePoll(w http.ResponseWriter, r *http.Request, onUnknown ga
 		var q *pollRequest
 		if q, invalid = parsePoll(text); invalid == nil {
 			q.substitute = onUnknown == gate.UnknownDefault
+			q.asks = r.URL.Query().Has("asks")
 			body, unable = s.encodePollResponse(q)
 		}
 	})
@@ -178,7 +181,7 @@ func (s *Service) handlePoll(q *pollRequest) (pollResponse, error) {
 	defer s.mu.Unlock()
 	defer s.wake()
 	p, now := s.planner, s.deps.Now()
-	if p.stopped {
+	if p.stopped && (!q.asks || s.suspended) { // a proxy that asks returns its quotas instead
 		return pollResponse{}, errors.New("the node is shutting down")
 	}
 	subs, ok := p.receivePoll(now, q)
@@ -189,7 +192,7 @@ func (s *Service) handlePoll(q *pollRequest) (pollResponse, error) {
 	for i := range q.Buckets {
 		s.countTenants(&q.Buckets[i])
 	}
-	if now < s.deps.AnswerFrom {
+	if now < s.deps.AnswerFrom && !q.asks {
 		return pollResponse{}, errors.New("the node has just started, and waits until earlier quotas have run out")
 	}
 	due := now-s.plannedAt >= planGap || slices.ContainsFunc(subs, func(x *sub) bool { return x.reserved == 0 })

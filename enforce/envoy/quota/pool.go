@@ -24,6 +24,8 @@ type pool struct {
 	fed            int64          // units of demand fed to the limiter
 	departedCounts backlog        // counts from removed subscriptions that are still to be fed to the limiter
 	local          localDemand
+	asked          localDemand // the part of local that proxies asked for because they had no token
+	askedUnits     int64
 	excess         [2]acceptedExcess
 	counts         []enforce.Counts // scratch buffer
 
@@ -93,6 +95,7 @@ func (p *pool) feedDemand(now int64) {
 	}
 	p.feed(p.departedCounts.feed(now))
 	p.local.record(now, p.offeredLocally())
+	p.asked.record(now, p.askedUnits)
 	if p.fed != before || p.local.smooth > 0 {
 		p.inUseUntil = now + recentUse
 	}
@@ -200,10 +203,11 @@ func (p *pool) profile(now, horizon int64) []enforce.Hold {
 // spending under an older assignment.
 func (p *pool) plan(now int64, total allocator.Rate, t timing, stopped bool) {
 	live := p.renewable(now, t, stopped)
-	demand := p.demands(live, total)
+	demand := p.demands(now, live, total)
 	padDemands(now, live, demand, total)
 	share := fairShares(demand, total)
 	levelSpare(live, demand, share)
+	p.fitAskers(now, live, demand, share, total)
 	total -= share[len(live)] // the part for the node's other frontends
 	aims := make([]allocator.Rate, len(live))
 	lacks := make([]allocator.Rate, len(live))
@@ -293,13 +297,18 @@ func (p *pool) renewable(now int64, t timing, stopped bool) []*sub {
 // the node's other frontends. Each is increased by an eighth to allow for estimation error. An idle
 // subscription is given a minimum demand of one request per second, so that it can admit its first
 // requests. These minimums add up to at most an eighth of total.
-func (p *pool) demands(live []*sub, total allocator.Rate) []allocator.Rate {
+func (p *pool) demands(now int64, live []*sub, total allocator.Rate) []allocator.Rate {
 	out := make([]allocator.Rate, len(live)+1)
 	for i, s := range live {
+		if s.asks() {
+			out[i] = p.askingDemand(now, s)
+			continue
+		}
 		floor := min(allocator.Rate(s.cost*unit), total/8/allocator.Rate(len(live)))
 		out[i] = min(max(s.meter.used+s.meter.used/8, floor), demandMax)
 	}
-	out[len(live)] = min(p.local.used+p.local.used/8, demandMax)
+	own := p.ownDemand(live, out)
+	out[len(live)] = min(own+own/8, demandMax)
 	return out
 }
 

@@ -11,6 +11,8 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // nginx and HAProxy poll for their assignments over HTTP (poll.go). Their buckets share the pools
@@ -46,6 +48,7 @@ const (
 type pollState struct {
 	class           string // as the proxy names it; the pool's class stands in if that has gone
 	since, polledAt int64
+	traffic         traffic
 	offer           enforce.Hold   // the rate reserved for the next response
 	target          allocator.Rate // the rate that this proxy will get once other subscriptions have released theirs
 	issued          []issuedQuota  // quotas that the proxy may be enforcing, oldest first
@@ -68,6 +71,11 @@ func (p *planner) receivePoll(now int64, q *pollRequest) (subs []*sub, ok bool) 
 		st = &stream{subs: map[string]*sub{}}
 		p.proxies[q.Holder] = st
 	}
+	if st.asks != q.asks { // its steady quotas have the wrong size
+		p.endSession(now, st)
+		st.asks = q.asks
+	}
+	st.wholeBursts = !st.asks && p.wholeBursts.Claim(p.t.horizon(now, proxyTTL))
 	p.continueSession(now, st, q)
 	st.polledAt, st.full = now, ""
 	for i := range q.Buckets {
@@ -87,6 +95,8 @@ func (p *planner) receivePoll(now int64, q *pollRequest) (subs []*sub, ok bool) 
 			p.capProxyReport(now, s, q, b)
 			s.poll.polledAt = now
 			s.meter.poll(now, units(b.Admitted, 1), units(b.Refused, 1), s.cost)
+			s.poll.traffic.record(now, units(b.Admitted, 1)+units(b.Refused, 1)+units(b.Asked, 1))
+			s.pool.askedUnits += units(b.Asked, 1)
 			s.confirm(now, cmp.Or(b.Got, q.Got))
 		}
 		if q.Last {
@@ -156,6 +166,9 @@ func (p *planner) respondToPoll(now int64, subs []*sub) pollResponse {
 		if ttl < proxySilent {
 			rate, ttl = 0, proxyTTL
 		}
+		if p.stopped { // the fallback begins to earn tokens for the requests that the proxy cannot hold
+			rate, ttl = 0, 0
+		}
 		if highest := max(s.outstanding(now), s.poll.target); rate < highest-highest/8 {
 			out.Again = fastPollInterval.Seconds()
 		}
@@ -171,7 +184,9 @@ func (s *sub) quota(rate allocator.Rate, ttl int64) bucketQuota {
 		Rate: float64(rate) / float64(unit), TTL: time.Duration(ttl).Seconds(),
 	}
 	if rate > 0 {
-		b.Burst = float64(max(earned(rate, int64(s.pool.burst)), s.cost*unit)) / float64(unit)
+		whole := s.stream.wholeBursts && !admit.Of(s.pool.limiter).KeepsBucket()
+		depth := sharedbucket.QuotaDepth(s.pool.burst, whole)
+		b.Burst = float64(max(earned(rate, int64(depth)), s.cost*unit)) / float64(unit)
 	}
 	return b
 }
@@ -192,14 +207,14 @@ func (p *planner) evictProxies() {
 	maps.DeleteFunc(p.proxies, func(_ string, st *stream) bool { return len(st.subs) == 0 })
 }
 
-// levelSpare redistributes the rate in share that exceeds demand among the polling proxies and the
+// levelSpare redistributes the rate in share that exceeds demand among the proxies that cannot ask and the
 // node's other frontends (the last entry of share). Each gets the same amount above its demand, so
 // that an idle proxy can absorb a sudden rise in traffic. If the other frontends are idle, a
 // quarter of the spare rate is left unassigned, for those frontends and for new proxies.
 func levelSpare(live []*sub, demand, share []allocator.Rate) {
 	var parties []int
 	for i, s := range live {
-		if s.poll != nil {
+		if s.decidesAlone() {
 			parties = append(parties, i)
 		}
 	}
@@ -224,11 +239,11 @@ func levelSpare(live []*sub, demand, share []allocator.Rate) {
 
 // padDemands raises the demands of new proxies (see proxyNew), and adds a few requests per second
 // for proxies in use. Otherwise the bucket of a proxy with little traffic would be too small for
-// random bursts.
+// random bursts. Proxies that ask need neither.
 func padDemands(now int64, live []*sub, demand []allocator.Rate, total allocator.Rate) {
 	var busiest allocator.Rate
 	for i, s := range live {
-		if s.poll == nil {
+		if !s.decidesAlone() {
 			continue
 		}
 		if s.meter.busy != 0 && now-s.meter.busy < recentUse {
@@ -237,7 +252,7 @@ func padDemands(now int64, live []*sub, demand []allocator.Rate, total allocator
 		busiest = max(busiest, demand[i])
 	}
 	for i, s := range live {
-		if s.poll != nil && now-s.poll.since < proxyNew {
+		if s.decidesAlone() && now-s.poll.since < proxyNew {
 			demand[i] = busiest
 		}
 	}

@@ -69,6 +69,7 @@ func New(cfg Config, deps Deps) (*Service, error) {
 	p.limit = deps.Limit
 	p.onCut = deps.OnCut
 	p.onFull = deps.OnFull
+	p.wholeBursts = deps.WholeBursts
 	p.inherit(deps.Former, deps.FormerAt)
 	p.lastResponse = rand.Int64N(1 << 45) // start at a random number, so that acknowledgements from before a restart match nothing
 	return &Service{

@@ -105,6 +105,7 @@ func (p *planner) activate(now int64, x *pool) {
 		a.offer = enforce.Hold{Until: was.Until, Rate: s.reserved}
 		a.polledAt = st.polledAt
 		a.acknowledged = false
+		a.traffic = traffic{}
 		st.session.changed[s.key] = s
 		// The next report covers one interval of polls, and may include a full bucket.
 		s.at, s.meter.started = now, false
@@ -168,7 +169,7 @@ func (p *planner) extend(now int64, x *pool, horizon int64) bool {
 	if !p.inShadow(x) && x.limiter.Carvable(now, x.class, x.delegator, horizon) != x.total {
 		return false
 	}
-	x.local.at = now
+	x.local.at, x.asked.at = now, now
 	if state.Rate == 0 || horizon == state.Until || x.limiter.Carve(now, x.class, x.delegator, []enforce.Hold{{Until: horizon, Rate: state.Rate}}) {
 		state.Until = horizon
 		return true

@@ -20,8 +20,7 @@ func (g *Group) HoldsPeriod() bool {
 }
 
 // KeepsBucket reports whether the group is part of a shared bucket that holds one burst. Its size
-// then does not shrink with its rate, so no rate may be delegated to a proxy with a bucket of its
-// own.
+// then does not shrink with its rate, so no proxy may get a bucket for a whole burst.
 func (g *Group) KeepsBucket() bool {
 	r := g.capacity.Load()
 	return r != nil && r.Burst != 0

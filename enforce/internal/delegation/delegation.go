@@ -61,7 +61,7 @@ func (c *Schedule) Delegate(now int64, class int, proxy string, profile []Quota)
 	fresh := grant{class, proxy, dropExpired(slices.Clone(profile), now)}
 	for _, t := range c.changeTimes(now, fresh.profile) {
 		want, had := rateAt(fresh.profile, t), rateAt(old, t)
-		if want > had && (c.pinned || c.buckets.KeepsBucket() || want > c.available(t, class, proxy)) {
+		if want > had && (c.pinned || want > c.available(t, class, proxy)) {
 			return false
 		}
 	}
@@ -76,9 +76,6 @@ func (c *Schedule) Delegable(now int64, class int, proxy string, until int64) al
 		return 0
 	}
 	c.turnOn()
-	if c.buckets.KeepsBucket() {
-		return 0 // until the node has reacted to Delegating
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	minimum := allocator.Rate(math.MaxInt64)

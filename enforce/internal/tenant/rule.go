@@ -25,6 +25,17 @@ func (f *Fair) SetRules(rules map[string]Rule) {
 	f.registry.pin()
 }
 
+func (f *Fair) hasLimits() bool {
+	f.registry.mu.Lock()
+	defer f.registry.mu.Unlock()
+	for _, rule := range f.registry.rules {
+		if rule.Limit != nil {
+			return true
+		}
+	}
+	return false
+}
+
 func (b *registry) setWeights(weights map[string]Weight) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

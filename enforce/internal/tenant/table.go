@@ -77,6 +77,14 @@ func (tb *Table) Fair() *Fair {
 	return tb.fair
 }
 
+// HasLimits reports whether any tenant has a limit of its own. tb may be nil.
+func (tb *Table) HasLimits() bool {
+	if tb == nil {
+		return false
+	}
+	return tb.tenantRate != nil || tb.fair.hasLimits()
+}
+
 // AdvanceRound starts a new measurement round in a fair class if the current one is over.
 func (tb *Table) AdvanceRound(now int64) {
 	if tb.fair != nil {

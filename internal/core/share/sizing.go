@@ -4,11 +4,12 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/core/local"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // A node keeps most of its token bucket when it lends its rate, and says so in its row. Two kinds of
 // node cannot do that, because they create a bucket for any rate that they borrow: older releases,
-// and nodes that delegate quotas to proxies. A loan to such a node takes its part of the lender's
+// and nodes whose proxies claim whole bursts. A loan to such a node takes its part of the lender's
 // bucket with it (rule "capacity-with-rate").
 
 // Sizing is how this node sizes its buckets, and what it knows about the sizing of its peers.
@@ -16,12 +17,13 @@ type Sizing struct {
 	node *local.Node
 	set  *Set
 
-	// byRate is set once the node has stopped announcing that it keeps its buckets. Its buckets
+	claims *sharedbucket.WholeBursts
+
+	// byRate is set while the node does not announce that it keeps its buckets. Its buckets
 	// follow its rate from byRateFrom on.
-	byRate       bool
-	byRateFrom   int64
-	wokenForRate bool // the budgets have been woken since byRate was set
-	leaving      bool
+	byRate     bool
+	byRateFrom int64
+	leaving    bool
 
 	// As of the last Settle: the other members whose buckets follow their rate, and whether this node
 	// exchanges tokens with any member.
@@ -29,14 +31,31 @@ type Sizing struct {
 	anyKeeps    bool
 }
 
-// SizeByRate makes the node's buckets follow its rate from the given time on.
-func (z *Sizing) SizeByRate(from int64) {
-	if !z.byRate {
-		z.byRate = true
-		z.byRateFrom = from
-		z.node.Urgent = true
-	}
+// Begin must be called before the node's first row. If a claim is in force already, the buckets follow
+// their rate at once, because no peer has lent this process anything.
+func (z *Sizing) Begin(now int64, claims *sharedbucket.WholeBursts) {
+	z.claims = claims
+	z.byRate = claims.Update(now, true)
+	z.byRateFrom = now
 }
+
+// followClaims makes the buckets follow their rate for as long as a proxy claims whole bursts.
+//
+// Peers keep the buckets of the rate that they have lent to this node. So the node first stops announcing
+// that it keeps its own, and waits until those loans and its grants have ended. The way back needs no wait:
+// the proxies' tokens have expired with their claim, and the buckets shrink before the next row is sent.
+func (z *Sizing) followClaims(now int64) {
+	claimed := z.claims.Update(now, z.followsRate(now))
+	if claimed == z.byRate {
+		return
+	}
+	z.byRate = claimed
+	z.byRateFrom = now + 2*max(z.node.Term.Nanoseconds(), sharedbucket.Term)
+	z.node.Urgent = true
+	z.set.MarkAll()
+}
+
+func (z *Sizing) followsRate(now int64) bool { return z.byRate && now >= z.byRateFrom }
 
 // AppendPart appends to a row's extension field whether this node keeps its buckets.
 func (z *Sizing) AppendPart(_ int64, dst []byte) []byte {
@@ -53,6 +72,7 @@ func (z *Sizing) keepsBucket(id ledger.NodeID) bool {
 
 // read updates what the node knows about the sizing of its peers.
 func (z *Sizing) read(now int64) {
+	z.followClaims(now)
 	kept := z.anyKeeps
 	z.peersByRate = z.peersByRate[:0]
 	z.anyKeeps = false
@@ -72,10 +92,6 @@ func (z *Sizing) read(now int64) {
 	}
 	if z.anyKeeps != kept {
 		z.set.MarkAll()
-	}
-	if z.byRate && !z.wokenForRate { // every budget must resize its buckets at byRateFrom
-		z.wokenForRate = true
-		z.set.wakeAll()
 	}
 }
 

@@ -273,7 +273,8 @@ func (w *World) checkStarvation(h *Host, i int) {
 	l := &h.floor[i]
 	b := h.Budget(w.Budgets[i].Name)
 	s := h.Ledger.Standing()
-	if b == nil || !h.Runs() || h.Slow > 0 || s.Quarantine || !s.Proved || s.Frozen || s.Superseded || h.Core.Epoch().ID != h.active || h.Core.Position() < 0 {
+	delegates := h.Proxy != nil // its share lacks the quota
+	if b == nil || delegates || !h.Runs() || h.Slow > 0 || s.Quarantine || !s.Proved || s.Frozen || s.Superseded || h.Core.Epoch().ID != h.active || h.Core.Position() < 0 {
 		*l = windowMin{since: w.Now, cur: math.MaxInt64}
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/epoch"
+	"github.com/subak-io/subak/internal/sharedbucket"
 	"github.com/subak-io/subak/internal/sim"
 )
 
@@ -21,6 +22,7 @@ type Host struct {
 	Clock sim.Clock
 	Wall  int64     // wall clock minus true time, ms
 	Load  [][]int64 // milli-units/s, by budget and class; call Feed before changing it
+	Proxy *Proxy    // may be nil; it outlives the node's process
 
 	Durable  bool // it has a disk
 	DiskFull bool
@@ -36,6 +38,7 @@ type Host struct {
 
 	w           *World
 	dir         *ledger.Directory
+	wholeBursts *sharedbucket.WholeBursts
 	ids         []ledger.NodeID // by host index: that host's ID in dir, or -1 while unknown
 	wakeGen     uint32          // incremented to cancel all wake-ups that are already scheduled
 	hasInput    bool            // a packet has been received since the core's last Turn
@@ -111,6 +114,11 @@ func (h *Host) Begin(dir *ledger.Directory, e *ledger.Epoch, doc *epoch.Document
 	}
 	if cfg.Inc, err = h.newIncarnation(above); err != nil {
 		panic(err)
+	}
+	h.wholeBursts = &sharedbucket.WholeBursts{}
+	cfg.WholeBursts = h.wholeBursts
+	if h.Proxy != nil {
+		cfg.DelegatedBefore = quotaReserved
 	}
 	if h.Configure != nil {
 		h.Configure(&cfg)

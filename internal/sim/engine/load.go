@@ -33,6 +33,9 @@ func (h *Host) Offer(b, class int, n int64) {
 // Decide submits one request to the limiter of budget b at the given clock reading, and reports
 // whether it was admitted.
 func (h *Host) Decide(reading int64, b, class int, cost int64) bool {
+	if h.admitAtProxy(b, class, cost) {
+		return true
+	}
 	w := h.w
 	s := w.Budgets[b]
 	x := h.Budget(s.Name)

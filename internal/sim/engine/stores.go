@@ -17,11 +17,12 @@ type storeCheck struct {
 	allowed, allowedUntil int64
 }
 
-// checkStores checks that the sizes of the nodes' buckets add up to at most the limit times the
+// checkStores checks that the sizes of the nodes' and proxies' buckets add up to at most the limit times the
 // burst. The window bound follows from that and the sum of the shares, but only traffic that empties
 // all buckets at the right moment would show a violation of it.
 func (w *World) checkStores(h *Host, s *Budget) {
 	c, own := &s.stores, h.bucketOf(s.Name)
+	own.size += h.proxyBucket(s).size
 	for len(c.sizes) < len(w.Hosts) {
 		c.sizes = append(c.sizes, 0)
 	}
@@ -37,7 +38,7 @@ func (w *World) checkStores(h *Host, s *Budget) {
 	}
 	c.sum = 0
 	for i, o := range w.Hosts {
-		c.sizes[i] = o.bucketOf(s.Name).size
+		c.sizes[i] = o.bucketOf(s.Name).size + o.proxyBucket(s).size
 		c.sum += c.sizes[i]
 	}
 	if c.sum > c.allowed+int64(len(w.Hosts)) { // each size is rounded

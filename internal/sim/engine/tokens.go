@@ -139,7 +139,7 @@ func (w *World) chargeCentral(s *Budget, cost int64) {
 func (w *World) checkStored(s *Budget) {
 	var stored int64
 	for _, h := range w.Hosts {
-		stored += h.tokens(h.Reading(), s.Name)
+		stored += h.tokens(h.Reading(), s.Name) + h.proxyBucket(s).tokens
 	}
 	s.central.refill(w.Now)
 	if stored > s.central.tokens+w.staleTokens() {

@@ -50,6 +50,10 @@ func (w *World) Visit(v visitors.Visit, r Request, tally *visitors.Tally) {
 // Serve decides a request as the reverse proxy does, and calls done with the outcome. A request
 // fails if the process is not running.
 func (h *Host) Serve(r Request, done func(served bool, wait time.Duration)) {
+	if h.admitAtProxy(r.Budget, r.Class, r.Cost) {
+		done(true, 0)
+		return
+	}
 	w := h.w
 	if !h.Up || h.Paused > 0 || h.Budget(w.Budgets[r.Budget].Name) == nil {
 		done(false, 0)

@@ -1,0 +1,105 @@
+package quota
+
+import (
+	"slices"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce/internal/admit"
+)
+
+// A proxy that asks sends its node each request for which it has no token. Its quota therefore only saves
+// questions. Too small a quota refuses nothing, whereas rate that a proxy does not use is lost to the
+// requests that wait at the node. So such a proxy gets:
+//
+//   - the rate that it has needed in every recent poll, which leaves pages and batches to the node;
+//   - room to grow, while its traffic goes on and the node's own bucket needs no refill;
+//   - nothing for a class whose requests the node must see.
+
+// trafficPolls is the number of polls in which a rate must have been needed. They last about as long as a
+// class needs to become flooded, and until then its requests wait at the node.
+const trafficPolls = 8
+
+// traffic holds the rates of a bucket's requests in the latest intervals between polls.
+type traffic struct {
+	rates [trafficPolls]allocator.Rate // the newest first
+	units int64                        // reported since at
+	at    int64
+}
+
+func (t *traffic) record(now, units int64) {
+	if t.at == 0 {
+		t.at = now - int64(pollInterval)
+	}
+	t.units = min(t.units+units, countMax)
+	gap := now - t.at
+	if gap < steadyCheckGap { // the intervals of fast polls are too short for a rate
+		return
+	}
+	copy(t.rates[1:], t.rates[:])
+	t.rates[0] = min(perSecond(t.units*unit, gap), demandMax)
+	t.units, t.at = 0, now
+}
+
+// sustained returns the rate that the proxy is almost certain to use.
+func (t *traffic) sustained() allocator.Rate { return slices.Min(t.rates[:]) }
+
+// ceiling returns the highest rate that the proxy could be expected to use before its next poll.
+func (t *traffic) ceiling() allocator.Rate {
+	if min(t.rates[0], t.rates[1]) == 0 {
+		return 0
+	}
+	return 2 * slices.Max(t.rates[:])
+}
+
+// asks reports whether the subscription belongs to a proxy that asks.
+func (s *sub) asks() bool { return s.poll != nil && s.stream.asks }
+
+// decidesAlone reports whether the subscription belongs to a polling proxy that cannot ask.
+func (s *sub) decidesAlone() bool { return s.poll != nil && !s.stream.asks }
+
+// askingDemand returns the demand of a proxy that asks.
+func (p *pool) askingDemand(now int64, s *sub) allocator.Rate {
+	if admit.Of(p.limiter).NeedsNode(now, p.class) {
+		return 0
+	}
+	return s.poll.traffic.sustained()
+}
+
+// ownDemand returns the demand at the node's other frontends. It leaves out the questions that a quota is
+// about to replace, or they would keep rate from that quota forever.
+func (p *pool) ownDemand(live []*sub, demand []allocator.Rate) allocator.Rate {
+	var replaced allocator.Rate
+	for i, s := range live {
+		if s.asks() {
+			replaced = min(replaced+demand[i], p.asked.smooth)
+		}
+	}
+	return max(p.local.used-replaced, 0)
+}
+
+// fitAskers reduces the shares of the proxies that ask to their demand, and then adds room to grow. They get
+// at most half of the spare rate, so that a burst at the node need not wait for a poll.
+func (p *pool) fitAskers(now int64, live []*sub, demand, share []allocator.Rate, total allocator.Rate) {
+	if !slices.ContainsFunc(live, (*sub).asks) {
+		return
+	}
+	own := len(live)
+	share[own] = min(share[own], demand[own])
+	spare := total - share[own]
+	wanted := make([]allocator.Rate, len(live))
+	for i, s := range live {
+		if s.asks() {
+			share[i] = min(share[i], demand[i])
+			wanted[i] = max(s.poll.traffic.ceiling()-share[i], 0)
+		}
+		spare -= share[i]
+	}
+	if l := admit.Of(p.limiter); l.NeedsNode(now, p.class) || !l.Stocked(now, p.class) {
+		return
+	}
+	gains := make([]allocator.Rate, len(live))
+	fillMaxMin(gains, wanted, max(spare, 0)/2)
+	for i, gain := range gains {
+		share[i] += gain
+	}
+}
