@@ -10,20 +10,13 @@ import (
 )
 
 // ruleMatch checks the match of a listener's rule.
-func (k frontendChecker) ruleMatch(path string, l *Listener, m *Match) {
+func (k frontendChecker) ruleMatch(path string, m *Match) {
 	k.match(path, m)
 	if m.empty() {
 		k.Fault(path, "matches every request", "write a condition such as path, host or network; use the listener's default for the rest")
 	}
 	if len(m.Descriptor) > 0 {
 		k.Fault(path+".descriptor", "is for Envoy's calls, which a listener does not get", "match a header, or move the rule to a domain under envoy")
-	}
-	for field, given := range map[string]bool{
-		"query": len(m.Query) > 0, "cookie": len(m.Cookie) > 0, "without_header": len(m.WithoutHeader) > 0, "except_network": len(m.ExceptNetwork) > 0, "cleared": m.Cleared != nil,
-	} {
-		if given && l.Quota.Enabled {
-			k.Fault(path+"."+field, "cannot be matched by a proxy that decides with quotas", "move the condition to a key limit or one of its classes, which the node decides, or use forward-auth")
-		}
 	}
 }
 

@@ -38,7 +38,8 @@ type step struct {
 	// want is the expected response: "pass", "blocked", a status code, or the name of the rate
 	// limit policy in a 429 response.
 	want string
-	wait int // expected Retry-After as of the start of the case; 0 skips the check
+	or   string // a second acceptable response, which only a difference sets
+	wait int    // expected Retry-After as of the start of the case; 0 skips the check
 	// after, if set, makes the test repeat the request until it passes. It is the earliest time,
 	// from the start of the case, at which the request may pass.
 	after time.Duration
@@ -48,7 +49,10 @@ type step struct {
 
 // A difference is a frontend's deviating response, and a substring of the warning that subak
 // snippet prints about it.
-type difference struct{ want, warning string }
+type difference struct {
+	want, warning string
+	withToken     bool // a proxy without a token asks its node, and then gives the common response
+}
 
 func gets(request, want string) step { return step{request: request, times: 1, want: want} }
 
@@ -63,9 +67,15 @@ func waits(request, policy string, seconds int) step {
 func (s step) but(want, warning string, kinds ...string) step {
 	unlike := map[string]difference{}
 	for _, kind := range kinds {
-		unlike[kind] = difference{want, warning}
+		unlike[kind] = difference{want: want, warning: warning}
 	}
 	s.unlike = unlike
+	return s
+}
+
+func (s step) butWithToken(want, warning string) step {
+	d := difference{want: want, warning: warning, withToken: true}
+	s.unlike = map[string]difference{nginxQuotas: d, haproxyQuotas: d}
 	return s
 }
 
@@ -162,7 +172,7 @@ func ruleCases() []frontendCase {
 				gets("GET /paths/login%00", "400"), gets("GET /paths/login%0a", "400"), gets("GET /paths/x/..;/login", "400"),
 				gets(`GET /paths/x\..\login`, "400"),
 				gets("GET /paths/x/../login", empty).but("400", "a . or .. segment", haproxyQuotas),
-				gets("GET /paths/login.json", empty).but("pass", "/login.json", nginxQuotas, haproxyQuotas),
+				gets("GET /paths/login.json", empty).butWithToken("pass", "/login.json"),
 			},
 		},
 		{
@@ -179,6 +189,20 @@ func ruleCases() []frontendCase {
 				passes(1, "GET /fields/plan|X-Plan: gold, yearly"), gets("GET /fields/plan|X-Plan: Gold, yearly", empty), gets("GET /fields/plan", empty),
 				gets("GET /fields/plan|X-Plan: gold, yearly|X-Plan: free", empty), gets("GET /fields/plan|X-Plan: free|X-Plan: gold, yearly", empty),
 				passes(1, "OPTIONS /fields/plan|Origin: o|Access-Control-Request-Method: GET"), gets("OPTIONS /fields/plan|Origin: o", empty),
+			},
+		},
+		{
+			name: "conditions", needs: requests,
+			rules: []string{
+				`{match: {path: "/conditions*", cookie: {plan: free}}, budget: empty}`, `{match: {path: "/conditions*", query: {do: edit}}, budget: empty}`,
+				`{match: {path: "/conditions/key*", without_header: [X-Key]}, budget: empty}`,
+				`{match: {path: "/conditions/near*", except_network: [127.0.0.2/32]}, budget: empty}`,
+				`{match: {path: "/both*"}, budget: conditions, charges: [{budget: empty}]}`, `{match: {path: "/conditions*"}, allow: true}`,
+			},
+			steps: []step{
+				passes(1, "GET /conditions?do=view|Cookie: plan=paid"), gets("GET /conditions|Cookie: a=1; plan=free", empty), gets("GET /conditions?do=edit", empty),
+				passes(1, "GET /conditions/key|X-Key: 1"), gets("GET /conditions/key", empty),
+				passes(1, "GET /conditions/near|From: 127.0.0.2"), gets("GET /conditions/near", empty), gets("GET /both", empty),
 			},
 		},
 		{

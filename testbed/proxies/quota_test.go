@@ -30,12 +30,17 @@ func TestAProxyThatDecidesDeniesRedirectsAndAddsHeadersAsTheListenerSays(t *test
 				t.Errorf("%s: %d, want %d", path, got, want)
 			}
 		}
-		d.pollSlowly("a wait that fits the rate", func() bool { return d.get("/near").Header.Get("Retry-After") == "60" })
+		d.pollSlowly("a wait that fits the rate", func() bool { return d.waitsLong("/near") })
 		h := d.get("/near", "Origin: https://a.example").Header
 		if h.Get("Access-Control-Allow-Origin") != "https://a.example" || h.Get("X-Note") != `it's 100% {"full"} \ # $x` {
 			t.Errorf("the refusal's headers are %v", h)
 		}
 	})
+}
+
+// waitsLong reports whether a request is told to wait for the minutes that 0.001/s needs for a token.
+func (d *quotaProxy) waitsLong(path string) bool {
+	return len(d.get(path).Header.Get("Retry-After")) > 2
 }
 
 func TestTwoProxiesStayWithinTheBoundThroughReloadsAndACrash(t *testing.T) {
@@ -75,7 +80,7 @@ func TestWithoutTheNodeTheChosenFallbackAppliesUntilItReturns(t *testing.T) {
 		withNode := func() {
 			d.await("/", http.StatusOK)
 			for _, path := range []string{"/pass", "/rate"} {
-				d.pollSlowly("the node's rate", func() bool { return d.get(path).Header.Get("Retry-After") == "60" })
+				d.pollSlowly("the node's rate", func() bool { return d.waitsLong(path) })
 			}
 		}
 		withNode()
@@ -100,7 +105,7 @@ func TestWithoutTheNodeTheChosenFallbackAppliesUntilItReturns(t *testing.T) {
 
 func TestReportsOfAShadowModeFloodAreAcceptedAfterARestart(t *testing.T) {
 	eachQuotaProxy(t, func(t *testing.T, name string) {
-		r := quotaStage(t, "[{name: b, limit: 1/s, shadow: true}]", "    budget: b\n")
+		r := quotaStage(t, "[{name: b, limit: 1/s, shadow: true}]", "    budget: b\n    retry_by: off\n")
 		d := r.startQuotaProxy(name, 1)
 		d.await("/plain", http.StatusOK)
 		var seen admissions
@@ -122,6 +127,7 @@ func TestAProxyLimitsTenantsAndItsCountsReachTheNode(t *testing.T) {
 		r := quotaStage(t, `[{name: b, limit: 1000/s, classes: [{name: c, reserve: 100%, tenants: {fair: true, each: 0.001/s}}]},
     {name: empty, limit: 0.001/s}, {name: other, limit: 1000/s}]`, `
     budget: other
+    retry_by: off
     rules:
       - {match: {path: /redirected}, budget: b, cost: 3, tenant: {header: X-Team}}
       - {match: {path: /client}, budget: b, cost: 3, tenant: {client: true}}

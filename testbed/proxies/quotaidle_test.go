@@ -43,7 +43,7 @@ func TestAnIdleDomainLeavesThePollsButServesItsFirstPageAndExpires(t *testing.T)
 		r := idleStage(t)
 		d := r.startQuotaProxy(name, 2)
 		before, refused := d.awaitEmptyPolls(), 0
-		const page = 14 // the proxy has three quarters of a burst of 20
+		const page = 20 // the whole burst
 		for range page {
 			if d.get("/plain", siteHeader(idleDomains-1)).StatusCode != http.StatusOK {
 				refused++

@@ -65,6 +65,10 @@ func (r *stage) module(proxy string) string {
 	text := r.subak("snippet", proxy, "--lua")
 	if r.waits { // lengthen the timeout, or a node that stalls for a second would let requests bypass their key limits
 		text = replaceOnce(r.t, text, "local TIMEOUT = 1 ", "local TIMEOUT = 30 ")
+		text = replaceOnce(r.t, text, "local ASK_TIMEOUT = 1.5 ", "local ASK_TIMEOUT = 30 ")
+	}
+	if r.holds { // a restart can take longer on a busy machine
+		text = replaceOnce(r.t, text, "local HOLD = 5 ", "local HOLD = 50 ")
 	}
 	return r.write(proxy+".lua", text)
 }

@@ -42,6 +42,7 @@ type stage struct {
 
 	current  bool   // use the current releases of nginx and HAProxy, not the machine's
 	waits    bool   // give the Lua modules timeouts that a busy machine cannot trigger
+	holds    bool   // a proxy with quotas holds its requests for as long as a restart takes
 	warnings string // printed by the latest subak command
 }
 

@@ -101,12 +101,6 @@ func stockHAProxyKeeps(t *testing.T, way string, current bool) {
 	d.process = r.startProxy(r.program("haproxy"), args...)
 	d.checkWith(r, false)
 
-	// For 5 s after a cold start, HAProxy waits for peers and would not hand its stick tables to a
-	// new process.
-	d.pollSlowly("its tables", func() bool {
-		flags := regexp.MustCompile(`id=subak .*flags=0x([0-9a-f]+)`).FindStringSubmatch(r.askHAProxy("show peers"))
-		return flags != nil && strings.ContainsAny(flags[1][len(flags[1])-1:], "37bf")
-	})
 	d.await("/", http.StatusOK)
 	d.get("/own")
 	if own, closed := d.get("/own").StatusCode, d.get("/closed").StatusCode; own != 410 || closed != 403 {
@@ -176,5 +170,6 @@ func TestTheSnippetsOfAReleaseRunWithTodaysModuleAndNode(t *testing.T) {
 			t.Errorf("the third request got %d, %v", a.StatusCode, a.Header)
 		}
 		d.pollSlowly("the tenant's counts", func() bool { return len(r.usage()) == 1 || d.lostCounts() })
+		d.pollSlowly("the alarm", r.wantsNewSnippet)
 	})
 }

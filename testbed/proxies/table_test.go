@@ -83,6 +83,9 @@ func (d frontend) answers(t *testing.T) {
 			start := time.Now()
 			for _, s := range c.steps {
 				if other, differs := s.unlike[d.kind]; differs {
+					if other.withToken {
+						s.or = s.want
+					}
 					s.want = other.want
 					if !strings.Contains(r.warnings, other.warning) {
 						t.Errorf("%s: subak snippet does not say %q, only:\n%s", s.request, other.warning, r.warnings)
@@ -160,7 +163,7 @@ func (s step) check(t *testing.T, ask requester, start time.Time) {
 		if err != nil {
 			t.Fatalf("%.80s: %v", s.request, err)
 		}
-		if got := verdict(a); got != s.want {
+		if got := verdict(a); got != s.want && got != s.or {
 			t.Errorf("%.80s, %d of %d: %s, want %s", s.request, i+1, s.times, got, s.want)
 			return
 		}

@@ -1,7 +1,6 @@
 package snippet
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,12 +15,10 @@ const (
 	// wordsMax is HAProxy's limit on the number of words in a configuration line. valuesMax is the
 	// maximum number of ACL values written per line, which leaves space for the line's other words.
 	wordsMax, valuesMax = 64, 40
-	// peerPort is the port of HAProxy's peers section, chosen near the gossip port.
-	peerPort = 7949
-	// tickets, refusals and suspended are the file names of HAProxy pattern lists that the Lua module
+	// tickets, refusals and quiet are the file names of HAProxy pattern lists that the Lua module
 	// fills at run time. The names are different spellings of /dev/null, so that the lists are
 	// distinct and start empty.
-	tickets, refusals, suspended = "/dev/./null", "/dev/././null", "/dev/./././null"
+	tickets, refusals, quiet = "/dev/./null", "/dev/././null", "/dev/././././null"
 )
 
 func (b *bucket) id() int64 { return int64(b.Number) * ticketSpacing }
@@ -37,7 +34,7 @@ func (p *plan) HAProxySettings() (lines []string) {
 	lists := make([]string, max(1, (len(p.Buckets)+perVariable-1)/perVariable))
 	for i, b := range p.Buckets {
 		fields := b.Lua()
-		if b.HasTenants() {
+		if b.usage {
 			fields += fmt.Sprintf(", table = %q", b.Table())
 		}
 		lists[i/perVariable] += "{ " + fields + " }, "
@@ -113,24 +110,8 @@ func (p *plan) HAProxyFrontend() ([]string, error) {
 	f.declareOverridden()
 	f.classify()
 	f.delegateToNode()
-	f.comment("The module fills the lists that are read from /dev/null here. This Lua runs only during a start or reload, and when an idle class gets a request.")
-	f.do("lua.subak_wait", " { stopping } || !{ int(9999999999) -m int -f "+tickets+" } || { var(txn.subak),map_str("+suspended+") -m found }")
-	f.tenants()
-	f.comment("The request draws a ticket, and passes if the list has its number.")
-	sc := fmt.Sprint("sc", p.counters.bucket)
-	f.do("track-"+sc+" var(txn.subak) table subak_buckets", "")
-	counted := " { " + sc + "_inc_gpc0 ge 0 }"
-	if slices.ContainsFunc(p.Buckets, (*bucket).refuses) {
-		if p.Blocks() {
-			f.refuse(p.blockedHeaders(), "", "%[var(txn.subak_policy)]", overLimit+" { var(txn.subak_blocked) -m found }"+counted)
-		}
-		f.refuse(p.refusalHeaders(), "%[var(txn.subak_wait)]", "%[var(txn.subak_policy)]", overLimit+counted)
-	}
-	const lookup = "%[var(txn.subak),map_str(" + refusals + ",1:subak),field("
-	f.refuse(p.refusalHeaders(), lookup+"1,:)]", lookup+"2,:)]", " !{ "+sc+"_inc_gpc0,add(txn.subak) -m int -f "+tickets+" } !{ "+sc+"_inc_gpc1 lt 0 }")
-	if p.HasTenants() {
-		f.do(fmt.Sprintf("sc-inc-gpc0(%d)", p.counters.tenant), "")
-	}
+	f.decide()
+	f.countTenants()
 	for _, line := range f.lines {
 		if countWords(line) >= wordsMax {
 			return nil, fmt.Errorf("HAProxy reads only %d words in a line; use fewer add_headers, or match fewer headers in one rule (%.60s)", wordsMax, line)
@@ -139,11 +120,38 @@ func (p *plan) HAProxyFrontend() ([]string, error) {
 	return f.lines, nil
 }
 
+// decide emits the rules that admit a request by its ticket or by the node's decision, or refuse it. The
+// variable txn.subak_lacks has the date of a request that is not admitted yet.
+func (f *frontend) decide() {
+	const (
+		lacks    = " { var(txn.subak_lacks) -m found }"
+		nodeOnly = " { var(txn.subak_ask) -m found }"
+		// The upper bound ends the refusals if the clock is set back.
+		notQuiet = " !{ var(txn.subak),map_str(" + quiet + ",0),sub(txn.subak_lacks) -m int 1:1000 }"
+		lookup   = "%[var(txn.subak),map_str(" + refusals + ",1:subak),field("
+	)
+	sc := fmt.Sprint("sc", f.counters.bucket)
+	orNodeOnly := ""
+	if f.Asks() {
+		orNodeOnly = nodeOnly + " ||"
+	}
+	f.comment("The request draws a ticket, and passes if the module has put its number into a list. A process that is being replaced has lost its counters.")
+	f.do("track-"+sc+" var(txn.subak) table subak_buckets", "")
+	noTicket := " !{ " + sc + "_inc_gpc0,add(txn.subak) -m int -f " + tickets + " } !{ " + sc + "_inc_gpc1 lt 0 }"
+	f.set("lacks", "date(0,ms)", orNodeOnly+" { stopping } ||"+noTicket)
+	f.comment("The node decides the others, unless it has just refused a flood of their class.")
+	f.do("lua.subak_decide", orNodeOnly+lacks+notQuiet)
+	if f.OnUnknown == config.Deny {
+		f.do("deny", " { var(txn.subak) -m int lt 0 }")
+	}
+	f.refuse(f.refusalHeaders(), lookup+"1,:)]", lookup+"2,:)]", lacks)
+}
+
 // trackActions names the track-sc actions that the user's own rules must not use. HAProxy honours
 // only the first rule that tracks a sticky counter, so a user's limit on the same counter would be
 // ignored.
 func (p *plan) trackActions() string {
-	if p.HasTenants() {
+	if p.CountsTenants() {
 		return fmt.Sprintf("track-sc%d or track-sc%d", p.counters.tenant, p.counters.bucket)
 	}
 	return fmt.Sprintf("track-sc%d", p.counters.bucket)
@@ -185,15 +193,12 @@ func (f *frontend) classify() {
 		}
 		f.do(fmt.Sprintf("set-var(txn.subak) int(%d)", id), condition)
 		f.lines[len(f.lines)-1] += " # " + what
-		if r.tenant != "" {
+		if r.tenant != "" && r.bucket.usage {
 			anyTenant = true
 			f.nameTenant(r.tenant, condition)
 		} else if anyTenant {
 			f.do("unset-var(txn.subak_tenant)", condition)
 		}
-	}
-	if f.OnUnknown == config.Deny {
-		f.do("deny", " { var(txn.subak) -m int lt 0 }")
 	}
 }
 
@@ -230,19 +235,4 @@ func (f *frontend) refuse(headers [][2]string, wait, policy, condition string) {
 		}
 	}
 	f.do(action, condition)
-}
-
-// HAProxyPeer returns the local peer address over which a reloaded HAProxy receives the stick
-// tables of the old process, or "" if there are no tenant limits to preserve. Each configuration
-// file gets its own loopback address. The address is TCP because a unix socket would be unreachable
-// from a chroot, and an abstract socket crashes HAProxy 2.6.12 on a reload with -sf.
-//
-// HAProxy itself skips the transfer in the first 5 s after a start, and for 10 s after a reload
-// that skipped it.
-func (p *plan) HAProxyPeer() string {
-	if !slices.ContainsFunc(p.Buckets, func(b *bucket) bool { return len(b.limits()) > 0 }) {
-		return ""
-	}
-	sum := sha256.Sum256(fmt.Append(nil, p.node, p.into))
-	return fmt.Sprintf("127.%d.%d.%d:%d", 128|sum[0]>>2, sum[1], sum[2], peerPort)
 }

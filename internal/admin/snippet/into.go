@@ -119,7 +119,7 @@ func (p *plan) insert(t *template.Template, f File) (string, error) {
 		return "", err
 	}
 	at, errAt := firstLimited(lines)
-	p.counters, err = freeCounters(lines, p.HasTenants())
+	p.counters, err = freeCounters(lines, p.CountsTenants())
 	if err := errors.Join(errAt, err); err != nil {
 		return "", fmt.Errorf("%s: %w", f.Path, err)
 	}

@@ -1,6 +1,7 @@
 package snippet
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -28,8 +29,8 @@ func (w *writer) proxyPlan() (p policy.ProxyPlan, digest string) {
 	return p, digest
 }
 
-// Asks reports whether the proxy queries the node for any request.
-func (p *plan) Asks() bool { return len(p.delegated.When) > 0 || p.chargesByMethod() }
+// Asks reports whether the proxy sends the node some requests regardless of its quotas.
+func (p *plan) Asks() bool { return len(p.delegated.When)+len(p.nodeOnly) > 0 || p.chargesByMethod() }
 
 // LuaKeys returns the Lua module's settings for key limits, as a Lua table.
 func (p *plan) LuaKeys() string {
@@ -37,12 +38,15 @@ func (p *plan) LuaKeys() string {
 	for i, name := range p.delegated.Headers {
 		names[i] = fmt.Sprintf("%q", name)
 	}
-	clearance := ""
+	optional := ""
 	if p.Clearance != nil {
-		clearance = ", clearance = true"
+		optional += ", clearance = true"
+	}
+	if len(p.nodeOnly) > 0 { // such a rule may exempt one of two requests that have the same keys
+		optional += ", uncached = true"
 	}
 	return fmt.Sprintf("{ digest = %q, headers = { %s }, path = %t, query = %t, client = %t%s }",
-		p.digest, strings.Join(names, ", "), p.delegated.Path, p.delegated.Query, p.delegated.Client, clearance)
+		p.digest, strings.Join(names, ", "), p.delegated.Path, p.delegated.Query, p.delegated.Client, optional)
 }
 
 // wordPattern returns a regular expression that matches a path which contains word, or contains
@@ -56,8 +60,9 @@ func (p *plan) NginxAsks() (lines []string) {
 	if p.chargesByMethod() || slices.ContainsFunc(p.delegated.When, func(w policy.ProxyCondition) bool { return len(w.Methods) > 0 }) {
 		lines = append(lines, "local overridden = "+luaOverridden())
 	}
-	if p.chargesByMethod() {
-		despiteExemption = ", overridden"
+	if byRules := p.luaAsksByRules(); byRules != "" {
+		lines = append(lines, "local by_rules = "+byRules)
+		despiteExemption = ", by_rules"
 	}
 	for _, when := range slices.Backward(p.delegated.When) {
 		var all []string
@@ -74,14 +79,26 @@ func (p *plan) NginxAsks() (lines []string) {
 		}
 		lines = append(lines, "if "+strings.Join(all, " and ")+" then "+line+" end")
 	}
-	if p.chargesByMethod() {
-		lines = append(lines, "return overridden, false, true")
+	if despiteExemption != "" {
+		lines = append(lines, "return by_rules, false, true")
 	}
 	return lines
 }
 
+// luaAsksByRules returns the Lua condition under which only the node can apply the listener's rules, or "".
+func (p *plan) luaAsksByRules() string {
+	var each []string
+	if p.chargesByMethod() {
+		each = append(each, "overridden")
+	}
+	for _, r := range p.nodeOnly {
+		each = append(each, "("+cmp.Or(luaCondition(r), "true")+")")
+	}
+	return strings.Join(each, " or ")
+}
+
 // delegateToNode emits the rules that send a request to the node for a decision if a key limit may
-// match. Such a request is not also charged to the proxy's local quota.
+// match, or a rule that the proxy cannot apply. Such a request is not also charged to the proxy's local quota.
 func (f *frontend) delegateToNode() {
 	if !f.Asks() {
 		return
@@ -89,6 +106,9 @@ func (f *frontend) delegateToNode() {
 	f.comment("The node decides the requests that a key limit may match. Without it, the strict ones are refused.")
 	if f.chargesByMethod() {
 		f.set("ask", "str(lenient)", " "+overriddenACL)
+	}
+	for _, r := range f.nodeOnly {
+		f.set("ask", "str(lenient)", f.condition(r))
 	}
 	for _, when := range f.delegated.When {
 		condition := fmt.Sprintf(" !{ var(txn.subak) -m int eq %d }", exemptID)
@@ -100,7 +120,6 @@ func (f *frontend) delegateToNode() {
 		}
 		f.set("ask", map[bool]string{false: "str(lenient)", true: "str(strict)"}[when.Strict], condition)
 	}
-	f.do("lua.subak_ask", " { var(txn.subak_ask) -m found }")
 	if len(f.quotaFields()) > 0 {
 		f.lines = append(f.lines, "http-response lua.subak_tell if { var(txn.subak_ask) -m found }")
 	}

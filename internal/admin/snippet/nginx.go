@@ -127,7 +127,7 @@ func luaHeaders(headers [][2]string) (lines []string) {
 
 // BucketMegabytes returns the size of the nginx shared memory zone that the buckets need.
 func (p *plan) BucketMegabytes() int {
-	const perMegabyte = 400 // a bucket has six entries, of which only its state may need 512 bytes
+	const perMegabyte = 400 // a bucket has seven entries, of which only its state may need 512 bytes
 	return 1 + len(p.Buckets)/perMegabyte
 }
 

@@ -17,12 +17,12 @@ const overriddenACL = "subak_overridden"
 
 // chargesByMethod reports whether any rule that charges a budget matches on the HTTP method.
 func (p *plan) chargesByMethod() bool {
-	return slices.ContainsFunc(p.routes, func(r route) bool { return !r.exempt && len(r.match.Method) > 0 })
+	return slices.ContainsFunc(p.allRoutes(), func(r route) bool { return !r.exempt && len(r.match.Method) > 0 })
 }
 
 // readsMethod reports whether any rule or key limit depends on the method.
 func (p *plan) readsMethod() bool {
-	return slices.ContainsFunc(p.routes, func(r route) bool { return len(r.match.Method) > 0 }) ||
+	return slices.ContainsFunc(p.allRoutes(), func(r route) bool { return len(r.match.Method) > 0 }) ||
 		slices.ContainsFunc(p.delegated.When, func(w policy.ProxyCondition) bool { return len(w.Methods) > 0 })
 }
 

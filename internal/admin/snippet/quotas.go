@@ -16,10 +16,12 @@ import (
 // plan is the template data with which nginx or HAProxy enforces a listener's rules.
 type plan struct {
 	*config.Listener
-	Module    string
-	Buckets   []*bucket
-	node      netip.AddrPort
-	routes    []route // the first matching route applies; the last route matches every request
+	Module  string
+	Buckets []*bucket
+	node    netip.AddrPort
+	routes  []route // the first matching route applies; the last route matches every request
+	// nodeOnly matches at least the requests of the rules that the proxy cannot apply.
+	nodeOnly  []route
 	delegated policy.ProxyPlan
 	digest    string // digest of delegated
 
@@ -79,10 +81,12 @@ func (w *writer) quotas(l *config.Listener, at netip.AddrPort) (*plan, error) {
 	if len(p.Buckets) > bucketsMax {
 		return nil, fmt.Errorf("the rules need %d buckets, one for each class and cost, but a proxy gets quotas for at most %d; use fewer, or use forward-auth", len(p.Buckets), bucketsMax)
 	}
+	largest := map[string]int64{}
 	for _, b := range p.Buckets {
-		for _, o := range append(p.otherCosts(b), b) {
-			b.largestCost = max(b.largestCost, o.Cost)
-		}
+		largest[b.name()] = max(largest[b.name()], b.Cost)
+	}
+	for _, b := range p.Buckets {
+		b.largestCost = largest[b.name()]
 	}
 	w.warnOfDifferences(p)
 	if w.proxy == "haproxy" && p.into == "" {
@@ -100,9 +104,9 @@ func (w *writer) warnOfDifferences(p *plan) {
 	if w.proxy == "haproxy" && p.matchesPaths() {
 		w.warn("haproxy answers 400 to a path with a . or .. segment, which a node would resolve")
 	}
-	for _, r := range p.routes {
+	for _, r := range p.allRoutes() {
 		if path := r.match.Path; path != "" && !r.exempt && !strings.HasSuffix(path, "*") {
-			w.warn("%s takes spellings such as /login.json and /login;x for other paths than /login; if your backend does not, end the rule's path with *", w.proxy)
+			w.warn("while it has tokens, %s takes spellings such as /login.json and /login;x for other paths than /login; if your backend does not, end the rule's path with *", w.proxy)
 		}
 		for _, name := range append(slices.Sorted(maps.Keys(r.match.Header)), r.tenant) {
 			if w.proxy == "nginx" && name != byClient && strings.Trim(strings.ToLower(name), plainLetters) != "" {
@@ -112,12 +116,11 @@ func (w *writer) warnOfDifferences(p *plan) {
 	}
 }
 
-func (p *plan) matchesPaths() bool {
-	return slices.ContainsFunc(p.routes, func(r route) bool { return r.match.Path != "" })
-}
+func (p *plan) allRoutes() []route { return slices.Concat(p.routes, p.nodeOnly) }
 
-// HasTenants reports whether the proxy counts or limits tenants in any bucket.
-func (p *plan) HasTenants() bool { return slices.ContainsFunc(p.Buckets, (*bucket).HasTenants) }
+func (p *plan) matchesPaths() bool {
+	return slices.ContainsFunc(p.allRoutes(), func(r route) bool { return r.match.Path != "" })
+}
 
 // Blocks reports whether any tenant is blocked.
 func (p *plan) Blocks() bool {
@@ -128,7 +131,21 @@ func (w *writer) ignored(what string) {
 	w.warn("%s has no effect where %s decides by itself", what, w.proxy)
 }
 
+// needsNode reports whether a match has a condition that only the node can test.
+func needsNode(m *config.Match) bool {
+	return len(m.Query)+len(m.Cookie)+len(m.WithoutHeader)+len(m.ExceptNetwork) > 0 || m.Cleared != nil
+}
+
 func (w *writer) addRoute(p *plan, r config.ClassRule) {
+	// The proxy leaves out the conditions that it cannot test, and so asks about some more requests. While the
+	// node is gone, the later rules choose their fallback.
+	if needsNode(&r.Match) {
+		p.nodeOnly = append(p.nodeOnly, route{match: r.Match})
+		return
+	}
+	if !r.Allow && len(r.Charges)+len(p.Charges) > 0 {
+		p.nodeOnly = append(p.nodeOnly, route{match: r.Match})
+	}
 	if r.Allow || r.Budget == "" {
 		p.routes = append(p.routes, route{match: r.Match, exempt: r.Allow})
 		return
@@ -152,9 +169,6 @@ func (w *writer) addRoute(p *plan, r config.ClassRule) {
 	if cmp.Or(r.Egress, p.Egress) != nil {
 		w.ignored("egress")
 	}
-	if len(r.Charges)+len(p.Charges) > 0 {
-		w.ignored("charges")
-	}
 	p.routes = append(p.routes, to)
 }
 
@@ -167,13 +181,14 @@ func (b *bucket) Lua() string {
 	return text
 }
 
-// Node returns the node's address as fields for the Lua module's settings table.
+// Node returns the node's address as fields for the Lua module's settings table. The field asking
+// distinguishes the snippet from those of earlier releases, which load the same module.
 func (p *plan) Node() string {
 	host := p.node.Addr().String()
 	if p.node.Addr().Is6() {
 		host = "[" + host + "]"
 	}
-	return fmt.Sprintf("host = %q, port = %d", host, p.node.Port())
+	return fmt.Sprintf("host = %q, port = %d, asking = true", host, p.node.Port())
 }
 
 // Placeholders for the retry delay, the class name and the request's Origin in the response headers

@@ -1,7 +1,7 @@
 // Package snippet generates the configuration that connects an external proxy to one frontend of a
 // node, for subak snippet.
 //
-// nginx and HAProxy decide locally, from quotas that the node assigns. The listener's rules are
+// nginx and HAProxy admit from quotas that the node assigns, and ask it about the rest. The listener's rules are
 // translated into their configuration (quotas.go, nginx.go, haproxy.go), and they load a Lua module
 // from the lua directory. Envoy gets a filter that sends the descriptors which the frontend's rules
 // need (envoy.go). Caddy and Traefik query the node for each request (checks.go), and so does nginx
@@ -50,13 +50,15 @@ type Snippet struct {
 
 // Module returns the Lua module of a proxy, or "" if it needs none.
 func Module(proxy string) string {
-	common, err1 := files.ReadFile("lua/common.lua")
-	keys, err2 := files.ReadFile("lua/keys.lua")
-	own, err3 := files.ReadFile("lua/" + proxy + ".lua")
-	if err1 != nil || err2 != nil || err3 != nil {
-		return ""
+	var parts []string
+	for _, name := range []string{"common", "ask", "fields", proxy} {
+		text, err := files.ReadFile("lua/" + name + ".lua")
+		if err != nil {
+			return ""
+		}
+		parts = append(parts, string(text))
 	}
-	return string(common) + "\n" + string(keys) + "\n" + string(own)
+	return strings.Join(parts, "\n")
 }
 
 // writer holds the inputs and collects the warnings while one snippet is generated.
@@ -129,7 +131,7 @@ func (w *writer) quotasOrChecks() (any, error) {
 		case w.proxy == "nginx":
 			return lacksForChecks(l, http.StatusForbidden)
 		}
-		return "quota: {enabled: true}, or copy the files for forward-auth from docs/guides/haproxy.md"
+		return "quota: {enabled: true}"
 	})
 	switch {
 	case err != nil:

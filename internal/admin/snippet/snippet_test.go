@@ -45,7 +45,7 @@ func TestASecondRunReplacesItsOwnLinesAndNoOthers(t *testing.T) {
 	if lines, _ := usersLines(File{Text: got}); strings.Join(lines, "\n")+"\n" != own || !strings.Contains(got, "# The shop.\nfrontend a\n") {
 		t.Errorf("the user's lines have changed:\n%s", got)
 	}
-	if loads, limited := strings.Count(got, "lua-load"), strings.Count(got, "lua.subak_wait"); loads != 1 || limited != 2 {
+	if loads, limited := strings.Count(got, "lua-load"), strings.Count(got, "lua.subak_decide"); loads != 1 || limited != 2 {
 		t.Errorf("%d loads of the module and %d limited frontends, want 1 and 2", loads, limited)
 	}
 }
@@ -96,7 +96,7 @@ func TestSnippetsFitTheFileOrSayWhatToChange(t *testing.T) {
 		{"nginx", quota, Options{Fallback: []string{"open"}}, "write refuse, pass or a rate"},
 		{"nginx", quota, Options{Fallback: []string{"b/x=pass"}}, "choose from b/default"},
 		{"haproxy", quota + "  rules: [{match: {path: /a}, cost: 5}]\n", Options{Fallback: []string{"600/min"}}, "cost = 5, fallback = 1 }"},
-		{"haproxy", quota + "  rules: [{match: {path: /a}, budget: t, tenant: {client: true}}]\n", Options{}, "10% becomes a fixed 10/s"},
+		{"nginx", quota + "  rules: [{match: {path: /a}, budget: t, tenant: {client: true}}]\n", Options{}, "limit = { rate = 10,"},
 		{"haproxy", quota + "  retry_jitter: 2s\n", Options{}, "retry_jitter has no effect"},
 		{"nginx", quota + "  rules: [{match: {header: {X_Plan: a}}}]\n", Options{}, "nginx drops the header X_Plan"},
 		{"haproxy", quota + "  add_headers: {" + strings.Join(strings.Split("abcdefghijklmnopqrst", ""), ": v, ") + ": v}\n", Options{}, "use fewer add_headers"},
@@ -115,7 +115,7 @@ func TestSnippetsFitTheFileOrSayWhatToChange(t *testing.T) {
 		{"nginx", check + "  clearance: true\n", Options{Server: true, Fallback: []string{"refuse"}}, "@subak_silent {\n    return 403;"},
 		{"nginx", passes + "  clearance: true\n", Options{}, "refusal_status: 403} and trusted_hops: 1"},
 		{"nginx", quota, Options{Server: true}, "--server applies only to nginx, for a listener with check"},
-		{"haproxy", passes + "  clearance: true\n", Options{}, "docs/guides/haproxy.md"},
+		{"haproxy", passes + "  clearance: true\n", Options{}, "needs quota: {enabled: true}"},
 		{"caddy", strings.Replace(passes, "check: {", "check: {enabled: true, ", 1) + "  clearance: true\n  backends: [{url: 'http://o'}]\n", Options{}, "needs to be without backends"},
 		{"caddy", passes, Options{}, "response_header_timeout 1500ms"},
 		{"caddy", passes + classes, Options{}, "response_header_timeout 1500ms"},

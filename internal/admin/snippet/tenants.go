@@ -14,6 +14,9 @@ import (
 
 // tenants describes how a proxy counts and limits the tenants of a class. The zero value ignores
 // tenants.
+//
+// The node enforces the limits. They are in nginx's snippet only for the server blocks of earlier releases,
+// which cannot ask the node, and must not lose those limits when the snippet is generated again.
 type tenants struct {
 	each    *tenantLimit // the default limit of every tenant, or nil
 	named   []*tenantLimit
@@ -42,8 +45,8 @@ func (t tenants) limits() []*tenantLimit {
 
 func (t tenants) refuses() bool { return len(t.limits())+len(t.blocked) > 0 }
 
-// HasTenants reports whether the proxy counts or limits the bucket's tenants.
-func (t tenants) HasTenants() bool { return t.usage || t.refuses() }
+// CountsTenants reports whether the proxy counts the bucket's tenants.
+func (t tenants) CountsTenants() bool { return t.usage }
 
 // sizes returns a new tenant's initial tokens and the capacity of its token bucket. The capacity is
 // at least two requests, so that jitter does not cause refusals for a client that stays within the
@@ -60,16 +63,9 @@ func (w *writer) tenantsOf(budget int, class string) tenants {
 		return tenants{}
 	}
 	t := tenants{keys: given.Keys, usage: given.Fair}
-	if given.Fair {
-		w.warn("%s: %s counts tenants and applies their limits, but no fair sharing, weight or allowance", name, w.proxy)
-	}
-	if given.Unnamed == config.Together {
-		w.ignored("unnamed: together")
-	}
 	rate := given.Each.Amount.Rate
 	if !given.Each.IsRate && given.Each.Percent > 0 {
 		rate = allocator.Rate(float64(w.base(budget, k)) * float64(given.Each.Percent) / 1e6)
-		w.warn("%s: a tenant's %v becomes a fixed %s/s in each proxy", name, given.Each.Percent, number(perSecond(rate)))
 	}
 	if rate > 0 {
 		t.each = &tenantLimit{rate: perSecond(rate), burst: wholeUnits(rate, b.TenantBurst(given)), policy: name + "/each"}
@@ -80,7 +76,6 @@ func (w *writer) tenantsOf(budget int, class string) tenants {
 		case n.Limit.Blocked():
 			t.blocked = append(t.blocked, n.Name)
 		default:
-			w.warn("%s: the limit of a named tenant applies in each proxy, not to all together", name)
 			burst := wholeUnits(n.Limit.Rate, cmp.Or(given.Burst, n.Limit.Period, b.BurstInForce()))
 			t.addNamed(n.Name, tenantLimit{rate: perSecond(n.Limit.Rate), burst: burst, policy: name + "/tenant"})
 		}

@@ -1,4 +1,5 @@
--- Subak's quotas: the proxy admits requests from token buckets that its node assigns.
+-- Subak's quotas: the proxy admits requests from token buckets that its node assigns, and asks the
+-- node about the others.
 -- `subak snippet` prints the configuration that loads this file.
 --
 -- This first part runs in LuaJIT and in Lua 5.3. Times are seconds of a clock that keeps
@@ -7,7 +8,7 @@
 local min, max, floor = math.min, math.max, math.floor
 
 local AGAIN = 0.25 -- seconds between quota requests, unless the node sets another interval
-local TIMEOUT = 1 -- seconds, for a request to the node
+local TIMEOUT = 1 -- seconds, for a quota request
 local RESPONSE_MAX = 8388608 -- bytes; enough for the 16,384 buckets that a request may have
 local UNLIMITED = 1e9 -- tokens
 local NAME_MAX, NAME_KEPT = 128, 64 -- bytes of a tenant's name, and of a longer one before its hash
@@ -61,7 +62,9 @@ local function is_idle(state, counts)
 	return state.tokens >= state.burst and counts.admitted == 0 and counts.refused == 0 and counts.limited == 0
 end
 
+-- While a proxy repeats a refusal of its node, it repeats the Retry-After too.
 local function retry_after(state, bucket)
+	if bucket.node_wait and state.at < bucket.flooded_till then return bucket.node_wait end
 	local rate = state.at < state.till and state.rate or tonumber(bucket.fallback) or 0
 	return rate > 0 and min(60, max(1, math.ceil((1 - state.tokens) / rate))) or 1
 end
@@ -95,9 +98,9 @@ local function encode_tenant(name, counts, cost)
 	return "{" .. who .. "," .. encode_counts(counts, cost) .. "}"
 end
 
-local function encode_bucket(bucket, counts, tenants)
-	return ('{"budget":"%s","class":"%s","cost":%.0f,%s%s,"tenants":[%s]}'):format(bucket.budget, bucket.class, bucket.cost,
-		bucket.got and ('"got":%.0f,'):format(bucket.got) or "", encode_counts(counts, bucket.cost), table.concat(tenants, ","))
+local function encode_bucket(bucket, counts, asked, tenants)
+	return ('{"budget":"%s","class":"%s","cost":%.0f,%s%s,"asked":%.0f,"tenants":[%s]}'):format(bucket.budget, bucket.class, bucket.cost,
+		bucket.got and ('"got":%.0f,'):format(bucket.got) or "", encode_counts(counts, bucket.cost), asked * bucket.cost, table.concat(tenants, ","))
 end
 
 local function number_in(object, field)
@@ -154,7 +157,8 @@ end
 -- exchange reports usage to the node and returns the new quotas.
 local function exchange(socket, question, keys)
 	local optional = (question.more and '"more":true,' or "") .. (question.session and ('"session":%.0f,'):format(question.session) or "")
-	local status, _, body = post(socket, "/v1/quota", "application/json", keys, ('{"holder":"%s","got":%.0f,"last":%s,%s"buckets":[%s]}'):format(
+	local path = question.asks and "/v1/quota?asks" or "/v1/quota"
+	local status, _, body = post(socket, path, "application/json", keys, ('{"holder":"%s","got":%.0f,"last":%s,%s"buckets":[%s]}'):format(
 		question.holder, question.got, tostring(question.last or false), optional, table.concat(question.buckets, ",")))
 	return status == 200 and decode(body, question.sent) or unexpected(status, body)
 end

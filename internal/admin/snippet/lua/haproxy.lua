@@ -2,8 +2,14 @@
 -- from a stick table instead. An ACL lists the numbers that pass, and a task extends that
 -- list as tokens are earned. If the task stalls, the tickets run out.
 --
--- An idle bucket with a steady quota is suspended: it is neither refilled nor polled for. It is then
--- in the map SUSPENDED, so that its next request runs Lua, which resumes it.
+-- A request without a valid ticket runs Lua, which asks the node. While the node calls its bucket flooded,
+-- the map QUIET has the date until which the rules refuse it instead.
+--
+-- An idle bucket with a steady quota is suspended: it is neither refilled nor polled for. It has no
+-- tickets, so its next request runs Lua, which resumes it.
+--
+-- The snippets of earlier releases lack settings.asking, and refuse a request without a ticket. Their
+-- suspended buckets have tickets, and are in the map SUSPENDED.
 
 local settings = assert(load("return " .. assert(os.getenv "SUBAK_QUOTAS", "SUBAK_QUOTAS is not set; see subak snippet haproxy")))()
 for part = 2, settings.parts or 1 do -- a variable has space for only some hundred buckets
@@ -12,8 +18,9 @@ for part = 2, settings.parts or 1 do -- a variable has space for only some hundr
 end
 local keys = assert(load("return " .. (os.getenv "SUBAK_KEYS" or "nil")))()
 
--- HAProxy names a list by the file that it was read from, and these three begin empty.
+-- HAProxy names a list by the file that it was read from, and these begin empty.
 local TICKETS, REFUSALS, SUSPENDED = "/dev/./null", "/dev/././null", "/dev/./././null"
+local QUIET = "/dev/././././null"
 local SPACING = 10000000000 -- between the ticket numbers of two buckets
 local WRAP = 1 << 32 -- HAProxy's counters wrap around at this value
 local STARTED = "9999999999" -- in TICKETS once requests no longer wait for a first quota
@@ -97,17 +104,38 @@ local started, young_till -- the date in milliseconds, and a time of the clock
 
 local function set_marked(bucket, marked)
 	if marked == bucket.marked then return end
-	if marked then core.set_map(SUSPENDED, tostring(bucket.id), "1") else core.del_map(SUSPENDED, tostring(bucket.id)) end
 	bucket.marked = marked
+	if settings.asking then return end
+	if marked then core.set_map(SUSPENDED, tostring(bucket.id), "1") else core.del_map(SUSPENDED, tostring(bucket.id)) end
 end
 
 -- suspend_if_idle takes two polls. The first only marks the bucket, because a request that has just missed
 -- the mark may still draw a ticket. Tenants are listed as long as a reload may bring their old counts.
 local function suspend_if_idle(bucket, now)
 	local idle = bucket.steady_in ~= nil and is_idle(bucket.state, bucket) and not (bucket.usage and now < young_till)
+	if settings.asking and bucket.state.rate > 0 and not bucket.shadow then idle = false end
 	bucket.suspended = idle and bucket.marked
 	any_suspended = any_suspended or bucket.suspended
 	set_marked(bucket, idle)
+end
+
+-- take_count returns what requests have added to a field of the bucket since the last call. It does not reset the
+-- field, because a request may be interrupted while it adds to it.
+local function take_count(bucket, field)
+	local total, before = bucket[field], bucket.taken[field] or 0
+	bucket.taken[field] = max(total, before)
+	return max(total - before, 0)
+end
+
+-- refusals_by_rules returns how many of the failed draws were refusals. The others have run Lua, which
+-- counts their outcome. The counters are read at different times, so a difference is carried over, and
+-- counts only if the rules can have refused anything.
+local function refusals_by_rules(bucket, failed, now)
+	if not settings.asking then return failed end
+	bucket.unexplained = bucket.unexplained + failed - take_count(bucket, "without_ticket")
+	local refused = bucket.was_flooded and max(bucket.unexplained, 0) or 0
+	bucket.unexplained, bucket.was_flooded = bucket.unexplained - refused, now < bucket.flooded_till
+	return refused
 end
 
 local function refill(bucket)
@@ -115,11 +143,13 @@ local function refill(bucket)
 	local requests, refused = since(bucket.drawn, drawn), since(bucket.failed, failed)
 	if not (requests and refused) then requests, refused, bucket.behind = min(max(0, drawn - failed), bucket.offered), 0, 0 end
 	bucket.drawn, bucket.failed = drawn, failed
-	bucket.admitted, bucket.refused = bucket.admitted + requests - refused, bucket.refused + refused
 	local now, quota = clock(), bucket.next
+	local admitted = requests - refused + take_count(bucket, "by_fallback")
+	bucket.admitted = bucket.admitted + admitted
+	bucket.refused = bucket.refused + refusals_by_rules(bucket, refused, now) + take_count(bucket, "refused_in_lua")
 	local latest = renewal
 	if bucket.steady_in and bucket.steady_in == latest.session then state.till = max(state.till, latest.till) end
-	advance(state, bucket, now, requests - refused, now)
+	advance(state, bucket, now, admitted, now)
 	if quota then
 		assign(state, quota)
 		set_shadow(bucket, quota.shadow)
@@ -129,6 +159,9 @@ local function refill(bucket)
 	-- Another thread may have drawn a valid ticket and not yet have looked it up.
 	bucket.behind = requests <= bucket.offered and min(bucket.behind + requests, 10000) or 0
 	local offered = max(0, floor(state.tokens))
+	local expired = state.at >= state.till
+	bucket.fallback_tokens = expired and offered or 0
+	if settings.asking and (expired or bucket.shadow) then offered = 0 end
 	if requests > 0 then bucket.used_at = now end
 	bucket.offered, bucket.idle = offered, requests == 0 and (offered == bucket.offered or now > bucket.used_at + UNUSED)
 	offer(bucket, drawn + 1 - bucket.behind, bucket.behind + bucket.offered)
@@ -176,7 +209,7 @@ local function report_of(bucket, now, last)
 	if bucket.usage and (last or now >= bucket.listed + 1) then
 		tenants, bucket.listed = tenant_counts(bucket), now
 	end
-	return encode_bucket(bucket, counts, tenants)
+	return encode_bucket(bucket, counts, take_count(bucket, "asked"), tenants)
 end
 
 -- enforce hands quotas to the task that refills, and returns when they are in force.
@@ -199,6 +232,7 @@ end
 local socket
 local got = {} -- by batch: the number of the latest response that is in force
 local session -- that of the next poll, or nil for a full poll
+local polled_at = clock()
 local can_suspend -- false with a snippet that lacks the map SUSPENDED
 
 -- ask_for completes a question with one batch of buckets, and sends it.
@@ -226,7 +260,7 @@ local function ask_in_batches(last)
 		size, count = SESSION_BATCH, #answer.asked + ADDED_MAX
 	end
 	for first = 1, max(count, 1), size do
-		local question = { last = last, more = first + size <= count, session = can_suspend and (answer.session or 0) }
+		local question = { asks = settings.asking, last = last, more = first + size <= count, session = can_suspend and (answer.session or 0) }
 		local part = ask_for(question, answer.asked, first, size)
 		answer.interrupted = answer.interrupted or (session or first > 1) and part.session ~= answer.session
 		answer.session, answer.renewed_till = part.session, part.renewed_till
@@ -247,6 +281,7 @@ local function ask(last)
 		if by_key[key] then quotas[by_key[key]] = quota end
 	end
 	enforce(quotas) -- before the renewal, which must not apply to a bucket whose quota the response replaces
+	polled_at = clock()
 	got, session = answer.numbers, not answer.interrupted and answer.session or nil
 	if session and (answer.renewed_till or session ~= renewal.session) then
 		renewal = { session = session, till = (answer.renewed_till or 0) - 2 * TICK }
@@ -265,7 +300,7 @@ local function keep_asking()
 	local report = reporter(settings, core.Warning)
 	local date = core.now()
 	started, young_till = date.sec * 1000 + date.usec // 1000, clock() + RELOAD_MAX
-	can_suspend = pcall(core.del_map, SUSPENDED, "0")
+	can_suspend = settings.asking or pcall(core.del_map, SUSPENDED, "0")
 	while true do
 		local last = finished()
 		local ok, answer = pcall(ask, last)
@@ -351,21 +386,29 @@ for i, bucket in ipairs(settings.buckets) do
 	bucket.table = bucket.table or "subak_tenants_" .. i
 	bucket.drawn, bucket.failed, bucket.over, bucket.listed = 0, 0, 0, 0
 	bucket.offered, bucket.behind, bucket.unclaimed = 0, 0, 0
+	bucket.without_ticket, bucket.asked, bucket.by_fallback, bucket.refused_in_lua = 0, 0, 0, 0
+	bucket.taken, bucket.unexplained, bucket.fallback_tokens = {}, 0, 0
+	prepare_questions(bucket)
 	bucket.marked, bucket.used_at, by_key[key_of(bucket)] = false, -UNUSED, bucket
+end
+
+local function bucket_of(txn) return settings.buckets[txn:get_var "txn.subak" // SPACING] end
+
+local function resume(bucket)
+	if bucket.requested then return end
+	bucket.requested = true
+	table.insert(resumed, bucket)
 end
 
 local waiting = 0
 
 -- In a reload the new process has no tokens yet, and the old one loses its counters. Their
 -- requests wait for a ticket, so that traffic within the limit is not refused. The action also
--- runs for a bucket in SUSPENDED, whose request does not wait.
+-- runs for a bucket in SUSPENDED, whose request does not wait. Only the snippets of earlier releases use it.
 core.register_action("subak_wait", { "http-req" }, function(txn)
-	local bucket = settings.buckets[txn:get_var "txn.subak" // SPACING]
+	local bucket = bucket_of(txn)
 	if not bucket then return end
-	if not bucket.requested then
-		bucket.requested = true
-		table.insert(resumed, bucket)
-	end
+	resume(bucket)
 	local stopping = txn.sf:stopping() == "1"
 	if not (starting or stopping) or waiting >= WAITING_MAX then return end
 	waiting = waiting + 1
@@ -376,7 +419,6 @@ core.register_action("subak_wait", { "http-req" }, function(txn)
 end)
 
 local idle = {} -- sockets by thread, because only the thread that opened one may use it
-local IDLE_MAX = 64
 
 -- with_socket takes an idle socket if there is one. If the node has closed that socket, the
 -- call fails immediately and is retried on another.
@@ -388,12 +430,12 @@ local function with_socket(thread, use)
 		local link = reused or core.tcp()
 		local ok, result = pcall(function()
 			if not reused then
-				link:settimeout(TIMEOUT)
+				link:settimeout(ASK_TIMEOUT)
 				must(link:connect(settings.host .. ":" .. settings.port))
 			end
 			return use(link)
 		end)
-		if ok and #list < IDLE_MAX then list[#list + 1] = link else pcall(link.close, link) end
+		if ok and #list < SOCKETS_MAX then list[#list + 1] = link else pcall(link.close, link) end
 		if ok then return result end
 		if not reused or clock() > began + TIMEOUT / 2 then error(result, 0) end
 	end
@@ -401,17 +443,46 @@ end
 
 local function variable_of(header) return "txn.subak_" .. header:lower():gsub("%-", "_") end
 
-core.register_action("subak_ask", { "http-req" }, function(txn)
+local common = { clock = clock, sleep = sleep, log = core.Warning, keys = keys }
+common.__index = common
+
+function common.polled_at() return polled_at end
+
+function common.count_asked(bucket) bucket.asked = bucket.asked + 1 end
+
+function common.fallback(bucket)
+	resume(bucket)
+	if bucket.fallback_tokens < 1 then return false end
+	bucket.fallback_tokens, bucket.by_fallback = bucket.fallback_tokens - 1, bucket.by_fallback + 1
+	return true
+end
+
+local function describe(txn)
 	local request = { client = txn.sf:src(), method = txn.sf:method(), target = txn.sf:pathq(), headers = {} }
 	for name, values in pairs(txn.http:req_get_headers()) do
 		request.headers[name] = table.move(values, 0, #values, 1, {})
 	end
 	request.host = (request.headers.host or {})[1] or ""
-	request.scheme = keys.clearance and txn.sf:ssl_fc() == "1" and "https" or "http"
-	local thread = txn.sf:thread()
-	local own = { clock = clock, log = core.Warning, with_socket = function(use) return with_socket(thread, use) end }
-	local decision = decision_for(request, txn:get_var "txn.subak_ask" == "strict", keys, own)
-	if not decision then return end
+	request.scheme = keys and keys.clearance and txn.sf:ssl_fc() == "1" and "https" or "http"
+	return request
+end
+
+-- own_of returns the argument `own` for the questions about a request.
+local function own_of(txn)
+	common.open_max = common.open_max or OPEN_MAX * core.get_info().Nbthread
+	local own = setmetatable({}, common)
+	function own.describe() return describe(txn) end
+	function own.with_socket(use) return with_socket(txn.sf:thread(), use) end
+	function own.on_quiet(bucket)
+		local left = floor(max(bucket.quiet_till - clock(), 0) * 1000)
+		bucket.was_flooded = true
+		core.set_map(QUIET, tostring(bucket.id), tostring(txn.f:date(left, "ms")))
+	end
+	return own
+end
+
+-- obey ends a refused request, and exempts an admitted one from the remaining rules of the snippet.
+local function obey(txn, decision)
 	if decision.status ~= 200 then
 		local reply = txn:reply { status = decision.status, body = decision.body }
 		for name, value in pairs(decision.headers) do reply:add_header(name, value) end
@@ -419,10 +490,35 @@ core.register_action("subak_ask", { "http-req" }, function(txn)
 	end
 	txn:set_var("txn.subak", 0)
 	txn:unset_var "txn.subak_tenant"
+	txn:unset_var "txn.subak_lacks"
 	if decision.cookie then txn:set_var("txn.subak_cookie", decision.cookie) end
 	for name, value in pairs(decision.headers) do
 		txn:set_var(variable_of(name), value, true)
 	end
+end
+
+-- subak_decide runs for a request that has no ticket, or that only the node can decide. The next rule
+-- refuses the request unless this action has admitted it, so an error in Lua admits nothing.
+core.register_action("subak_decide", { "http-req" }, function(txn)
+	local bucket, ask, decision = bucket_of(txn), txn:get_var "txn.subak_ask", PASS
+	if ask then
+		decision = ask_about_keys(bucket, ask == "strict", own_of(txn))
+	elseif bucket then
+		bucket.without_ticket = bucket.without_ticket + 1
+		resume(bucket)
+		decision = ask_for_token(bucket, clock(), own_of(txn))
+	end
+	if not decision then
+		bucket.refused_in_lua = bucket.refused_in_lua + 1
+	elseif decision ~= PASS or txn:get_var "txn.subak" >= 0 then -- only the node can admit what the rules deny
+		return obey(txn, decision)
+	end
+end)
+
+-- subak_ask applies the key limits for the snippets of earlier releases.
+core.register_action("subak_ask", { "http-req" }, function(txn)
+	local decision = key_decision(txn:get_var "txn.subak_ask" == "strict", false, own_of(txn))
+	if decision then return obey(txn, decision) end
 end)
 
 -- subak_tell keeps the tighter of the node's quota fields and the backend's. The snippet then adds the

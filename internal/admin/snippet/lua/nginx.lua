@@ -5,6 +5,9 @@
 -- A bucket with a steady quota has the number of its session in shared memory. The number is
 -- positive while the bucket is left out of the polls. The first refill for a request negates it,
 -- and adds the bucket to the list "used", from which worker 0 returns it to the polls.
+--
+-- A server block calls limit. Those of earlier releases call decide or check, in a phase that cannot wait for
+-- the node. The key "alone" in shared memory then makes worker 0 poll for quotas that suffice without asking.
 
 local ffi = require "ffi"
 assert(ffi.os == "Linux", "subak: quotas need Linux; use forward-auth elsewhere")
@@ -12,6 +15,7 @@ ffi.cdef 'int subak_clock_gettime(int clock, long *time) asm("clock_gettime");'
 
 local GAP_MIN, GAP_MAX = 0.001, 0.02 -- between a worker's refills of a busy bucket
 local LOCK_TTL = 3 -- frees the lock of a worker that has crashed
+local IDLE_MS = 30000 -- for a connection to the node
 local CLOCK_BOOTTIME = 7
 
 -- This struct survives a reload in shared memory. If its fields change, rename its key too.
@@ -51,6 +55,7 @@ local function refill(bucket, change)
 	clear(bucket)
 	if change then change(state) end
 	bucket.shadow = state.rate == UNLIMITED
+	bucket.has_quota = state.at < state.till and not bucket.shadow
 	state.offered, bucket.wait = floor(state.tokens), retry_after(state, bucket)
 	bucket.due = state.at + (state.rate > 0 and min(max(state.burst / state.rate / 50, GAP_MIN), GAP_MAX) or GAP_MIN)
 	state.due = max(state.due, bucket.due) -- no worker takes a token later without a refill
@@ -73,7 +78,6 @@ local function take(bucket)
 		return true
 	end
 	shared:incr(bucket.left, 1)
-	bucket.refused = bucket.refused + 1
 	return false
 end
 
@@ -167,47 +171,83 @@ local function refuse(headers)
 	return "429"
 end
 
+local function refuse_by(bucket)
+	bucket.refused, counted[bucket] = bucket.refused + 1, true
+	return refuse(settings.refusal(bucket.name, bucket.wait))
+end
+
 local M = {}
 
-local own = { clock = clock, log = function(text) ngx.log(ngx.ERR, text) end }
+local own = { clock = clock, sleep = ngx.sleep, open_max = OPEN_MAX }
+
+function own.log(text) ngx.log(ngx.ERR, text) end
+
+function own.polled_at() return shared:get "polled" or 0 end
+
+function own.on_quiet(bucket) bucket.due = 0 end -- the next refill computes Retry-After anew
+
+function own.count_asked(bucket) shared:incr(bucket.asked, 1) end
+
+function own.fallback(bucket)
+	counted[bucket] = true
+	refill_if_due(bucket, clock())
+	return bucket.shadow or take(bucket)
+end
 
 function own.with_socket(use)
 	local socket = ngx.socket.tcp()
-	socket:settimeout(TIMEOUT * 1000)
+	socket:settimeout(ASK_TIMEOUT * 1000)
 	must(socket:connect(settings.host, settings.port))
 	local result = use(socket)
-	socket:setkeepalive()
+	socket:setkeepalive(IDLE_MS, SOCKETS_MAX)
 	return result
 end
 
--- ask belongs in server_rewrite_by_lua_block, which runs before decide and may wait.
-function M.ask()
-	if not settings.keys or is_internal() then return end
-	local asks, strict, despite_exemption = settings.asks(var, M)
-	if not asks then return end
-	ngx.ctx.subak_asked = false
-	if not despite_exemption and select(2, classify(var, M)) == "exempt" then return end
+function own.describe()
 	local request = { client = var.remote_addr, method = var.request_method, target = var.request_uri, host = var.host, scheme = var.scheme, headers = {} }
 	for name, values in pairs(ngx.req.get_headers(0)) do
 		request.headers[name] = type(values) == "table" and values or { values }
 	end
-	local decision = decision_for(request, strict, settings.keys, own)
-	if not decision then return end
-	ngx.ctx.subak_asked = true
+	return request
+end
+
+-- respond ends the request. It bypasses error_page, which would handle a request that has passed no access check.
+local function respond(status, body)
+	ngx.req.discard_body()
+	ngx.status, ngx.header.content_length = status, #body
+	ngx.print(body)
+	return ngx.exit(ngx.HTTP_OK) -- keeps the status set above
+end
+
+local function obey(decision, page)
+	if decision == PASS then return end
 	for name, value in pairs(decision.headers) do ngx.header[name] = value end
 	if decision.status == 200 then
 		ngx.ctx.subak_headers = decision.headers
 		if decision.cookie then var.subak_cookie = decision.cookie end -- unlike ngx.ctx, it survives an internal redirect
 		return
 	end
-	ngx.req.discard_body()
-	ngx.status, ngx.header.content_length = decision.status, #decision.body
-	ngx.print(decision.body)
-	return ngx.exit(ngx.HTTP_OK) -- ends the request and keeps the status set above
+	local is_page = (decision.headers["Content-Type"] or ""):find "^text/html"
+	if is_page or not page then return respond(decision.status, decision.body) end
+	ngx.header.content_type = nil
+	return ngx.exit(decision.status)
+end
+
+-- ask applies the key limits for a server block that then calls decide.
+function M.ask()
+	if not settings.keys or is_internal() then return end
+	local asks, strict, despite_exemption = settings.asks(var, M)
+	if not asks then return end
+	ngx.ctx.subak_asked = false
+	if not despite_exemption and select(2, classify(var, M)) == "exempt" then return end
+	local decision = key_decision(strict, false, own)
+	if not decision then return end
+	ngx.ctx.subak_asked = true
+	return obey(decision)
 end
 
 -- tell may be called in header_filter_by_lua_block. nginx has then added the backend's quota fields to
--- the fields that ask has set, and tell keeps the tighter ones.
+-- those of the node, and tell keeps the tighter ones.
 function M.tell()
 	local ours, theirs = {}, {}
 	for name, value in pairs(ngx.ctx.subak_headers or {}) do
@@ -232,14 +272,24 @@ local function decided()
 	local asked = ngx.ctx.subak_asked
 	if asked == nil and clock() >= (own.quiet_till or 0) then
 		own.quiet_till = clock() + 60
-		own.log "subak: key limits do not apply in this server; add the line server_rewrite_by_lua_block of the snippet"
+		own.log "subak: key limits do not apply in this server; run subak snippet again, and use the line that it names"
 	end
 	return asked
+end
+
+local alone_due = 0
+
+local function note_alone()
+	local now = ngx.now()
+	if now < alone_due then return end
+	alone_due = now + 1
+	shared:safe_set("alone", true)
 end
 
 -- check is decide without the 400 for malformed paths and hosts. Server blocks from earlier releases call it directly.
 function M.check()
 	if is_internal() then return end -- a redirect or subrequest of a request that was decided
+	note_alone()
 	if decided() then return end
 	local number, source = classify(var, M)
 	local bucket = settings.buckets[number]
@@ -254,7 +304,7 @@ function M.check()
 		ok = take(bucket)
 	end
 	if ok then return end
-	if not limit then return refuse(settings.refusal(bucket.name, bucket.wait)) end
+	if not limit then return refuse_by(bucket) end
 	return refuse((limit.blocked and settings.blocked or settings.refusal)(limit.policy, wait))
 end
 
@@ -281,6 +331,51 @@ function M.decide(content_type)
 	local status = (malformed(var.request_uri or "") or malformed_host()) and not is_internal() and "400" or M.check()
 	if status and content_type then ngx.header.content_type = content_type end
 	return status
+end
+
+local TEXTS = { [400] = "Bad Request\n", [403] = "Forbidden\n", [429] = "Too Many Requests\n" }
+
+local function reject(status, page)
+	if page then return ngx.exit(status) end
+	ngx.header.content_type = "text/plain"
+	return respond(status, TEXTS[status])
+end
+
+local has_limited = false
+
+-- limit decides a request in server_rewrite_by_lua_block. With the argument "error_page", refusals go to the
+-- site's error pages, unless the node has a page for them.
+function M.limit(page)
+	if is_internal() then return end -- a redirect or subrequest of a request that was decided
+	if not has_limited then
+		has_limited = true
+		shared:delete "alone"
+	end
+	if malformed(var.request_uri or "") or malformed_host() then return reject(400, page) end
+	local number, source = classify(var, M)
+	local bucket, decision = settings.buckets[number], nil
+	local asks, strict, despite_exemption
+	if settings.keys then asks, strict, despite_exemption = settings.asks(var, M) end
+	if asks and (despite_exemption or source ~= "exempt") then
+		decision = ask_about_keys(bucket, strict, own)
+		if decision == PASS and number == "deny" then return reject(403, page) end
+	elseif bucket then
+		local now = clock()
+		counted[bucket] = true
+		refill_if_due(bucket, now)
+		if bucket.has_quota and take(bucket) then
+			if source and bucket.usage then count_tenant(bucket, tenant_name(source), "admitted") end
+			return
+		end
+		decision = ask_for_token(bucket, now, own)
+	elseif number == "deny" then
+		return reject(403, page)
+	else
+		return
+	end
+	if decision then return obey(decision, page) end
+	refuse_by(bucket)
+	return reject(429, page)
 end
 
 -- matches, header_matches and client_between are for the rules.
@@ -361,18 +456,21 @@ end
 local function ask(socket)
 	local asked = next_buckets()
 	local question = { holder = shared:get "holder", got = shared:get "got" or 0, session = session or 0, sent = clock(), buckets = {} }
+	question.asks = not shared:get "alone"
 	for i, bucket in ipairs(asked) do
-		local tenants = {}
+		local tenants, questions = {}, shared:get(bucket.asked) or 0
+		shared:incr(bucket.asked, -questions)
 		for j = 1, bucket.usage and usage:llen(bucket.left) or 0 do tenants[j] = usage:lpop(bucket.left) end
 		edit(bucket, function(counts)
-			question.buckets[i] = encode_bucket(bucket, counts, tenants)
+			question.buckets[i] = encode_bucket(bucket, counts, questions, tenants)
 			clear(counts)
 		end)
 	end
 	socket:settimeout(TIMEOUT * 1000)
 	must(socket:connect(settings.host, settings.port))
 	local answer = exchange(socket, question, settings.keys)
-	socket:setkeepalive()
+	socket:setkeepalive(IDLE_MS, SOCKETS_MAX)
+	shared:safe_set("polled", clock())
 	answer.asked = asked
 	follow(answer)
 	shared:safe_set("got", answer.number) -- last, because it acknowledges that all quotas are in force
@@ -413,14 +511,20 @@ end
 function M.start(given)
 	settings, classify = given, given.classify
 	names_max = max(100, 2000 / ngx.worker.count())
+	own.keys = settings.keys
 	shared:safe_add("holder", random_name())
+	shared:safe_add("polled", clock())
+	if not settings.asking then shared:safe_set("alone", true) end
 	for _, bucket in ipairs(settings.buckets) do
 		clear(bucket)
 		local key = key_of(bucket)
 		bucket.left, bucket.state, bucket.lock, bucket.late = key, key .. " state", key .. " lock", key .. " late"
 		bucket.name, bucket.due, bucket.wait, bucket.tenants, bucket.names = bucket.budget .. "/" .. bucket.class, 0, 1, {}, 0
 		bucket.steady, by_key[key] = key .. " idle", bucket
+		bucket.asked = key .. " ask"
 		prepare_limits(bucket)
+		prepare_questions(bucket)
+		shared:safe_add(bucket.asked, 0)
 		shared:safe_add(bucket.left, 0)
 		shared:safe_add(bucket.late, 0)
 		shared:safe_add(bucket.state, ffi.string(begin(State(), clock()), STATE_SIZE))

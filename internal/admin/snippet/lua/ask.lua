@@ -1,0 +1,201 @@
+-- Questions to the node. A quota is a cache of the node's admissions, so a request that finds no token is
+-- decided by the node. So is every request that a key limit may match, budgets included, because a proxy
+-- cannot count millions of keys.
+--
+-- A request here has client, method, target, host, scheme and headers, each header a list of values. The
+-- argument `own` has what differs between the proxies:
+--
+--   clock, sleep, log
+--   keys                 the snippet's settings for key limits, or nil
+--   open_max             how many requests of one bucket may wait for the node in this process
+--   describe()           returns the current request
+--   with_socket(use)     calls a function with a socket to the node
+--   polled_at()          returns the time of the latest successful quota request
+--   on_quiet(bucket)     is called when bucket.quiet_till has changed
+--   count_asked(bucket)  counts a question that a larger quota would have saved
+--   fallback(bucket)     takes a token of the fallback rate, and reports whether there was one
+
+local ASK_TIMEOUT = 1.5 -- seconds; the node responds sooner, because each question states this
+local HOLD = 5 -- seconds after the latest quota in which requests wait for a node that restarts
+local OPEN_MAX = 256 -- requests of one bucket for each worker; with two connections each, they fit nginx's usual 768
+local TURN_MAX = 0.1 -- seconds for which a further request waits for its turn
+local PAUSE = 0.02 -- seconds between the attempts of a request that is held, or waits for its turn
+local SOCKETS_MAX = 64 -- idle connections to the node for each worker
+local KEPT_BYTES_MAX = 4194304 -- size limit of the cache of refusals in each process
+local NOT_FOR_CLIENTS = {
+	["x-subak-keep"] = true, ["x-subak-flooded"] = true, ["x-subak-page"] = true, ["x-subak-set-cookie"] = true,
+	date = true, ["content-length"] = true, connection = true,
+}
+local PASS = { status = 200, headers = {} }
+local NO_NODE = { status = 429, headers = { ["Retry-After"] = "1", ["Cache-Control"] = "no-store" }, body = "" }
+
+local kept, kept_bytes, kept_till = {}, 0, 0
+local silent_till, ask_problem = 0, nil
+
+-- identity returns a cache key, which is equal for requests with the same rate limit keys.
+local function identity(keys, request)
+	local path, query = request.target:match "^([^?]*)(.*)"
+	local parts = { request.method, request.host, keys.path and path or "", keys.query and query or "", keys.client and request.client or "" }
+	parts[#parts + 1] = table.concat(request.headers.host or {}, "\r") -- in nginx, it can differ from request.host
+	for _, name in ipairs(keys.headers) do
+		parts[#parts + 1] = table.concat(request.headers[name] or {}, "\r")
+	end
+	return table.concat(parts, "\n")
+end
+
+-- keep caches a refusal. Entries are valid for at most a second, so the cache is simply cleared periodically.
+local function keep(id, decision, now)
+	if now >= kept_till then kept, kept_bytes, kept_till = {}, 0, now + 5 end
+	if decision.keep > 0 and kept_bytes < KEPT_BYTES_MAX then
+		decision.till, kept[id], kept_bytes = now + decision.keep, decision, kept_bytes + #id + #decision.body + 1000
+	end
+end
+
+-- ask_on returns the node's decision. With holds, it returns nothing if the node is starting and has no token yet.
+local function ask_on(socket, keys, request, holds)
+	local lines = { request.client, request.method, request.target, request.host }
+	for name, values in pairs(request.headers) do
+		for _, value in ipairs(values) do lines[#lines + 1] = name .. ": " .. value end
+	end
+	local path = ("/v1/quota/ask?timeout=%.0fms"):format(ASK_TIMEOUT * 1000)
+	if holds then path = path .. "&holds" end
+	-- With the scheme, the node offers the cookie that the visitor gets if the backend sends Subak-Clear.
+	if keys and keys.clearance then path = path .. "&scheme=" .. request.scheme end
+	local status, headers, body = post(socket, path, "application/octet-stream", keys, table.concat(lines, "\n"))
+	if headers["X-Subak-Starting"] then return nil end
+	local decision = { status = status, headers = {}, body = body, cookie = headers["X-Subak-Set-Cookie"], flooded = headers["X-Subak-Flooded"] }
+	for name, value in pairs(headers) do
+		if name:lower() == "x-subak-keep" then decision.keep = min(tonumber(value) or 0, 1) end
+		if not NOT_FOR_CLIENTS[name:lower()] then decision.headers[name] = value end
+	end
+	return decision.keep and decision or unexpected(status, body)
+end
+
+local function ask_once(request, holds, own)
+	local ok, decision = pcall(own.with_socket, function(socket) return ask_on(socket, own.keys, request, holds) end)
+	if ok then
+		if ask_problem then own.log "subak: the node decides requests again" end
+		ask_problem = nil
+		return decision
+	end
+	if not ask_problem then own.log("subak: the node decides no requests, so key limits do not apply, and strict ones refuse: " .. tostring(decision)) end
+	ask_problem, silent_till = decision, own.clock() + AGAIN
+end
+
+-- ask_node returns the node's decision, or nothing. With holds, it tries again while the node may be restarting.
+-- A question that has timed out is not repeated, because the node may still charge it.
+local function ask_node(request, holds, own)
+	local hold_till = holds and own.polled_at() + HOLD or 0
+	while true do
+		local began = own.clock()
+		local decision = began >= silent_till and ask_once(request, began < hold_till, own)
+		if decision then return decision end
+		local timed_out = own.clock() > began + ASK_TIMEOUT - 2 * PAUSE
+		if timed_out or began >= hold_till then return nil end
+		own.sleep(PAUSE)
+	end
+end
+
+-- A proxy ends a request's Lua code without notice if its client leaves. So open requests are counted by the
+-- period in which they began, and a count is dropped when all of its requests must have ended.
+local OPEN_PERIOD = HOLD + 2 * ASK_TIMEOUT
+
+local function new_open() return { period = 0, newer = { n = 0 }, older = { n = 0 } } end
+
+-- enter counts an open request and returns its counter, unless there are too many.
+local function enter(open, own)
+	local period = floor(own.clock() / OPEN_PERIOD)
+	if period > open.period then
+		open.older = period == open.period + 1 and open.newer or { n = 0 }
+		open.period, open.newer = period, { n = 0 }
+	end
+	local counter = open.newer
+	if counter.n + open.older.n >= own.open_max then return nil end
+	counter.n = counter.n + 1
+	return counter
+end
+
+local function leave(counter)
+	if counter then counter.n = counter.n - 1 end
+end
+
+local function prepare_questions(bucket)
+	bucket.open, bucket.open_keys = new_open(), new_open()
+	bucket.quiet_till, bucket.flooded_till = 0, 0
+end
+
+-- without_node applies a bucket's fallback. Shadow mode refuses nothing.
+local function without_node(bucket, own)
+	if not bucket or bucket.shadow or bucket.fallback == "pass" or own.fallback(bucket) then return PASS end
+end
+
+-- key_decision returns the node's decision on a request that a key limit may match, or nothing if the
+-- proxy must decide alone.
+local function key_decision(strict, holds, own)
+	local request, now = own.describe(), own.clock()
+	local id = identity(own.keys, request)
+	if kept[id] and now < kept[id].till then return kept[id] end
+	local decision = ask_node(request, holds, own)
+	if not decision then return strict and NO_NODE or nil end
+	if not own.keys.uncached then keep(id, decision, now) end
+	return decision
+end
+
+local open_without_bucket = new_open()
+
+-- ask_about_keys returns the decision on a request that only the node can decide, or nothing for a refusal by
+-- its bucket, which may be nil. A distant owner of a key keeps many questions open, so their bound only
+-- limits how many are held.
+local function ask_about_keys(bucket, strict, own)
+	local counter = enter(bucket and bucket.open_keys or open_without_bucket, own)
+	local decision = key_decision(strict, counter ~= nil, own)
+	leave(counter)
+	return decision or without_node(bucket, own)
+end
+
+-- The node marks a refusal if it would refuse every request of the bucket, and says for how many seconds.
+-- The proxy then asks nothing for that long, until quiet_till. For as long again, until flooded_till, it
+-- asks about one request at a time, so that a flood's next refusal takes only one question.
+local function set_quiet(bucket, till, own)
+	bucket.quiet_till = till
+	own.on_quiet(bucket)
+end
+
+-- note_flood reports whether a decision has that mark. The node may have charged another class than the
+-- proxy chose, and that must not silence this one.
+local function note_flood(bucket, decision, own)
+	local seconds, key = (decision.flooded or ""):match "^(0%.%d+) (%S+)$"
+	if key ~= key_of(bucket) then return false end
+	local now = own.clock()
+	bucket.flooded_till = now + 2 * tonumber(seconds)
+	bucket.node_wait = tonumber(decision.headers["Retry-After"] or "")
+	set_quiet(bucket, now + tonumber(seconds), own)
+	return true
+end
+
+local function await_turn(bucket, own)
+	local deadline = own.clock() + TURN_MAX
+	local counter = enter(bucket.open, own)
+	while not (counter or ask_problem or bucket.shadow) and own.clock() < deadline do
+		own.sleep(PAUSE)
+		counter = enter(bucket.open, own)
+	end
+	return counter
+end
+
+-- ask_for_token returns the decision on a request that has found no token, or nothing for a refusal by its bucket.
+local function ask_for_token(bucket, now, own)
+	if now < bucket.quiet_till then return nil end
+	local alone = now < bucket.flooded_till
+	if alone then set_quiet(bucket, bucket.flooded_till, own) end
+	local counter = await_turn(bucket, own)
+	if not counter then -- a client must not get the fallback by opening many requests
+		return (ask_problem or bucket.shadow) and without_node(bucket, own)
+	end
+	local decision = ask_node(own.describe(), not bucket.shadow, own)
+	leave(counter)
+	if not decision then return without_node(bucket, own) end
+	own.count_asked(bucket)
+	if not note_flood(bucket, decision, own) and alone then set_quiet(bucket, 0, own) end
+	return decision.status == 200 and PASS or decision -- an admission looks like one from the quota
+end
