@@ -149,8 +149,8 @@ func (s *Service) classify(c *call, d *descriptor) result {
 			p = s.targets[f.at]
 		}
 	}
-	if !known && c.count > 0 && (len(s.cfg.Domains) > 0 || c.keyCheck == nil) {
-		s.unknown(c.domain)
+	if !known && c.count > 0 && s.expectsRule(c) && !s.leavesUnknownToTree() {
+		s.reportUnknown(c.domain, pairs)
 	}
 	if d.limit && s.deps.RateLimit == nil {
 		s.counters.limits.Add(1) // count and ignore the descriptor's limit override: one Envoy cannot change the cluster's budget

@@ -78,6 +78,7 @@ func (s *Service) serveAny(ctx context.Context, c *call) error {
 	}
 	c.keyCheck = s.keys.Open()
 	defer c.keyCheck.Close()
+	s.reportUnmatched(c)
 	charges := c.keyCheck != nil || len(s.cfg.Domains) > 0 || s.cfg.OnUnknown != gate.UnknownAllow
 	ok := !c.tree.Over
 	waitsLonger := charges && !ok && s.afterTreeRefusal(ctx, c)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
-	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
@@ -158,16 +157,4 @@ func (s *Service) ShouldRateLimit(ctx context.Context, r *ratelimitv3.RateLimitR
 	}
 	res := &ratelimitv3.RateLimitResponse{}
 	return res, proto.Unmarshal(c.out, res)
-}
-
-// unknown counts a descriptor that the configuration does not name.
-func (s *Service) unknown(domain string) {
-	if s.deps.RateLimit != nil && s.cfg.OnUnknown == gate.UnknownAllow {
-		return // the descriptor is meant for the envoyproxy/ratelimit configuration
-	}
-	if s.matcher.domains[domain] == nil {
-		s.counters.unknownDomain.Add(1)
-	} else {
-		s.counters.unknownDescriptor.Add(1)
-	}
 }

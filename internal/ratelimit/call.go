@@ -46,6 +46,7 @@ type Status struct {
 	Limit     *tree.Limit // nil if nothing was counted
 	Over      bool        // the descriptor's code is OVER_LIMIT
 	Exceeded  bool        // the limit is exceeded, regardless of shadow mode
+	Known     bool        // the descriptor matches a rule, or has its own limit
 	Unlimited bool
 	Remaining uint32
 	Reset     int64 // seconds until the window ends
@@ -129,6 +130,7 @@ func (s *Service) match(c *Call) error {
 }
 
 func (c *Call) apply(i int, m tree.Match) {
+	c.Statuses[i].Known = m.Limit != nil || m.Exempt
 	if m.Limit == nil {
 		return
 	}

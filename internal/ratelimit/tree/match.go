@@ -13,6 +13,8 @@ type Entry struct{ Key, Value string }
 // up.
 type Match struct {
 	Limit *Limit // nil if none applies
+	// Exempt is set if the descriptor matches a rule that has neither a limit nor children.
+	Exempt bool
 
 	domain  string
 	entries []Entry
@@ -54,6 +56,7 @@ func (t *Tree) Match(domain string, entries []Entry) Match {
 	if n != nil && n.limit != nil {
 		m.Limit, m.leaf = n.limit, n
 	}
+	m.Exempt = n != nil && n.limit == nil && len(n.children) == 0
 	return m
 }
 
