@@ -23,7 +23,7 @@ func (s *Service) logAccess(ctx context.Context, c *call) {
 	if e.Decision == accesslog.Refused && s.cfg.Shadow {
 		e.Decision = accesslog.Shadowed
 	}
-	if c.prediction == nil && !s.deps.Access.Records(e.Decision) {
+	if c.prediction == nil && !s.deps.Access.Records(e.Decision, e.Waited) {
 		return
 	}
 	if c.tree.decisive {

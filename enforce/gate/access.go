@@ -60,7 +60,7 @@ func (g *Gate) logAccess(w *recorder, r *http.Request, c *call) {
 		e.Frontend = "check"
 	}
 	c.explain(&e, w.problem)
-	if c.bill.Prediction == nil && !g.deps.Access.Records(e.Decision) {
+	if c.bill.Prediction == nil && !g.deps.Access.Records(e.Decision, c.wait.took) {
 		return
 	}
 	f := &c.Parsed

@@ -131,6 +131,7 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 	c.keyCheck.WillRetry = c.wait.mayWait
 	c.keyCheck.Remote = proxied != nil
 	c.keyCheck.Until = c.deadline.until
+	c.keyCheck.Provisional = c.Parsed.Clearance != 0 || c.visitor.paysUncleared
 	c.keyCheck.MayChallenge = c.visitor.mayChallenge
 	if proxied != nil {
 		c.keyCheck.HoldFor = keycheck.RenewedTTL
@@ -170,6 +171,9 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 			c.keyCheck.Finish(false)
 			return http.StatusServiceUnavailable
 		}
+		return http.StatusOK
+	}
+	if c.Parsed.Clearance != 0 && a.payUncleared(ctx, c, proxied) {
 		return http.StatusOK
 	}
 	c.keyRefused = true

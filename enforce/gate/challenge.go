@@ -28,10 +28,15 @@ func (s *ruleSet) findOverload(c *call) {
 
 // chargesIfCleared returns the charges that the request would have with a clearance.
 func (s *ruleSet) chargesIfCleared(c *call) (charges []charging.Charge, allowed bool) {
-	cleared := call{Request: incoming.Request{Parsed: c.Parsed}}
-	cleared.Parsed.Clearance = 1
-	charges = s.chargesFor(&cleared)
-	return charges, !cleared.Denied
+	return s.chargesWith(c, 1)
+}
+
+// chargesWith returns the charges that the request would have with the given clearance, or with none for 0.
+func (s *ruleSet) chargesWith(c *call, clearance uint64) (charges []charging.Charge, allowed bool) {
+	other := call{Request: incoming.Request{Parsed: c.Parsed}}
+	other.Parsed.Clearance = clearance
+	charges = s.chargesFor(&other)
+	return charges, !other.Denied
 }
 
 // refuseOverloaded refuses a request that findOverload has marked, after its keys were charged.

@@ -22,13 +22,14 @@ const grantField = "X-Subak-Set-Cookie"
 
 // visitor is the state of one request at a listener with clearances.
 type visitor struct {
-	issued       int64 // when its clearance was issued, in Unix seconds
-	maySolve     bool  // it is an uncleared navigation, whose page could store a solution
-	mayChallenge bool  // it is also a GET, which that page can repeat
-	overloaded   bool  // it must be challenged, because the class of one of its charges is overloaded
-	overloadedAt int32 // the index of that charge
-	challenged   bool
-	proxyGrants  bool // it came through ServeAsk, from a proxy that handles grantField
+	issued        int64 // when its clearance was issued, in Unix seconds
+	maySolve      bool  // it is an uncleared navigation, whose page could store a solution
+	mayChallenge  bool  // it is also a GET, which that page can repeat
+	overloaded    bool  // it must be challenged, because the class of one of its charges is overloaded
+	overloadedAt  int32 // the index of that charge
+	challenged    bool
+	paysUncleared bool // this is the second attempt of payUncleared
+	proxyGrants   bool // it came through ServeAsk, from a proxy that handles grantField
 }
 
 type clearanceCounters struct{ challenges, grants, valid, invalid atomic.Int64 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/edge/clearance"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
@@ -20,11 +21,13 @@ import (
 
 // distantEdge is three gates with clearances, 200 ms apart in virtual time, and one cap for each host.
 type distantEdge struct {
-	gates []*gate.Gate
-	keys  clearance.Keys
+	gates  []*gate.Gate
+	keys   clearance.Keys
+	counts keylimit.Registry // of all gates
+	log    *accesslog.Log
 }
 
-func withDistantEdge(t *testing.T, rate int64, cfg gate.Config, test func(*testing.T, *distantEdge)) {
+func withDistantEdge(t *testing.T, rate int64, cfg gate.Config, test func(*testing.T, *distantEdge), more ...policy.Limit) {
 	cfg.Backends = to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") })))
 	cfg.Name = "edge"
 	cfg.OnUnknown = gate.UnknownAllow
@@ -32,10 +35,12 @@ func withDistantEdge(t *testing.T, rate int64, cfg gate.Config, test func(*testi
 	site := siteLimit(policy.Match{Cleared: new(true)})
 	site.Default.Amounts[0].Units = rate
 	synctest.Test(t, func(t *testing.T) {
-		e := &distantEdge{keys: clearance.Keys{clearance.NewKey([]byte("secret"))}}
+		e := &distantEdge{keys: clearance.Keys{clearance.NewKey([]byte("secret"))}, log: accesslog.New(accesslog.Config{})}
+		t.Cleanup(e.log.Close)
 		for _, m := range keylimittest.Three(t, 100*time.Millisecond) {
-			m.Set(keylimit.NewLimits([]policy.Limit{site}, keylimit.Environment{Counter: m.Counter, Wall: time.Now}))
+			m.Set(keylimit.NewLimits(append([]policy.Limit{site}, more...), keylimit.Environment{Counter: m.Counter, Wall: time.Now, Registry: &e.counts}))
 			deps := newFixture(t, 2, 100).deps()
+			deps.Access = e.log
 			deps.Keys, deps.ClearanceKeys = &m.Service, new(clearance.CurrentKeys)
 			deps.ClearanceKeys.Store(&e.keys)
 			g, err := gate.New(cfg, deps)

@@ -215,6 +215,7 @@ func (a *admitter) waitInQueue(w http.ResponseWriter, r *http.Request, c *call, 
 	in.Needs = c.needs()
 
 	a.proxy.Depart() // a waiting request puts no load on the backends
+	c.keyCheck.ReportQueued()
 	a.counters.waits.current.Add(1)
 	ending, short := a.queue.Wait(r.Context(), in, func(depth queue.Depth) queue.AttemptResult { return a.retryInQueue(r, c, depth, began) })
 	a.counters.waits.current.Add(-1)

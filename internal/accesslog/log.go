@@ -116,10 +116,14 @@ func (l *Log) SetRefusalRate(perSecond int) {
 // On reports whether any request is logged.
 func (l *Log) On() bool { return l != nil && Requests(l.requests.Load()) != None }
 
-// Records reports whether requests with this decision are logged.
-func (l *Log) Records(d Decision) bool {
+// longWait is the wait beyond which an admitted request is logged with the refusals. A wait for tokens
+// from peers, which is routine, is shorter.
+const longWait = 1100 * time.Millisecond
+
+// Records reports whether a request with this decision and this time in the queue is logged.
+func (l *Log) Records(d Decision, waited time.Duration) bool {
 	requests := Requests(l.requests.Load())
-	return requests == All || requests == Refusals && d != Admitted
+	return requests == All || requests == Refusals && (d != Admitted || waited > longWait)
 }
 
 // Write queues the log line for a request. It does not retain e.

@@ -3,7 +3,7 @@ package config
 // AccessLog configures a JSON log line for each request that a listener or Envoy service decides.
 // It is reloadable.
 type AccessLog struct {
-	// Requests selects the requests to log. Default none.
+	// Requests selects the requests to log; refused includes those that queued for long. Default none.
 	Requests LoggedRequests `yaml:"requests" default:"none"`
 	// RefusalsPerSecond limits the lines for each listener and cause if requests is refused. Bursts of
 	// 100 times as many pass, and a summary line counts the rest. 0 is unlimited. Default 10.

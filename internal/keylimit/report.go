@@ -32,7 +32,7 @@ type Counts [Results]atomic.Int64
 
 // Registry holds the request counters of each limit by name, so that they survive configuration
 // changes. The zero value is ready to use.
-type Registry struct{ byName, unknownPlans, watched sync.Map }
+type Registry struct{ byName, unknownPlans, watched, queued sync.Map }
 
 // Of returns the request counters of a limit. A nil Registry returns new counters on each call.
 func (r *Registry) Of(limit string) *Counts {
@@ -46,6 +46,15 @@ func (r *Registry) Of(limit string) *Counts {
 // OfClass returns the request counters of one class of a limit.
 func (r *Registry) OfClass(limit, class string) *Counts { return r.Of(limit + "\x00" + class) }
 
+// Queued returns the counter of the requests that have waited in the queue because of a limit.
+func (r *Registry) Queued(limit string) *atomic.Int64 {
+	if r == nil {
+		return new(atomic.Int64)
+	}
+	n, _ := r.queued.LoadOrStore(limit, new(atomic.Int64))
+	return n.(*atomic.Int64)
+}
+
 // KeyCounts holds the requests of one key by class. A limit without classes counts only refusals,
 // in the first entry.
 type KeyCounts [policy.MaxClasses]struct{ Admitted, Refused atomic.Int64 }
@@ -53,14 +62,15 @@ type KeyCounts [policy.MaxClasses]struct{ Admitted, Refused atomic.Int64 }
 // Watched holds the keys whose requests a limit counts individually, by their hash.
 type Watched map[uint64]*KeyCounts
 
-// breakdown has a limit's counters for classes and for individual keys.
+// breakdown has a limit's counters for classes, for individual keys and for waits.
 type breakdown struct {
 	byClass []*Counts
+	queued  *atomic.Int64            // nil for a limit that callers state
 	watched *atomic.Pointer[Watched] // shared by all versions of the limit
 }
 
 func (r *Registry) breakdownOf(l *policy.Limit) breakdown {
-	b := breakdown{watched: new(atomic.Pointer[Watched])}
+	b := breakdown{watched: new(atomic.Pointer[Watched]), queued: r.Queued(l.Name)}
 	for _, c := range l.Classes {
 		b.byClass = append(b.byClass, r.OfClass(l.Name, c.Name))
 	}
@@ -89,6 +99,21 @@ func (e *Entry) ReportClass(r Result, key Key, class int) {
 	} else if counts != nil {
 		counts[class].Refused.Add(1)
 	}
+}
+
+// ReportQueued counts a request that begins to wait in the queue because of the limit.
+func (e *Entry) ReportQueued() {
+	if n := e.breakdown.queued; n != nil {
+		n.Add(1)
+	}
+}
+
+// Queued returns the number of those requests.
+func (e *Entry) Queued() int64 {
+	if n := e.breakdown.queued; n != nil {
+		return n.Load()
+	}
+	return 0
 }
 
 // Refusals is notified of every refused key, including refusals in shadow mode.

@@ -81,6 +81,13 @@ func keyLimitsTable(p *page, c *api.KeyCounter) {
 	if rows != nil {
 		p.table("  ", header, rows)
 	}
+	for _, l := range c.Limits {
+		if all := totals[l.Name].Queued; all > l.Queued {
+			p.line("  %s: %d of its requests had to wait here, and %d in the cluster", l.Name, l.Queued, all)
+		} else if l.Queued > 0 {
+			p.line("  %s: %d of its requests had to wait here", l.Name, l.Queued)
+		}
+	}
 	if c.Cluster != nil && len(c.Cluster.Missing) > 0 {
 		p.line("  the cluster's counts lack %s: no answer, or an older release", list(c.Cluster.Missing))
 	}

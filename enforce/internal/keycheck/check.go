@@ -20,6 +20,8 @@ type Check struct {
 	Shadow bool
 	// WillRetry is set if a refused request will be retried, so that a refusal is not recorded.
 	WillRetry bool
+	// Provisional is set if Pay must leave the recording of a refusal to [Check.KeepRefusal].
+	Provisional bool
 	// WaitsForStatus is WillRetry only for a refusal for which [Check.AwaitsStatus] is true.
 	WaitsForStatus bool
 	// ProbeOnly is set if the request must keep waiting in a queue whatever the result. Pay then
@@ -64,6 +66,8 @@ type Check struct {
 	cleared  bool // the request is in a class, and has a clearance
 	mayHold  bool // some limit has concurrent or count_status
 	reserves bool // some estimate of a model call is a hold
+
+	unclearedWait time.Duration // see KeepRefusal
 }
 
 // Cost is what a request is charged in one budget.
@@ -237,10 +241,29 @@ func (h *Check) Pay(ctx context.Context) bool {
 	} else if len(h.charges) > 0 {
 		h.ok = h.Decide(ctx, h.charges)
 	}
-	if !h.ok && !h.WillRetry && !(h.WaitsForStatus && h.AwaitsStatus()) && h.ClassWait() == 0 {
-		h.report(false)
+	if !h.ok && !h.Provisional {
+		h.reportFinalRefusal()
 	}
 	return h.ok
+}
+
+func (h *Check) reportFinalRefusal() {
+	mayWait := h.WillRetry || h.WaitsForStatus && h.AwaitsStatus() || h.ClassWait() > 0
+	if !mayWait {
+		h.report(false)
+	}
+}
+
+// ReportQueued counts a request that enters the wait queue, at each limit that has refused it.
+func (h *Check) ReportQueued() {
+	for i := 0; h != nil && i < len(h.items); i++ {
+		it := &h.items[i]
+		why := h.refusalOf(it)
+		counted := it.outgoing && h.reported(i, why)
+		if why != cause.None && !it.Shadow && !counted {
+			it.ReportQueued()
+		}
+	}
 }
 
 func (h *Check) addCharges(it *item) {

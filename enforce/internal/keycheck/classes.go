@@ -98,6 +98,9 @@ func (h *Check) ClassWait() (wait time.Duration) {
 	if h == nil || !h.MayQueue || !h.inClass {
 		return 0
 	}
+	if h.unclearedWait > 0 {
+		return h.unclearedWait
+	}
 	for i := range h.charges {
 		switch c := &h.charges[i]; {
 		case !c.Refuses():

@@ -85,7 +85,7 @@ func (q *request) log(r *http.Request, rt *route, status int, began time.Time) {
 	default:
 		q.explain(&e)
 	}
-	if q.bill.Prediction == nil && !q.deps.Access.Records(e.Decision) {
+	if q.bill.Prediction == nil && !q.deps.Access.Records(e.Decision, q.waited) {
 		return
 	}
 	if rt.serve != nil {

@@ -42,6 +42,7 @@ func (q *request) admitOrWait(ctx context.Context, timeout time.Duration) (p *pr
 	entry.Most = timeout
 	entry.Stop = httpserver.Leaving(ctx)
 	entry.Needs = q.bill.AppendNeeds(q.check.AppendNeeds(nil))
+	q.check.ReportQueued()
 	q.waiting.Add(1)
 	ending, short := q.deps.Queue.Wait(ctx, entry, func(depth queue.Depth) queue.AttemptResult {
 		if p = q.admit(ctx, queuedAttempt); p != nil || q.outcome == allowed {

@@ -133,7 +133,7 @@ func (p *Prediction) Log(log *accesslog.Log, entry *accesslog.Entry) {
 			e.Budget, e.Class = p.sources[i].Budget, p.sources[i].Class
 			e.Tenant, e.Cost = t.Request.Name, t.Request.Cost
 		}
-		if log.Records(e.Decision) {
+		if log.Records(e.Decision, e.Waited) {
 			log.Write(&e)
 		}
 	})

@@ -18,7 +18,7 @@ const edgeLimits = `key_limits:
     match: {cleared: true}
     per: {host: true, client: true, ipv4_prefix: 24, ipv6_prefix: 48}
     limit: 10/s               # keep it well below the smallest reserve of a domain
-    burst: 100                # a large page; further requests queue, and do not delay other networks
+    burst: 100                # a large page; further requests pay as uncleared
     classes: [{name: all, reserve: 100%}]   # with a class, a page is decided locally, and may queue
 `
 

@@ -25,7 +25,7 @@ func (someKeys) Change(context.Context, api.KeyAction, api.KeyRequest) (api.KeyC
 
 func (someKeys) Traffic(context.Context) api.KeyTraffic {
 	return api.KeyTraffic{Nodes: 3, Missing: []string{"syd", "old"}, StepSeconds: 2, Limits: []api.LimitTraffic{
-		{Name: "per-key", Recent: []api.Decisions{{Admitted: 20, Refused: 30}, {Admitted: 20, Refused: 20}}},
+		{Name: "per-key", Recent: []api.Decisions{{Admitted: 20, Refused: 30, Queued: 7}, {Admitted: 20, Refused: 20}}},
 	}}
 }
 
@@ -114,7 +114,7 @@ func TestTheKeysTokenAddsOnlyChangesOfKeysToTheReadToken(t *testing.T) {
 func testRefusedKeysAreListed(t *testing.T, b *browser) {
 	backend := setUpDashboard(t, b, fiveCities(), Config{Keys: someKeys{}}, func(s *api.Status) { s.Keys = &api.KeyCounter{} })
 	b.open()
-	for _, want := range []string{"100/min per header <b>X-Key", "refused 12,345 requests", api.Fingerprint("per-key", 1<<60), "blocked", "no key", "would have refused 1 request", "2001:db8:aaaa:bbbb::/64", "No answer from syd, old"} {
+	for _, want := range []string{"100/min per header <b>X-Key", "refused 12,345 requests", "7 requests had to wait", api.Fingerprint("per-key", 1<<60), "blocked", "no key", "would have refused 1 request", "2001:db8:aaaa:bbbb::/64", "No answer from syd, old"} {
 		b.waitForText("#keys-panel", want)
 	}
 	b.screenshot("keys")

@@ -52,6 +52,8 @@ type KeyLimitCount struct {
 	// Requests counts requests by result: admitted, refused, blocked, no-majority, table-full or
 	// shadowed.
 	Requests map[string]int64 `json:"requests"`
+	// Queued counts the requests that had to wait for the limit, whatever their result.
+	Queued int64 `json:"queued,omitempty"`
 	// Classes lists the classes that share each key's token bucket, in order of priority.
 	Classes []KeyClass `json:"classes,omitempty"`
 	// UnknownPlans counts requests that named an unknown plan and so got the default limit.

@@ -30,12 +30,15 @@ type LimitTraffic struct {
 type Decisions struct {
 	Admitted int64 `json:"admitted,omitempty"`
 	Refused  int64 `json:"refused,omitempty"` // in shadow mode, those that would have been refused
+	// Queued counts the requests that had to wait for a key limit. They also count as admitted or refused.
+	Queued int64 `json:"queued,omitempty"`
 }
 
 // Add adds other to d.
 func (d *Decisions) Add(other Decisions) {
 	d.Admitted += other.Admitted
 	d.Refused += other.Refused
+	d.Queued += other.Queued
 }
 
 // KeyTraffic returns the traffic of all key limits.

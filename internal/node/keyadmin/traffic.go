@@ -43,6 +43,7 @@ func decisionsOf(e *keylimit.Entry) (d api.Decisions) {
 			d.Refused += n
 		}
 	}
+	d.Queued = e.Queued()
 	return d
 }
 
@@ -62,6 +63,7 @@ func (t *traffic) sample(limits *keylimit.Limits) {
 	for _, e := range limits.Entries {
 		before, total := t.sampledOf(e.Name), decisionsOf(e)
 		step := api.Decisions{Admitted: max(0, total.Admitted-before.Total.Admitted), Refused: max(0, total.Refused-before.Total.Refused)}
+		step.Queued = max(0, total.Queued-before.Total.Queued)
 		next[e.Name] = api.LimitTraffic{Total: total, Recent: append([]api.Decisions{step}, before.Recent[:min(len(before.Recent), trafficSamples-1)]...)}
 	}
 	t.sampled.Store(&next)

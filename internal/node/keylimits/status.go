@@ -80,6 +80,7 @@ func (k *Keys) report() *report {
 			c.Classes[i].Requests = byResult(k.registry.OfClass(l.Name, c.Classes[i].Name))
 		}
 		c.UnknownPlans, c.UnknownPlanNames = k.registry.UnknownPlans(l.Name).Read()
+		c.Queued = k.registry.Queued(l.Name).Load()
 		c.File = k.fileStatusLocked(&l)
 		r.Limits = append(r.Limits, c)
 	}
@@ -169,6 +170,11 @@ func (k *Keys) Collector() prometheus.Collector {
 				}
 			}
 		}, "limit", "class", "result"),
+		status.NewFamily("key_queued_total", "Requests that had to wait in the queue for a key limit, whatever their result.", func(r *report, add status.Add) {
+			for _, l := range r.Limits {
+				add(float64(l.Queued), l.Name)
+			}
+		}, "limit"),
 		status.NewFamily("key_unknown_plans_total", "Requests that named a plan which the key limit does not have, and so got its default. subak status shows the latest names.", func(r *report, add status.Add) {
 			for _, l := range r.Limits {
 				add(float64(l.UnknownPlans), l.Name)

@@ -95,7 +95,8 @@ function updateLimit(box, l) {
   const [title, about, graph] = box.firstElementChild.children;
   const table = box.lastElementChild;
   text(title, name(l.name) + (l.shadow ? ' (shadow)' : ''));
-  text(about, `${name(l.limit)} per ${name(l.per)} \u00b7 ${l.shadow ? 'would have refused' : 'refused'} ${counted(l.refusals, 'request')}`);
+  const waits = total(l, 'queued') ? ` \u00b7 ${counted(total(l, 'queued'), 'request')} had to wait` : '';
+  text(about, `${name(l.limit)} per ${name(l.per)} \u00b7 ${l.shadow ? 'would have refused' : 'refused'} ${counted(l.refusals, 'request')}${waits}`);
   graph.hidden = !l.total; // the limits of ratelimit count only their refusals here
   box.plot.samples.points = (l.recent ?? []).map(({ admitted = 0, refused = 0 }, age) => ({ t: -1000 * age * l.step, admitted: admitted / l.step, refused: refused / l.step })).reverse();
   box.plot.draw();
