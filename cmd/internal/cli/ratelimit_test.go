@@ -134,6 +134,15 @@ func TestTheStatusOfAReplicaWithoutPeersHasAnAlarmAndItsDomain(t *testing.T) {
 	r.await(r.metrics, `budget_node_alarm{kind="apart"} 1`)
 }
 
+func TestAReplicaReportsADescriptorWithAnotherKey(t *testing.T) {
+	t.Parallel()
+	r := replicaLauncher(t, 1, "SUBAK_PEERS=", "LOG_LEVEL=debug")(0)
+	r.await(r.hit("1"), `^200`)
+	r.await(r.page(r.http+"/json", `{"domain": "shop", "descriptors": [{"entries": [{"key": "shopper_id", "value": "ada"}]}]}`), `^200`)
+	r.await(r.log, `matches no rule.* domain=shop keys=shopper_id`)
+	r.await(r.page(r.debug+"/metrics", ""), `budget_envoy_unknown_total\{[^}]*what="descriptor"[^}]*\} 1\n`)
+}
+
 func TestTheStatusNamesAFewDomainsAndCountsAll(t *testing.T) {
 	var d *api.Domains
 	for _, tc := range []struct{ names, want string }{
