@@ -154,6 +154,9 @@ func TestUpgradeAcceptsTheClearancesOfTheOtherVersion(t *testing.T) {
 	since(t, v050, func(t *testing.T, old release) {
 		byEachTransfer(t, func(t *testing.T, by transfer) {
 			g := newSite(t, old.binary, clearedLimits)
+			if old.version >= v060 {
+				g.keepGossipKeys()
+			}
 			g.wantServed(pageRequest{path: "/members"}, 1)
 			var visitors []pageRequest
 			for _, binary := range []string{present, old.binary} {
@@ -188,14 +191,20 @@ func (g *gateway) logIn() string {
 // is spelled out, because browsers keep the one that the release's script has set.
 func (g *gateway) solveChallenge() string {
 	g.t.Helper()
-	var token []string
+	token := g.awaitChallenge(regexp.MustCompile(`data-token="challenge\.([0-9a-f]+)\.`))
+	return "subak_proof=" + clearance.Solve(token[1])
+}
+
+// awaitChallenge returns the submatches of a pattern in the challenge of /members.
+func (g *gateway) awaitChallenge(pattern *regexp.Regexp) (token []string) {
+	g.t.Helper()
 	// A node challenges nobody for a moment after its start.
 	g.Await("a challenge for an uncleared visitor", func() bool {
 		r := pageRequest{path: "/members"}.send(g.t, g.Node("ams"))
-		token = regexp.MustCompile(`data-token="challenge\.([0-9a-f]+)\.`).FindStringSubmatch(r.body)
+		token = pattern.FindStringSubmatch(r.body)
 		return token != nil
 	})
-	return "subak_proof=" + clearance.Solve(token[1])
+	return token
 }
 
 // A host's count is stored under the name that the file gives it, so both versions must derive the

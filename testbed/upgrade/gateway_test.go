@@ -41,7 +41,8 @@ type gateway struct {
 	t      *testing.T
 	served int64 // number of calls served for the team search
 	// restored is set once the state has come from a snapshot, after which the bill is incomplete.
-	restored bool
+	restored   bool
+	gossipKeys []string // quoted; nil unless keepGossipKeys was called
 }
 
 func teamKey(team string) string { return "sk-team-" + team + "-7Kq2mZ9xW4vB8nR3tY6pL1cD5" }

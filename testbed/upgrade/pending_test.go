@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// An older node waits with a raise while a member is down, beside a newer one that does not. Each must
+// A node of v0.5.0 waits with a raise while a member is down, beside a newer one that does not. Each must
 // open the state of the other, and the notes that subak forget adds to an epoch.
 func TestUpgradeAndRollbackDuringARaiseThatWaits(t *testing.T) {
 	since(t, v050, func(t *testing.T, old release) {
@@ -32,7 +32,11 @@ func TestUpgradeAndRollbackDuringARaiseThatWaits(t *testing.T) {
 		_, err := r.Apply(t.Context(), newer, rig.Edit{Limit: 2 * limit})
 		must(t, err)
 		expectCeiling(newer, 2*limit/nodes)
-		expectCeiling(older, limit/nodes)
+		if old.version == v050 {
+			expectCeiling(older, limit/nodes)
+		} else {
+			expectCeiling(older, 2*limit/nodes)
+		}
 		for _, binary := range []string{old.binary, present} {
 			restart(newer, binary)
 			expectCeiling(newer, 2*limit/nodes)

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/subak-io/subak/internal/sim/rig"
@@ -53,9 +55,17 @@ func (g *gateway) stop(nodes ...*fleet.Node) {
 // changeGossipKey gives later processes a gossip key from which they cannot derive the secret for
 // hashing keys and signing IDs. They must then read the stored secret.
 func (g *gateway) changeGossipKey() {
+	keys := append([]string{strconv.Quote(rig.NewKey())}, g.gossipKeys...)
+	if g.gossipKeys != nil {
+		g.gossipKeys = keys
+	}
 	section := regexp.MustCompile(`gossip: \{(keys: \[.*?\], )?`)
-	g.Config = section.ReplaceAllLiteralString(g.Config, fmt.Sprintf("gossip: {keys: [%q], ", rig.NewKey()))
+	g.Config = section.ReplaceAllLiteralString(g.Config, fmt.Sprintf("gossip: {keys: [%s], ", strings.Join(keys, ", ")))
 }
+
+// keepGossipKeys makes changeGossipKey list the earlier keys after the new one, because removing a key
+// ends its clearances. The secret is derived only from the first key.
+func (g *gateway) keepGossipKeys() { g.gossipKeys = []string{strconv.Quote(g.Key)} }
 
 func byDisks(g *gateway, binary string) {
 	g.t.Helper()
