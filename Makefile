@@ -311,10 +311,10 @@ pages-test: ## visitors' pages and downloads at real nodes during a flood, besid
 frontends-test: ## every promise through every frontend, near and across continents: ten minutes; RUN=Promises/near/nginx/pages for some, FLAGS=-update writes the manual's table
 	@scripts/check.sh frontends-test $(GO) test -tags frontends -vet=off -count=1 -parallel 6 -timeout 30m -v -run '$(RUN)' ./testbed/frontends $(FLAGS)
 
-# These promises count requests that fit the limit. They measure no rate, and wait for no distant node.
+# This promise needs little CPU, measures no rate, and waits for no distant node.
 .PHONY: frontends-slice
-frontends-slice: ## pages and a strict key limit through each kind of proxy, as in make ci
-	@$(MAKE) --no-print-directory frontends-test RUN='PartialRun|Promises/near/(nginx-4|haproxy-4|caddy|traefik|envoy)/(pages|key-strict)'
+frontends-slice: ## calm pages through each kind of proxy, as in make ci
+	@$(MAKE) --no-print-directory frontends-test RUN='PartialRun|Promises/near/(nginx-4|haproxy-4|caddy|traefik|envoy)/pages'
 
 .PHONY: edge-test
 edge-test: ## domains' caps, clearance and the challenge at real nodes, in Chromium and behind proxies: about fifteen minutes; RUN=regexp for some

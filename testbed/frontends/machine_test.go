@@ -104,8 +104,13 @@ func (m *machine) installFrontend(t *testing.T) {
 	}
 }
 
+// startProxy waits until the proxy listens. Five that start at once would take the CPU from other clusters.
 func (m *machine) startProxy(t *testing.T) {
 	m.proxy = m.start(t, rig.Launch{Name: "proxy", Path: m.proxyCommand[0], Args: m.proxyCommand[1:]})
+	must(t, m.proxy.Await(t.Context(), "its listener", paced(func() bool {
+		conn, err := m.dialer.dial(t.Context(), "tcp", siteAddress)
+		return err == nil && conn.Close() == nil
+	})))
 }
 
 // killProxy kills the proxy's process group, which includes its workers.
