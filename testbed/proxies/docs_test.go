@@ -34,7 +34,8 @@ func TestUsersAreShownTheFilesThatAreTested(t *testing.T) {
 		}
 	}
 	for name, text := range read("*") {
-		if filepath.Ext(name) != ".go" && !blocks[text] {
+		released := name == "haproxy.cfg" || name == "subak.lua" // the forward-auth set-up of earlier manuals
+		if filepath.Ext(name) != ".go" && !released && !blocks[text] {
 			t.Errorf("no page of the manual shows %s as it is", name)
 		}
 	}

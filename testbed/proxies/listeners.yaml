@@ -10,7 +10,7 @@ listeners:
       - match: {method: [POST], path: "/api/*"}
         budget: origin
         class: confirmed
-  - name: proxies # Caddy, HAProxy, Traefik
+  - name: proxies # Caddy, Traefik
     listen: 127.0.0.1:8082
     check: {enabled: true, path: /v1/check, refusal_status: 429}
     trusted_hops: 1
