@@ -108,7 +108,10 @@ func populate(w *world, seed uint64) *population {
 		p.all = append(p.all, &envoys{h: h, rng: rand.New(rand.NewPCG(seed, uint64(i))), promised: map[promise][]enforce.Hold{}})
 	}
 	w.lenient = true // population checks the sum itself, including the Envoys
-	w.alter = func(c *core.Config) { c.DelegatedBefore = time.Duration(envoyHold) }
+	w.alter = func(c *core.Config) {
+		delegates(c)
+		c.DelegatedBefore = time.Duration(envoyHold)
+	}
 	w.during = func() {
 		for _, e := range p.all {
 			e.assign()

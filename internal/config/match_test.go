@@ -98,29 +98,24 @@ func TestTheCheckNamesConditionsThatAPlaceCannotUse(t *testing.T) {
 	limit := func(fields string) [2]string {
 		return [2]string{"key_limits: [{name: k, limit: 9/s, " + fields + "}]", "debug: false"}
 	}
-	rule := func(match, more string) [2]string {
-		return [2]string{budget, more + "budget: b, rules: [{match: {" + match + "}}]"}
+	rule := func(match string) [2]string {
+		return [2]string{budget, "budget: b, rules: [{match: {" + match + "}}]"}
 	}
-	const per, classes, quota = "per: {host: true}, ", "classes: [{name: a, reserve: 50%%, match: {%s}}, {name: b, reserve: 50%%}]", "quota: {enabled: true}, "
+	const per, classes = "per: {host: true}, ", "classes: [{name: a, reserve: 50%%, match: {%s}}, {name: b, reserve: 50%%}]"
 	for file, want := range map[[2]string]string{
-		limit(per + "match: {model: o3}"):                                "match.model: can be matched only by a listener's rule",
-		limit(per + fmt.Sprintf(classes, "model: o3")):                   "classes[0].match.model: can be matched only",
-		limit(per + fmt.Sprintf(classes, "descriptor: {a: b}")):          "cannot select a class",
-		limit(per + "match: {except_network: [10.0.0.1/8]}"):             "write 10.0.0.0/8",
-		limit(per + "match: {cookie: {'a b': c}}"):                       `"a b" is not a valid name`,
-		limit(per + "match: {cookie: {'wordpress_*': '*'}}"):             "only a value can have",
-		limit(per + "match: {query: {'a=b': '*'}}"):                      "is not a valid name",
-		limit(per + "match: {query: {a: ''}}"):                           "a has no pattern",
-		limit("per: {host: true, ipv4_prefix: 24}"):                      "add client: true",
-		limit("per: {client: true, ipv4_prefix: 7}"):                     "between",
-		limit("per: {client: true, ipv4_prefix: 33}"):                    "between",
-		rule("descriptor: {a: b}", ""):                                   "match.descriptor: is for Envoy's calls",
-		rule("network: [10.1.0.0/16], except_network: [10.0.0.0/8]", ""): "so no request matches",
-		rule("cookie: {a: b}", quota):                                    "match.cookie: cannot be matched by a proxy",
-		rule("query: {a: b}", quota):                                     "match.query: cannot be matched by a proxy",
-		rule("cleared: false", quota):                                    "match.cleared: cannot be matched by a proxy",
-		rule("without_header: [A]", quota):                               "match.without_header: cannot be matched by a proxy",
-		rule("except_network: [10.0.0.0/8]", quota):                      "match.except_network: cannot be matched by a proxy",
+		limit(per + "match: {model: o3}"):                            "match.model: can be matched only by a listener's rule",
+		limit(per + fmt.Sprintf(classes, "model: o3")):               "classes[0].match.model: can be matched only",
+		limit(per + fmt.Sprintf(classes, "descriptor: {a: b}")):      "cannot select a class",
+		limit(per + "match: {except_network: [10.0.0.1/8]}"):         "write 10.0.0.0/8",
+		limit(per + "match: {cookie: {'a b': c}}"):                   `"a b" is not a valid name`,
+		limit(per + "match: {cookie: {'wordpress_*': '*'}}"):         "only a value can have",
+		limit(per + "match: {query: {'a=b': '*'}}"):                  "is not a valid name",
+		limit(per + "match: {query: {a: ''}}"):                       "a has no pattern",
+		limit("per: {host: true, ipv4_prefix: 24}"):                  "add client: true",
+		limit("per: {client: true, ipv4_prefix: 7}"):                 "between",
+		limit("per: {client: true, ipv4_prefix: 33}"):                "between",
+		rule("descriptor: {a: b}"):                                   "match.descriptor: is for Envoy's calls",
+		rule("network: [10.1.0.0/16], except_network: [10.0.0.0/8]"): "so no request matches",
 	} {
 		if _, err := Parse("f", []byte(fileWith(file[0], file[1]))); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: got %v, want %q", file, err, want)

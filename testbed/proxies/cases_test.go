@@ -197,12 +197,12 @@ func ruleCases() []frontendCase {
 				`{match: {path: "/conditions*", cookie: {plan: free}}, budget: empty}`, `{match: {path: "/conditions*", query: {do: edit}}, budget: empty}`,
 				`{match: {path: "/conditions/key*", without_header: [X-Key]}, budget: empty}`,
 				`{match: {path: "/conditions/near*", except_network: [127.0.0.2/32]}, budget: empty}`,
-				`{match: {path: "/both*"}, budget: conditions, charges: [{budget: empty}]}`, `{match: {path: "/conditions*"}, allow: true}`,
+				`{match: {path: "/conditions/two*"}, budget: conditions, charges: [{budget: empty}]}`, `{match: {path: "/conditions*"}, allow: true}`,
 			},
 			steps: []step{
 				passes(1, "GET /conditions?do=view|Cookie: plan=paid"), gets("GET /conditions|Cookie: a=1; plan=free", empty), gets("GET /conditions?do=edit", empty),
 				passes(1, "GET /conditions/key|X-Key: 1"), gets("GET /conditions/key", empty),
-				passes(1, "GET /conditions/near|From: 127.0.0.2"), gets("GET /conditions/near", empty), gets("GET /both", empty),
+				passes(1, "GET /conditions/near|From: 127.0.0.2"), gets("GET /conditions/near", empty), gets("GET /conditions/two", empty),
 			},
 		},
 		{

@@ -110,6 +110,17 @@ func TestManyOrLongHeadersNeitherStopAProxyNorEscapeTheLimit(t *testing.T) {
 	})
 }
 
+func TestTheRuleOnTheUpgradePageProtectsHAProxysReleasedScript(t *testing.T) {
+	t.Parallel()
+	r := newStage(t)
+	startHAProxy(t, r, patient)
+	for count := 80; count < 105; count++ {
+		if got := send(t, "GET", r.url("/page"), "", manyHeaders(count, 1)...).StatusCode; got < 400 {
+			t.Errorf("%d headers: status %d", count, got)
+		}
+	}
+}
+
 func manyHeaders(count, size int) (headers []string) {
 	for i := range count {
 		headers = append(headers, fmt.Sprintf("X-%d: %s", i, strings.Repeat("a", size)))
