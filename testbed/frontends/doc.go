@@ -12,6 +12,8 @@
 //	make frontends-test RUN=Promises/near/nginx-1/pages    # one cell
 //	make frontends-test RUN='Promises//haproxy/(batch|flood)'
 //	make frontends-test RUN=Released                       # the proxies' files of each release
+//	make frontends-test RUN=Deadline                       # strict keys on four continents
+//	make frontends-test RUN=Init                           # what subak init prints, on one machine
 //
 // The distances are near and far. The functions frontends and promises list the other names.
 // FLAGS passes these flags:
