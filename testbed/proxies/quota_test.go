@@ -211,13 +211,20 @@ func TestOnlyTrustedPeersGetQuotas(t *testing.T) {
 	})
 }
 
-// This runs the Lua unit tests in HAProxy, which executes a Lua file while it checks its
-// configuration.
 func TestTheLuaBucketsInVirtualTime(t *testing.T) {
+	runLua(t, "lua/common.lua", "testdata/common_test.lua")
+}
+
+func TestTheLuaQuestionsInVirtualTime(t *testing.T) {
+	runLua(t, "lua/common.lua", "lua/ask.lua", "testdata/ask_test.lua")
+}
+
+// runLua runs Lua unit tests in HAProxy, which executes a Lua file while it checks its configuration.
+func runLua(t *testing.T, files ...string) {
 	t.Parallel()
 	r := &stage{t: t, dir: t.TempDir()}
 	var script string
-	for _, name := range []string{"lua/common.lua", "testdata/common_test.lua"} {
+	for _, name := range files {
 		text, err := os.ReadFile("../../internal/admin/snippet/" + name)
 		if err != nil {
 			t.Fatal(err)

@@ -77,17 +77,33 @@ func TestARequestWaitsWhileItsNodeRestarts(t *testing.T) {
 	})
 }
 
-// An operator may generate the snippet again without editing the server blocks.
-func TestAServerBlockOfAReleaseIsServedWithTodaysSnippet(t *testing.T) {
+// An operator may generate the snippet again, and edit the server blocks one by one.
+func TestServerBlocksOfAReleaseRaiseTheAlarmUntilTheLastIsReplaced(t *testing.T) {
 	t.Parallel()
-	r := quotaStage(t, "[{name: b, limit: 100/s}]", "    budget: b\n")
-	text, _ := r.snippet("nginx", "--module", r.module("nginx"))
+	r := quotaStage(t, "[{name: b, limit: 100/s, classes: [{name: c, reserve: 100%, tenants: {named: [{name: bad, limit: blocked}]}}]}]", "    budget: b\n    tenant: {header: X-Tenant}\n")
+	text, current := r.snippet("nginx", "--module", r.module("nginx"))
 	const released = `set_by_lua_block $subak { return package.loaded.subak.decide("text/plain") } if ($subak = 429) { return 429 "no"; }`
+	old := freePorts(t, 1)[0]
 	d := r.quotaProxy("nginx")
-	d.startNginx(2, replaceOnce(t, text, "server_rewrite_by_lua_block { package.loaded.subak.limit() }", released))
+	d.startNginx(2, text+fmt.Sprintf(nginxSite, old, released, r.origin.addr))
 	d.checkWith(r, false)
-	d.await("/plain", http.StatusOK)
+	status := func(site, tenant string) int {
+		return send(t, "GET", "http://"+site+"/plain", "", "X-Tenant: "+tenant).StatusCode
+	}
+	d.pollSlowly("a quota for the old block", func() bool { return status(old, "good") == http.StatusOK })
 	d.pollSlowly("the alarm", r.wantsNewSnippet)
+	for _, site := range []string{old, r.site} {
+		d.pollSlowly("an admission", func() bool { return status(site, "good") == http.StatusOK })
+		if got := status(site, "bad"); got != http.StatusTooManyRequests {
+			t.Errorf("a blocked tenant got %d at %s; the old block is %s", got, site, old)
+		}
+	}
+
+	var seen admissions
+	defer seen.load(t, "http://"+old+"/plain", 50)()
+	r.write("site.conf", text+fmt.Sprintf(nginxSite, old, current, r.origin.addr))
+	d.reload()
+	d.pollSlowly("the end of the alarm", func() bool { return !r.wantsNewSnippet() })
 }
 
 // HAProxy's own HTTP client crashes on a request with about as many headers as HAProxy accepts.

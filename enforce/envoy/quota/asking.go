@@ -74,7 +74,10 @@ func (p *pool) ownDemand(live []*sub, demand []allocator.Rate) allocator.Rate {
 			replaced = min(replaced+demand[i], p.asked.smooth)
 		}
 	}
-	return max(p.local.used-replaced, 0)
+	if replaced == 0 {
+		return p.local.used
+	}
+	return max(p.local.smooth-replaced, 0)
 }
 
 // fitAskers reduces the shares of the proxies that ask to their demand, and then adds room to grow. They get

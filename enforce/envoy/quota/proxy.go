@@ -71,11 +71,11 @@ func (p *planner) receivePoll(now int64, q *pollRequest) (subs []*sub, ok bool) 
 		st = &stream{subs: map[string]*sub{}}
 		p.proxies[q.Holder] = st
 	}
-	if st.asks != q.asks { // its steady quotas have the wrong size
+	wholeBursts := !q.asks && p.wholeBursts.Claim(p.t.horizon(now, proxyTTL))
+	if st.asks != q.asks || st.wholeBursts != wholeBursts { // its steady quotas have the wrong size
 		p.endSession(now, st)
-		st.asks = q.asks
+		st.asks, st.wholeBursts = q.asks, wholeBursts
 	}
-	st.wholeBursts = !st.asks && p.wholeBursts.Claim(p.t.horizon(now, proxyTTL))
 	p.continueSession(now, st, q)
 	st.polledAt, st.full = now, ""
 	for i := range q.Buckets {

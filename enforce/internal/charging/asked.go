@@ -17,6 +17,7 @@ import (
 func (b *Biller) PayWhileCold(ctx context.Context, bill *Bill, w *FetchWait, pay func() (admitted bool)) (admitted, undecided bool) {
 	bill.NoRepeat()
 	bill.SetWaits(true)
+	bill.QueuesFor(ctx, w.Queue, 0)
 	if pay() {
 		return true, false
 	}

@@ -37,6 +37,9 @@ func (p *plan) HAProxySettings() (lines []string) {
 		if b.usage {
 			fields += fmt.Sprintf(", table = %q", b.Table())
 		}
+		if b.refuses() { // an older node would assign it a quota
+			fields += ", needs_node = true"
+		}
 		lists[i/perVariable] += "{ " + fields + " }, "
 	}
 	parts := ""

@@ -12,7 +12,8 @@ import (
 
 // exemptID is the value of the HAProxy variable txn.subak, which normally holds a bucket ID, for
 // requests that are exempt from all limits. Like requests with the value 0 (no bucket), they always
-// pass the quota check. Unlike those, they are exempt from key limits too.
+// pass the quota check. Unlike those, they are exempt from key limits too. It must equal EXEMPT in
+// lua/haproxy.lua.
 const exemptID = 1
 
 // proxyPlan returns the conditions under which the proxy must query the node, because a key limit
@@ -103,7 +104,7 @@ func (f *frontend) delegateToNode() {
 	if !f.Asks() {
 		return
 	}
-	f.comment("The node decides the requests that a key limit may match. Without it, the strict ones are refused.")
+	f.comment("The node decides the requests that a key limit or one of its own rules may match. Without it, the strict ones are refused.")
 	if f.chargesByMethod() {
 		f.set("ask", "str(lenient)", " "+overriddenACL)
 	}

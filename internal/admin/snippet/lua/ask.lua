@@ -17,7 +17,7 @@
 
 local ASK_TIMEOUT = 1.5 -- seconds; the node responds sooner, because each question states this
 local HOLD = 5 -- seconds after the latest quota in which requests wait for a node that restarts
-local OPEN_MAX = 256 -- requests of one bucket for each worker; with two connections each, they fit nginx's usual 768
+local OPEN_MAX = 256 -- requests of one bucket for each worker; each takes two of its connections
 local TURN_MAX = 0.1 -- seconds for which a further request waits for its turn
 local PAUSE = 0.02 -- seconds between the attempts of a request that is held, or waits for its turn
 local SOCKETS_MAX = 64 -- idle connections to the node for each worker
@@ -57,7 +57,7 @@ local function ask_on(socket, keys, request, holds)
 	for name, values in pairs(request.headers) do
 		for _, value in ipairs(values) do lines[#lines + 1] = name .. ": " .. value end
 	end
-	local path = ("/v1/quota/ask?timeout=%.0fms"):format(ASK_TIMEOUT * 1000)
+	local path = ("/v1/quota/ask?timeout=%.0fms"):format(request.at_once and 1 or ASK_TIMEOUT * 1000)
 	if holds then path = path .. "&holds" end
 	-- With the scheme, the node offers the cookie that the visitor gets if the backend sends Subak-Clear.
 	if keys and keys.clearance then path = path .. "&scheme=" .. request.scheme end
@@ -78,7 +78,7 @@ local function ask_once(request, holds, own)
 		ask_problem = nil
 		return decision
 	end
-	if not ask_problem then own.log("subak: the node decides no requests, so key limits do not apply, and strict ones refuse: " .. tostring(decision)) end
+	if not ask_problem then own.log("subak: the node decides no requests, so they wait, and then follow the fallback: " .. tostring(decision)) end
 	ask_problem, silent_till = decision, own.clock() + AGAIN
 end
 
@@ -145,8 +145,9 @@ local open_without_bucket = new_open()
 
 -- ask_about_keys returns the decision on a request that only the node can decide, or nothing for a refusal by
 -- its bucket, which may be nil. A distant owner of a key keeps many questions open, so their bound only
--- limits how many are held.
-local function ask_about_keys(bucket, strict, own)
+-- limits how many are held. A request that the proxy's own rules exempt, such as a health check, needs no node.
+local function ask_about_keys(bucket, strict, exempt, own)
+	if exempt then return key_decision(false, false, own) or PASS end
 	local counter = enter(bucket and bucket.open_keys or open_without_bucket, own)
 	local decision = key_decision(strict, counter ~= nil, own)
 	leave(counter)
@@ -183,19 +184,26 @@ local function await_turn(bucket, own)
 	return counter
 end
 
+-- ask_in_turn lets a request wait only if the bound allows. A node that is known to respond still decides the
+-- others, but at once. So clients that open or abandon many requests get nobody refused while there are tokens.
+local function ask_in_turn(bucket, own)
+	local counter = await_turn(bucket, own)
+	if not counter and own.clock() > own.polled_at() + TIMEOUT then return nil end
+	local request = own.describe()
+	request.at_once = not counter
+	local decision = ask_node(request, counter and not bucket.shadow, own)
+	leave(counter)
+	return decision
+end
+
 -- ask_for_token returns the decision on a request that has found no token, or nothing for a refusal by its bucket.
 local function ask_for_token(bucket, now, own)
 	if now < bucket.quiet_till then return nil end
 	local alone = now < bucket.flooded_till
 	if alone then set_quiet(bucket, bucket.flooded_till, own) end
-	local counter = await_turn(bucket, own)
-	if not counter then -- a client must not get the fallback by opening many requests
-		return (ask_problem or bucket.shadow) and without_node(bucket, own)
-	end
-	local decision = ask_node(own.describe(), not bucket.shadow, own)
-	leave(counter)
+	local decision = ask_in_turn(bucket, own)
 	if not decision then return without_node(bucket, own) end
-	own.count_asked(bucket)
+	if not bucket.needs_node then own.count_asked(bucket) end
 	if not note_flood(bucket, decision, own) and alone then set_quiet(bucket, 0, own) end
 	return decision.status == 200 and PASS or decision -- an admission looks like one from the quota
 end

@@ -22,6 +22,7 @@ local keys = assert(load("return " .. (os.getenv "SUBAK_KEYS" or "nil")))()
 local TICKETS, REFUSALS, SUSPENDED = "/dev/./null", "/dev/././null", "/dev/./././null"
 local QUIET = "/dev/././././null"
 local SPACING = 10000000000 -- between the ticket numbers of two buckets
+local EXEMPT = 1 -- in place of a bucket's number
 local WRAP = 1 << 32 -- HAProxy's counters wrap around at this value
 local STARTED = "9999999999" -- in TICKETS once requests no longer wait for a first quota
 local TICK = 0.01 -- also the resolution of the clock
@@ -87,7 +88,7 @@ local function set_wait(bucket, id, seconds)
 	core.set_map(REFUSALS, tostring(id), ("%d:%s/%s"):format(seconds, bucket.budget, bucket.class))
 end
 
--- set_shadow sets the marker that makes the rules admit tenants over their limits (shadow mode).
+-- set_shadow also sets the marker that makes the rules of earlier releases admit tenants over their limits.
 local function set_shadow(bucket, shadow)
 	if shadow == bucket.shadow then return end
 	bucket.shadow = shadow
@@ -161,7 +162,7 @@ local function refill(bucket)
 	local offered = max(0, floor(state.tokens))
 	local expired = state.at >= state.till
 	bucket.fallback_tokens = expired and offered or 0
-	if settings.asking and (expired or bucket.shadow) then offered = 0 end
+	if settings.asking and (expired or bucket.shadow or bucket.needs_node) then offered = 0 end
 	if requests > 0 then bucket.used_at = now end
 	bucket.offered, bucket.idle = offered, requests == 0 and (offered == bucket.offered or now > bucket.used_at + UNUSED)
 	offer(bucket, drawn + 1 - bucket.behind, bucket.behind + bucket.offered)
@@ -448,8 +449,6 @@ common.__index = common
 
 function common.polled_at() return polled_at end
 
-function common.count_asked(bucket) bucket.asked = bucket.asked + 1 end
-
 function common.fallback(bucket)
 	resume(bucket)
 	if bucket.fallback_tokens < 1 then return false end
@@ -473,6 +472,9 @@ local function own_of(txn)
 	local own = setmetatable({}, common)
 	function own.describe() return describe(txn) end
 	function own.with_socket(use) return with_socket(txn.sf:thread(), use) end
+	function own.count_asked(bucket) -- a process that is being replaced cannot use a quota
+		if txn.sf:stopping() ~= "1" then bucket.asked = bucket.asked + 1 end
+	end
 	function own.on_quiet(bucket)
 		local left = floor(max(bucket.quiet_till - clock(), 0) * 1000)
 		bucket.was_flooded = true
@@ -502,7 +504,7 @@ end
 core.register_action("subak_decide", { "http-req" }, function(txn)
 	local bucket, ask, decision = bucket_of(txn), txn:get_var "txn.subak_ask", PASS
 	if ask then
-		decision = ask_about_keys(bucket, ask == "strict", own_of(txn))
+		decision = ask_about_keys(bucket, ask == "strict", txn:get_var "txn.subak" == EXEMPT, own_of(txn))
 	elseif bucket then
 		bucket.without_ticket = bucket.without_ticket + 1
 		resume(bucket)

@@ -55,7 +55,7 @@ local function refill(bucket, change)
 	clear(bucket)
 	if change then change(state) end
 	bucket.shadow = state.rate == UNLIMITED
-	bucket.has_quota = state.at < state.till and not bucket.shadow
+	bucket.has_quota = state.at < state.till and not (bucket.shadow or bucket.needs_node)
 	state.offered, bucket.wait = floor(state.tokens), retry_after(state, bucket)
 	bucket.due = state.at + (state.rate > 0 and min(max(state.burst / state.rate / 50, GAP_MIN), GAP_MAX) or GAP_MIN)
 	state.due = max(state.due, bucket.due) -- no worker takes a token later without a refill
@@ -283,7 +283,7 @@ local function note_alone()
 	local now = ngx.now()
 	if now < alone_due then return end
 	alone_due = now + 1
-	shared:safe_set("alone", true)
+	shared:safe_set("alone", clock())
 end
 
 -- check is decide without the 400 for malformed paths and hosts. Server blocks from earlier releases call it directly.
@@ -341,23 +341,28 @@ local function reject(status, page)
 	return respond(status, TEXTS[status])
 end
 
-local has_limited = false
+local started_at -- of this worker; nil once forget_alone is done
+
+-- forget_alone removes the key "alone" if it dates from before the latest reload. The old workers may set it in the
+-- first second, and the new ones need another to set it again.
+local function forget_alone()
+	if clock() < started_at + 3 then return end
+	if (shared:get "alone" or 0) < started_at + 1 then shared:delete "alone" end
+	started_at = nil
+end
 
 -- limit decides a request in server_rewrite_by_lua_block. With the argument "error_page", refusals go to the
 -- site's error pages, unless the node has a page for them.
 function M.limit(page)
 	if is_internal() then return end -- a redirect or subrequest of a request that was decided
-	if not has_limited then
-		has_limited = true
-		shared:delete "alone"
-	end
+	if started_at then forget_alone() end
 	if malformed(var.request_uri or "") or malformed_host() then return reject(400, page) end
 	local number, source = classify(var, M)
 	local bucket, decision = settings.buckets[number], nil
 	local asks, strict, despite_exemption
 	if settings.keys then asks, strict, despite_exemption = settings.asks(var, M) end
 	if asks and (despite_exemption or source ~= "exempt") then
-		decision = ask_about_keys(bucket, strict, own)
+		decision = ask_about_keys(bucket, strict, source == "exempt", own)
 		if decision == PASS and number == "deny" then return reject(403, page) end
 	elseif bucket then
 		local now = clock()
@@ -511,10 +516,10 @@ end
 function M.start(given)
 	settings, classify = given, given.classify
 	names_max = max(100, 2000 / ngx.worker.count())
-	own.keys = settings.keys
+	own.keys, started_at = settings.keys, clock()
 	shared:safe_add("holder", random_name())
 	shared:safe_add("polled", clock())
-	if not settings.asking then shared:safe_set("alone", true) end
+	if not settings.asking then shared:safe_set("alone", clock()) end
 	for _, bucket in ipairs(settings.buckets) do
 		clear(bucket)
 		local key = key_of(bucket)
@@ -523,6 +528,7 @@ function M.start(given)
 		bucket.steady, by_key[key] = key .. " idle", bucket
 		bucket.asked = key .. " ask"
 		prepare_limits(bucket)
+		bucket.needs_node = bucket.limit ~= nil or next(bucket.named) ~= nil
 		prepare_questions(bucket)
 		shared:safe_add(bucket.asked, 0)
 		shared:safe_add(bucket.left, 0)

@@ -1,0 +1,71 @@
+package quota
+
+import (
+	"testing"
+
+	"github.com/subak-io/subak/internal/sharedbucket"
+)
+
+// asker polls a planner whose class has 1,000/s and a burst of one second.
+type asker struct {
+	*fleet
+	asks bool
+	got  int64
+}
+
+// poll reports one interval's requests, and returns the new quota.
+func (a *asker) poll(asked uint64) bucketQuota {
+	for end := a.now + int64(pollInterval); a.now < end; {
+		a.step()
+	}
+	a.limiter.Report(0, int64(asked), 0) // the node has counted them itself
+	subs, _ := a.planner.receivePoll(a.now, &pollRequest{Holder: "a", Got: a.got, asks: a.asks, Buckets: []bucketUse{{Budget: "origin", Class: "high", Cost: 1, Asked: asked}}})
+	a.turn()
+	response := a.planner.respondToPoll(a.now, subs)
+	a.got = response.Number
+	return response.Buckets[0]
+}
+
+func TestOnlySustainedTrafficOfAProxyThatAsksGetsAQuota(t *testing.T) {
+	for name, c := range map[string]struct {
+		polls       []uint64
+		least, most float64
+	}{
+		"idle":               {[]uint64{0}, 0, 0},
+		"a page each second": {[]uint64{30, 0, 0, 0}, 0, 0},
+		"steady":             {[]uint64{20, 30}, 120, 240},
+		"a flood":            {[]uint64{1000}, 900, 1000},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := &asker{fleet: newMixed(t, 1, 0).fleet, asks: true}
+			for i := range 60 {
+				q := a.poll(c.polls[i%len(c.polls)])
+				if i >= 40 && (q.Rate < c.least || q.Rate > c.most) {
+					t.Fatalf("poll %d: %.0f/s, want %.0f to %.0f", i, q.Rate, c.least, c.most)
+				}
+				if q.Burst > max(q.Rate/4, 1) {
+					t.Fatalf("poll %d: a bucket of %.0f for %.0f/s", i, q.Burst, q.Rate)
+				}
+			}
+		})
+	}
+}
+
+func TestAProxyThatCannotAskGetsAWholeBurstOnlyOnceItsNodeAllowsThat(t *testing.T) {
+	a := &asker{fleet: newMixed(t, 1, 0).fleet}
+	claims := &sharedbucket.WholeBursts{}
+	a.planner.wholeBursts = claims
+	a.poll(0)
+	if q := a.poll(0); q.Rate == 0 || q.Burst != q.Rate/4 {
+		t.Errorf("before: a bucket of %.0f for %.0f/s", q.Burst, q.Rate)
+	}
+	claims.Update(a.now, true)
+	if q := a.poll(0); q.Burst != q.Rate {
+		t.Errorf("after: a bucket of %.0f for %.0f/s", q.Burst, q.Rate)
+	}
+	a.asks = true
+	a.poll(0)
+	if !claims.Update(a.now+sec, true) || claims.Update(a.now+3*sec, true) {
+		t.Error("the claim does not end with the last quota that had a whole burst")
+	}
+}
