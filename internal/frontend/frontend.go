@@ -207,6 +207,7 @@ func (m *Manager) apply(cfg *config.Config) error {
 		m.retire(gone)
 	}
 	m.renewQuotaHandlers()
+	m.setCold(m.deps.waitQueue.Cold())
 	m.ruleProblems = lostTargets(cfg, classesInForce(m.deps.Budgets()))
 	if m.start != nil {
 		startPlanners(m.start, m.allPlanners())
@@ -221,7 +222,7 @@ func (m *Manager) Serve(start func(func(context.Context) error)) {
 	defer m.mu.Unlock()
 	m.start = start
 	if m.warmUpMin > 0 || !m.isWarm() {
-		m.deps.waitQueue.SetCold(true)
+		m.setCold(true)
 		start(m.warmUp)
 	}
 	for _, d := range m.listeners {

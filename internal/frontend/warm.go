@@ -14,8 +14,8 @@ import (
 // balancer without health checks sends it requests as soon as the port is open, and clients would
 // get 429 far below the limit. A reverse proxy listener therefore briefly lets such requests wait
 // for tokens. The listener cannot just delay accepting them, because a node borrows capacity only
-// for demand that it has seen. nginx and HAProxy with quotas hold their requests too. Other frontends
-// respond immediately, since their callers have short timeouts and a fallback.
+// for demand that it has seen. nginx and HAProxy with quotas hold their requests too. At other frontends,
+// a request waits as long as it would for tokens from peers.
 const (
 	warmMax  = 1500 * time.Millisecond
 	warmPoll = 10 * time.Millisecond
@@ -25,13 +25,27 @@ const (
 // share of a budget, the period ends after warmMax. If its first share arrives after a time t, the
 // period lasts for another t.
 func (m *Manager) warmUp(ctx context.Context) error {
-	defer m.deps.waitQueue.SetCold(false)
+	defer m.endWarmUp()
 	earliestEnd := time.Now().Add(m.warmUpMin)
 	if waited, ok := await(ctx, m.isWarm); ok {
 		pause(ctx, waited) // buckets start empty, and need time to collect tokens for the queued requests
 	}
 	pause(ctx, time.Until(earliestEnd))
 	return nil
+}
+
+// setCold applies to the current limiters. The caller holds the manager's lock.
+func (m *Manager) setCold(cold bool) {
+	m.deps.waitQueue.SetCold(cold)
+	for _, b := range m.deps.Budgets() {
+		b.Limiter.Savings().SetCold(cold)
+	}
+}
+
+func (m *Manager) endWarmUp() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.setCold(false)
 }
 
 // quotaWarmUp returns the shortest warm-up of a node whose listeners assign quotas. Until its earlier quotas

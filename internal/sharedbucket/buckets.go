@@ -56,6 +56,8 @@ type Buckets interface {
 	ShortestWait(class int) time.Duration
 	// AllowWaiting sets how many units of a class may wait for fetched tokens.
 	AllowWaiting(class int, limit WaitLimit)
+	// SetCold lets every request wait, at a node that has just started and cannot estimate its supply yet.
+	SetCold(cold bool)
 	// SetShortage passes the set of classes whose demand in the cluster exceeds what they get.
 	SetShortage(now int64, classes uint64)
 	// Watch makes the limiter raise s after every change to its counters or queues, and when a proxy

@@ -11,18 +11,22 @@ type asker struct {
 	*fleet
 	asks bool
 	got  int64
+	rate float64
 }
 
 // poll reports one interval's requests, and returns the new quota.
-func (a *asker) poll(asked uint64) bucketQuota {
+func (a *asker) poll(requests uint64) bucketQuota {
 	for end := a.now + int64(pollInterval); a.now < end; {
 		a.step()
 	}
+	admitted := min(requests, uint64(a.rate/4))
+	asked := min(requests, 250) - admitted // the node admits the rest of the class's rate, and then marks a flood
+	counts := use{Admitted: admitted, Refused: requests - admitted - asked}
 	a.limiter.Report(0, int64(asked), 0) // the node has counted them itself
-	subs, _ := a.planner.receivePoll(a.now, &pollRequest{Holder: "a", Got: a.got, asks: a.asks, Buckets: []bucketUse{{Budget: "origin", Class: "high", Cost: 1, Asked: asked}}})
+	subs, _ := a.planner.receivePoll(a.now, &pollRequest{Holder: "a", Got: a.got, asks: a.asks, Buckets: []bucketUse{{Budget: "origin", Class: "high", Cost: 1, Asked: asked, use: counts}}})
 	a.turn()
 	response := a.planner.respondToPoll(a.now, subs)
-	a.got = response.Number
+	a.got, a.rate = response.Number, response.Buckets[0].Rate
 	return response.Buckets[0]
 }
 

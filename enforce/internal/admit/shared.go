@@ -101,3 +101,6 @@ type attempt struct {
 func (a *attempt) Try(now int64) (admitted, done bool) {
 	return a.wait.Decide(now, a.tickets[:], func() time.Duration { return a.most })
 }
+
+// SetCold implements sharedbucket.Buckets.
+func (s *SharedBuckets) SetCold(cold bool) { s.buckets.SetCold(cold) }

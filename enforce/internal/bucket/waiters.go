@@ -15,6 +15,7 @@ type Waiters struct {
 	offered             atomic.Int64 // the part of waiting that has been counted as demand already
 	all, behind, earned atomic.Int64 // the fields of sharedbucket.WaitLimit
 	shortest            atomic.Int64 // see ShortestWait
+	cold                atomic.Bool  // see SetCold
 	wakeup              atomic.Pointer[sharedbucket.Wakeup]
 	signal              atomic.Pointer[sharedbucket.Signal] // see Group.Watch
 }
@@ -33,16 +34,26 @@ func (w *Waiters) Allow(limit sharedbucket.WaitLimit) {
 	}
 }
 
+// SetCold implements SetCold of sharedbucket.Buckets.
+func (g *Group) SetCold(cold bool) {
+	for _, w := range g.waiters {
+		w.cold.Store(cold && !g.HoldsPeriod())
+	}
+}
+
 // Open reports whether any request may wait. orBehind includes the tenants that have received far
 // less than their fair share.
 func (w *Waiters) Open(orBehind bool) bool {
-	return w.all.Load() > 0 || orBehind && w.behind.Load() > 0
+	return w.all.Load() > 0 || w.cold.Load() || (orBehind && w.behind.Load() > 0)
 }
 
 // Admits reports whether a further request of that cost may wait, if it can wait for the time most.
 func (w *Waiters) Admits(cost int64, behind bool, most time.Duration) bool {
 	if most <= 0 {
 		return false
+	}
+	if w.cold.Load() {
+		return true
 	}
 	limit := w.all.Load()
 	if behind {
