@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/shadowlog"
 	"github.com/subak-io/subak/internal/accesslog"
 )
 
@@ -37,7 +38,7 @@ func (s *Service) logAccess(ctx context.Context, c *call) {
 		e.Traceparent = parents[0]
 	}
 	e.Time = time.Now()
-	c.prediction.Log(s.deps.Access, &e)
+	shadowlog.Write(s.deps.Access, &e, c.prediction)
 }
 
 // explain fills in the log entry from the descriptor that determined the response. In shadow mode,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/enforce/internal/shadowlog"
 	"github.com/subak-io/subak/internal/accesslog"
 )
 
@@ -80,7 +81,7 @@ func (g *Gate) logAccess(w *recorder, r *http.Request, c *call) {
 	}
 	e.Took, e.Waited = time.Since(w.began), c.wait.took
 	e.Time = w.began.Add(e.Took)
-	c.bill.Prediction.Log(g.deps.Access, &e)
+	shadowlog.Write(g.deps.Access, &e, c.bill.Prediction)
 }
 
 // explain fills in the log entry's budget, class, tenant and cost, and the decision with its cause.

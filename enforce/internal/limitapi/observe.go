@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/shadowlog"
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/base/promseries"
 )
@@ -97,7 +98,7 @@ func (q *request) log(r *http.Request, rt *route, status int, began time.Time) {
 	e.Traceparent = r.Header.Get("Traceparent")
 	e.Time = time.Now()
 	e.Took, e.Waited = e.Time.Sub(began), q.waited
-	q.bill.Prediction.Log(q.deps.Access, &e)
+	shadowlog.Write(q.deps.Access, &e, q.bill.Prediction)
 }
 
 // explain fills in the limits and the decision of a request that was served.

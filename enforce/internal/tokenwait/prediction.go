@@ -2,13 +2,11 @@ package tokenwait
 
 import (
 	"context"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/queue"
 )
 
@@ -96,15 +94,19 @@ func (p *Prediction) Then(f func()) {
 }
 
 // Refused reports whether enforcement would have refused the request. The outcome must be known.
-func (p *Prediction) Refused() bool { return p.refusing() >= 0 }
+func (p *Prediction) Refused() bool {
+	t, _ := p.Refusal()
+	return t != nil
+}
 
-func (p *Prediction) refusing() int {
+// Refusal returns a ticket for which Refused is true, or nil.
+func (p *Prediction) Refusal() (*admit.Ticket, Source) {
 	for i := range p.Tickets {
-		if p.Tickets[i].Refuses() {
-			return i
+		if t := &p.Tickets[i]; t.Refuses() {
+			return t, p.sources[i]
 		}
 	}
-	return -1
+	return nil, Source{}
 }
 
 // Correct charges the costs that the request's tickets have now, if and when the copies are admitted.
@@ -114,27 +116,4 @@ func (p *Prediction) Correct(request []admit.Ticket, now func() int64) {
 		costs[i] = request[s.Index].Request.Cost
 	}
 	p.Then(func() { admit.AdjustAll(now(), p.Tickets, costs) })
-}
-
-// Log writes the request's line once the outcome is known, or now if p is nil. It does not retain entry.
-func (p *Prediction) Log(log *accesslog.Log, entry *accesslog.Entry) {
-	if p == nil {
-		log.Write(entry)
-		return
-	}
-	e := *entry
-	for _, text := range []*string{&e.Domain, &e.Tenant, &e.Key, &e.KeyPlan} { // Envoy's service reuses their memory
-		*text = strings.Clone(*text)
-	}
-	p.Then(func() {
-		if i := p.refusing(); i >= 0 && e.Decision == accesslog.Admitted {
-			t := &p.Tickets[i]
-			e.Decision, e.Cause = accesslog.Shadowed, t.Cause().String()
-			e.Budget, e.Class = p.sources[i].Budget, p.sources[i].Class
-			e.Tenant, e.Cost = t.Request.Name, t.Request.Cost
-		}
-		if log.Records(e.Decision, e.Waited) {
-			log.Write(&e)
-		}
-	})
 }
