@@ -12,7 +12,8 @@ import (
 // requests that wait at the node. So such a proxy gets:
 //
 //   - the rate that it has needed in every recent poll, which leaves pages and batches to the node;
-//   - room to grow, while its traffic goes on and the node's own bucket needs no refill;
+//   - room to grow, while the node's own bucket needs no refill. Bursts get it only if it covers them
+//     entirely, because their other requests would wait at the node for the rate that the proxy holds;
 //   - nothing for a class whose requests the node must see.
 
 // trafficPolls is the number of polls in which a rate must have been needed. They last about as long as a
@@ -44,12 +45,10 @@ func (t *traffic) record(now, units int64) {
 func (t *traffic) sustained() allocator.Rate { return slices.Min(t.rates[:]) }
 
 // ceiling returns the highest rate that the proxy could be expected to use before its next poll.
-func (t *traffic) ceiling() allocator.Rate {
-	if min(t.rates[0], t.rates[1]) == 0 {
-		return 0
-	}
-	return 2 * slices.Max(t.rates[:])
-}
+func (t *traffic) ceiling() allocator.Rate { return 2 * slices.Max(t.rates[:]) }
+
+// continues reports whether the latest requests are more than a single burst.
+func (t *traffic) continues() bool { return min(t.rates[0], t.rates[1]) > 0 }
 
 // asks reports whether the subscription belongs to a proxy that asks.
 func (s *sub) asks() bool { return s.poll != nil && s.stream.asks }
@@ -103,6 +102,8 @@ func (p *pool) fitAskers(now int64, live []*sub, demand, share []allocator.Rate,
 	gains := make([]allocator.Rate, len(live))
 	fillMaxMin(gains, wanted, max(spare, 0)/2)
 	for i, gain := range gains {
-		share[i] += gain
+		if gain == wanted[i] || live[i].poll.traffic.continues() {
+			share[i] += gain
+		}
 	}
 }

@@ -30,15 +30,16 @@ func (a *asker) poll(requests uint64) bucketQuota {
 	return response.Buckets[0]
 }
 
-func TestOnlySustainedTrafficOfAProxyThatAsksGetsAQuota(t *testing.T) {
+func TestAProxyThatAsksGetsAQuotaOnlyForTrafficThatItCanServe(t *testing.T) {
 	for name, c := range map[string]struct {
 		polls       []uint64
 		least, most float64
 	}{
-		"idle":               {[]uint64{0}, 0, 0},
-		"a page each second": {[]uint64{30, 0, 0, 0}, 0, 0},
-		"steady":             {[]uint64{20, 30}, 120, 240},
-		"a flood":            {[]uint64{1000}, 900, 1000},
+		"idle":         {[]uint64{0}, 0, 0},
+		"small bursts": {[]uint64{30, 0, 0, 0}, 120, 240},
+		"large bursts": {[]uint64{100, 0, 0, 0}, 0, 0},
+		"steady":       {[]uint64{20, 30}, 120, 240},
+		"a flood":      {[]uint64{1000}, 900, 1000},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := &asker{fleet: newMixed(t, 1, 0).fleet, asks: true}

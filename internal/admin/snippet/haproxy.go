@@ -131,7 +131,7 @@ func (f *frontend) decide() {
 		nodeOnly = " { var(txn.subak_ask) -m found }"
 		// The upper bound ends the refusals if the clock is set back.
 		notQuiet = " !{ var(txn.subak),map_str(" + quiet + ",0),sub(txn.subak_lacks) -m int 1:1000 }"
-		lookup   = "%[var(txn.subak),map_str(" + refusals + ",1:subak),field("
+		lookup   = "%[var(txn.subak),map_str(" + refusals + ",1),field("
 	)
 	sc := fmt.Sprint("sc", f.counters.bucket)
 	orNodeOnly := ""
@@ -147,7 +147,7 @@ func (f *frontend) decide() {
 	if f.OnUnknown == config.Deny {
 		f.do("deny", " { var(txn.subak) -m int lt 0 }")
 	}
-	f.refuse(f.refusalHeaders(), lookup+"1,:)]", lookup+"2,:)]", lacks)
+	f.refuse(f.refusalHeaders(), lookup+"1,:)]", lookup+"3,:)]", lacks)
 }
 
 // trackActions names the track-sc actions that the user's own rules must not use. HAProxy honours
@@ -229,8 +229,8 @@ func (f *frontend) condition(r route) (text string) {
 	return text
 }
 
-func (f *frontend) refuse(headers [][2]string, wait, policy, condition string) {
-	marks := strings.NewReplacer("%", "%%", waitMark, wait, classMark, policy, originMark, "%[req.fhdr(origin)]")
+func (f *frontend) refuse(headers [][2]string, wait, rateLimit, condition string) {
+	marks := strings.NewReplacer("%", "%%", rateLimitMark, rateLimit, waitMark, wait, originMark, "%[req.fhdr(origin)]")
 	action := "return status 429"
 	for _, h := range headers {
 		if h[1] != "" {

@@ -197,6 +197,8 @@ const (
 	waitMark   = "\x01"
 	classMark  = "\x02"
 	originMark = "\x03"
+
+	rateLimitMark = `"` + classMark + `";r=0;t=` + waitMark
 )
 
 // refusalHeaders lists the names and values of a refusal's headers.
@@ -204,7 +206,7 @@ func (p *plan) refusalHeaders() [][2]string {
 	list := [][2]string{{"Retry-After", waitMark}, {"Cache-Control", "no-store"}}
 	switch p.Headers {
 	case "ietf":
-		list = append(list, [2]string{"RateLimit", `"` + classMark + `";r=0;t=` + waitMark})
+		list = append(list, [2]string{"RateLimit", rateLimitMark})
 	case "draft03":
 		list = append(list, [2]string{"RateLimit-Remaining", "0"}, [2]string{"RateLimit-Reset", waitMark})
 	case "x":

@@ -84,8 +84,10 @@ local function offer(bucket, first, count)
 	bucket.ranges = ranges
 end
 
+-- set_wait stores the fields of a refusal. The third is the whole RateLimit header, which saves a lookup.
 local function set_wait(bucket, id, seconds)
-	core.set_map(REFUSALS, tostring(id), ("%d:%s/%s"):format(seconds, bucket.budget, bucket.class))
+	local class = bucket.budget .. "/" .. bucket.class
+	core.set_map(REFUSALS, tostring(id), ('%d:%s:"%s";r=0;t=%d'):format(seconds, class, class, seconds))
 end
 
 -- set_shadow also sets the marker that makes the rules of earlier releases admit tenants over their limits.
@@ -508,7 +510,7 @@ core.register_action("subak_decide", { "http-req" }, function(txn)
 	elseif bucket then
 		bucket.without_ticket = bucket.without_ticket + 1
 		resume(bucket)
-		decision = ask_for_token(bucket, clock(), own_of(txn))
+		decision = ask_for_token(bucket, clock() + TICK, own_of(txn)) -- or the coarse clock would prolong the quiet time
 	end
 	if not decision then
 		bucket.refused_in_lua = bucket.refused_in_lua + 1

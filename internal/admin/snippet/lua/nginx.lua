@@ -315,14 +315,19 @@ local function malformed(target)
 	return odd and settings.malformed and find(target, settings.malformed, "jo")
 end
 
+local valid_sent, valid_for -- the latest Host header that was valid, and its host
+
 -- malformed_host also refuses a Host header that differs from the host of an absolute target. The
 -- rules match the target's host, but the origin may get the header.
 local function malformed_host()
 	local sent = settings.valid_host and var.http_host
 	if not sent then return false end
-	if not find(sent, settings.valid_host, "jo") then return true end
 	local host = var.host
-	return sent ~= host and sent:lower():gsub(":%d*$", ""):gsub("%.$", "") ~= host
+	if sent == valid_sent and host == valid_for then return false end
+	if not find(sent, settings.valid_host, "jo") then return true end
+	if sent ~= host and sent:lower():gsub(":%d*$", ""):gsub("%.$", "") ~= host then return true end
+	valid_sent, valid_for = sent, host
+	return false
 end
 
 -- decide returns the status of a refusal, or nothing. content_type is the media type of the
