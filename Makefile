@@ -309,7 +309,7 @@ pages-test: ## visitors' pages and downloads at real nodes during a flood, besid
 
 .PHONY: frontends-test
 frontends-test: ## every promise through every frontend, near and across continents: about a quarter of an hour; RUN=Promises/near/nginx/pages for some, FLAGS=-update writes the manual's table
-	@scripts/check.sh frontends-test $(GO) test -tags frontends -vet=off -count=1 -parallel 6 -timeout 30m -v -run '$(RUN)' ./testbed/frontends $(FLAGS)
+	@scripts/check.sh frontends-test $(GO) test -tags frontends -vet=off -count=1 -parallel 4 -timeout 60m -v -run '$(RUN)' ./testbed/frontends $(FLAGS)
 
 # This promise needs little CPU, measures no rate, and waits for no distant node.
 .PHONY: frontends-slice

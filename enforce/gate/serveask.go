@@ -144,7 +144,7 @@ func (c *call) markFlood(h http.Header) {
 	if !c.deadline.stated || c.keyRefused {
 		return
 	}
-	if mark := c.bill.FloodMark(); mark != "" {
+	if mark := c.bill.FloodMark(c.wait.took == 0); mark != "" {
 		h[floodedField] = []string{mark}
 	}
 }

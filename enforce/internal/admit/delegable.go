@@ -33,11 +33,15 @@ const floodedMax = 50 * time.Millisecond
 // FloodedFor returns how long a proxy may refuse the other requests of a refused ticket's class without
 // asking. It returns 0 if another request could fare better, because it may wait or has another tenant. The
 // time is so short that the bucket does not overflow meanwhile.
-func (t *Ticket) FloodedFor() time.Duration {
+//
+// onArrival means that the ticket did not wait. Unless it is an early retry, the queue is then full.
+func (t *Ticket) FloodedFor(onArrival bool) time.Duration {
 	l, class := t.Limiter, t.Request.Class
 	lacksTokens := t.why.Shortage() || t.why == cause.NoShare
-	mayWait := t.LacksTokens() || t.why == cause.Repeat
-	if !lacksTokens || l.Tenants(class) != nil || (mayWait && l.MayFetch(class)) {
+	waitingHelps := t.LacksTokens() || t.why == cause.Repeat
+	queueIsFull := onArrival && !t.mark.Repeat()
+	othersMayWait := waitingHelps && l.MayFetch(class) && !queueIsFull
+	if !lacksTokens || l.Tenants(class) != nil || othersMayWait {
 		return 0
 	}
 	return min(l.buckets.Burst()/4, floodedMax)

@@ -42,11 +42,11 @@ func (b *Biller) PayWhileCold(ctx context.Context, bill *Bill, w *FetchWait, pay
 
 // FloodMark returns the text that lets a proxy repeat the bill's refusal for other requests, or "" if it may
 // not. The text has the seconds for which it may, and the budget, class and cost of those requests.
-func (bill *Bill) FloodMark() string {
+func (bill *Bill) FloodMark(onArrival bool) string {
 	if len(bill.charges) != 1 {
 		return ""
 	}
-	lasts, charge := bill.tickets()[0].FloodedFor(), &bill.charges[0]
+	lasts, charge := bill.tickets()[0].FloodedFor(onArrival), &bill.charges[0]
 	if lasts == 0 {
 		return ""
 	}

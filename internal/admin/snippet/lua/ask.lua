@@ -186,8 +186,7 @@ end
 
 -- ask_in_turn lets a request wait only if the bound allows. A node that is known to respond still decides the
 -- others, but at once. So clients that open or abandon many requests get nobody refused while there are tokens.
-local function ask_in_turn(bucket, own)
-	local counter = await_turn(bucket, own)
+local function ask_in_turn(bucket, counter, own)
 	if not counter and own.clock() > own.polled_at() + TIMEOUT then return nil end
 	local request = own.describe()
 	request.at_once = not counter
@@ -201,7 +200,9 @@ local function ask_for_token(bucket, now, own)
 	if now < bucket.quiet_till then return nil end
 	local alone = now < bucket.flooded_till
 	if alone then set_quiet(bucket, bucket.flooded_till, own) end
-	local decision = ask_in_turn(bucket, own)
+	local counter = await_turn(bucket, own)
+	if not (counter or alone) and own.clock() < bucket.flooded_till then return nil end
+	local decision = ask_in_turn(bucket, counter, own)
 	if not decision then return without_node(bucket, own) end
 	if not bucket.needs_node then own.count_asked(bucket) end
 	if not note_flood(bucket, decision, own) and alone then set_quiet(bucket, 0, own) end
