@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 )
 
 // Build compiles the Go package pkg, as seen from dir, to path. It always builds static
@@ -41,11 +42,17 @@ func ModuleRoot() (string, error) {
 // test process that re-executes itself does not build it again.
 const binaryVariable = "TESTBED_SUBAK_BINARY"
 
+const (
+	subakPackage = "github.com/subak-io/subak/cmd/subak"
+	// sourcesSuffix is appended to the binary's path for the file that lists its sources.
+	sourcesSuffix = ".sources"
+)
+
 // BuildSubak is for TestMain. It builds subak in a temporary directory, or ends the process
 // if it cannot. The function that it returns removes the binary and exits.
 func BuildSubak() (exit func(code int)) {
 	exit = func(code int) {
-		_ = errors.Join(os.Remove(Subak()), os.Remove(filepath.Dir(Subak())))
+		_ = errors.Join(os.Remove(Subak()), os.Remove(Subak()+sourcesSuffix), os.Remove(filepath.Dir(Subak())))
 		os.Exit(code)
 	}
 	if Subak() != "" {
@@ -58,7 +65,10 @@ func BuildSubak() (exit func(code int)) {
 		// it only once.
 		copyOut := `sh -c 'cp "$0" "$` + binaryVariable + `"'`
 		if err = os.Setenv(binaryVariable, path); err == nil {
-			err = compile(context.Background(), "", path, "run", "-trimpath", "-exec", copyOut, "github.com/subak-io/subak/cmd/subak")
+			err = compile(context.Background(), "", path, "run", "-trimpath", "-exec", copyOut, subakPackage)
+		}
+		if err == nil {
+			err = listSources(path + sourcesSuffix)
 		}
 	}
 	if err != nil {
@@ -68,5 +78,28 @@ func BuildSubak() (exit func(code int)) {
 	return exit
 }
 
+// listSources writes the paths of the binary's directories, embedded files and go.mod, one in each line.
+func listSources(to string) error {
+	const format = `{{if and .Module .Module.Main}}{{println .Dir}}` +
+		`{{range .EmbedFiles}}{{$.Dir}}/{{println .}}{{end}}{{if not .DepOnly}}{{.Module.GoMod}}{{end}}{{end}}`
+	paths, err := exec.Command("go", "list", "-deps", "-f", format, subakPackage).Output()
+	if err != nil {
+		return fmt.Errorf("list the sources of subak: %w", err)
+	}
+	return os.WriteFile(to, paths, 0o600)
+}
+
 // Subak returns the path of the binary that [BuildSubak] made.
-func Subak() string { return os.Getenv(binaryVariable) }
+//
+// It also opens the binary's sources. Go's test cache notices the files that a test opens, but not those
+// of TestMain or of a child process, and would otherwise keep a result after the binary has changed.
+func Subak() string {
+	path := os.Getenv(binaryVariable)
+	sources, _ := os.ReadFile(path + sourcesSuffix)
+	for source := range strings.Lines(string(sources)) {
+		if f, err := os.Open(strings.TrimSuffix(source, "\n")); err == nil {
+			_ = f.Close()
+		}
+	}
+	return path
+}
