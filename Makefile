@@ -37,6 +37,7 @@ setup: ## install the programs that tests need (as root on Debian; elsewhere it 
 	@scripts/setup.sh
 
 build: ## build the static binary bin/subak
+	@[[ -e $(BIN) ]] || echo "build: compiling, which can take a few minutes the first time"
 	@$(GO) build -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/subak
 	@echo "build: ok, $$(du -h $(BIN) | cut -f1) $(BIN)"
 
@@ -134,8 +135,8 @@ recorded-prices: ## price the responses in DIR from the table PRICES, and compar
 bench-gateway: ## compare a gateway's latency and CPU with the program LITELLM, or with the OLDER build of subak; two minutes
 	@scripts/bench-gateway.sh $(if $(OLDER),"$(OLDER)" -older,"$(LITELLM)")
 
-quota-floods: setup ## nginx and HAProxy under ten times their limit: two minutes, on a quiet machine
-	@scripts/check.sh quota-floods $(GO) test -tags floods -count 1 -v -run Flood ./testbed/proxies
+quota-floods: setup ## nginx and HAProxy under ten times their limit, and tenants at five nodes: three minutes, on a quiet machine
+	@scripts/check.sh quota-floods $(GO) test -tags floods -count 1 -v -p 1 -run '^TestFlood|TenantsOverFiveProcesses' ./testbed/proxies ./cmd/internal/cli
 
 bench-peers-smoke: ## the benchmark's own tests, and each of its measurements once
 	@scripts/bench-peers.sh test
@@ -408,11 +409,12 @@ ci: ## the checks for every change, in at most 30 minutes on two cores; prints t
 # Each step of CI_STEPS is here too, or is a part of a step that is. The fuzzer reports a long delay
 # as a hang, so it starts when the foreground steps mostly wait for real processes.
 CI_FULL_STEPS = setup build bin/sim lint beside:sim-smoke,sim-mixed-smoke,sim-nodes-smoke,sim-hour beside:evaluation-check,mutants,golden,sim-keys-smoke,sim-takeover-smoke \
-    test test-race test-long in-pairs chart-test recovery-test beside:fuzz-smoke upgrade-test scale-smoke sdk-test clients-test clients-burst pages-test frontends-test edge-test overload-test demo demo-short demo-changes testbed-ci docker
+    test test-race test-long in-pairs chart-test recovery-test beside:fuzz-smoke upgrade-test scale-smoke sdk-test clients-test clients-burst pages-test frontends-test edge-test overload-test demo demo-short demo-changes testbed-ci docker \
+    incidents-test adapt-test joint-test quota-floods scorecard explore
 
 .PHONY: ci-full
-ci-full: ## the checks for a release: those of make ci, the race detector, all releases, longer campaigns, packages and containers
-	@STEPS_NAME=$@ MAKE='$(MAKE)' scripts/steps.sh $(CI_FULL_STEPS)
+ci-full: ## the checks for a release: those of make ci, the race detector, all releases, longer campaigns, packages and containers; resumes on the same commit
+	@STEPS_NAME=$@ STEPS_PASSED=bin/ci-full MAKE='$(MAKE)' scripts/steps.sh $(CI_FULL_STEPS)
 
 # Each of these keeps about one core busy, and none depends on timing.
 .PHONY: in-pairs

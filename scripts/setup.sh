@@ -40,10 +40,10 @@ needs() {
 		etcd|etcd|conda-forge|etcd=3.4.16|make chart-test|kube
 		node|npm|conda-forge|nodejs=22|make sdk-test|sdks
 		client-tools|bin/client-tools/bin/mypy|conda-forge, apart|nodejs=20 python=3.11 pip flit-core=4.0.2 h11=0.16 limits=5.8.0 flask=3.1 flask-limiter=3.13 redis-py=7.4 mypy=2.3.0 ruff=0.16.9|make clients-test and make package|clients
-		engine|dockerd|Debian|docker.io|make docker-smoke|docker
-		compose|docker-compose|Debian|docker-compose|make docker-smoke|docker
-		nft|nft|Debian|nftables|make docker-smoke|docker
-		prometheus|promtool|Debian|prometheus|checking the alerts in make docker-smoke and make incidents-test|docker
+		engine|dockerd|Debian|docker.io|make docker|docker
+		compose|docker-compose|Debian|docker-compose|make docker|docker
+		nft|nft|Debian|nftables|make docker|docker
+		prometheus|promtool|Debian|prometheus|checking the alerts in make docker and make incidents-test|docker
 		mmdebstrap|mmdebstrap|Debian|mmdebstrap|make package-test|package
 		nspawn|systemd-nspawn|Debian|systemd-container|make package-test|package
 	LIST

@@ -4,11 +4,20 @@
 #
 # The argument beside:A,B starts a background lane that makes A and then B, which must not depend on timing. A lane gets
 # only the CPU that the other steps leave idle, and its output comes last.
+#
+# With STEPS_PASSED=DIR, it continues after a failure, and records in DIR what has passed. A later run on the same commit,
+# without uncommitted changes, leaves those targets out.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 name=${STEPS_NAME:-ci}
 make=("${MAKE:-make}" --no-print-directory)
-took=() lanes=() work=$(mktemp -d)
+lanes=() work=$(mktemp -d) failed=0
+table=${STEPS_TABLE:-$work/table} # a lane adds its rows to the table of the whole run
+passed=
+if [[ -n ${STEPS_PASSED:-} && -z $(git status --porcelain) ]]; then
+    passed=$STEPS_PASSED/$(git rev-parse HEAD)${CI:+-ci} # in CI a skipped test fails
+    mkdir -p "$passed"
+fi
 trap 'for lane in "${lanes[@]}"; do kill -- "-$lane" 2>/dev/null; done; rm -rf "$work"' EXIT
 
 start_lane() {
@@ -16,7 +25,7 @@ start_lane() {
     if chrt --idle 0 true 2>/dev/null; then idle=(chrt --idle 0); fi
     set -m # a process group of its own, so that a failure elsewhere can end it
     # One thread for each lane, because the steps seldom leave more than a core idle.
-    STEPS_NAME=beside GOMAXPROCS=1 GOGC=400 "${idle[@]}" scripts/steps.sh "$@" >"$work/$n" 2>&1 </dev/null &
+    STEPS_NAME=beside STEPS_TABLE=$table GOMAXPROCS=1 GOGC=400 "${idle[@]}" scripts/steps.sh "$@" >"$work/$n" 2>&1 </dev/null &
     lanes[n]=$!
     set +m
 }
@@ -31,18 +40,37 @@ await_lanes() {
     return $rc
 }
 
+# conclude prints the table with the failures last, and exits.
+conclude() {
+    if [[ -n ${STEPS_TABLE:-} ]]; then exit $failed; fi
+    LC_ALL=C sort -k1,1r -k2,2rn "$table"
+    if [[ $failed -eq 0 ]]; then
+        echo "$name: ok, $(wc -l <"$table") steps, $SECONDS s"
+    else
+        echo "$name: FAILED at $(awk '$1 == "FAILED" {print $NF}' "$table" | paste -sd ' ' -), after $SECONDS s"
+    fi
+    exit $failed
+}
+
 # step NAME COMMAND...
 step() {
-    local start=$SECONDS rc user system TIMEFORMAT='%0U %0S'
-    (time "${@:2}" 2>&3 3>&-) 3>&2 2>"$work/cpu" # in a subshell, or the CPU time of a lane that ends meanwhile would count
-    rc=$?
-    read -r user system <"$work/cpu"
-    took+=("$(printf '%5d s, %4d s of CPU  %s' $((SECONDS - start)) $((user + system)) "$1")")
-    if [[ $rc -ne 0 ]]; then
-        printf '%s\n' "${took[@]}" "$name: FAILED at $1, after $SECONDS s"
-        exit 1
+    local start=$SECONDS verdict=ok row user system TIMEFORMAT='%0U %0S' record=$passed/${1//\//-}
+    if [[ -n $passed && -s $record ]]; then
+        echo "$(cat "$record") (in an earlier run)" >>"$table"
+        return
     fi
+    # In a subshell, or the CPU time of a lane that ends meanwhile would count.
+    (time "${@:2}" 2>&3 3>&-) 3>&2 2>"$work/cpu" || verdict=FAILED
+    read -r user system <"$work/cpu"
+    row=$(printf '%-6s %5d s, %4d s of CPU  %s' $verdict $((SECONDS - start)) $((user + system)) "$1")
+    echo "$row" >>"$table"
     echo "$name: $1 took $((SECONDS - start)) s"
+    if [[ $verdict == FAILED ]]; then
+        failed=1
+        if [[ -z ${STEPS_PASSED:-} ]]; then conclude; fi
+    elif [[ -n $passed ]]; then
+        echo "$row" >"$record"
+    fi
 }
 
 for target in "$@"; do
@@ -54,10 +82,6 @@ for target in "$@"; do
     fi
 done
 waited=$SECONDS
-if ! await_lanes; then
-    printf '%s\n' "${took[@]}" "$name: FAILED beside the steps, after $SECONDS s"
-    exit 1
-fi
+await_lanes || failed=1
 if [[ $SECONDS -gt $waited ]]; then echo "$name: waited $((SECONDS - waited)) s for what ran beside"; fi
-printf '%s\n' "${took[@]}" | sort -rn
-echo "$name: ok, ${#took[@]} steps, $SECONDS s"
+conclude
