@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/origin"
@@ -109,24 +108,16 @@ func (c *cluster) proxies() []string {
 	return all
 }
 
-func noDigit(r rune) rune {
-	if '0' <= r && r <= '9' {
-		return -1
-	}
-	return r
-}
-
 func (c *cluster) awaitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyWait)
 	defer cancel()
-	initialNodes, lastPrinted := c.plan.initialNodes(), ""
+	initialNodes := c.plan.initialNodes()
+	if !c.ui.Live() {
+		c.ui.Say("waiting until the nodes are ready")
+	}
 	err := c.nodes.AwaitReady(ctx, nil, func(waiting []string) {
-		text := fmt.Sprintf("%d of %d nodes ready; waiting for %s", initialNodes-len(waiting), initialNodes, strings.Join(waiting, ", "))
 		if c.ui.Live() {
-			c.ui.Draw([]string{text})
-		} else if withoutDigits := strings.Map(noDigit, text); withoutDigits != lastPrinted { // skip updates in which only numbers change
-			c.ui.Say("%s", text)
-			lastPrinted = withoutDigits
+			c.ui.Draw([]string{fmt.Sprintf("%d of %d nodes ready", initialNodes-len(waiting), initialNodes)})
 		}
 	})
 	if err != nil {
