@@ -309,7 +309,7 @@ pages-test: ## visitors' pages and downloads at real nodes during a flood, besid
 	@scripts/check.sh pages-test $(GO) test -tags pages -count=1 -timeout 20m -v -run '$(RUN)' ./testbed/pages -pages '$(abspath $(PAGES))' -mixed '$(abspath $(MIXED))'
 
 .PHONY: frontends-test
-frontends-test: ## every promise through every frontend, near and across continents: about a quarter of an hour; RUN=Promises/near/nginx/pages for some, FLAGS=-update writes the manual's table
+frontends-test: ## every promise through every frontend, near and across continents: about 25 minutes; RUN=Promises/near/nginx/pages for some, FLAGS=-update writes the manual's table
 	@scripts/check.sh frontends-test $(GO) test -tags frontends -vet=off -count=1 -parallel 4 -timeout 60m -v -run '$(RUN)' ./testbed/frontends $(FLAGS)
 
 # This promise needs little CPU, measures no rate, and waits for no distant node.
