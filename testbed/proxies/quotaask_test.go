@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 )
@@ -75,6 +76,33 @@ func TestARequestWaitsWhileItsNodeRestarts(t *testing.T) {
 			t.Errorf("%d requests were refused", seen.Refused())
 		}
 	})
+}
+
+// HAProxy's Lua sockets are fragile, and differently so in each release.
+func TestAProxySurvivesWavesOfSimultaneousQuestions(t *testing.T) {
+	t.Parallel()
+	for _, current := range []bool{false, true} {
+		t.Run(withRelease("release", current), func(t *testing.T) {
+			eachQuotaProxy(t, func(t *testing.T, name string) {
+				r := quotaStage(t, "[{name: b, limit: 100000/s, classes: [{name: c, reserve: 100%, tenants: {each: 100000/s}}]}]", "    budget: b\n    tenant: {client: true}\n")
+				r.current, r.waits = current, true
+				d := r.startQuotaProxy(name, 2)
+				d.await("/plain", http.StatusOK)
+				var seen admissions
+				before := r.questions()
+				for range 5 {
+					var wave sync.WaitGroup
+					for range 100 {
+						wave.Go(func() { seen.Get(d.client, d.url("/plain"), nil) })
+					}
+					wave.Wait()
+				}
+				if asked := r.questions() - before; seen.Admitted() != 500 || asked != 500 {
+					t.Errorf("of 500 requests, %d were admitted, and the node decided %.0f", seen.Admitted(), asked)
+				}
+			})
+		})
+	}
 }
 
 // An operator may generate the snippet again, and edit the server blocks one by one.

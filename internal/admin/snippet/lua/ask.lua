@@ -7,7 +7,6 @@
 --
 --   clock, sleep, log
 --   keys                 the snippet's settings for key limits, or nil
---   open_max             how many requests of one bucket may wait for the node in this process
 --   describe()           returns the current request
 --   with_socket(use)     calls a function with a socket to the node
 --   polled_at()          returns the time of the latest successful quota request
@@ -17,10 +16,9 @@
 
 local ASK_TIMEOUT = 1.5 -- seconds; the node responds sooner, because each question states this
 local HOLD = 5 -- seconds after the latest quota in which requests wait for a node that restarts
-local OPEN_MAX = 256 -- requests of one bucket for each worker; each takes two of its connections
-local TURN_MAX = 0.1 -- seconds for which a further request waits for its turn
-local PAUSE = 0.02 -- seconds between the attempts of a request that is held, or waits for its turn
-local SOCKETS_MAX = 64 -- idle connections to the node for each worker
+local OPEN_MAX = 256 -- requests of one bucket in one process that may wait at the node, or for it
+local AT_ONCE_MAX = 32 -- further open questions, which the node must decide at once
+local PAUSE, PAUSE_MAX = 0.02, 0.2 -- seconds between the attempts of a request that is held, or waits for its turn
 local KEPT_BYTES_MAX = 4194304 -- size limit of the cache of refusals in each process
 local NOT_FOR_CLIENTS = {
 	["x-subak-keep"] = true, ["x-subak-flooded"] = true, ["x-subak-page"] = true, ["x-subak-set-cookie"] = true,
@@ -92,7 +90,7 @@ local function ask_node(request, holds, own)
 		if decision then return decision end
 		local timed_out = own.clock() > began + ASK_TIMEOUT - 2 * PAUSE
 		if timed_out or began >= hold_till then return nil end
-		own.sleep(PAUSE)
+		own.sleep(max(silent_till - own.clock(), PAUSE))
 	end
 end
 
@@ -100,7 +98,7 @@ end
 -- period in which they began, and a count is dropped when all of its requests must have ended.
 local OPEN_PERIOD = HOLD + 2 * ASK_TIMEOUT
 
-local function new_open() return { period = 0, newer = { n = 0 }, older = { n = 0 } } end
+local function new_open(most) return { most = most, period = 0, newer = { n = 0 }, older = { n = 0 } } end
 
 -- enter counts an open request and returns its counter, unless there are too many.
 local function enter(open, own)
@@ -110,7 +108,7 @@ local function enter(open, own)
 		open.period, open.newer = period, { n = 0 }
 	end
 	local counter = open.newer
-	if counter.n + open.older.n >= own.open_max then return nil end
+	if counter.n + open.older.n >= open.most then return nil end
 	counter.n = counter.n + 1
 	return counter
 end
@@ -120,7 +118,7 @@ local function leave(counter)
 end
 
 local function prepare_questions(bucket)
-	bucket.open, bucket.open_keys = new_open(), new_open()
+	bucket.open, bucket.open_keys, bucket.open_at_once = new_open(OPEN_MAX), new_open(OPEN_MAX), new_open(AT_ONCE_MAX)
 	bucket.quiet_till, bucket.flooded_till = 0, 0
 end
 
@@ -141,7 +139,7 @@ local function key_decision(strict, holds, own)
 	return decision
 end
 
-local open_without_bucket = new_open()
+local open_without_bucket = new_open(OPEN_MAX)
 
 -- ask_about_keys returns the decision on a request that only the node can decide, or nothing for a refusal by
 -- its bucket, which may be nil. A distant owner of a key keeps many questions open, so their bound only
@@ -174,25 +172,20 @@ local function note_flood(bucket, decision, own)
 	return true
 end
 
+-- await_turn returns the counter of a question, and whether the node must decide it at once. Such questions
+-- end so soon that clients cannot block a class with requests that wait, or that they abandon. It returns
+-- nothing if no turn comes in a second, or if the node fails or marks a flood meanwhile.
 local function await_turn(bucket, own)
-	local deadline = own.clock() + TURN_MAX
-	local counter = enter(bucket.open, own)
-	while not (counter or ask_problem or bucket.shadow) and own.clock() < deadline do
-		own.sleep(PAUSE)
-		counter = enter(bucket.open, own)
+	local began, pause = own.clock(), PAUSE
+	while true do
+		local counter = enter(bucket.open, own)
+		if counter or ask_problem or bucket.shadow then return counter, false end
+		counter = pause == PAUSE_MAX and enter(bucket.open_at_once, own)
+		if counter then return counter, true end
+		if own.clock() > began + TIMEOUT or bucket.flooded_till > began then return nil end
+		own.sleep(pause)
+		pause = min(4 * pause, PAUSE_MAX)
 	end
-	return counter
-end
-
--- ask_in_turn lets a request wait only if the bound allows. A node that is known to respond still decides the
--- others, but at once. So clients that open or abandon many requests get nobody refused while there are tokens.
-local function ask_in_turn(bucket, counter, own)
-	if not counter and own.clock() > own.polled_at() + TIMEOUT then return nil end
-	local request = own.describe()
-	request.at_once = not counter
-	local decision = ask_node(request, counter and not bucket.shadow, own)
-	leave(counter)
-	return decision
 end
 
 -- ask_for_token returns the decision on a request that has found no token, or nothing for a refusal by its bucket.
@@ -200,9 +193,14 @@ local function ask_for_token(bucket, now, own)
 	if now < bucket.quiet_till then return nil end
 	local alone = now < bucket.flooded_till
 	if alone then set_quiet(bucket, bucket.flooded_till, own) end
-	local counter = await_turn(bucket, own)
-	if not (counter or alone) and own.clock() < bucket.flooded_till then return nil end
-	local decision = ask_in_turn(bucket, counter, own)
+	local counter, at_once = await_turn(bucket, own)
+	if not counter then -- a client must not get the fallback by opening many requests
+		return (ask_problem or bucket.shadow) and without_node(bucket, own)
+	end
+	local request = own.describe()
+	request.at_once = at_once
+	local decision = ask_node(request, not (at_once or bucket.shadow), own)
+	leave(counter)
 	if not decision then return without_node(bucket, own) end
 	if not bucket.needs_node then own.count_asked(bucket) end
 	if not note_flood(bucket, decision, own) and alone then set_quiet(bucket, 0, own) end

@@ -34,6 +34,7 @@ local BATCH = 60
 local SESSION_BATCH, ADDED_MAX = 56, 24
 local IDLE_REFILLS = 100 -- idle buckets that are refilled in one tick; further ones take turns
 local UNUSED = 1 -- seconds without a request after which a bucket takes turns even while it fills
+local IDLE_MAX = 1.2 -- seconds for which a socket for questions is reused; its timeout also runs while it is idle
 local RELOAD_MAX = 30 -- seconds in which the tables of the old process may arrive
 local WAIT_MAX, WAITING_MAX = 1, 1000 -- seconds and requests, during a reload
 
@@ -232,11 +233,22 @@ local function enforce_nothing(till)
 	enforce(quotas)
 end
 
-local socket
+local socket -- for polls
+local idle_sockets = {} -- for questions; by thread, because only the thread that opened one may use it
 local got = {} -- by batch: the number of the latest response that is in force
 local session -- that of the next poll, or nil for a full poll
 local polled_at = clock()
 local can_suspend -- false with a snippet that lacks the map SUSPENDED
+
+local restarts_timer
+
+-- prepare_socket precedes each use of a socket. Before 2.8, HAProxy overlooks a response that arrives just as
+-- the socket's timer fires, until it fires again, so the timer is restarted. Later versions can crash on that.
+local function prepare_socket(link, timeout, is_new)
+	if restarts_timer == nil then restarts_timer = core.get_info().Version:find "^2%.[67]%D" ~= nil end
+	if is_new or restarts_timer then link:settimeout(timeout) end
+	if is_new then must(link:connect(settings.host .. ":" .. settings.port)) end
+end
 
 -- ask_for completes a question with one batch of buckets, and sends it.
 local function ask_for(question, buckets, first, size)
@@ -244,11 +256,9 @@ local function ask_for(question, buckets, first, size)
 	for i = first, min(first + size - 1, #buckets) do
 		table.insert(question.buckets, report_of(buckets[i], question.sent, question.last))
 	end
-	if not socket then
-		socket = core.tcp()
-		socket:settimeout(TIMEOUT)
-		must(socket:connect(settings.host .. ":" .. settings.port))
-	end
+	local is_new = not socket
+	socket = socket or core.tcp()
+	prepare_socket(socket, TIMEOUT, is_new)
 	return exchange(socket, question, keys)
 end
 
@@ -311,7 +321,11 @@ local function keep_asking()
 			pcall(socket.close, socket)
 			socket, session = nil, nil
 		end
-		if last then return end
+		if last then -- only the collector can close the sockets of other threads
+			idle_sockets = {}
+			collectgarbage()
+			return
+		end
 		report(ok, answer)
 		if not got[1] then enforce_nothing(0) end
 		sleep(ok and answer.again or AGAIN)
@@ -421,24 +435,43 @@ core.register_action("subak_wait", { "http-req" }, function(txn)
 	bucket.unclaimed, waiting = bucket.unclaimed - 1, waiting - 1
 end)
 
-local idle = {} -- sockets by thread, because only the thread that opened one may use it
+-- take_idle returns the newest socket of a list, unless it may have timed out. It would then still send a
+-- question, which the node would charge, but would not receive the decision. The collector closes the
+-- sockets that are dropped.
+local function take_idle(list, now)
+	local entry = table.remove(list)
+	while entry and now > entry.since + IDLE_MAX do entry = table.remove(list) end
+	return entry and entry.link
+end
+
+local keep_from = 0
+
+-- HAProxy collects all garbage after each request that has opened a socket and not closed it. With many
+-- requests at once, that would take all of its time, so it keeps only ten new sockets a second.
+local function may_keep_new()
+	local now = clock()
+	if now < keep_from then return false end
+	keep_from = now + 0.1
+	return true
+end
 
 -- with_socket takes an idle socket if there is one. If the node has closed that socket, the
 -- call fails immediately and is retried on another.
 local function with_socket(thread, use)
-	idle[thread] = idle[thread] or {}
-	local list, began = idle[thread], clock()
+	local list, began = idle_sockets[thread] or {}, clock()
+	idle_sockets[thread] = list
 	while true do
-		local reused = table.remove(list)
+		local reused = take_idle(list, began)
 		local link = reused or core.tcp()
 		local ok, result = pcall(function()
-			if not reused then
-				link:settimeout(ASK_TIMEOUT)
-				must(link:connect(settings.host .. ":" .. settings.port))
-			end
+			prepare_socket(link, ASK_TIMEOUT, not reused)
 			return use(link)
 		end)
-		if ok and #list < SOCKETS_MAX then list[#list + 1] = link else pcall(link.close, link) end
+		if ok and (reused or may_keep_new()) then
+			table.insert(list, { link = link, since = clock() })
+		elseif not reused then
+			pcall(link.close, link)
+		end
 		if ok then return result end
 		if not reused or clock() > began + TIMEOUT / 2 then error(result, 0) end
 	end
@@ -470,7 +503,6 @@ end
 
 -- own_of returns the argument `own` for the questions about a request.
 local function own_of(txn)
-	common.open_max = common.open_max or OPEN_MAX * core.get_info().Nbthread
 	local own = setmetatable({}, common)
 	function own.describe() return describe(txn) end
 	function own.with_socket(use) return with_socket(txn.sf:thread(), use) end

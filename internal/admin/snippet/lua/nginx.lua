@@ -15,7 +15,7 @@ ffi.cdef 'int subak_clock_gettime(int clock, long *time) asm("clock_gettime");'
 
 local GAP_MIN, GAP_MAX = 0.001, 0.02 -- between a worker's refills of a busy bucket
 local LOCK_TTL = 3 -- frees the lock of a worker that has crashed
-local IDLE_MS = 30000 -- for a connection to the node
+local IDLE_MS, SOCKETS_MAX = 30000, 64 -- for the idle connections of a worker to the node
 local CLOCK_BOOTTIME = 7
 
 -- This struct survives a reload in shared memory. If its fields change, rename its key too.
@@ -178,7 +178,7 @@ end
 
 local M = {}
 
-local own = { clock = clock, sleep = ngx.sleep, open_max = OPEN_MAX }
+local own = { clock = clock, sleep = ngx.sleep }
 
 function own.log(text) ngx.log(ngx.ERR, text) end
 

@@ -1,7 +1,7 @@
 -- Appended to common.lua and ask.lua by the tests in testbed/proxies. The node is a function, and time is virtual.
 
 local now, polled_at, questions, node = 100, 100, {}, nil
-local own = { open_max = 2 }
+local own = {}
 function own.clock() return now end
 function own.sleep(seconds) now = now + seconds end
 function own.polled_at() return polled_at end
@@ -45,7 +45,7 @@ local bucket = scene(function() return now > polled_at + 4 and admits() or error
 assert(ask_for_token(bucket, now, own) == PASS, "a request is held during a restart")
 
 bucket = scene(function() error "refused" end, "pass")
-assert(ask_for_token(bucket, now, own) == PASS and math.abs(now - polled_at - HOLD) < 0.1, "the fallback follows the hold")
+assert(ask_for_token(bucket, now, own) == PASS and math.abs(now - polled_at - HOLD) <= 2 * AGAIN, "the fallback follows the hold")
 local before = now
 assert(ask_for_token(bucket, now, own) == PASS and now == before, "a dead node delays no later request")
 
@@ -53,7 +53,7 @@ bucket = scene(function() now = now + ASK_TIMEOUT; error "timeout" end)
 assert(not ask_for_token(bucket, now, own) and #questions == 1, "a question that timed out is not repeated")
 
 bucket = scene(admits)
-assert(enter(bucket.open, own) and enter(bucket.open, own)) -- their clients leave
+for _ = 1, OPEN_MAX do assert(enter(bucket.open, own)) end -- their clients leave
 assert(ask_for_token(bucket, now, own) == PASS and questions[1] == "timeout=1ms", "beyond the bound, the node decides at once")
 now = now + 2 * OPEN_PERIOD
 assert(ask_for_token(bucket, now, own) == PASS and questions[2] == "timeout=1500ms", "abandoned requests stop counting")
