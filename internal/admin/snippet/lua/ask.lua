@@ -172,6 +172,9 @@ local function note_flood(bucket, decision, own)
 	return true
 end
 
+-- node_fails reports whether a question has failed, and no quota request has succeeded since.
+local function node_fails(own) return ask_problem ~= nil and own.polled_at() < silent_till end
+
 -- await_turn returns the counter of a question, and whether the node must decide it at once. Such questions
 -- end so soon that clients cannot block a class with requests that wait, or that they abandon. It returns
 -- nothing if no turn comes in a second, or if the node fails or marks a flood meanwhile.
@@ -179,7 +182,7 @@ local function await_turn(bucket, own)
 	local began, pause = own.clock(), PAUSE
 	while true do
 		local counter = enter(bucket.open, own)
-		if counter or ask_problem or bucket.shadow then return counter, false end
+		if counter or node_fails(own) or bucket.shadow then return counter, false end
 		counter = pause == PAUSE_MAX and enter(bucket.open_at_once, own)
 		if counter then return counter, true end
 		if own.clock() > began + TIMEOUT or bucket.flooded_till > began then return nil end
@@ -195,7 +198,7 @@ local function ask_for_token(bucket, now, own)
 	if alone then set_quiet(bucket, bucket.flooded_till, own) end
 	local counter, at_once = await_turn(bucket, own)
 	if not counter then -- a client must not get the fallback by opening many requests
-		return (ask_problem or bucket.shadow) and without_node(bucket, own)
+		return (node_fails(own) or bucket.shadow) and without_node(bucket, own)
 	end
 	local request = own.describe()
 	request.at_once = at_once
