@@ -56,7 +56,7 @@ func TestAProxyThatAsksGetsAQuotaOnlyForTrafficThatItCanServe(t *testing.T) {
 	}
 }
 
-func TestAProxyThatCannotAskGetsAWholeBurstOnlyOnceItsNodeAllowsThat(t *testing.T) {
+func TestRuleQuotaDepth_AProxyGetsAWholeBurstOnlyOnceItsNodeAllowsThat(t *testing.T) {
 	a := &asker{fleet: newMixed(t, 1, 0).fleet}
 	claims := &sharedbucket.WholeBursts{}
 	a.planner.wholeBursts = claims

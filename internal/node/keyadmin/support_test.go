@@ -74,6 +74,6 @@ func TestTrafficIsSummedOverTheNodesThatAnswer(t *testing.T) {
 		entryOf(b.limits, "api").Counts[keylimit.Blocked].Add(5)
 		time.Sleep(trafficStep)
 		got := a.Traffic(c.t.Context())
-		c.want([]any{got.Nodes, got.Missing, got.Limits[0].Total, got.Limits[0].Recent[:3]}, "[2 [c] {7 5} [{0 5} {7 0} {0 0}]]")
+		c.want([]any{got.Nodes, got.Missing, got.Limits[0].Total, got.Limits[0].Recent[:3]}, "[2 [c] {7 5 0} [{0 5 0} {7 0 0} {0 0 0}]]")
 	})
 }

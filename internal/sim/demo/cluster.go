@@ -113,7 +113,7 @@ func (c *cluster) awaitReady(ctx context.Context) error {
 	defer cancel()
 	initialNodes := c.plan.initialNodes()
 	if !c.ui.Live() {
-		c.ui.Say("waiting until the nodes are ready")
+		c.ui.Say("0 of %d nodes ready", initialNodes)
 	}
 	err := c.nodes.AwaitReady(ctx, nil, func(waiting []string) {
 		if c.ui.Live() {
