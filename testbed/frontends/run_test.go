@@ -84,6 +84,9 @@ func (r *run) send(t *testing.T) {
 	rig.Sleep(t.Context(), quiet)
 	length := r.requests[len(r.requests)-1].due + time.Second
 	rate := int(float64(len(r.requests)) / length.Seconds())
+	if r.cluster.policy.each > 0 { // a request also goes to the owner of its key
+		rate *= 2
+	}
 	release := r.cluster.computer.reserve(rate * cmp.Or(r.cluster.frontend.cost, 1))
 	defer release()
 
