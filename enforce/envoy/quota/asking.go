@@ -11,7 +11,8 @@ import (
 // questions. Too small a quota refuses nothing, whereas rate that a proxy does not use is lost to the
 // requests that wait at the node. So such a proxy gets:
 //
-//   - the rate that it has needed in every recent poll, which leaves pages and batches to the node;
+//   - the rate that it has needed in every recent poll, which leaves pages and batches to the node,
+//     or its latest rate during a flood;
 //   - room to grow, while the node's own bucket needs no refill. Bursts get it only if it covers them
 //     entirely, because their other requests would wait at the node for the rate that the proxy holds;
 //   - nothing for a class whose requests the node must see.
@@ -22,16 +23,18 @@ const trafficPolls = 8
 
 // traffic holds the rates of a bucket's requests in the latest intervals between polls.
 type traffic struct {
-	rates [trafficPolls]allocator.Rate // the newest first
-	units int64                        // reported since at
-	at    int64
+	rates   [trafficPolls]allocator.Rate // the newest first
+	units   int64                        // reported since at
+	at      int64
+	refused bool // the proxy has refused requests by itself before its latest poll
 }
 
-func (t *traffic) record(now, units int64) {
+func (t *traffic) record(now int64, b *bucketUse) {
 	if t.at == 0 {
 		t.at = now - int64(pollInterval)
 	}
-	t.units = min(t.units+units, countMax)
+	t.refused = b.Refused > 0
+	t.units = min(t.units+units(b.Admitted, 1)+units(b.Refused, 1)+units(b.Asked, 1), countMax)
 	gap := now - t.at
 	if gap < steadyCheckGap { // the intervals of fast polls are too short for a rate
 		return
@@ -58,10 +61,14 @@ func (s *sub) decidesAlone() bool { return s.poll != nil && !s.stream.asks }
 
 // askingDemand returns the demand of a proxy that asks.
 func (p *pool) askingDemand(now int64, s *sub) allocator.Rate {
-	if admit.Of(p.limiter).NeedsNode(now, p.class) {
+	l, t := admit.Of(p.limiter), &s.poll.traffic
+	switch {
+	case l.NeedsNode(now, p.class):
 		return 0
+	case t.refused && !l.MayFetch(p.class): // a flood, and no request waits at the node for this rate
+		return t.rates[0]
 	}
-	return s.poll.traffic.sustained()
+	return t.sustained()
 }
 
 // ownDemand returns the demand at the node's other frontends. It leaves out the questions that a quota is

@@ -95,7 +95,7 @@ func (p *planner) receivePoll(now int64, q *pollRequest) (subs []*sub, ok bool) 
 			p.capProxyReport(now, s, q, b)
 			s.poll.polledAt = now
 			s.meter.poll(now, units(b.Admitted, 1), units(b.Refused, 1), s.cost)
-			s.poll.traffic.record(now, units(b.Admitted, 1)+units(b.Refused, 1)+units(b.Asked, 1))
+			s.poll.traffic.record(now, b)
 			s.pool.askedUnits += units(b.Asked, 1)
 			s.confirm(now, cmp.Or(b.Got, q.Got))
 		}
