@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/internal/base/tier"
 )
 
 func TestFairCollectCountsEveryKindOfDecision(t *testing.T) {
@@ -98,7 +99,7 @@ func TestFairMillionTenantsFitIn32MB(t *testing.T) {
 	g := hundred(t, enforce.FairConfig{})
 	g.between("MB", float64(after.TotalAlloc-before.TotalAlloc)/1e6, 0, 32)
 	tenants := 1_000_000
-	if testing.Short() {
+	if !tier.Full() {
 		tenants /= 20
 	}
 	for range tenants {

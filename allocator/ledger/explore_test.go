@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/tier"
 )
 
 // explorer visits every state that a small world can reach in a given number of
@@ -266,7 +268,7 @@ func explore(t *testing.T, w *smallWorld, depth int, x *explorer) {
 func TestExploreSmallWorlds(t *testing.T) {
 	for _, w := range smallWorlds() {
 		x := &explorer{workers: 1, maxStates: 1 << 30, sample: 200}
-		shallow := underRace || testing.Short()
+		shallow := underRace || !tier.Full()
 		if shallow {
 			x.workers, w.slice = 2, w.slice-2
 		}

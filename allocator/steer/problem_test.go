@@ -8,6 +8,8 @@ import (
 	"gonum.org/v1/gonum/floats"
 	"gonum.org/v1/gonum/floats/scalar"
 	"pgregory.net/rapid"
+
+	"github.com/subak-io/subak/internal/base/tier"
 )
 
 func generate(seed uint64, sources, backends int, load float64, links bool) *Problem {
@@ -43,7 +45,7 @@ func generate(seed uint64, sources, backends int, load float64, links bool) *Pro
 // backends, at utilizations from 0.1 to 0.9.
 func eachProblem(t *testing.T, count int, links bool, law func(p *Problem)) {
 	t.Helper()
-	if testing.Short() {
+	if !tier.Full() {
 		count /= 5
 	}
 	for seed := range count {

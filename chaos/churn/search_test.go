@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sim"
@@ -23,7 +24,7 @@ var (
 // unless a membership roster has lost its majority. If all members restarted during a configuration
 // change, recovery requires an operator.
 func TestSearch(t *testing.T) {
-	if testing.Short() {
+	if !tier.Full() {
 		*seeds = 2
 	}
 	var healed, epochs, removed, alive int

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/replication"
 	"github.com/subak-io/subak/internal/sim/topology"
@@ -162,7 +163,7 @@ var pops = flag.Int("pops", 22, "the number of simulated PoPs in which domains a
 func TestVisitorsOfAFloodedDomainAreServedAtAllPoPs(t *testing.T) {
 	t.Parallel()
 	domains := 16
-	if testing.Short() {
+	if !tier.Full() {
 		domains = 4
 	}
 	one, got := floodDomains(lan(1), domains, 10*second), floodDomains(worldwide(*pops), domains, 10*second)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
@@ -166,7 +167,7 @@ func TestANodeThatCrashesAgainAndAgainLeavesABoundedNumberOfShards(t *testing.T)
 func TestAMonthOfDeploysLeavesAKeyFewShards(t *testing.T) {
 	t.Parallel()
 	days := 30
-	if testing.Short() {
+	if !tier.Full() {
 		days = 6
 	}
 	for _, crashEvery := range []int{days + 1, 5} {

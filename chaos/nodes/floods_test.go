@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/tier"
 )
 
 // floodClient is one connection that floods a node. With more than one stream it uses HTTP/2.
@@ -94,7 +96,7 @@ func (f floodClient) run(c apiCluster) floodResult {
 
 func TestAPausedFloodGetsWhatAnUnpausedOneGets(t *testing.T) {
 	limit, refusals := 1000, 20
-	if testing.Short() {
+	if !tier.Full() {
 		limit, refusals = 200, 4
 	}
 	budget := fmt.Sprintf("budgets: [{name: origin, limit: %d/s}]", limit)
@@ -123,7 +125,7 @@ func TestAPausedFloodGetsWhatAnUnpausedOneGets(t *testing.T) {
 		"key with a bucket":            {key(fmt.Sprint("burst: ", limit/10)), []floodClient{few}, false},
 		"key with classes":             {key(classes), []floodClient{hundred}, false},
 	} {
-		if testing.Short() && !tc.short {
+		if !tier.Full() && !tc.short {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sim/engine"
@@ -97,7 +98,7 @@ func TestASlowLimitIsServedInEveryPeriod(t *testing.T) {
 			w.poisson = c.poisson
 			clients := w.ask(c.nodes, c.period, c.asked...)
 			served := make([]int, *periods)
-			if testing.Short() {
+			if !tier.Full() {
 				served = served[:2]
 			}
 			for i := range served {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sim/engine"
@@ -38,7 +39,7 @@ func slowFairWorld(t *testing.T, seed uint64, perMinute int64) *tenantWorld {
 
 func TestASmallTenantPassesAtAnyNodeOfASlowBudget(t *testing.T) {
 	for seed, perMinute := range []int64{60, 1, 6, 20, 200, 600} {
-		if testing.Short() && seed > 0 {
+		if !tier.Full() && seed > 0 {
 			break
 		}
 		t.Run(fmt.Sprint(perMinute, " a minute"), func(t *testing.T) {

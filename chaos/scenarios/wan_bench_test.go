@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -36,7 +37,7 @@ func BenchmarkDemandStepWAN(b *testing.B) {
 
 // repeats returns the number of measurements that a benchmark takes: n, or only 2 with -short.
 func repeats(n int) int {
-	if testing.Short() {
+	if !tier.Full() {
 		return 2
 	}
 	return n

@@ -9,6 +9,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sim"
@@ -75,7 +76,7 @@ func testDocument(limit int64, weights ...int64) *epoch.Document {
 
 // seeds returns the number of seeds for a random search: n, or a third of n with -short.
 func seeds(n uint64) uint64 {
-	if testing.Short() {
+	if !tier.Full() {
 		return (n + 2) / 3
 	}
 	return n
@@ -85,7 +86,7 @@ func seeds(n uint64) uint64 {
 func sample[T any](cases []T) iter.Seq2[int, T] {
 	return func(yield func(int, T) bool) {
 		for i, c := range cases {
-			if (i%3 == 0 || !testing.Short()) && !yield(i, c) {
+			if (i%3 == 0 || tier.Full()) && !yield(i, c) {
 				return
 			}
 		}

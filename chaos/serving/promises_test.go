@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/epoch"
@@ -223,7 +224,7 @@ func TestTheReachableNodesServeTheSumOfTheirBases(t *testing.T) {
 
 // seeds returns the number of seeds for a random search: n, or a third of n with -short.
 func seeds(n uint64) uint64 {
-	if testing.Short() {
+	if !tier.Full() {
 		return (n + 2) / 3
 	}
 	return n

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/chaos"
+	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
@@ -63,7 +64,7 @@ func TestSeedsThatOnceFailedPass(t *testing.T) {
 	const faults = 40 // the number of faults per seed with which the campaign found these seeds
 	r := Runner{}
 	seeds := []uint64{1075, 1090, 1110, 1200, 1224, 1695, 1736, 50, 77}
-	if testing.Short() {
+	if !tier.Full() {
 		seeds = seeds[:2]
 	}
 	for _, seed := range seeds {

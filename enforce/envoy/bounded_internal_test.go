@@ -16,6 +16,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/tier"
 )
 
 // boundedService tells tenants and clients apart by remote_address.
@@ -91,7 +92,7 @@ func TestAMillionDescriptorValuesLeaveNoTraceInMemoryOrMetrics(t *testing.T) {
 	}
 	lines, before := series(t, s), heap()
 	count := values
-	if testing.Short() {
+	if !tier.Full() {
 		count = 100_000
 	}
 	for i := range count {

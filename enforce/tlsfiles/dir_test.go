@@ -27,6 +27,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/tlsfiles"
 	"github.com/subak-io/subak/internal/base/textfile/textfiletest"
+	"github.com/subak-io/subak/internal/base/tier"
 )
 
 // directory is a tls.dir under construction.
@@ -347,7 +348,7 @@ func TestWatchLoadsNewDomainsAndLogsEachProblemOnce(t *testing.T) {
 
 func TestEachOfThousandsOfDomainsGetsItsCertificate(t *testing.T) {
 	d, domains := newDirectory(t), 5000
-	if testing.Short() {
+	if !tier.Full() {
 		domains = 50
 	}
 	for i := range domains {

@@ -8,6 +8,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/gossip/wire"
+	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -45,7 +46,7 @@ func (m mailbox) Save(ledger.Stored) error             { return nil }
 func TestTwoHundredNodesWithFiftyClassesSeeAllDemandWithoutADrop(t *testing.T) {
 	t.Parallel()
 	nodes, classes := 200, 50
-	if testing.Short() {
+	if !tier.Full() {
 		nodes = 80
 	}
 	var sent [][2]any

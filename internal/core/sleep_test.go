@@ -15,6 +15,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/gossip/wire"
+	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
@@ -220,7 +221,7 @@ func (b *testNode) restart() {
 func TestSleepingBudgetsChangeNoShareMessageOrStoredState(t *testing.T) {
 	t.Parallel()
 	seeds := uint64(16)
-	if testing.Short() {
+	if !tier.Full() {
 		seeds = 2
 	}
 	for seed := range seeds {

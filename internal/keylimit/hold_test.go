@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
@@ -373,7 +374,7 @@ func TestAMillionAbandonedHoldsEvictNoSpentKey(t *testing.T) {
 		passes("busy", 1)
 	}
 	keys := 1_000_000
-	if testing.Short() {
+	if !tier.Full() {
 		keys /= 10 // still three times what the table holds
 	}
 	for i := range keys {

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/tier"
 )
 
 const idleDomains = 70 // more than one batch of HAProxy
@@ -84,7 +86,7 @@ func TestAFloodOfAnIdleDomainStaysWithinTheBoundThroughReloadsAndACrash(t *testi
 	admits(60)
 	stopSecond := seen.load(t, haproxy.url("/plain"), 200)
 	admits(40)
-	if !testing.Short() {
+	if tier.Full() {
 		nginx.reload()
 		haproxy.reload()
 		admits(120)

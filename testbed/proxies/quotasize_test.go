@@ -5,12 +5,14 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/subak-io/subak/internal/base/tier"
 )
 
 // The test is not parallel, because so many buckets keep the node and the proxy busy.
 func TestAProxyGetsQuotasForEveryClassOfALargeConfiguration(t *testing.T) {
 	domains := 1000 // the most budgets that a configuration may have
-	if testing.Short() {
+	if !tier.Full() {
 		domains = 520
 	}
 	var budgets, rules strings.Builder

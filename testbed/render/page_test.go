@@ -11,6 +11,7 @@ import (
 	"golang.org/x/net/html"
 	"pgregory.net/rapid"
 
+	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/testbed/evidence"
 )
@@ -23,7 +24,7 @@ func hostile() []string {
 		`' style="d" d="M0,0" x="5`, "]]>&amp;&#0;<!--", "a\x00b\x1b[31mred\x07\r\n\tc", "\u202egnp.exe\u2066", "\xff\xfe broken",
 		"javascript:alert(1)", "{{.}}", strings.Repeat("W", 3000), "", "日本語 ελληνικά 🌊",
 	}
-	if testing.Short() {
+	if !tier.Full() {
 		return []string{all[1], all[2], all[5] + all[6]}
 	}
 	return all
@@ -123,7 +124,7 @@ func TestOddEvidenceIsShownAndDoesNotStopTheReport(t *testing.T) {
 
 // someOutcomes returns the outcomes of several runs with n nodes, or of one small run under -short.
 func someOutcomes(n int) []evidence.Outcome {
-	if testing.Short() {
+	if !tier.Full() {
 		return campaign(2, 12*time.Second)[:1]
 	}
 	return campaign(n, 20*time.Second)

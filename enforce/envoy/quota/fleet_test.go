@@ -15,6 +15,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/tier"
 )
 
 // fleet simulates a node and its Envoys in virtual time. The network between them preserves order
@@ -301,7 +302,7 @@ func (f *fleet) run(d time.Duration) {
 // small numbers that are coprime to five, so the short list still covers every case.
 func seeds(n uint64) (out []uint64) {
 	for seed := range n {
-		if !testing.Short() || seed%5 == 0 {
+		if tier.Full() || seed%5 == 0 {
 			out = append(out, seed)
 		}
 	}

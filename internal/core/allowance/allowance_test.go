@@ -9,6 +9,7 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -114,7 +115,7 @@ func (l *testCluster) rounds(n int, group []*member, busy int) {
 
 func TestNoScheduleExceedsTheAllowance(t *testing.T) {
 	seeds, used := uint64(200), int64(0)
-	if testing.Short() {
+	if !tier.Full() {
 		seeds = 30
 	}
 	for seed := range seeds {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
@@ -154,7 +155,7 @@ func (w *world) anyRecord(keys []uint64) Record {
 
 func TestRuleLaterWins_AllNodesEndWithTheLatestRecordsThatAnyHas(t *testing.T) {
 	seeds := uint64(100)
-	if testing.Short() {
+	if !tier.Full() {
 		seeds = 30
 	}
 	differed := 0

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/config"
 )
 
@@ -105,7 +106,7 @@ func TestTheAdviceRemovesTheGainWhenWrittenIntoTheFile(t *testing.T) {
 		proved[c.strategy] = true
 		proved[c.advice] = true
 		proved[setting] = true
-		if repeats && testing.Short() {
+		if repeats && !tier.Full() {
 			continue
 		}
 		t.Run(c.strategy+" "+c.advice, func(t *testing.T) {
@@ -153,7 +154,7 @@ func TestTheExamplesPass(t *testing.T) {
 		"short":   {config.ShortExample(), 1, 100},
 		"compose": {string(compose) + "node: {name: ams}", 2, 120},
 	} {
-		if name != "short" && testing.Short() {
+		if name != "short" && !tier.Full() {
 			continue
 		}
 		done, all := 0, 0

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/sim/report"
 )
 
@@ -19,7 +20,7 @@ var (
 func TestTeamsShareOneKeyBesideAGreedyOne(t *testing.T) {
 	scenes := []Workload{{GreedyRegions: 2}, {GreedyRegions: 1, Polite: true}, {GreedyRegions: 3, Polite: true}}
 	length := *length
-	if testing.Short() {
+	if !tier.Full() {
 		scenes, length = scenes[:1], 2*time.Minute
 	}
 	for seed := range *seeds {

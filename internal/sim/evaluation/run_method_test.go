@@ -6,6 +6,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/sim/contention"
 	"github.com/subak-io/subak/internal/sim/topology"
 )
@@ -31,7 +32,7 @@ func builtinScenario(t testing.TB, name string) *contention.Scenario {
 
 // testCycles is long enough, even under -short, to reach the peak of the flash crowd.
 func testCycles() int {
-	if testing.Short() {
+	if !tier.Full() {
 		return 51
 	}
 	return 600

@@ -2,6 +2,8 @@ package routing
 
 import (
 	"testing"
+
+	"github.com/subak-io/subak/internal/base/tier"
 )
 
 func TestTheClaimsAreKeptAndEachCanBreak(t *testing.T) {
@@ -11,7 +13,7 @@ func TestTheClaimsAreKeptAndEachCanBreak(t *testing.T) {
 	}
 	r, claims := &Report{Paper: paper, Methods: Methods()}, 3
 	for _, s := range Scenarios() {
-		if !testing.Short() && (s.Name == "flash" || s.Name == "half-lost") {
+		if tier.Full() && (s.Name == "flash" || s.Name == "half-lost") {
 			o, err := Run(t.Context(), Case{Scenario: s, Network: Cities(), Ticks: 300, Seeds: 1}, r.Methods, 2)
 			if err != nil {
 				t.Fatal(err)

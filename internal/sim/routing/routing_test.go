@@ -11,6 +11,7 @@ import (
 	"gonum.org/v1/gonum/floats"
 
 	"github.com/subak-io/subak/allocator/steer"
+	"github.com/subak-io/subak/internal/base/tier"
 )
 
 func scenario(name string) Scenario {
@@ -30,7 +31,7 @@ func run(t *testing.T, c Case, methods []Method) Outcome {
 
 func TestNodesStayNearTheOptimumInEveryScenario(t *testing.T) {
 	scenarios := Scenarios()
-	if testing.Short() {
+	if !tier.Full() {
 		scenarios = scenarios[:1]
 	}
 	for _, s := range scenarios {
