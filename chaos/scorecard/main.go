@@ -8,7 +8,7 @@
 //	go run ./chaos/scorecard -named -v
 //
 // cases.go generates clusters and flows, and traffic.go turns flows into requests. run.go sends
-// those to the nodes and to reference.go, and score.go compares the results.
+// those to the nodes and to package central, and score.go compares the results.
 package main
 
 import (

@@ -8,6 +8,7 @@ import (
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/epoch"
+	"github.com/subak-io/subak/internal/sim/central"
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
@@ -89,14 +90,14 @@ func (c clock) now() time.Duration { return time.Duration(c.world.Now - c.zero) 
 
 func (c clock) at(t time.Duration, do func()) { c.world.At(c.zero+int64(t), engine.Custom, do) }
 
-type central struct {
+type reference struct {
 	clock
-	reference *reference
-	accounts  []account // by flow
+	limiter  *central.Limiter
+	accounts []account // by flow
 }
 
-func (c central) serve(i, _ int, cost int64, done func(bool, time.Duration)) {
-	done(c.reference.admit(c.now(), c.accounts[i].class, c.accounts[i].tenant, float64(cost)), 0)
+func (c reference) serve(i, _ int, cost int64, done func(bool, time.Duration)) {
+	done(c.limiter.Admit(c.now(), c.accounts[i].class, c.accounts[i].tenant, float64(cost)), 0)
 }
 
 // runCentral sends the case's traffic to the reference.
@@ -110,7 +111,8 @@ func (c *testCase) runCentral() tallies {
 		tenants[a.class] = a.tenant + 1
 	}
 	w := &engine.World{} // without hosts, it is only a queue of events
-	got := c.send(central{clock{world: w}, newReference(reserves, tenants, float64(c.largest())), c.accounts()})
+	budget := central.Config{Reserves: reserves, Burst: time.Second, Tenants: tenants, Largest: float64(c.largest())}
+	got := c.send(reference{clock{world: w}, central.New(budget), c.accounts()})
 	w.Run(lead + span)
 	return got
 }

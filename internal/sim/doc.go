@@ -30,6 +30,7 @@
 // Common support:
 //
 //   - bound checks a series of admissions against the guaranteed rate bound.
+//   - central is the independent limiter with which all of them compare a cluster.
 //   - topology defines node locations and the network delays between them.
 //   - report formats tables, plots and pass/fail results.
 //

@@ -61,8 +61,8 @@ func (p *program) simPagesCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "pages [PAGES.json | FILE.har | ACCESS.log]...",
 		Short: "Simulate whether visitors get whole pages, beside one central limiter",
-		Long: `Send page loads to a simulated cluster, and the same requests to one node that has the
-whole budget. A page is whole if none of its requests is refused.
+		Long: `Send page loads to a simulated cluster, and the same requests to one central limiter that
+has the whole budget. A page is whole if none of its requests is refused.
 
 Without --config, five example nodes share 200/s. Without a file, the pages are made up.
 A file is one of these:
@@ -161,6 +161,9 @@ func (s *simPages) setUpCluster() error {
 	if e := cfg.Document().Budgets[at]; len(e.Tenants)+len(e.Allowances) > 0 || budget.Adapt != nil {
 		s.warn("budget " + budget.Name + " is simulated without its tenants, allowances and adapt")
 	}
+	if slices.ContainsFunc(b.Spec().Classes, changesSharing) {
+		s.warn("the central limiter ignores lend, borrow and preempts of budget " + budget.Name + ", so they can explain a difference")
+	}
 	top, err := topology.Find(s.topology)
 	if err != nil {
 		return err
@@ -179,6 +182,12 @@ func (s *simPages) setUpCluster() error {
 		RoundTripMillis: engine.LongestRoundTrip(delay).Milliseconds(),
 	}
 	return nil
+}
+
+// changesSharing reports whether a class shares capacity with other classes differently than by default.
+func changesSharing(c allocator.ClassSpec) bool {
+	lendsAll := c.Lend == allocator.Whole || c.Lend == allocator.Unlimited
+	return !lendsAll || c.Borrow != allocator.Unlimited || c.Preempts
 }
 
 // readFiles returns the pages or the log that the files contain, or neither if there are no files.

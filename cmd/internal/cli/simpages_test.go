@@ -85,6 +85,16 @@ func TestALimitPerMinuteIsSimulatedWithItsLongerBurst(t *testing.T) {
 	}
 }
 
+func TestSimPagesWarnsOfSettingsThatTheCentralLimiterLacks(t *testing.T) {
+	const budget = "nodes: [{name: ams}]\nbudgets: [{name: api, limit: 100/s, classes: [{name: a, reserve: 50%%, %s}, {name: b, reserve: 50%%}]}]"
+	for setting, want := range map[string]bool{"": false, "lend: 50%": true, "borrow: 0%": true, "preempts: true": true} {
+		r, stderr := simPagesWith(t, fmt.Sprintf(budget, setting), "[[0]]")
+		if got := strings.Contains(stderr, "the central limiter ignores"); got != want || r.Verdict == "" {
+			t.Errorf("%q: got %q, want a warning: %v", setting, stderr, want)
+		}
+	}
+}
+
 func TestSimPagesExplainsWhatItRefuses(t *testing.T) {
 	const log = `::1 - - [02/Jan/2030:11:00:00 +0100] "GET / HTTP/1.1" 200 5`
 	for _, c := range []struct{ budget, input, flags, want string }{

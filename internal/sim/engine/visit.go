@@ -8,7 +8,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/subak-io/subak/internal/sharedbucket"
-	"github.com/subak-io/subak/internal/sim/visitors"
 )
 
 // pollEvery is how often the first waiting request of a lane is decided again, as in the proxy.
@@ -37,14 +36,6 @@ type waiter struct {
 	sharedbucket.Attempt
 	cost, arrived int64
 	done          func(served bool, wait time.Duration)
-}
-
-// Visit schedules the requests of a page load, measured from now, and counts their outcome.
-func (w *World) Visit(v visitors.Visit, r Request, tally *visitors.Tally) {
-	load := tally.Begin(v.Page)
-	for _, offset := range v.Page {
-		w.At(w.Now+int64(v.At+offset), Custom, func() { w.Hosts[v.Node].Serve(r, load.End) })
-	}
 }
 
 // Serve decides a request as the reverse proxy does, and calls done with the outcome. A request

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/subak-io/subak/internal/sim/central"
 )
 
 // Limiter is a reference limiter, with which a cluster's results are compared. It decides one request
@@ -14,65 +16,18 @@ type Limiter func(stream int, at time.Duration) (admitted bool)
 // StaticSplit models nodes that never communicate. Stream i has its own token bucket, which fills at
 // rates[i] requests/s and holds that rate for the duration burst.
 func StaticSplit(rates []float64, burst time.Duration) Limiter {
-	b := newBuckets(rates, burst)
-	return func(stream int, at time.Duration) bool {
-		b.refill(at)
-		return b.take(stream)
-	}
-}
-
-// Central models one limiter that has the whole budget and gets all requests. Class k has a token
-// bucket that fills at reserves[k] requests/s. The tokens that overflow a full bucket go to the other
-// classes in order of priority. The streams must be in the order class*nodes + node.
-func Central(reserves []float64, burst time.Duration, nodes int) Limiter {
-	b := newBuckets(reserves, burst)
-	return func(stream int, at time.Duration) bool {
-		spare := b.refill(at)
-		for k := range b.all {
-			spare = b.all[k].add(spare)
-		}
-		return b.take(stream / nodes)
-	}
-}
-
-type bucket struct{ rate, size, tokens float64 }
-
-// add adds tokens, and returns those that do not fit.
-func (b *bucket) add(tokens float64) (spare float64) {
-	spare = max(0, b.tokens+tokens-b.size)
-	b.tokens = min(b.size, b.tokens+tokens)
-	return spare
-}
-
-type buckets struct {
-	all  []bucket
-	last time.Duration
-}
-
-func newBuckets(rates []float64, burst time.Duration) *buckets {
-	b := &buckets{}
+	var own []*central.Limiter
 	for _, rate := range rates {
-		size := max(1, rate*burst.Seconds())
-		b.all = append(b.all, bucket{rate, size, size})
+		own = append(own, central.New(central.Config{Reserves: []float64{rate}, Burst: burst}))
 	}
-	return b
+	return func(stream int, at time.Duration) bool { return own[stream].Admit(at, 0, 0, 1) }
 }
 
-// refill advances all buckets to the time at, and returns the tokens that did not fit.
-func (b *buckets) refill(at time.Duration) (spare float64) {
-	for i := range b.all {
-		spare += b.all[i].add(b.all[i].rate * (at - b.last).Seconds())
-	}
-	b.last = at
-	return spare
-}
-
-func (b *buckets) take(i int) bool {
-	if b.all[i].tokens < 1 {
-		return false
-	}
-	b.all[i].tokens--
-	return true
+// Central sends all streams to one [central.Limiter], whose class k has reserves[k] requests/s. The
+// streams must be in the order class*nodes + node.
+func Central(reserves []float64, burst time.Duration, nodes int) Limiter {
+	l := central.New(central.Config{Reserves: reserves, Burst: burst})
+	return func(stream int, at time.Duration) bool { return l.Admit(at, stream/nodes, 0, 1) }
 }
 
 // Replay returns what a reference limiter would have made of the arrivals of a finished run with the

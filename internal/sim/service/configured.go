@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sim/engine"
 	"github.com/subak-io/subak/internal/sim/topology"
@@ -41,13 +40,8 @@ func Configured(cfg *config.Config, budget int, delay [][]int64, seed uint64) Tr
 	// Burst is left only to check the bound. With a period, the buckets may store up to that period.
 	s.Burst = b.Burst + size.Period
 	s.RequestInterval = time.Second // the hosts have no steady load to offer
-	return Trial{Setup: s, prepareBoth: func(w *engine.World) {
-		// A first epoch has no sizes, so the nodes take the mode and the period from their files.
-		sizes := d.WithoutDefaultModes(nil).Sizes
-		for _, h := range w.Hosts {
-			h.Configure = func(c *core.Config) { c.File.Sizes = sizes.Raised(c.File.Sizes) }
-		}
-	}}
+	// A first epoch has no sizes, so the nodes take the mode and the period from their files.
+	return Trial{Setup: s, sizes: d.WithoutDefaultModes(nil).Sizes, burst: cfg.Budgets[budget].BurstInForce()}
 }
 
 // Place returns the one-way delays between the named nodes. A node is at the place of its own name.
@@ -74,22 +68,18 @@ func Place(nodes []string, top topology.Topology) (delay [][]int64, guessed []st
 	return engine.Matrix(len(nodes), func(i, j int) int64 { return int64(cmp.Or(top.OneWay[at[i]][at[j]], samePlace)) }), guessed
 }
 
-// Compare runs the trial on its cluster and then on one node. progress may be nil; it
-// receives the seconds of the span that the cluster has completed.
+// Compare runs the trial on its cluster and then on the central limiter. progress may be nil;
+// it receives the seconds of the span that the cluster has completed.
 func (t Trial) Compare(ctx context.Context, progress func(done, all int)) (cluster, central Result, err error) {
 	if cluster, err = t.watched(ctx, progress).Run(); err == nil {
-		central, err = t.watched(ctx, nil).RunCentral()
+		central = t.watched(ctx, nil).RunCentral()
 	}
 	return cluster, central, cmp.Or(ctx.Err(), err)
 }
 
 // watched returns a trial that reports its progress and stops when ctx ends.
 func (t Trial) watched(ctx context.Context, progress func(done, all int)) Trial {
-	prepare := t.prepareBoth
-	t.prepareBoth = func(w *engine.World) {
-		if prepare != nil {
-			prepare(w)
-		}
+	t.watch = func(w *engine.World) {
 		var report func()
 		report = func() {
 			if ctx.Err() != nil {

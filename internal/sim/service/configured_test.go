@@ -51,7 +51,7 @@ func TestABudgetWithCapsIsCompared(t *testing.T) {
 	trial.Streams = []Stream{{Request: engine.Request{Cost: 1}, Rate: 200}}
 	cluster, central, err := trial.Compare(t.Context(), nil)
 	if err != nil || cluster.Used > 0.2 || central.Used < 0.6 {
-		t.Errorf("the cluster uses %.2f and one node %.2f of the limit: %v", cluster.Used, central.Used, err)
+		t.Errorf("the cluster uses %.2f and the central limiter %.2f of the limit: %v", cluster.Used, central.Used, err)
 	}
 }
 

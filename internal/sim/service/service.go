@@ -1,15 +1,17 @@
 // Package service measures what visitors get from a simulated cluster, and what they get from one
-// node that has the whole budget and the same arrivals. That node is the standard: a cluster should
-// serve whom it serves.
+// central limiter that has the whole budget and the same arrivals. That limiter is the standard: a
+// cluster should serve whom it serves.
 //
-// Both runs use the product's own core in package engine, which also checks the sum of the shares
-// and the bound on admissions.
+// The cluster runs the product's own core in package engine, which also checks the sum of the shares
+// and the bound on admissions. The central limiter is that of package central.
 package service
 
 import (
 	"math"
 	"time"
 
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sim"
 	"github.com/subak-io/subak/internal/sim/engine"
@@ -34,7 +36,9 @@ type Trial struct {
 	// Prepare may change a world before its nodes start, for example to inject faults. It may be nil.
 	Prepare func(*engine.World)
 
-	prepareBoth func(*engine.World) // like Prepare, but also for the central node
+	sizes epoch.Sizes         // in the nodes' files; nil for the engine's own
+	burst time.Duration       // of the central limiter; 0 for that of Setup
+	watch func(*engine.World) // like Prepare, but also for the central limiter's world
 }
 
 // Group is a set of visitors whose requests have the same class, cost and tenant.
@@ -57,72 +61,77 @@ type Result struct {
 	Used float64
 }
 
-// Run runs the trial on its cluster.
-func (t Trial) Run() (Result, error) { return t.run(t.Setup, func(node int) int { return node }) }
-
-// RunCentral runs the trial on one node that has the whole budget.
-func (t Trial) RunCentral() (Result, error) {
-	s, doc := t.Setup, t.Setup.Document()
-	s.Nodes = 1
-	s.Weights = []int64{1}
-	s.Disk = []bool{true}
-	s.Delay = [][]int64{{0}}
-	s.Amend = func(d *epoch.Document) {
-		*d = *doc
-		d.Nodes = []epoch.Node{{Name: doc.Nodes[0].Name, Weight: 1}}
-		d.Budgets = append([]epoch.Budget(nil), doc.Budgets...)
-		for i := range d.Budgets {
-			spec := &d.Budgets[i].Spec
-			spec.Weights = []int64{1}
-			spec.Floors = nil
-			spec.Caps = nil
-		}
-	}
-	t.Prepare = nil
-	return t.run(s, func(int) int { return 0 })
+// limiter is what a trial sends its requests to.
+type limiter interface {
+	serve(node int, r engine.Request, done func(served bool, wait time.Duration))
+	admitted() (units int64)
 }
 
-func (t Trial) run(s engine.Setup, nodeOf func(int) int) (Result, error) {
-	w := engine.New(s)
-	if t.prepareBoth != nil {
-		t.prepareBoth(w)
+// Run runs the trial on its cluster.
+func (t Trial) Run() (Result, error) {
+	w := engine.New(t.Setup)
+	if t.sizes != nil {
+		for _, h := range w.Hosts {
+			h.Configure = func(c *core.Config) { c.File.Sizes = t.sizes.Raised(c.File.Sizes) }
+		}
 	}
 	if t.Prepare != nil {
 		t.Prepare(w)
 	}
 	w.Start()
+	r := t.send(w, cluster{w})
+	w.CheckAdmissions()
+	return r, w.Err()
+}
+
+// send runs the trial's traffic in the virtual time of w.
+func (t Trial) send(w *engine.World, to limiter) Result {
+	if t.watch != nil {
+		t.watch(w)
+	}
 	w.Run(startup)
 	r := Result{Groups: make([]visitors.Tally, len(t.Groups)), Streams: make([]visitors.Tally, len(t.Streams))}
-	for i, stream := range t.Streams {
-		stream.Node = nodeOf(stream.Node)
-		stream.send(w, sim.NewRand(s.Seed<<16+uint64(i)), w.Now+int64(lead), w.Now+int64(lead+t.Span), &r.Streams[i])
+	for i := range t.Streams {
+		t.startStream(w, to, i, &r.Streams[i])
 	}
 	w.Run(lead)
 	var last time.Duration
 	for i, g := range t.Groups {
 		for _, v := range g.Visits {
-			v.Node = nodeOf(v.Node)
-			last = max(last, v.At+v.Page[len(v.Page)-1])
-			w.Visit(v, g.Request, &r.Groups[i])
+			load := r.Groups[i].Begin(v.Page)
+			for _, offset := range v.Page {
+				last = max(last, v.At+offset)
+				w.At(w.Now+int64(v.At+offset), engine.Custom, func() { to.serve(v.Node, g.Request, load.End) })
+			}
 		}
 	}
-	before := admitted(w)
+	before := to.admitted()
 	w.Run(t.Span)
-	r.Used = float64(admitted(w)-before) / t.Span.Seconds() / (float64(w.Budgets[0].Limit) / 1e6)
+	r.Used = float64(to.admitted()-before) / t.Span.Seconds() / perSecond(t.Setup.Document().Budgets[0].Spec.Budget)
 	w.Run(max(last-t.Span, 0) + tail)
-	w.CheckAdmissions()
-	return r, w.Err()
+	return r
 }
 
-func admitted(w *engine.World) (sum int64) {
-	for _, units := range w.Budgets[0].Admitted {
+func perSecond(r allocator.Rate) float64 { return float64(r) / float64(allocator.Unit) }
+
+type cluster struct{ world *engine.World }
+
+func (c cluster) serve(node int, r engine.Request, done func(bool, time.Duration)) {
+	c.world.Hosts[node].Serve(r, done)
+}
+
+func (c cluster) admitted() (sum int64) {
+	for _, units := range c.world.Budgets[0].Admitted {
 		sum += units
 	}
 	return sum
 }
 
-// send schedules the stream's requests until the time end, and counts those from the time begin on.
-func (s Stream) send(w *engine.World, r sim.Rand, begin, end int64, tally *visitors.Tally) {
+// startStream schedules the requests of stream i from now on, and counts those within the span.
+func (t Trial) startStream(w *engine.World, to limiter, i int, tally *visitors.Tally) {
+	s, r := t.Streams[i], sim.NewRand(t.Setup.Seed<<16+uint64(i))
+	begin := w.Now + int64(lead)
+	end := begin + int64(t.Span)
 	var next func()
 	next = func() {
 		uniform := float64(r.Uint64()>>11+1) / (1 << 53)
@@ -133,7 +142,7 @@ func (s Stream) send(w *engine.World, r sim.Rand, begin, end int64, tally *visit
 				if at >= begin {
 					done = tally.Begin(visitors.Page{0}).End
 				}
-				w.Hosts[s.Node].Serve(s.Request, done)
+				to.serve(s.Node, s.Request, done)
 				next()
 			})
 		}

@@ -2,7 +2,7 @@
 // real nodes. A page is a burst of requests at one node, and it is broken if any of them is refused.
 //
 // [Traffic.Visits] draws the visits from a seed, so the same arrivals can be replayed against a
-// cluster and against one node with the whole budget. A [Tally] counts what the visitors got.
+// cluster and against one central limiter. A [Tally] counts what the visitors got.
 package visitors
 
 import (
