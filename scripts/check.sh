@@ -35,4 +35,8 @@ if [[ ${CI:-} == true && $skips -ne 0 ]]; then
     echo "$name: FAILED, $skips tests skipped in CI"
     exit 1
 fi
+if [[ $name != bench* ]] && ! grep '^ok ' "$log" | grep -v 'no tests to run' >/dev/null; then
+    echo "$name: FAILED, no test ran"
+    exit 1
+fi
 echo "$name: ok, $ok packages, $((SECONDS - start)) s"

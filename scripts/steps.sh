@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # steps.sh TARGET...: makes the targets in turn, and says how long each took, and how much CPU.
+# The argument suite/NAME runs that suite.
 # It stops at the first that fails. They do not overlap, because several depend on timing and the machine may have only two cores.
 #
 # The argument beside:A,B starts a background lane that makes A and then B, which must not depend on timing. A lane gets
@@ -45,7 +46,7 @@ conclude() {
     if [[ -n ${STEPS_TABLE:-} ]]; then exit $failed; fi
     LC_ALL=C sort -k1,1r -k2,2rn "$table"
     if [[ $failed -eq 0 ]]; then
-        echo "$name: ok, $(wc -l <"$table") steps, $SECONDS s"
+        echo "$name: ok, $(grep -c '^ok' "$table") of $(wc -l <"$table") steps, $SECONDS s"
     else
         echo "$name: FAILED at $(awk '$1 == "FAILED" {print $NF}' "$table" | paste -sd ' ' -), after $SECONDS s"
     fi
@@ -54,21 +55,26 @@ conclude() {
 
 # step NAME COMMAND...
 step() {
-    local start=$SECONDS verdict=ok row user system TIMEFORMAT='%0U %0S' record=$passed/${1//\//-}
+    local start=$SECONDS verdict row user system TIMEFORMAT='%0U %0S' record=$passed/${1//\//-}
     if [[ -n $passed && -s $record ]]; then
         echo "$(cat "$record") (in an earlier run)" >>"$table"
         return
     fi
     # In a subshell, or the CPU time of a lane that ends meanwhile would count.
-    (time "${@:2}" 2>&3 3>&-) 3>&2 2>"$work/cpu" || verdict=FAILED
+    (time "${@:2}" 2>&3 3>&-) 3>&2 2>"$work/cpu"
+    case $? in
+    0) verdict=ok ;;
+    77) verdict='not run' ;; # it needs input from outside the repository
+    *) verdict=FAILED ;;
+    esac
     read -r user system <"$work/cpu"
-    row=$(printf '%-6s %5d s, %4d s of CPU  %s' $verdict $((SECONDS - start)) $((user + system)) "$1")
+    row=$(printf '%-7s %5d s, %4d s of CPU  %s' $verdict $((SECONDS - start)) $((user + system)) "$1")
     echo "$row" >>"$table"
     echo "$name: $1 took $((SECONDS - start)) s"
     if [[ $verdict == FAILED ]]; then
         failed=1
         if [[ -z ${STEPS_PASSED:-} ]]; then conclude; fi
-    elif [[ -n $passed ]]; then
+    elif [[ $verdict == ok && -n $passed ]]; then
         echo "$row" >"$record"
     fi
 }
@@ -77,6 +83,8 @@ for target in "$@"; do
     if [[ $target == beside:* ]]; then
         IFS=, read -ra targets <<<"${target#beside:}"
         start_lane "${targets[@]}"
+    elif [[ $target == suite/* ]]; then
+        step "$target" scripts/suite.sh "${target#suite/}"
     else
         step "$target" "${make[@]}" "$target"
     fi

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # test-repeat.sh TIMES JOBS PACKAGE...: finds tests that fail at random. It compiles the tests of each package once,
-# and runs the short ones TIMES times in shuffled order, in JOBS processes at once. RUN=regexp selects some tests.
+# and runs them TIMES times in shuffled order, in JOBS processes at once. RUN=regexp selects some tests,
+# and TAGS has build tags.
 # Each run is a process of its own, so that a panic ends only that run. The output of a run that fails, which names
 # its -test.shuffle, stays in bin/test-repeat.
 set -euo pipefail
@@ -11,7 +12,7 @@ fail() { echo "test-repeat: FAILED, $*"; exit 1; }
 
 # run_once DIRECTORY LOG
 run_once() {
-    if (cd "$1" && "$work/test" -test.short -test.shuffle on -test.timeout 10m -test.paniconexit0 -test.run "${RUN:-}") >"$2" 2>&1 </dev/null; then
+    if (cd "$1" && "$work/test" -test.shuffle on -test.timeout 10m -test.paniconexit0 -test.run "${RUN:-}") >"$2" 2>&1 </dev/null; then
         rm "$2"
     fi
 }
@@ -24,7 +25,7 @@ failed_tests() {
 # repeat PACKAGE DIRECTORY
 repeat() {
     local logs=$out/$1 began=$SECONDS run log failed=0
-    "$go" test -c -vet=off -ldflags '-s -w' -o "$work/test" "$1" || fail "the tests of $1 do not compile"
+    "$go" test -c -vet=off -tags "${TAGS:-}" -ldflags '-s -w' -o "$work/test" "$1" || fail "the tests of $1 do not compile"
     mkdir -p "$logs"
     for ((run = 1; run <= times; run++)); do
         if (($(jobs -rp | wc -l) >= jobs)); then wait -n; fi
@@ -41,7 +42,7 @@ repeat() {
 
 [[ $times =~ ^[1-9][0-9]*$ && $jobs =~ ^[1-9][0-9]*$ ]] || fail "TIMES and JOBS must be positive numbers"
 module=$("$go" list -m)
-packages=$("$go" list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Dir}}{{end}}' "${@:3}")
+packages=$("$go" list -tags "${TAGS:-}" -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Dir}}{{end}}' "${@:3}")
 [[ -n $packages ]] || fail "no tests in ${*:3}"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

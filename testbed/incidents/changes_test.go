@@ -1,4 +1,4 @@
-//go:build recovery && linux
+//go:build linux && incidents
 
 package incidents
 

@@ -1,4 +1,4 @@
-//go:build release
+//go:build install
 
 // Package install tests the ways in which Go users install Subak, using a local git repository
 // created from the working tree. Run it with make install-test.

@@ -1,4 +1,4 @@
-//go:build release
+//go:build upgrade
 
 // Package upgrade tests that this tree is compatible with each released commit; see
 // docs/internals/releases.md. Run it with make upgrade-test and make api-check, which build

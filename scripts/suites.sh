@@ -1,0 +1,245 @@
+# shellcheck shell=bash disable=SC2154,SC2086,SC2046
+# How each suite runs. suite.sh reads this file, and has the helpers. The text after ## is what make suite prints.
+
+# The packages' own tests
+
+suite_slow() { ## the tests that take seconds or need other programs, and searches at full length
+    local found tests packages longer=(tier.Full rapid.Check)
+    if [[ $tier == ci ]]; then
+        longer=()
+        export RAPID_SEED=${RAPID_SEED:-1}
+    fi
+    setup
+    found=$(test_names slow tier.Pick ${longer[@]+"${longer[@]}"})
+    read -r tests packages <<<"$found"
+    # The proxies' tests take longest, and mostly wait, so they start first.
+    SUBAK_TIER=$tier GOGC=400 go_test -tags slow -shuffle on -p "$TEST_JOBS" -run "$tests" ./testbed/proxies $packages
+}
+
+# The packages in pure.txt start no goroutine, which make lint checks. They have the longest tests, which the detector
+# would make ten times slower. By default it also makes each package wait a second before it exits.
+suite_race() { ## the race detector in all packages that start goroutines; TIER=ci for the request path and the node
+    local patterns=(./enforce/... ./internal/{base/fastpath,frontend,node}/...) tags=
+    if [[ $tier == full ]]; then
+        setup
+        patterns=(./testbed/... ./...) tags=slow
+    fi
+    export CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 GOGC=400
+    go_test -race -tags "$tags" -shuffle on -p "$TEST_JOBS" \
+        $("$go" list -tags "$tags" "${patterns[@]}" | grep -vxE -f <(sed 's|^|.*/subak/|' scripts/pure.txt))
+}
+
+suite_fuzz() { ## each fuzz target 20,000 times, or for FUZZTIME=60s
+    # A count of runs: with a duration, the fuzzer may report its own deadline as a failure.
+    scripts/fuzz.sh "${FUZZTIME:-20000x}"
+}
+
+suite_golden() { ## golden hashes on amd64 v1, amd64 v3, 386 and arm64
+    setup
+    scripts/golden.sh
+}
+
+suite_macos() { ## go vet for macOS
+    # The code never runs, so it needs neither optimization nor debugging information.
+    GOOS=darwin GOARCH=arm64 GOGC=400 "$go" vet -gcflags='all=-N -l -dwarf=false' ./...
+    echo "macos: ok"
+}
+
+suite_baseline() { ## lint and test the comparison build, whose code is not in the shipped binary
+    make bin/golangci-lint
+    bin/golangci-lint run --allow-serial-runners --build-tags baseline,subak_portable \
+        ./cmd/internal/cli ./chaos/scenarios ./internal/core ./internal/node ./enforce/internal/bucket
+    tagged
+}
+
+suite_benchmarks() { ## one run of each Go benchmark
+    GOGC=400 make bench BENCHTIME=1x
+}
+
+suite_peers() { ## the tests of make bench-peers, and each of its measurements once
+    setup
+    scripts/bench-peers.sh test
+}
+
+# Simulations
+
+suite_campaigns() { ## the first seeds of each campaign of make sim
+    make sim CAMPAIGN=all TIER="$tier"
+}
+
+suite_mutants() { ## disable each protocol rule in turn, and check that a test or simulator notices
+    "$go" run ./chaos/mutants ${flags[@]+"${flags[@]}"}
+}
+
+suite_explore() { ## every interleaving in small models of the ledger; some minutes for each
+    EXPLORE_WORLD=${EXPLORE_WORLD:-all} go_test -count 1 -v -timeout 0 -run TestExploreLong ./allocator/ledger
+}
+
+suite_explore-voting() { ## every sequence of restarts, pauses and lost disks under a strict key limit
+    go_test -count 1 -v -run TestExploreVoting ./internal/keylimit/replication -deep
+}
+
+suite_hour() { ## an hour of deploys, scaling and pauses in virtual time, which must leave no alarm and exact invoices
+    go_test -tags slow -count 1 -run DeploysScalingAndPauses ./chaos/nodes -routine 1h
+}
+
+suite_adapt-claims() { ## all expectations of adapt at 1, 5 and 50 simulated nodes
+    SUBAK_TIER=full go_test -tags slow -count 1 ./chaos/adapt -seeds 2
+}
+
+suite_tables() { ## compare the manual's simulated tables with their commands' output; FLAGS=-update rewrites them
+    GOGC=400 tagged -timeout 0
+}
+
+# Releases and packages
+
+suite_api() { ## every release's Go API, flags, routes, configuration fields and metrics are still there
+    make build
+    scripts/api-check.sh
+    go_test -tags upgrade -count 1 -v -parallel 4 -run '^TestAPI' ./testbed/upgrade
+}
+
+suite_upgrade() { ## upgrade a cluster of each release under load, and roll it back; TIER=ci for the last release
+    make build
+    scripts/released.sh >/dev/null
+    # Each test has a subtest for each release, named after the first seven digits of its commit.
+    slice "Upgrade/$(tail -n 1 .ci/released | cut -c1-7)"
+    tagged -parallel 4 -skip '^TestAPI'
+}
+
+suite_install() { ## go install, go get and compat/ from a local git URL, run as one cluster
+    scripts/released.sh >/dev/null
+    tagged
+}
+
+suite_package() { ## the deb from install to purge, under systemd in a clean Debian container; as root
+    setup 'package clients'
+    scripts/package-test.sh "$VERSION"
+}
+
+suite_kube() { ## the Helm chart against a real API server, with its pods as processes; as root
+    make build
+    setup kube
+    PATH=$PWD/bin:$PWD/bin/tools/bin:$PATH tagged -parallel 4
+}
+
+suite_docker() { ## five nodes in containers through a partition and a crash
+    make build
+    scripts/docker-smoke.sh
+}
+
+# Real nodes
+
+suite_demos() { ## each form of subak demo
+    make demo
+    for form in --short --changes --tokens; do
+        bin/subak demo --plain $form
+    done
+}
+
+suite_recovery() { ## accidents: nothing is lost, and service returns
+    scripts/released.sh >/dev/null
+    slice TestCampaignOnRealProcesses
+    tagged -parallel 8
+}
+
+suite_incidents() { ## cut, kill, pause and fill the disks of five nodes, and expect one page each; as root
+    SETUP_SKIP='engine compose' setup docker
+    tagged -parallel 2
+}
+
+suite_frontends() { ## every promise through every frontend; RUN=Promises/near/nginx/pages for some, FLAGS=-update writes the manual's table
+    setup
+    # This promise needs little CPU, measures no rate, and waits for no distant node.
+    slice 'PartialRun|Promises/near/(nginx-4|haproxy-4|caddy|traefik|envoy)/pages'
+    tagged -parallel 4
+}
+
+suite_pages() { ## pages and downloads during a flood, beside one node; PAGES=file has recorded pages, MIXED=executable runs every second node
+    tagged ${PAGES:+-pages "$(realpath "$PAGES")"} ${MIXED:+-mixed "$(realpath "$MIXED")"}
+}
+
+suite_edge() { ## domains' caps, clearance and the challenge, in Chromium and behind proxies
+    setup
+    tagged
+}
+
+suite_overload() { ## each job of subak init under a flood, with a stalled origin and a small or full disk; FLOOD=10m for longer
+    tagged -timeout 0 ${FLOOD:+-flood "$FLOOD"}
+}
+
+suite_floods() { ## nginx and HAProxy under ten times their limit, and tenants at five nodes
+    setup
+    tagged -tags floods,slow
+}
+
+suite_scaling() { ## 3 to 20 to 2 nodes under load; FLAGS='-nodes 30 -limit 300 -stay 5s' also checks the utilization
+    go_test -tags slow -count 1 -v ./testbed/scaling -nodes 20 -limit 150
+}
+
+suite_wait() { ## batches of 1,000 wait at three nodes beside a small team
+    go_test -tags slow -count 1 -v -run BatchThatWaits ./internal/node -batch
+}
+
+suite_joint() { ## three nodes act as one shared bucket at a model provider
+    tagged
+}
+
+suite_adapting() { ## three nodes follow origins that throttle, slow down and report false limits; RUN selects scenarios
+    local scenes=$run run=
+    tagged -scenes "$scenes"
+}
+
+suite_afterwards() { ## gateways that report costs afterwards, at one node and at three
+    go_test -tags sidebyside -count 1 -v -run CostsAfterwards ./testbed/sidebyside
+}
+
+suite_testbed() { ## five scenarios of make testbed; as root
+    make bin/testbed
+    bin/testbed run --ci --out "$REPORTS/testbed-ci"
+}
+
+suite_relaychoice() { ## the relays that serf's coordinates choose, beside random ones, on the emulated WAN; as root
+    tagged -tags relaychoice,slow
+}
+
+# Clients
+
+suite_clients() { ## lint and build the Node.js and Python clients, and run them and those of each release beside Redis
+    setup clients
+    scripts/clients-test.sh "$VERSION" -run "$run"
+}
+
+suite_clients-burst() { ## compare the clients' stores with Redis at up to 10,000 simultaneous calls
+    setup clients
+    FULL=1 scripts/clients-test.sh "$VERSION" -parallel 1 -run 'TestCurrentClients|TestCurrentApplications'
+}
+
+suite_sdks() { ## the providers' Node.js SDKs, Codex CLI and Claude Code at three gateways; FLAGS=-timing also checks delays
+    setup sdks
+    PATH=$PWD/bin/tools/bin:$PATH tagged "$@"
+}
+
+suite_sdks-figures() { ## the delays and utilization that those SDKs see
+    suite_sdks -timing
+}
+
+# With input from outside the repository
+
+suite_sidebyside() { ## envoyproxy/ratelimit and Redis beside three nodes: REAL=/its/binary FILES=/dir,/dir
+    needs REAL FILES
+    tagged -skip CostsAfterwards -real "$REAL" -files "$FILES"
+}
+
+suite_recorded() { ## token counting against the recorded provider responses (VCR cassettes) in DIR
+    needs DIR
+    tagged -skip NoStatedUsage -cassettes "$(realpath "$DIR")"
+}
+
+suite_prices() { ## price the responses in DIR from the table PRICES, and compare with the LiteLLM that PYTHON can import
+    needs DIR PRICES PYTHON
+    mkdir -p bin
+    go_test -tags recorded -count 1 -run NoStatedUsage ./enforce/cost \
+        -cassettes "$(realpath "$DIR")" -prices "$(realpath "$PRICES")" -priced "$PWD/bin/priced.jsonl"
+    LITELLM_LOCAL_MODEL_COST_MAP=True unshare --map-root-user --net "$PYTHON" scripts/compare-prices.py "$PRICES" bin/priced.jsonl
+}
