@@ -1,8 +1,6 @@
 version: "2"
 run:
   timeout: 10m
-  # The tags baseline and subak_portable replace shipped files, so make baseline lints them separately.
-  build-tags: [adapting, clients, edge, figures, floods, frontends, incidents, install, joint, kube, overload, pages, recorded, recovery, relaychoice, sdks, sidebyside, slow, tables, upgrade]
 linters:
   default: none
   enable:

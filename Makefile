@@ -76,6 +76,9 @@ $(GOLANGCI): internal/tools/go.mod
 
 HIDDEN_STEPS = $(GO) run $(filter-out %_test.go,$(wildcard internal/tools/hiddensteps/*.go))
 
+# The tag baseline replaces shipped files, so its suite lints it separately.
+LINT_TAGS = $$(scripts/suite.sh --tags | grep -vx baseline | paste -sd , -)
+
 # Two pure packages may start goroutines: the workers of the explorer and of the scorecard share no ledger or cluster.
 lint: $(GOLANGCI) ## check formatting, vet, hidden steps, import direction, clocks in pure packages and links in the docs
 	@scripts/layers.sh
@@ -86,7 +89,7 @@ lint: $(GOLANGCI) ## check formatting, vet, hidden steps, import direction, cloc
 	    ':!allocator/ledger/explore_test.go' ':!chaos/scorecard/main.go' \
 	    || { echo "lint: FAILED, a pure package starts a goroutine: take it out of scripts/pure.txt"; exit 1; }
 	@cd internal/tools && ../../$(GOLANGCI) run ./hiddensteps ./testnames
-	@$(GOLANGCI) run ./... && echo "lint: ok"
+	@$(GOLANGCI) run --build-tags "$(LINT_TAGS)" ./... && echo "lint: ok"
 
 reference: ## regenerate the reference pages, the JSON Schema and the OpenAPI description
 	@$(GO) run ./cmd/internal/reference && echo "reference: ok"
@@ -154,7 +157,7 @@ contention: bin/testbed ## the eight contention scenarios on real processes besi
 BENCHED = $$(git grep -l '^func Benchmark' -- '*_test.go' ':!testbed/peers' | xargs dirname | sort -u | sed 's|^|./|')
 
 bench: ## run the Go benchmarks; they print figures and check no target
-	@scripts/check.sh bench $(GO) test -vet=off -tags slow -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) $(BENCHED)
+	@SUBAK_TIER=$${SUBAK_TIER:-full} scripts/check.sh bench $(GO) test -vet=off -tags slow -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) $(BENCHED)
 
 bench-peers: ## compare speed with other limiters and bare servers; about 20 minutes on a quiet machine
 	@scripts/bench-peers.sh

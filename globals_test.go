@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 func TestARunningNodeRegistersNothingGlobally(t *testing.T) {
@@ -47,8 +49,12 @@ func TestNoPublicPackageLinksAPackageThatRegistersGlobally(t *testing.T) {
 		"flag":                   "github.com/spf13/pflag",
 		"github.com/prometheus/client_golang/prometheus/promauto": "",
 	}
+	public := []string{".", "./allocator/...", "./enforce/...", "./gossip/..."}
+	if err := rig.DependOn(public...); err != nil {
+		t.Fatal(err)
+	}
 	const format = `{{.ImportPath}} {{join .Imports " "}}`
-	out, err := exec.Command("go", "list", "-deps", "-f", format, ".", "./allocator/...", "./enforce/...", "./gossip/...").Output()
+	out, err := exec.Command("go", append([]string{"list", "-deps", "-f", format}, public...)...).Output()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,5 +12,5 @@
 // A reader is slower than a test, so the other commands of a session are repeated until they print
 // the output shown.
 //
-// The guide to the Node.js and Python clients runs in make clients-test, which installs them.
+// The guide to the Node.js and Python clients runs in make suite NAME=clients, which installs them.
 package docs

@@ -30,7 +30,7 @@ const (
 	refill       = 1100 * time.Millisecond // pause between attempts, in which the lowest limit refills one request
 )
 
-// clientsGuide needs the installed clients, so make clients-test follows it.
+// clientsGuide needs the installed clients, so make suite NAME=clients follows it.
 const clientsGuide = "guides/in-your-code.md"
 
 var (
@@ -45,6 +45,10 @@ func TestMain(m *testing.M) {
 }
 
 func TestEveryExampleDoesWhatItShows(t *testing.T) {
+	// Some pages run Go programs that import these.
+	if err := rig.DependOn("..", "../enforce/..."); err != nil {
+		t.Fatal(err)
+	}
 	// The tests of the pages mostly wait, so all run concurrently, however few cores there are.
 	var wg sync.WaitGroup
 	for _, path := range slices.Concat([]string{"../README.md"}, glob(t, "start/*.md"), glob(t, "guides/*.md")) {

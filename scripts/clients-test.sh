@@ -37,7 +37,7 @@ run_suites() {
 }
 
 run_suites clients-test "$work/dist" testbed/clients ./testbed/clients ./docs
-[[ -z ${FULL:-} ]] || exit 0 # make clients-burst needs no other installation
+[[ -z ${FULL:-} ]] || exit 0 # make suite NAME=clients-burst needs no other installation
 
 # npm reads the root's package.json for a git URL, so it must describe the same package.
 fields='{name, version, license, engines, files, main, exports, dependencies, peerDependencies, peerDependenciesMeta}'
@@ -55,6 +55,10 @@ releases=$(scripts/released.sh)
 while read -r released <&3; do
     commit=$(basename "$released" | cut -c1-7) src=$released/src
     [[ -d $src/clients ]] || continue # v0.4.0 is the first release with clients
+    if git diff --quiet "$commit" -- clients testbed/clients scripts/packaging/clients.sh ':!*.go'; then
+        echo "clients-$commit: its clients and test programs are today's, which have passed"
+        continue
+    fi
     suites=$src/testbed/clients
     [[ -f $suites/node_modules/.package-lock.json ]] ||
         npm ci --prefix "$suites" --prefer-offline --ignore-scripts --no-audit --no-fund --loglevel error

@@ -1,6 +1,6 @@
 """compare-prices.py TABLE PRICED: price recorded responses with LiteLLM, and list those that differ.
 
-`make recorded-prices` writes PRICED, and runs this script without a network. LiteLLM gets the same
+`make suite NAME=prices` writes PRICED, and runs this script without a network. LiteLLM gets the same
 table entry as Subak, and parses each response itself. A stream is first merged into one response.
 """
 

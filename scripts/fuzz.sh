@@ -13,7 +13,7 @@ n=0 built=
 
 fail() {
     cat "$work/log"
-    echo "fuzz-smoke: FAILED at $name in $dir"
+    echo "fuzz: FAILED at $name in $dir"
     exit 1
 }
 
@@ -30,4 +30,4 @@ while read -r dir name; do
     grep 'new interesting' "$work/log" | tail -n 1 || fail
     n=$((n + 1))
 done < <(git grep -oE '^func Fuzz[A-Za-z0-9_]+' -- '*_test.go' | sed -E 's|/[^/]*:func | |' | sort)
-echo "fuzz-smoke: ok, $n targets, $time each"
+echo "fuzz: ok, $n targets, $time each"

@@ -33,19 +33,19 @@ needs() {
 		grpcurl|grpcurl|conda-forge|grpcurl=1.9.3|the proxy tests|
 		wrk|wrk|Debian|wrk|the load tool test and make bench-peers|
 		h2load|h2load|Debian|nghttp2-client|make bench-peers|
-		redis|redis-server|Debian|redis-server|make bench-peers and make clients-test|
+		redis|redis-server|Debian|redis-server|make bench-peers and make suite NAME=clients|
 		qemu|qemu-aarch64-static qemu-aarch64|Debian|qemu-user-static|running the arm64 golden-hash test|
-		helm|helm|conda-forge|kubernetes-helm=4.2.0|make chart-test|kube
-		kubernetes|kube-apiserver|conda-forge|kubernetes-server=1.34.3|make chart-test|kube
-		etcd|etcd|conda-forge|etcd=3.4.16|make chart-test|kube
-		node|npm|conda-forge|nodejs=22|make sdk-test|sdks
-		client-tools|bin/client-tools/bin/mypy|conda-forge, apart|nodejs=20 python=3.11 pip flit-core=4.0.2 h11=0.16 limits=5.8.0 flask=3.1 flask-limiter=3.13 redis-py=7.4 mypy=2.3.0 ruff=0.16.9|make clients-test and make package|clients
-		engine|dockerd|Debian|docker.io|make docker|docker
-		compose|docker-compose|Debian|docker-compose|make docker|docker
-		nft|nft|Debian|nftables|make docker|docker
-		prometheus|promtool|Debian|prometheus|checking the alerts in make docker and make incidents-test|docker
-		mmdebstrap|mmdebstrap|Debian|mmdebstrap|make package-test|package
-		nspawn|systemd-nspawn|Debian|systemd-container|make package-test|package
+		helm|helm|conda-forge|kubernetes-helm=4.2.0|make suite NAME=kube|kube
+		kubernetes|kube-apiserver|conda-forge|kubernetes-server=1.34.3|make suite NAME=kube|kube
+		etcd|etcd|conda-forge|etcd=3.4.16|make suite NAME=kube|kube
+		node|npm|conda-forge|nodejs=22|make suite NAME=sdks|sdks
+		client-tools|bin/client-tools/bin/mypy|conda-forge, apart|nodejs=20 python=3.11 pip flit-core=4.0.2 h11=0.16 limits=5.8.0 flask=3.1 flask-limiter=3.13 redis-py=7.4 mypy=2.3.0 ruff=0.16.9|make suite NAME=clients and make package|clients
+		engine|dockerd|Debian|docker.io|make suite NAME=docker|docker
+		compose|docker-compose|Debian|docker-compose|make suite NAME=docker|docker
+		nft|nft|Debian|nftables|make suite NAME=docker|docker
+		prometheus|promtool|Debian|prometheus|checking the alerts in make suite NAME=docker and make suite NAME=incidents|docker
+		mmdebstrap|mmdebstrap|Debian|mmdebstrap|make suite NAME=package|package
+		nspawn|systemd-nspawn|Debian|systemd-container|make suite NAME=package|package
 	LIST
 }
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# suite.sh NAME runs one suite. suite.sh --names prints the names of all, and suite.sh describes them.
+# suite.sh NAME runs one suite. suite.sh describes all, --names prints their names, and --tags their build tags.
 #
 # Suites are found, so that none can be left out of make ci-full: each build tag of a test file is a suite, and so is
 # each function suite_NAME in suites.sh. A tag without a function runs as `tagged` does.
@@ -32,7 +32,7 @@ tagged() {
     found=$(test_names "$name")
     read -r tests packages <<<"$found"
     # shellcheck disable=SC2086
-    go_test -tags "${name//-/,}" -count 1 -v -p 1 -run "$tests" $packages "$@"
+    SUBAK_TIER=$tier go_test -tags "${name//-/,}" -count 1 -v -p 1 -run "$tests" $packages "$@"
 }
 
 # slice REGEXP selects the tests that make ci runs.
@@ -62,6 +62,8 @@ source scripts/suites.sh
 names=$({ test_names && compgen -A function suite_ | sed 's/^suite_//'; } | sort -u)
 if [[ $name == --names ]]; then
     echo "$names"
+elif [[ $name == --tags ]]; then
+    test_names | tr - '\n' | sort -u
 elif [[ -z $name ]]; then
     echo "make suite NAME=name [RUN=regexp] [FLAGS='flags of the tests'] [TIER=ci]"
     for name in $names; do

@@ -47,13 +47,13 @@ suite_macos() { ## go vet for macOS
 
 suite_baseline() { ## lint and test the comparison build, whose code is not in the shipped binary
     make bin/golangci-lint
-    bin/golangci-lint run --allow-serial-runners --build-tags baseline,subak_portable \
+    bin/golangci-lint run --allow-serial-runners --build-tags "subak_portable,$(scripts/suite.sh --tags | paste -sd , -)" \
         ./cmd/internal/cli ./chaos/scenarios ./internal/core ./internal/node ./enforce/internal/bucket
     tagged
 }
 
 suite_benchmarks() { ## one run of each Go benchmark
-    GOGC=400 make bench BENCHTIME=1x
+    SUBAK_TIER=ci GOGC=400 make bench BENCHTIME=1x
 }
 
 suite_peers() { ## the tests of make bench-peers, and each of its measurements once
@@ -215,13 +215,13 @@ suite_clients-burst() { ## compare the clients' stores with Redis at up to 10,00
     FULL=1 scripts/clients-test.sh "$VERSION" -parallel 1 -run 'TestCurrentClients|TestCurrentApplications'
 }
 
-suite_sdks() { ## the providers' Node.js SDKs, Codex CLI and Claude Code at three gateways; FLAGS=-timing also checks delays
+suite_sdks() { ## the providers' Node.js SDKs, Codex CLI and Claude Code at three gateways
     setup sdks
     PATH=$PWD/bin/tools/bin:$PATH tagged "$@"
 }
 
-suite_sdks-figures() { ## the delays and utilization that those SDKs see
-    suite_sdks -timing
+suite_sdks-figures() { ## the same as sdks, with checks of delays and utilization
+    suite_sdks -run . -timing
 }
 
 # With input from outside the repository

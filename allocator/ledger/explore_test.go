@@ -263,7 +263,7 @@ func explore(t *testing.T, w *smallWorld, depth int, x *explorer) {
 }
 
 // TestExploreSmallWorlds visits every state within a few moves of every small world. It is the
-// short search that always runs; TestExploreLong goes deeper. Under the race detector or -short it
+// short search that always runs; TestExploreLong goes deeper. Except in the full tier, it
 // is two moves shorter and uses two workers.
 func TestExploreSmallWorlds(t *testing.T) {
 	for _, w := range smallWorlds() {

@@ -24,7 +24,7 @@ func (f *fixture) wantCeilingUnder(ep *Epoch, units allocator.Rate) {
 	}
 	f.l.Control(f.now)
 	if got := f.l.Ceiling(f.now, 0); got != units*unit {
-		// make mutants recognizes this form.
+		// make suite NAME=mutants recognizes this form.
 		f.Errorf(`checker "ceiling" objects at a peak of 0 ppm: under epoch %v the ceiling is %d, want %d units`, ep.ID, got, units)
 	}
 }

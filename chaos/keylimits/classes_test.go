@@ -159,7 +159,7 @@ func (f *floodedDomains) String() string {
 
 var pops = flag.Int("pops", 22, "the number of simulated PoPs in which domains are flooded")
 
-// The figures in docs/reference/keys-file.md are the output of this test without -short.
+// The figures in docs/reference/keys-file.md are the output of this test with SUBAK_TIER=full.
 func TestVisitorsOfAFloodedDomainAreServedAtAllPoPs(t *testing.T) {
 	t.Parallel()
 	domains := 16

@@ -37,7 +37,7 @@ func (b *builder) build(ctx context.Context, list []Mutant) error {
 		}
 		built[bin] = true
 		if m.Adversary.Tests != "" {
-			args = []string{"test", "-c", "-vet=off"}
+			args = []string{"test", "-c", "-vet=off", "-tags=slow"}
 		}
 		args = append(args, "-trimpath", "-ldflags=-s -w", "-overlay", overlay, "-o", bin, "./"+cmp.Or(m.Adversary.Tests, "chaos/sim"))
 		if _, err := b.output(ctx, "CGO_ENABLED=0", "go", args...); err != nil {
@@ -53,7 +53,7 @@ func (b *builder) output(ctx context.Context, variable, program string, args ...
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir, cmd.Stderr = b.root, &stderr
-	cmd.Env = append(cmd.Environ(), variable)
+	cmd.Env = append(cmd.Environ(), variable, "SUBAK_TIER=full") // a mutant may need a search at full length
 	out, err := cmd.Output()
 	if err != nil {
 		err = fmt.Errorf("%v: %w\n%s%s", cmd, err, out, &stderr)

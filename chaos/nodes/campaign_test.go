@@ -42,7 +42,7 @@ func TestWholeNodesKeepTheirGuaranteesUnderRandomFaults(t *testing.T) {
 			t.Logf("%v of virtual time, %d requests", h.Events[len(h.Events)-1].At.Sub(h.Events[0].At).Round(time.Second), len(h.Requests))
 			check(t, plan, h)
 			if t.Failed() {
-				t.Logf("To run it again: make sim-nodes FROM=%d SEEDS=1 ARGS='-test.count 20 -logs'", seed)
+				t.Logf("To run it again: make sim CAMPAIGN=nodes FROM=%d SEEDS=1 ARGS='-test.count 20 -logs'", seed)
 			}
 		})
 	}

@@ -35,7 +35,7 @@ func BenchmarkDemandStepWAN(b *testing.B) {
 	}
 }
 
-// repeats returns the number of measurements that a benchmark takes: n, or only 2 with -short.
+// repeats returns the number of measurements that a benchmark takes: n, or only 2 below the full tier.
 func repeats(n int) int {
 	if !tier.Full() {
 		return 2

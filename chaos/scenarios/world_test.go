@@ -74,7 +74,7 @@ func testDocument(limit int64, weights ...int64) *epoch.Document {
 	return d
 }
 
-// seeds returns the number of seeds for a random search: n, or a third of n with -short.
+// seeds returns the number of seeds for a random search: n, or a third of n below the full tier.
 func seeds(n uint64) uint64 {
 	if !tier.Full() {
 		return (n + 2) / 3
@@ -82,7 +82,7 @@ func seeds(n uint64) uint64 {
 	return n
 }
 
-// sample yields all test cases, or every third one with -short.
+// sample yields all test cases, or every third one below the full tier.
 func sample[T any](cases []T) iter.Seq2[int, T] {
 	return func(yield func(int, T) bool) {
 		for i, c := range cases {

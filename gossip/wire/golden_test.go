@@ -7,8 +7,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// The bytes below are the format, and released nodes must be able to read them. make
-// upgrade-test fails if they are edited.
+// The bytes below are the format, and released nodes must be able to read them.
+// make suite NAME=upgrade fails if they are edited.
 func TestTheFormatIsStable(t *testing.T) {
 	s := threeNodes()
 	ep := s.known[testEpoch]

@@ -23,7 +23,7 @@ install -m 755 "$binary" "$to/bin/subak"
 "$binary" completion zsh >"$to/share/zsh/site-functions/_subak"
 "$binary" completion fish >"$to/share/fish/vendor_completions.d/subak.fish"
 for proxy in nginx haproxy; do
-    if [[ $("$binary" --help) == *snippet* ]]; then # make package-test also packs v0.1.0, whose modules stay empty
+    if [[ $("$binary" --help) == *snippet* ]]; then # make suite NAME=package also packs v0.1.0, whose modules stay empty
         "$binary" snippet $proxy --lua
     fi >"$to/share/subak/$proxy.lua"
 done

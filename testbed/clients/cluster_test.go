@@ -37,7 +37,7 @@ func TestMain(m *testing.M) { fleet.Main(m) }
 func installed(t *testing.T, name string) string {
 	dir := os.Getenv("INSTALLED_CLIENTS")
 	if dir == "" {
-		t.Fatal("the clients are not installed; run make clients-test")
+		t.Fatal("the clients are not installed; run make suite NAME=clients")
 	}
 	return filepath.Join(dir, name)
 }

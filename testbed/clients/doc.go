@@ -2,5 +2,5 @@
 // real nodes and beside a real Redis. The Go tests start the servers, and run the applications and
 // test suites in the folders node and python.
 //
-// The tests need the build tag clients. make clients-test installs the packages and runs the tests.
+// The tests need the build tag clients. make suite NAME=clients installs the packages and runs the tests.
 package clients

@@ -1,7 +1,7 @@
 //go:build install
 
 // Package install tests the ways in which Go users install Subak, using a local git repository
-// created from the working tree. Run it with make install-test.
+// created from the working tree. Run it with make suite NAME=install.
 package install
 
 import (

@@ -49,11 +49,11 @@ func TestMain(m *testing.M) {
 
 func run(m *testing.M) error {
 	if os.Geteuid() != 0 {
-		return fmt.Errorf("the pods run as their own user: run make chart-test as root")
+		return fmt.Errorf("the pods run as their own user: run make suite NAME=kube as root")
 	}
 	for _, tool := range []string{"subak", "helm", "etcd", "kube-apiserver", "kube-controller-manager"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			return fmt.Errorf("%s is not on the PATH: run make chart-test with micromamba installed", tool)
+			return fmt.Errorf("%s is not on the PATH: run make suite NAME=kube with micromamba installed", tool)
 		}
 	}
 	if err := wan.Isolate(); err != nil {

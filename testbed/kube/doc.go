@@ -1,4 +1,4 @@
-// Package kube tests the Helm chart and the plain manifests: make chart-test.
+// Package kube tests the Helm chart and the plain manifests: make suite NAME=kube.
 //
 // helm, etcd, kube-apiserver and kube-controller-manager are the real programs. The tests
 // stand in for the scheduler, the kubelet and cluster DNS: they run each pod's Subak

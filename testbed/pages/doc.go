@@ -6,6 +6,6 @@
 // get the same arrivals, and each has its own origin, where the bound is checked. A cluster should
 // admit what the one node admits, at most a few round trips later.
 //
-// The tests need the build tag pages: run make pages-test. The flag -pages names a file of recorded
+// The tests need the build tag pages: run make suite NAME=pages. The flag -pages names a file of recorded
 // pages, which replace the made-up ones.
 package pages

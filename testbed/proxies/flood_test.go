@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// The flood tests measure real time, so they need an idle machine: make quota-floods.
+// The flood tests measure real time, so they need an idle machine: make suite NAME=floods.
 
 func floodStage(t *testing.T) *stage {
 	return quotaStage(t, "[{name: b, limit: 1000/s, burst: 100ms}]", "    budget: b\n")

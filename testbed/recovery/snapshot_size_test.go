@@ -25,7 +25,7 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-var snapshotKeys = flag.Int("snapshot-keys", 200_000, "keys in the test of a large snapshot; make bench-snapshot has a million")
+var snapshotKeys = flag.Int("snapshot-keys", 200_000, "keys in the test of a large snapshot; the manual's figures have a million")
 
 // writeManyCounts writes a snapshot with one count for each of many keys, because sending that many
 // requests would take far too long. Each chunk of the snapshot has the format of a node's counts

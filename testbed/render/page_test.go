@@ -122,7 +122,7 @@ func TestOddEvidenceIsShownAndDoesNotStopTheReport(t *testing.T) {
 	})
 }
 
-// someOutcomes returns the outcomes of several runs with n nodes, or of one small run under -short.
+// someOutcomes returns the outcomes of several runs with n nodes, or of one small run below the full tier.
 func someOutcomes(n int) []evidence.Outcome {
 	if !tier.Full() {
 		return campaign(2, 12*time.Second)[:1]

@@ -77,7 +77,7 @@ type bridge struct {
 func (g *gateway) startBridge() bridge {
 	in, out, err := g.rig.Pipe(rig.Launch{Name: "bridge.mjs", Path: "node", Args: []string{"bridge.mjs", g.sdk}, Env: rig.CleanEnv()})
 	if err != nil {
-		g.t.Fatalf("%v; make sdk-test installs what is needed", err)
+		g.t.Fatalf("%v; make suite NAME=sdks installs what is needed", err)
 	}
 	return bridge{json.NewEncoder(in), json.NewDecoder(out)}
 }

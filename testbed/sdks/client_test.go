@@ -75,7 +75,7 @@ func (g *gateway) run(all ...traffic) []outcome {
 		commands[i].Stdout = &out[2*i]
 		commands[i].Stderr = &out[2*i+1]
 		if err := commands[i].Start(); err != nil {
-			g.t.Fatalf("%v; make sdk-test installs what is needed", err)
+			g.t.Fatalf("%v; make suite NAME=sdks installs what is needed", err)
 		}
 	}
 	outcomes := make([]outcome, len(all))

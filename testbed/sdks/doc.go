@@ -7,6 +7,6 @@
 // Google's SDK (gemini_test.go), and Codex CLI and Claude Code (agents_test.go), use the same mock.
 //
 // The tests run in a network namespace that has only loopback. They need the build tag sdks.
-// make sdk-test installs the SDKs and runs the tests; make sdk-figures also checks the timing figures,
+// make suite NAME=sdks installs the SDKs and runs the tests; make suite NAME=sdks-figures also checks the timing figures,
 // which need an idle machine.
 package sdks

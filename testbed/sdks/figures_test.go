@@ -15,7 +15,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/provider"
 )
 
-// This measures utilization over a minute, which needs an idle machine. make sdk-figures runs it.
+// This measures utilization over a minute, which needs an idle machine. make suite NAME=sdks-figures runs it.
 func TestARefusedBatchUsesWhatSmallCallsWithAnExplicitCostLeave(t *testing.T) {
 	const limit, large, small = 600_000, 2000, 100
 	a := newAccount(t, provider.Limits{Requests: 100_000, Tokens: 10 * limit})

@@ -231,11 +231,11 @@ func (g *gateway) unlessStalled(holds bool, format string, args ...any) {
 	g.check(holds, *timing || !g.stalled.Load(), "the machine has stalled", fmt.Sprintf(format, args...))
 }
 
-// timed logs a timing figure. It checks the figure only under make sdk-figures, because that needs
+// timed logs a timing figure. It checks the figure only under make suite NAME=sdks-figures, because that needs
 // an idle machine.
 func (g *gateway) timed(holds bool, format string, args ...any) {
 	g.t.Helper()
-	g.check(holds, *timing, "make sdk-figures checks it", fmt.Sprintf(format, args...))
+	g.check(holds, *timing, "make suite NAME=sdks-figures checks it", fmt.Sprintf(format, args...))
 }
 
 func (g *gateway) check(holds, counts bool, whyNot, expectation string) {

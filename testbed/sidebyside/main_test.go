@@ -35,7 +35,7 @@ func TestMain(m *testing.M) { fleet.Main(m) }
 
 func TestSideBySide(t *testing.T) {
 	if *realBinary == "" {
-		t.Fatal("name the binary of envoyproxy/ratelimit: make side-by-side REAL=PATH FILES=DIR")
+		t.Fatal("name the binary of envoyproxy/ratelimit: make suite NAME=sidebyside REAL=PATH FILES=DIR")
 	}
 	root := t.TempDir()
 	files := gather(t, root+"/config", append(strings.FieldsFunc(*fileDirs, func(r rune) bool { return r == ',' }), "testdata"))

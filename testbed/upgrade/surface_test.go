@@ -1,7 +1,7 @@
 //go:build upgrade
 
 // Package upgrade tests that this tree is compatible with each released commit; see
-// docs/internals/releases.md. Run it with make upgrade-test and make api-check, which build
+// docs/internals/releases.md. Run it with make suite NAME=upgrade and make suite NAME=api, which build
 // bin/subak first.
 package upgrade
 

@@ -16,7 +16,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// chartHookCommand returns the hidden command that the Helm chart's hook Jobs run. make chart-test
+// chartHookCommand returns the hidden command that the Helm chart's hook Jobs run. make suite NAME=kube
 // tests it.
 func (p *program) chartHookCommand() *cobra.Command {
 	c := p.newChangeRunner()

@@ -298,7 +298,7 @@ func (f *fleet) run(d time.Duration) {
 	}
 }
 
-// seeds returns 0..n-1, or every fifth of them with -short. Tests choose their cases by seed modulo
+// seeds returns 0..n-1, or every fifth of them below the full tier. Tests choose their cases by seed modulo
 // small numbers that are coprime to five, so the short list still covers every case.
 func seeds(n uint64) (out []uint64) {
 	for seed := range n {

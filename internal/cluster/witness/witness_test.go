@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-// These tests script responses that a real API server rarely gives. make chart-test uses a real
+// These tests script responses that a real API server rarely gives. make suite NAME=kube uses a real
 // server.
 
 const object = `{"metadata": {"resourceVersion": "7"}, "data": {"selector": "app=subak"}, "binaryData": {"record": "AQI="}}`

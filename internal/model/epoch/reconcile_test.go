@@ -65,7 +65,7 @@ func TestRuleLowerStays_WhicheverChangeWins(t *testing.T) {
 	} {
 		got := Reconcile(made(), made(tc.lost), made(tc.winner))
 		if differs := Diff(made(tc.want...), got); len(differs) > 0 {
-			// make mutants recognizes this form.
+			// make suite NAME=mutants recognizes this form.
 			t.Errorf(`checker "reconciled" objects at a peak of 0 ppm: %s: the result differs in %v`, name, differs)
 		}
 		if dropped := strings.Join(got.Notes.Dropped, "; "); !strings.Contains(dropped, tc.dropped) || tc.dropped == "" && dropped != "" {

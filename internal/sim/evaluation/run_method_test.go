@@ -30,7 +30,7 @@ func builtinScenario(t testing.TB, name string) *contention.Scenario {
 	return &s
 }
 
-// testCycles is long enough, even under -short, to reach the peak of the flash crowd.
+// testCycles is long enough, even below the full tier, to reach the peak of the flash crowd.
 func testCycles() int {
 	if !tier.Full() {
 		return 51

@@ -78,15 +78,24 @@ func BuildSubak() (exit func(code int)) {
 	return exit
 }
 
-// listSources writes the paths of the binary's directories, embedded files and go.mod, one in each line.
+// listSources writes the paths of the binary's sources to a file.
 func listSources(to string) error {
-	const format = `{{if and .Module .Module.Main}}{{println .Dir}}` +
-		`{{range .EmbedFiles}}{{$.Dir}}/{{println .}}{{end}}{{if not .DepOnly}}{{.Module.GoMod}}{{end}}{{end}}`
-	paths, err := exec.Command("go", "list", "-deps", "-f", format, subakPackage).Output()
+	paths, err := sourcesOf(subakPackage)
 	if err != nil {
-		return fmt.Errorf("list the sources of subak: %w", err)
+		return err
 	}
 	return os.WriteFile(to, paths, 0o600)
+}
+
+// sourcesOf returns the paths of the packages' directories, embedded files and go.mod, one in each line.
+func sourcesOf(packages ...string) ([]byte, error) {
+	const format = `{{if and .Module .Module.Main}}{{println .Dir}}` +
+		`{{range .EmbedFiles}}{{$.Dir}}/{{println .}}{{end}}{{if not .DepOnly}}{{.Module.GoMod}}{{end}}{{end}}`
+	paths, err := exec.Command("go", append([]string{"list", "-deps", "-f", format}, packages...)...).Output()
+	if err != nil {
+		return nil, fmt.Errorf("list the sources of %v: %w", packages, err)
+	}
+	return paths, nil
 }
 
 // Subak returns the path of the binary that [BuildSubak] made.
@@ -96,10 +105,21 @@ func listSources(to string) error {
 func Subak() string {
 	path := os.Getenv(binaryVariable)
 	sources, _ := os.ReadFile(path + sourcesSuffix)
+	openEach(sources)
+	return path
+}
+
+// DependOn makes the cached result of a test depend on packages that the test passes to a go command.
+func DependOn(packages ...string) error {
+	sources, err := sourcesOf(packages...)
+	openEach(sources)
+	return err
+}
+
+func openEach(sources []byte) {
 	for source := range strings.Lines(string(sources)) {
 		if f, err := os.Open(strings.TrimSuffix(source, "\n")); err == nil {
 			_ = f.Close()
 		}
 	}
-	return path
 }
