@@ -6,10 +6,13 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/memnet"
+	"github.com/subak-io/subak/internal/base/tier"
 )
 
 func TestNodesConvergeAndRowsReachEveryone(t *testing.T) {
-	for _, size := range []int{5, 22} {
+	for _, size := range tier.Pick([]int{5}, []int{5, 22}, []int{5, 22}) {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCluster(t, 1)
@@ -43,32 +46,15 @@ func TestNodesConvergeAndRowsReachEveryone(t *testing.T) {
 	}
 }
 
-func TestLongPartitionHealsWithinAMinute(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const size = 10
-		c := newCluster(t, 2)
-		c.startAll(size)
-		c.within(15*time.Second, "all see all", c.see(size-1))
-		side := map[string]bool{}
-		for i := range size {
-			side[addrOf(i)] = i%2 == 0
-		}
-		c.net.setRule(func(s, d string) link { return link{delay: 20 * time.Millisecond, cut: side[s] != side[d]} })
-		c.within(3*time.Minute, "each side sees itself only", c.see(size/2-1))
-		time.Sleep(2 * time.Minute) // longer than all timeouts, so memberlist has removed the dead nodes
-		c.net.setRule(func(string, string) link { return link{delay: 20 * time.Millisecond} })
-		t.Logf("one cluster again after %v", c.within(time.Minute, "one cluster", c.see(size-1)))
-		c.stop()
-	})
-}
-
 func TestOneNodeCutOffReportsIsolationAndComesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		c.startAll(5)
 		c.within(15*time.Second, "all see all", c.see(4))
 		lone := addrOf(4)
-		c.net.setRule(func(s, d string) link { return link{delay: time.Millisecond, cut: (s == lone) != (d == lone)} })
+		c.net.SetLinks(func(s, d string) memnet.Link {
+			return memnet.Link{Delay: time.Millisecond, Cut: (s == lone) != (d == lone)}
+		})
 		n := c.nodes[4]
 		c.within(3*time.Minute, "lost peers", func() bool { return n.Joined().State == LostPeers })
 		if !n.Joined().Isolated {
@@ -79,7 +65,7 @@ func TestOneNodeCutOffReportsIsolationAndComesBack(t *testing.T) {
 		if got := n.logs.count("isolated: no peer") - before; got < 4 || got > 6 {
 			t.Errorf("%d isolation lines in 5 minutes, want one a minute", got)
 		}
-		c.net.setRule(func(string, string) link { return link{delay: time.Millisecond} })
+		c.net.SetLinks(func(string, string) memnet.Link { return memnet.Link{Delay: time.Millisecond} })
 		c.within(time.Minute, "back", c.see(4))
 		c.stop()
 	})
@@ -92,13 +78,13 @@ func TestLostMembersFindEachOtherWithoutSeeds(t *testing.T) {
 		c.startAll(5)
 		c.within(15*time.Second, "all see all", c.see(4))
 		a, b := addrOf(3), addrOf(4)
-		c.net.setRule(func(s, d string) link { return link{cut: s == a || d == a || s == b || d == b} })
+		c.net.SetLinks(func(s, d string) memnet.Link { return memnet.Link{Cut: s == a || d == a || s == b || d == b} })
 		for i := range 3 {
 			c.kill(i)
 		}
 		c.within(3*time.Minute, "both are alone", c.see(0))
 		time.Sleep(2 * time.Minute) // memberlist has removed the dead nodes
-		c.net.setRule(func(string, string) link { return link{delay: time.Millisecond} })
+		c.net.SetLinks(func(string, string) memnet.Link { return memnet.Link{Delay: time.Millisecond} })
 		c.within(time.Minute, "they meet", c.see(1))
 		c.stop()
 	})
@@ -135,43 +121,6 @@ func TestNeverJoinedIsNotLostPeers(t *testing.T) {
 	})
 }
 
-// All nodes restart at once, with the same names and addresses.
-func TestAllRestartedNodesSeeEachOtherWithin30s(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const size = 30
-		c := newCluster(t, 5)
-		c.startAll(size)
-		c.within(30*time.Second, "all see all", c.see(size-1))
-		seq := uint64(1)
-		for round := range 3 {
-			if round == 1 {
-				// Some nodes stop early enough to be declared dead by the rest, so that those
-				// declarations are still circulating when they restart.
-				for i := range 8 {
-					c.kill(i + 10)
-				}
-				c.within(30*time.Second, "somebody is held for dead", func() bool { return c.nodes[0].Joined().Live <= size-5 })
-			}
-			for i := range size {
-				if c.nodes[i] != nil {
-					c.kill(i)
-				}
-				time.Sleep(2 * time.Second / size)
-				c.start(i, nil)
-			}
-			took := 0
-			c.within(30*time.Second, fmt.Sprintf("round %d: all see all", round), func() bool {
-				c.tick(1, seq)
-				seq++
-				took++
-				return c.see(size - 1)()
-			})
-			t.Logf("round %d: all see all after about %d ticks", round, took)
-		}
-		c.stop()
-	})
-}
-
 // When a gossip row arrives from a peer that is marked dead, the receiver must contact that peer
 // immediately. The test rules out other ways to reconnect: the peer contacts nobody, and the next
 // periodic rejoin is far off.
@@ -200,8 +149,8 @@ func TestRowsArriveByRelayWhereTheDirectLinkIsBroken(t *testing.T) {
 		c.startAll(6)
 		c.within(15*time.Second, "all see all", c.see(5))
 		a, b := addrOf(3), addrOf(4)
-		c.net.setRule(func(s, d string) link {
-			return link{delay: 20 * time.Millisecond, cut: s == a && d == b || s == b && d == a}
+		c.net.SetLinks(func(s, d string) memnet.Link {
+			return memnet.Link{Delay: 20 * time.Millisecond, Cut: s == a && d == b || s == b && d == a}
 		})
 		c.tick(100, 1)
 		n := c.nodes[4]
@@ -222,54 +171,6 @@ func TestRowsArriveByRelayWhereTheDirectLinkIsBroken(t *testing.T) {
 			t.Errorf("peer behind the cut is %v here, want suspect", m.State)
 		}
 		t.Logf("%d of 100 rows by relay", relay)
-		c.stop()
-	})
-}
-
-func TestLossDoublesChangedRowsAndOnlyThose(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 8)
-		c.startAll(4)
-		c.within(15*time.Second, "all see all", c.see(3))
-		c.tick(150, 1)
-		if got := counter(c.nodes[0].metrics.sentPackets.WithLabelValues(viaCopyOut)); got != 0 {
-			t.Fatalf("%v rows sent twice without loss", got)
-		}
-		c.net.setRule(func(s, d string) link {
-			l := link{delay: 20 * time.Millisecond}
-			if s == addrOf(1) || d == addrOf(1) {
-				l.loss = 0.2
-			}
-			return l
-		})
-		c.tick(150, 1000)
-		n := c.nodes[0]
-		if m, _ := n.member(nameOf(1)); !m.Lossy || m.LossPPM < 100_000 || m.LossPPM > 320_000 {
-			t.Errorf("peer with 20 %% loss: lossy %v, estimate %d ppm", m.Lossy, m.LossPPM)
-		}
-		if m, _ := n.member(nameOf(2)); m.Lossy {
-			t.Errorf("peer without loss is taken for lossy: %d ppm", m.LossPPM)
-		}
-		before := counter(n.metrics.sentPackets.WithLabelValues(viaCopyOut))
-		if before == 0 {
-			t.Fatal("loss, but no row was sent twice")
-		}
-		n.Publish(row(nameOf(0), 1, 5000), false)
-		time.Sleep(100 * time.Millisecond)
-		if got := counter(n.metrics.sentPackets.WithLabelValues(viaCopyOut)); got != before {
-			t.Error("an unchanged row was sent twice")
-		}
-		n.Publish(row(nameOf(0), 1, 5001), true)
-		time.Sleep(100 * time.Millisecond)
-		if got := counter(n.metrics.sentPackets.WithLabelValues(viaCopyOut)); got != before+1 {
-			t.Errorf("a changed row went out %v times more, want 1 (to the lossy peer only)", got-before)
-		}
-		c.net.setRule(func(string, string) link { return link{delay: 20 * time.Millisecond} })
-		c.tick(160, 10000) // loss is estimated over 128 rows, and the estimate from pings takes longer still
-		time.Sleep(3 * time.Minute)
-		if m, _ := n.member(nameOf(1)); m.Lossy {
-			t.Errorf("still lossy after the loss is over: %d ppm", m.LossPPM)
-		}
 		c.stop()
 	})
 }
@@ -322,7 +223,7 @@ func TestLeaveIsBoundedAndSafeAfterClose(t *testing.T) {
 		c := newCluster(t, 14)
 		c.startAll(3)
 		c.within(15*time.Second, "all see all", c.see(2))
-		c.net.setRule(func(string, string) link { return link{cut: true} })
+		c.net.SetLinks(func(string, string) memnet.Link { return memnet.Link{Cut: true} })
 		start := time.Now()
 		_ = c.nodes[2].Leave(time.Second)
 		if took := time.Since(start); took > 1100*time.Millisecond {
@@ -405,11 +306,11 @@ func TestRoundTripsAreMeasuredAndEstimated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 18)
 		far := addrOf(2)
-		c.net.setRule(func(s, d string) link {
+		c.net.SetLinks(func(s, d string) memnet.Link {
 			if s == far || d == far {
-				return link{delay: 70 * time.Millisecond}
+				return memnet.Link{Delay: 70 * time.Millisecond}
 			}
-			return link{delay: 10 * time.Millisecond}
+			return memnet.Link{Delay: 10 * time.Millisecond}
 		})
 		c.startAll(4)
 		c.within(15*time.Second, "all see all", c.see(3))

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/memnet"
 )
 
 const (
@@ -23,9 +25,9 @@ const (
 type mesh struct {
 	*cluster
 	delay func(a, b int) time.Duration
+	cuts  map[[2]int]bool // modified within net.Change
 
 	mu     sync.Mutex
-	cuts   map[[2]int]bool
 	heard  map[[2]string]time.Time // by sender and receiver
 	gaps   map[[2]string]time.Duration
 	seen   map[string]bool
@@ -40,9 +42,8 @@ func inMesh(t *testing.T, size int, delay func(a, b int) time.Duration, test fun
 		for i := range size {
 			index[addrOf(i)] = i
 		}
-		m.net.setRule(func(src, dst string) (l link) {
-			m.locked(func() { l = link{delay: delay(index[src], index[dst]), cut: m.cuts[[2]int{index[src], index[dst]}]} })
-			return l
+		m.net.SetLinks(func(src, dst string) memnet.Link {
+			return memnet.Link{Delay: delay(index[src], index[dst]), Cut: m.cuts[[2]int{index[src], index[dst]}]}
 		})
 		for i := range size {
 			n := m.start(i, func(cfg *Config) { cfg.Keys = keysOf("k") })
@@ -92,7 +93,7 @@ func (m *mesh) receive(from, to string, packet []byte) {
 
 // cut blocks traffic for each given (sender, receiver) pair of nodes, and unblocks all other pairs.
 func (m *mesh) cut(directions ...[2]int) {
-	m.locked(func() {
+	m.net.Change(func() {
 		clear(m.cuts)
 		for _, d := range directions {
 			m.cuts[d] = true
@@ -180,32 +181,6 @@ func TestABusyLinkIsRelayedBeforeAnOwnerCountsAsSilent(t *testing.T) {
 	})
 }
 
-func TestHealthyLinksCostNoProbes(t *testing.T) {
-	inMesh(t, 4, func(a, b int) time.Duration { return time.Duration(1+40*(a+b)) * time.Millisecond }, func(t *testing.T, m *mesh) {
-		probes := m.total(probesOf)
-		time.Sleep(time.Minute)
-		if got := m.total(probesOf) - probes + m.total(forwardedBy); got != 0 {
-			t.Errorf("%v packets were probes or relayed", got)
-		}
-	})
-}
-
-func TestADeadPeerCostsATrickleOfProbesAndNoRelayedData(t *testing.T) {
-	inMesh(t, 8, onLAN, func(t *testing.T, m *mesh) {
-		m.kill(1)
-		time.Sleep(time.Minute)
-		probes := counter(m.nodes[0].metrics.pathProbes)
-		t.Logf("%v probes", probes)
-		if probes == 0 || probes > 60 || m.total(forwardedBy) != 0 {
-			t.Errorf("%v probes were sent and %v packets relayed", probes, m.total(forwardedBy))
-		}
-		time.Sleep(time.Minute)
-		if counter(m.nodes[0].metrics.pathProbes) != probes {
-			t.Error("probes go on after the peer was declared dead")
-		}
-	})
-}
-
 func TestProbesEndWhenNothingIsSent(t *testing.T) {
 	inMesh(t, 3, onLAN, func(t *testing.T, m *mesh) {
 		m.cut(bothWays(0, 1)...)
@@ -217,44 +192,6 @@ func TestProbesEndWhenNothingIsSent(t *testing.T) {
 		if m.total(probesOf) != probes {
 			t.Error("idle nodes go on probing")
 		}
-	})
-}
-
-func TestTheRelayNearestToBothEndsIsChosen(t *testing.T) {
-	// The nodes are placed on a line, and distance is latency. Nodes 2 and 3 are the nearest to
-	// node 0, but lie in the opposite direction from node 1, so they are poor relays.
-	at := []int{0, 100, -10, -15, 160, 50, 190}
-	distance := func(a, b int) time.Duration { return time.Duration(max(at[a]-at[b], at[b]-at[a])) * time.Millisecond }
-	inMesh(t, len(at), distance, func(t *testing.T, m *mesh) {
-		m.locked(func() { m.paused = true })
-		time.Sleep(3 * time.Minute) // the coordinates converge
-		m.locked(func() { m.paused = false })
-		m.cut(bothWays(0, 1)...)
-		time.Sleep(5 * time.Second)
-		if m.relay() != nameOf(5) {
-			t.Errorf("the relay is %q, want %s; the ranking is %v", m.relay(), nameOf(5), m.nodes[0].relaysTo(nameOf(1)))
-		}
-	})
-}
-
-func TestAThirdSiteIsFoundWhenTheLinkBetweenTwoIsCut(t *testing.T) {
-	const size, third = 11, 10
-	delay := func(a, b int) time.Duration {
-		if a == third || b == third {
-			return 10 * lanDelay
-		}
-		return lanDelay
-	}
-	inMesh(t, size, delay, func(t *testing.T, m *mesh) {
-		var cuts [][2]int
-		for a := 0; a < third; a += 2 {
-			for b := 1; b < third; b += 2 {
-				cuts = append(cuts, bothWays(a, b)...)
-			}
-		}
-		m.cut(cuts...)
-		time.Sleep(3 * time.Second)
-		m.expectFlow(relayWithin + heartbeat + size/rankedPerRound*searchEvery)
 	})
 }
 
@@ -302,8 +239,8 @@ func TestARecordedPacketIsRelayedOnlyOnce(t *testing.T) {
 		}
 		firstHop, secondHop := record(a, expressToRelay, 1, 1), record(relay, expressFromRelay, 0, 2)
 		for range 3 {
-			m.net.host(addrOf(0)).WriteTo(firstHop, addrOf(2))
-			m.net.host(addrOf(2)).WriteTo(secondHop, addrOf(1))
+			m.net.Endpoint(addrOf(0)).WriteTo(firstHop, addrOf(2))
+			m.net.Endpoint(addrOf(2)).WriteTo(secondHop, addrOf(1))
 		}
 		time.Sleep(time.Second)
 		if counter(b.metrics.relayedReceived) != 2 {

@@ -15,6 +15,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.uber.org/goleak"
+
+	"github.com/subak-io/subak/internal/base/memnet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -120,10 +122,13 @@ func (n *node) member(name string) (Member, bool) {
 	return Member{}, false
 }
 
-// cluster is a set of nodes on one fake network.
+// defaultDelay is the one-way delay of all links, unless a test sets others.
+const defaultDelay = 20 * time.Millisecond
+
+// cluster is a set of nodes on one in-memory network.
 type cluster struct {
 	t     testing.TB
-	net   *fakeNet
+	net   *memnet.Network
 	nodes []*node
 }
 
@@ -132,7 +137,9 @@ func nameOf(i int) string { return fmt.Sprintf("n%02d", i) }
 
 func newCluster(t testing.TB, seed uint64) *cluster {
 	t.Logf("seed %d", seed)
-	return &cluster{t: t, net: newFakeNet(seed)}
+	c := &cluster{t: t, net: memnet.New(seed)}
+	c.net.SetLinks(func(string, string) memnet.Link { return memnet.Link{Delay: defaultDelay} })
+	return c
 }
 
 // config returns the configuration of node i. The first three nodes are the seeds.
@@ -146,7 +153,7 @@ func (c *cluster) config(i int) Config {
 func (c *cluster) start(i int, edit func(*Config)) *node {
 	c.t.Helper()
 	cfg := c.config(i)
-	cfg.Transport = c.net.attach(addrOf(i))
+	cfg.Transport = c.net.Attach(addrOf(i))
 	if edit != nil {
 		edit(&cfg)
 	}

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/memnet"
 )
 
 func keysOf(letters string) (keys [][]byte) {
@@ -128,10 +130,12 @@ func TestAPartitionHealsWhileOnlyOneSideHasTheNewKey(t *testing.T) {
 		c.nodes[0].setKeys(t, "no")
 		c.nodes[1].setKeys(t, "no")
 		side := map[string]bool{addrOf(0): true, addrOf(1): true}
-		c.net.setRule(func(from, to string) link { return link{delay: time.Millisecond, cut: side[from] != side[to]} })
+		c.net.SetLinks(func(from, to string) memnet.Link {
+			return memnet.Link{Delay: time.Millisecond, Cut: side[from] != side[to]}
+		})
 		c.within(3*time.Minute, "each side sees only itself", c.see(1))
 		time.Sleep(2 * time.Minute)
-		c.net.setRule(func(string, string) link { return link{delay: time.Millisecond} })
+		c.net.SetLinks(func(string, string) memnet.Link { return memnet.Link{Delay: time.Millisecond} })
 		c.within(time.Minute, "one cluster", c.see(3))
 	})
 }

@@ -7,12 +7,18 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/memnet"
 )
 
-// reached starts a cluster of four and runs the network test on n03.
-func reached(t *testing.T, shut func(dst string) (packets, streams bool)) (c *cluster, r Reach) {
+// reached starts a cluster of four and runs the network test on n03. If firewalled is set, n03
+// receives no datagrams and accepts no streams.
+func reached(t *testing.T, firewalled bool) (c *cluster, r Reach) {
 	c = newCluster(t, 11)
-	c.net.shut = shut
+	c.net.SetLinks(func(_, to string) memnet.Link {
+		blocked := firewalled && to == addrOf(3)
+		return memnet.Link{Delay: defaultDelay, NoDatagrams: blocked, NoDials: blocked}
+	})
 	c.startAll(4)
 	time.Sleep(4 * time.Second)
 	r, err := c.nodes[3].Reach(t.Context())
@@ -24,7 +30,7 @@ func reached(t *testing.T, shut func(dst string) (packets, streams bool)) (c *cl
 
 func TestPeersConfirmAReachableNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, r := reached(t, nil)
+		c, r := reached(t, false)
 		defer c.stop()
 		for _, s := range r.Seeds {
 			if s.Resolve+s.UDP+s.TCP != "" || s.RTT != 40*time.Millisecond || s.Self || len(s.Addrs) != 1 {
@@ -44,7 +50,7 @@ func TestPeersConfirmAReachableNode(t *testing.T) {
 
 func TestANodeThatNobodyReachesIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, r := reached(t, func(dst string) (bool, bool) { return dst == addrOf(3), dst == addrOf(3) })
+		c, r := reached(t, true)
 		defer c.stop()
 		for _, s := range r.Seeds {
 			if s.TCP != "" || s.UDP == "" {
@@ -65,7 +71,7 @@ func TestANodeThatNobodyReachesIsReported(t *testing.T) {
 func TestAFirewallThatLetsDatagramsInOnlyIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 12)
-		c.net.shut = func(dst string) (bool, bool) { return false, dst == addrOf(3) }
+		c.net.SetLinks(func(_, to string) memnet.Link { return memnet.Link{Delay: defaultDelay, NoDials: to == addrOf(3)} })
 		defer c.stop()
 		for i := range 4 {
 			c.start(i, func(cfg *Config) { cfg.Profile = Local }) // connection attempts time out after a second

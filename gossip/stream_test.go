@@ -76,7 +76,7 @@ func TestAStreamIsConfinedToItsKeyLineageAndPeer(t *testing.T) {
 		request := []byte("a secret")
 		answerWithName(b.Gossip, len(request))
 		dial := func() *recordingConn {
-			conn, err := c.net.host(addrOf(0)).DialTimeout(addrOf(1), time.Second)
+			conn, err := c.net.Endpoint(addrOf(0)).DialTimeout(addrOf(1), time.Second)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -18,6 +18,8 @@ import (
 	"github.com/hashicorp/serf/coordinate"
 	"github.com/prometheus/client_golang/prometheus"
 	"pgregory.net/rapid"
+
+	"github.com/subak-io/subak/internal/base/memnet"
 )
 
 func TestFrameSurvivesARoundTrip(t *testing.T) {
@@ -511,9 +513,9 @@ func TestPanicInTheKeyFunctionIsContained(t *testing.T) {
 
 func TestMetricsGoAwayWithTheNode(t *testing.T) {
 	reg := prometheus.NewRegistry()
-	net := newFakeNet(1)
+	net := memnet.New(1)
 	for range 2 { // a second node on the same registry must be possible after the first
-		cfg := Config{Cluster: "c", Name: "n", Key: rowKey, Transport: net.attach(addrOf(0))}
+		cfg := Config{Cluster: "c", Name: "n", Key: rowKey, Transport: net.Attach(addrOf(0))}
 		g, err := New(cfg, discard(), reg)
 		if err != nil {
 			t.Fatal(err)
@@ -529,7 +531,7 @@ func TestMetricsGoAwayWithTheNode(t *testing.T) {
 }
 
 func TestStreamsAreBoundedInNumberAndLength(t *testing.T) {
-	fake := newFakeNet(1).attach(addrOf(0))
+	fake := memnet.New(1).Attach(addrOf(0))
 	tr := newTransport(fake, netip.AddrPort{}, newMetrics())
 	var open []net.Conn
 	for range maxInbound + 5 {
@@ -564,9 +566,9 @@ func TestStreamsAreBoundedInNumberAndLength(t *testing.T) {
 func BenchmarkPublish(b *testing.B) {
 	for _, peers := range []int{21, 99} {
 		b.Run(fmt.Sprintf("peers=%d", peers), func(b *testing.B) {
-			net := newFakeNet(1)
-			net.setRule(func(string, string) link { return link{cut: true} })
-			g, err := New(Config{Cluster: "c", Name: "n", Fingerprint: 42, Key: rowKey, Transport: net.attach(addrOf(0)), Keys: [][]byte{make([]byte, 32)}}, discard(), nil)
+			net := memnet.New(1)
+			net.SetLinks(func(string, string) memnet.Link { return memnet.Link{Cut: true} })
+			g, err := New(Config{Cluster: "c", Name: "n", Fingerprint: 42, Key: rowKey, Transport: net.Attach(addrOf(0)), Keys: [][]byte{make([]byte, 32)}}, discard(), nil)
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -34,7 +34,7 @@ func envoyAddress(machine int) string { return fmt.Sprintf("127.0.0.%d:83", 1+ma
 func withEnvoys(t *testing.T, roundTrip time.Duration, field string, test func([]envoyClient)) {
 	t.Parallel()
 	withAPICluster(t, listedRoster, func(c apiCluster) {
-		c.net.edit(func() { c.net.delay = roundTrip / 2 })
+		c.net.Change(func() { c.net.delay = roundTrip / 2 })
 		defer c.Stop(c.plan.All()) // a killed node leaves its gRPC workers running
 		var envoys []envoyClient
 		for machine := range 3 {
@@ -47,7 +47,7 @@ envoy:
     domains: [{name: edge, budget: origin, class: low, rules: [{match: {path: "/high*"}, class: high}]}]
     %s
 `, envoyAddress(machine), field))
-			dial := func(ctx context.Context, address string) (net.Conn, error) { return c.dial(ctx, "tcp", address) }
+			dial := func(ctx context.Context, address string) (net.Conn, error) { return c.net.Dial(ctx, "tcp", address) }
 			conn, err := grpc.NewClient("passthrough:"+envoyAddress(machine), grpc.WithContextDialer(dial), grpc.WithTransportCredentials(insecure.NewCredentials()))
 			c.check(err)
 			defer conn.Close()

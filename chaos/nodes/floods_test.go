@@ -50,7 +50,7 @@ func floodCluster(t *testing.T, limit, listener string, clients []floodClient) [
 }
 
 func (f floodClient) run(c apiCluster) floodResult {
-	transport := &http.Transport{DialContext: c.dial, Protocols: new(http.Protocols)}
+	transport := &http.Transport{DialContext: c.net.Dial, Protocols: new(http.Protocols)}
 	transport.Protocols.SetHTTP1(f.streams == 1)
 	transport.Protocols.SetUnencryptedHTTP2(f.streams > 1)
 	conn, err := transport.NewClientConn(c.t.Context(), "http", c.Listener(f.machine))

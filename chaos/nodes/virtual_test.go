@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/subak-io/subak/chaos/nodes/history"
 	"github.com/subak-io/subak/internal/base/clock"
+	"github.com/subak-io/subak/internal/base/memnet"
 	"github.com/subak-io/subak/internal/cluster/witness"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/node"
@@ -34,7 +34,6 @@ type virtual struct {
 	root      string // parent of the data directories
 	log       slog.Handler
 	net       *network
-	outside   *endpoint // the network endpoint of the clients and the operator
 	transport *http.Transport
 	backend   http.Handler
 	kube      *apiServer
@@ -45,17 +44,11 @@ type virtual struct {
 	starts    int
 	exited    sync.WaitGroup
 
-	mu        sync.Mutex
-	listeners map[string]*port // by address
-}
-
-type port struct {
-	*listener
-	owner *endpoint
+	mu sync.Mutex
 }
 
 type process struct {
-	*endpoint
+	*memnet.Endpoint
 	pod       string
 	node      *node.Node // set when Start returns
 	terminate context.CancelFunc
@@ -63,15 +56,11 @@ type process struct {
 	done      chan struct{}
 	diskFull  atomic.Bool    // the node cannot save, and says so in its exit status
 	file      *config.Config // guarded by virtual.mu
-	ports     []*port        // guarded by virtual.mu
 }
 
-var errKilled = errors.New("the process was killed")
-
 func newVirtual(t *testing.T, p *Plan, root string, log slog.Handler) *virtual {
-	v := &virtual{t: t, plan: p, root: root, log: log, net: newNetwork(p.Seed), began: time.Now(), processes: make([]*process, p.Nodes), listeners: map[string]*port{}}
-	v.outside = &endpoint{net: v.net, addr: &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}}
-	v.transport = &http.Transport{DialContext: v.dial, DisableCompression: true, MaxIdleConnsPerHost: 4}
+	v := &virtual{t: t, plan: p, root: root, log: log, net: newNetwork(p.Seed), began: time.Now(), processes: make([]*process, p.Nodes)}
+	v.transport = &http.Transport{DialContext: v.net.Dial, DisableCompression: true, MaxIdleConnsPerHost: 4}
 	v.kube = &apiServer{pods: v.pods, objects: map[string]object{}}
 	for machine := range p.Nodes {
 		v.dirs = append(v.dirs, filepath.Join(root, history.Name(machine)))
@@ -103,7 +92,7 @@ func (v *virtual) parse(machine int, text string) *config.Config {
 	if !v.plan.SeedsByName {
 		var all []string
 		for other := range v.plan.Nodes {
-			all = append(all, netip.AddrPortFrom(addressOf(other), gossipPort).String())
+			all = append(all, gossipAddress(other))
 		}
 		seeds = strings.Join(all, `", "`)
 	}
@@ -125,7 +114,7 @@ func (v *virtual) Start(machine int, text string) {
 	cfg := v.parse(machine, text)
 	p := &process{pod: fmt.Sprintf("%s-%d", history.Name(machine), v.starts), reload: make(chan os.Signal, 1), done: make(chan struct{}), file: cfg}
 	v.mu.Lock()
-	p.endpoint, v.processes[machine] = v.net.attach(machine), p
+	p.Endpoint, v.processes[machine] = v.net.Attach(gossipAddress(machine)), p
 	v.mu.Unlock()
 	started := make(chan struct{})
 	options := node.Options{
@@ -140,18 +129,18 @@ func (v *virtual) Start(machine int, text string) {
 			return p.file, nil
 		},
 		Host: node.Host{
-			Clock: clock.NewVirtual(time.Duration(1+machine)*time.Hour + time.Since(v.began)), BootID: history.Name(machine), Gossip: p.endpoint, Lookup: v.lookup,
-			Wall: v.wallClock(machine), Awake: func() { p.awaitAwake(context.Background()) },
-			Listen:   func(address string) (net.Listener, error) { return v.listen(p, address), nil },
-			Backends: direct{p.endpoint, v.backend}, Witness: witness.OpenVia(direct{p.endpoint, v.kube}, cfg.Cluster.Name, p.pod, v.root),
+			Clock: clock.NewVirtual(time.Duration(1+machine)*time.Hour + time.Since(v.began)), BootID: history.Name(machine), Gossip: p.Endpoint, Lookup: v.lookup,
+			Wall: v.wallClock(machine), Awake: func() { p.AwaitAwake(context.Background()) },
+			Listen:   p.Listen,
+			Backends: direct{p.Endpoint, v.backend}, Witness: witness.OpenVia(direct{p.Endpoint, v.kube}, cfg.Cluster.Name, p.pod, v.root),
 		},
 	}
 	var ctx context.Context
 	ctx, p.terminate = context.WithCancel(context.Background())
 	v.exited.Go(func() {
 		defer close(p.done)
-		defer p.kill()
-		if err := node.Run(ctx, cfg, options); err != nil && !errors.Is(err, errKilled) && !p.diskFull.Load() {
+		defer p.Kill()
+		if err := node.Run(ctx, cfg, options); err != nil && !errors.Is(err, memnet.ErrKilled) && !p.diskFull.Load() {
 			v.t.Errorf("%s has failed: %v\n%s", p.pod, err, v.plan)
 		}
 	})
@@ -210,10 +199,7 @@ func (v *virtual) discard(nodes history.Set) {
 	defer v.mu.Unlock()
 	for machine := range nodes.Each {
 		if p := v.processes[machine]; p != nil {
-			p.kill()
-			for _, port := range p.ports {
-				port.end(errKilled)
-			}
+			p.Kill()
 		}
 	}
 }
@@ -233,11 +219,13 @@ func (v *virtual) FillDisk(machine int, full bool) {
 	}
 }
 
-func (v *virtual) Pause(machine int, paused bool) { v.processes[machine].pause(paused) }
+func (v *virtual) Pause(machine int, paused bool) { v.processes[machine].Pause(paused) }
 
-func (v *virtual) Cut(from, to int, cut bool) { v.net.edit(func() { v.net.cut[from][to] = cut }) }
+func (v *virtual) Cut(from, to int, cut bool) {
+	v.net.Change(func() { v.net.cut[[2]string{gossipAddress(from), gossipAddress(to)}] = cut })
+}
 
-func (v *virtual) Drop(percent int) { v.net.edit(func() { v.net.loss = percent }) }
+func (v *virtual) Drop(percent int) { v.net.Change(func() { v.net.loss = percent }) }
 
 // close stops all processes, and waits for their remaining goroutines to exit.
 func (v *virtual) close() {
@@ -247,37 +235,13 @@ func (v *virtual) close() {
 	time.Sleep(2 * time.Minute)
 }
 
-func (v *virtual) listen(p *process, address string) net.Listener {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	l := &port{newListener(net.TCPAddrFromAddrPort(netip.MustParseAddrPort(address))), p.endpoint}
-	v.listeners[address], p.ports = l, append(p.ports, l)
-	return l
-}
-
-func (v *virtual) dial(ctx context.Context, _, address string) (net.Conn, error) {
-	v.mu.Lock()
-	l := v.listeners[address]
-	v.mu.Unlock()
-	if l == nil || l.ctx.Err() != nil {
-		return nil, syscall.ECONNREFUSED
-	}
-	near, far := connect(v.outside, l.owner, func() bool { return !l.owner.paused })
-	select {
-	case l.conns <- far:
-		return near, nil
-	case <-l.ctx.Done():
-		return nil, syscall.ECONNREFUSED
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-}
-
 // lookup simulates the DNS of a headless Kubernetes Service: it returns the addresses of all
 // running nodes.
 func (v *virtual) lookup(context.Context, string) (addresses []netip.Addr, _ error) {
-	for _, machine := range v.net.running() {
-		addresses = append(addresses, addressOf(machine))
+	for machine := range v.plan.Nodes {
+		if v.net.Endpoint(gossipAddress(machine)) != nil {
+			addresses = append(addresses, addressOf(machine))
+		}
 	}
 	return addresses, nil
 }
@@ -286,11 +250,9 @@ func (v *virtual) pods() (names []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, p := range v.processes {
-		v.net.mu.Lock()
-		if p != nil && !p.dead {
+		if p != nil && !p.Killed() {
 			names = append(names, p.pod)
 		}
-		v.net.mu.Unlock()
 	}
 	return names
 }
@@ -298,12 +260,12 @@ func (v *virtual) pods() (names []string) {
 // direct is an HTTP transport that passes one process's requests straight to a handler, without a
 // connection. A handler whose bodies are too large to buffer also implements http.RoundTripper.
 type direct struct {
-	from    *endpoint
+	from    *memnet.Endpoint
 	handler http.Handler
 }
 
 func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
-	if !d.from.awaitAwake(r.Context()) {
+	if !d.from.AwaitAwake(r.Context()) {
 		return nil, syscall.ECONNRESET
 	}
 	if streaming, ok := d.handler.(http.RoundTripper); ok {

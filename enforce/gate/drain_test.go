@@ -27,7 +27,9 @@ func newPipeServer(t *testing.T, cfg gate.Config, h http.HandlerFunc) pipeServer
 // connect returns an unbuffered connection: a write returns when the server has read it.
 func (s pipeServer) connect(t *testing.T) net.Conn {
 	client, server := net.Pipe()
-	s.socket.conns <- server
+	if err := s.socket.Offer(t.Context(), server); err != nil {
+		t.Error(err)
+	}
 	t.Cleanup(func() { client.Close() })
 	return client
 }

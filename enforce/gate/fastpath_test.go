@@ -238,7 +238,9 @@ func TestSlowAndIdleCheckersAreCutOff(t *testing.T) {
 				l, srv := servePipesWith(t, gate.Config{Limits: tc.lim, Check: gate.Check{Enabled: true}}, http.HandlerFunc(nothing))
 				time.Sleep(time.Second) // in a server's first instant, interrupting a read takes a nanosecond
 				c, far := net.Pipe()
-				l.conns <- closingPipe{far}
+				if err := l.Offer(t.Context(), closingPipe{far}); err != nil {
+					t.Fatal(err)
+				}
 				defer c.Close()
 				r, begin := bufio.NewReader(c), time.Now()
 				if tc.first != "" {

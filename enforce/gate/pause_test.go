@@ -19,6 +19,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/base/fastpath/fastpathtest"
+	"github.com/subak-io/subak/internal/base/memnet"
 )
 
 // site is a listener in virtual time. Its budget admits 100 requests a second. It refuses /denied for
@@ -79,44 +80,14 @@ func withSite(t *testing.T, cfg gate.Config, test func(*site)) {
 
 // dial connects from an IP address. Any other text stands for a Unix socket.
 func (s *site) dial(from string) net.Conn {
-	via := newPipes()
-	go func() {
-		far, _ := via.Accept()
-		if address, err := netip.ParseAddr(from); err == nil {
-			far = addressed{far, net.TCPAddrFromAddrPort(netip.AddrPortFrom(address, 1))}
-		}
-		select {
-		case s.socket.conns <- far:
-		case <-s.socket.closed:
-			far.Close()
-		}
-	}()
-	near, _ := via.dial(context.Background(), "")
+	near, far := memnet.Pipe(memnet.Unlimited)
+	var remote net.Addr = &net.UnixAddr{Net: "unix"}
+	if address, err := netip.ParseAddr(from); err == nil {
+		remote = net.TCPAddrFromAddrPort(netip.AddrPortFrom(address, 1))
+	}
+	go s.socket.Offer(s.t.Context(), addressed{far, remote})
 	s.t.Cleanup(func() { near.Close() })
-	c := sendBuffer{near, make(chan []byte, 1000)}
-	go func() {
-		for {
-			select {
-			case p := <-c.pending:
-				near.Write(p)
-			case <-s.t.Context().Done():
-				return
-			}
-		}
-	}()
-	return c
-}
-
-// sendBuffer lets writes to a paused connection return. An HTTP/2 client writes under a mutex, and
-// virtual time stops while a goroutine waits for one.
-type sendBuffer struct {
-	net.Conn
-	pending chan []byte
-}
-
-func (c sendBuffer) Write(p []byte) (int, error) {
-	c.pending <- bytes.Clone(p)
-	return len(p), nil
+	return near
 }
 
 // connect returns a client with one connection, which begins with preamble.

@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,48 +15,21 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/memnet"
 )
 
-// pipes is an in-memory listener, so that hours can pass in virtual time.
-type pipes struct {
-	conns  chan net.Conn
-	closed chan struct{}
-	once   sync.Once
-}
+// pipes is an in-memory listener with its clients, so that hours can pass in virtual time.
+type pipes struct{ *memnet.Listener }
 
-func newPipes() *pipes { return &pipes{conns: make(chan net.Conn), closed: make(chan struct{})} }
+// newPipes limits the window, so that a client that stops reading stalls the server.
+func newPipes() *pipes { return &pipes{memnet.NewListener(32 << 10)} }
 
-func (l *pipes) Addr() net.Addr { return &net.TCPAddr{} }
-func (l *pipes) Close() error   { l.once.Do(func() { close(l.closed) }); return nil }
-
-func (l *pipes) Accept() (net.Conn, error) {
-	select {
-	case c := <-l.conns:
-		return c, nil
-	case <-l.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-func (l *pipes) dial(context.Context, string) (net.Conn, error) {
-	// Connect two pipes through copying goroutines that act as a buffer. Both ends of HTTP/2 write
-	// before they read, so a single unbuffered pipe would deadlock.
-	near, a := net.Pipe()
-	far, b := net.Pipe()
-	go func() { io.Copy(a, b); a.Close(); b.Close() }()
-	go func() { io.Copy(b, a); a.Close(); b.Close() }()
-	select {
-	case l.conns <- far:
-		return near, nil
-	case <-l.closed:
-		near.Close()
-		return nil, net.ErrClosed
-	}
+func (l *pipes) dial(ctx context.Context, address string) (net.Conn, error) {
+	return l.Dial(ctx, "tcp", address)
 }
 
 func (l *pipes) transport(t *testing.T, h2 bool) *http.Transport {
-	tr := &http.Transport{Protocols: new(http.Protocols)}
-	tr.DialContext = func(ctx context.Context, _, at string) (net.Conn, error) { return l.dial(ctx, at) }
+	tr := &http.Transport{DialContext: l.Dial, Protocols: new(http.Protocols)}
 	tr.Protocols.SetHTTP1(!h2)
 	tr.Protocols.SetUnencryptedHTTP2(h2)
 	t.Cleanup(tr.CloseIdleConnections)

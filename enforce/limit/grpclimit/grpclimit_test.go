@@ -18,12 +18,12 @@ import (
 	"google.golang.org/grpc/metadata"
 	reflectpb "google.golang.org/grpc/reflection/grpc_reflection_v1"
 	"google.golang.org/grpc/status"
-	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/enforce/limit/grpclimit"
+	"github.com/subak-io/subak/internal/base/memnet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -83,13 +83,13 @@ func (s *service) ServerReflectionInfo(stream reflectpb.ServerReflection_ServerR
 // dial starts a server on an in-memory listener and connects to it.
 func dial(t *testing.T, server []grpc.ServerOption, client ...grpc.DialOption) (*grpc.ClientConn, *service) {
 	t.Helper()
-	srv, svc, wire := grpc.NewServer(server...), &service{}, bufconn.Listen(1<<16)
+	srv, svc, wire := grpc.NewServer(server...), &service{}, memnet.NewListener(1<<16)
 	healthpb.RegisterHealthServer(srv, svc)
 	reflectpb.RegisterServerReflectionServer(srv, svc)
 	done := make(chan error, 1)
 	go func() { done <- srv.Serve(wire) }()
 	client = append(client, grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return wire.DialContext(ctx) }))
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return wire.Dial(ctx, "", "") }))
 	conn, err := grpc.NewClient("passthrough:memory", client...)
 	if err != nil {
 		t.Fatal(err)

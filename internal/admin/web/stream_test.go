@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.uber.org/goleak"
 
+	"github.com/subak-io/subak/internal/base/memnet"
 	"github.com/subak-io/subak/internal/model/api"
 )
 
@@ -58,54 +59,29 @@ func readEvent(t *testing.T, r *bufio.Reader) event {
 	}
 }
 
-// pipes is an in-memory listener, so that a server can run on virtual time in a synctest bubble.
-type pipes struct {
-	conns  chan net.Conn
-	closed chan struct{}
-}
-
-func newPipes() *pipes { return &pipes{make(chan net.Conn), make(chan struct{})} }
-
-func (p *pipes) Accept() (net.Conn, error) {
-	select {
-	case c := <-p.conns:
-		return c, nil
-	case <-p.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-func (p *pipes) Close() error {
-	select {
-	case <-p.closed:
-	default:
-		close(p.closed)
-	}
-	return nil
-}
-
-func (p *pipes) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 7947} }
-
-// dial opens a connection and sends a GET.
-func (p *pipes) dial(t *testing.T, path string) net.Conn {
+// sendGet sends a GET on a new connection. That has no buffer, so the server notices at once when
+// the client stops reading.
+func sendGet(t *testing.T, l *memnet.Listener, path string) net.Conn {
 	t.Helper()
 	client, server := net.Pipe()
-	p.conns <- server
+	if err := l.Offer(t.Context(), server); err != nil {
+		t.Fatal(err)
+	}
 	if _, err := io.WriteString(client, "GET "+path+" HTTP/1.1\r\nHost: localhost\r\n\r\n"); err != nil {
 		t.Fatal(err)
 	}
 	return client
 }
 
-// startInBubble starts a server over pipes inside a synctest bubble.
-func startInBubble(t *testing.T, b Backend) (s *Server, p *pipes, stop func()) {
+// startInBubble starts a server in memory, inside a synctest bubble.
+func startInBubble(t *testing.T, b Backend) (s *Server, p *memnet.Listener, stop func()) {
 	t.Helper()
 	s, err := New(Config{Listen: "127.0.0.1:0"}, b)
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.listener.Close()
-	p = newPipes()
+	p = memnet.NewListener(memnet.Unlimited)
 	s.listener = p
 	stop = runUntil(t, s)
 	synctest.Wait()
@@ -126,7 +102,7 @@ func TestAStreamStartsWithTheHistoryAndOutlivesEveryTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, p, stop := startInBubble(t, &scripted{scene: fiveCities()})
 		time.Sleep(10*time.Second + 100*time.Millisecond) // virtual time: build up some history, and stop between two samples
-		conn := p.dial(t, "/v1/events")
+		conn := sendGet(t, p, "/v1/events")
 		events := response(t, conn)
 		past := readEvent(t, events)
 		if n := len(past.past.Millis); past.kind != "history" || past.past.Budget != "origin" || n < 10 || n > 11 { // without a stream, the hub samples once a second
@@ -151,7 +127,7 @@ func TestAStreamOfOneBudgetLeavesOutTheCellsOfOthers(t *testing.T) {
 		sc := fiveCities()
 		sc.budgets = []string{"origin", "egress"}
 		_, p, stop := startInBubble(t, &scripted{scene: sc})
-		conn := p.dial(t, "/v1/events?budget=egress")
+		conn := sendGet(t, p, "/v1/events?budget=egress")
 		events := response(t, conn)
 		if past := readEvent(t, events); past.past.Budget != "egress" {
 			t.Errorf("history of %q, want egress only", past.past.Budget)
@@ -168,7 +144,7 @@ func TestAStreamOfOneBudgetLeavesOutTheCellsOfOthers(t *testing.T) {
 func TestAFreezeShowsInTheStreamAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, p, stop := startInBubble(t, &scripted{scene: fiveCities()})
-		conn := p.dial(t, "/v1/events")
+		conn := sendGet(t, p, "/v1/events")
 		events := response(t, conn)
 		readEvent(t, events)
 		before := readEvent(t, events)
@@ -186,7 +162,7 @@ func TestAFreezeShowsInTheStreamAtOnce(t *testing.T) {
 func TestAStreamThatStopsReadingIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, p, stop := startInBubble(t, &scripted{scene: fiveCities()})
-		conn := p.dial(t, "/v1/events") // the client never reads from this connection
+		conn := sendGet(t, p, "/v1/events") // the client never reads from this connection
 		synctest.Wait()
 		if n := testutil.ToFloat64(s.metrics.streams); n != 1 {
 			t.Fatalf("%v streams, want 1", n)
@@ -211,12 +187,12 @@ func TestTooManyStreamsAreRefusedUntilOneCloses(t *testing.T) {
 		s, p, stop := startInBubble(t, &scripted{scene: fiveCities()})
 		var conns []net.Conn
 		for range streamsMax {
-			conn := p.dial(t, "/v1/events")
+			conn := sendGet(t, p, "/v1/events")
 			go io.Copy(io.Discard, conn)
 			conns = append(conns, conn)
 		}
 		synctest.Wait()
-		refused := p.dial(t, "/v1/events")
+		refused := sendGet(t, p, "/v1/events")
 		resp, err := http.ReadResponse(bufio.NewReader(refused), nil)
 		if err != nil || resp.StatusCode != 503 || resp.Header.Get("Retry-After") == "" {
 			t.Fatalf("%v %v, want 503 with Retry-After", resp, err)
@@ -227,7 +203,7 @@ func TestTooManyStreamsAreRefusedUntilOneCloses(t *testing.T) {
 		conns[0].Close()
 		refused.Close()
 		time.Sleep(time.Second) // virtual time for the server to detect the closed stream
-		fresh := p.dial(t, "/v1/events")
+		fresh := sendGet(t, p, "/v1/events")
 		readEvent(t, response(t, fresh))
 		for _, c := range append(conns, fresh) {
 			c.Close()

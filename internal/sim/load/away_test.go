@@ -12,12 +12,14 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/subak-io/subak/internal/base/memnet"
 )
 
 func TestArrivalsForADeadTargetAreCountedApart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var dials atomic.Int64
-		b := newBubble()
+		b := memnet.NewListener(memnet.Unlimited)
 		srv := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(200 * time.Millisecond) })}
 		go func() { _ = srv.Serve(b) }()
 		g, err := New(Config{
@@ -28,9 +30,9 @@ func TestArrivalsForADeadTargetAreCountedApart(t *testing.T) {
 						return nil, io.EOF
 					}
 					dials.Add(1)
-					return b.dial(ctx, n, a)
+					return b.Dial(ctx, n, a)
 				}},
-				{Name: "alive", URL: "http://x/", Rates: []float64{10}, Arrivals: Uniform, Conns: 4, Dial: b.dial},
+				{Name: "alive", URL: "http://x/", Rates: []float64{10}, Arrivals: Uniform, Conns: 4, Dial: b.Dial},
 			},
 		})
 		if err != nil {
@@ -70,7 +72,7 @@ func start(*testing.T) time.Time { return time.Date(2000, 1, 1, 0, 0, 0, 0, time
 
 func TestAFailureOfATargetThatIsAwayIsNoError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBubble()
+		b := memnet.NewListener(memnet.Unlimited)
 		killed := make(chan struct{})
 		srv := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 			<-killed
@@ -79,7 +81,7 @@ func TestAFailureOfATargetThatIsAwayIsNoError(t *testing.T) {
 		go func() { _ = srv.Serve(b) }()
 		g, err := New(Config{
 			Phases:  []Phase{{"p", time.Second}},
-			Streams: []Stream{{Name: "s", URL: "http://x/", Rates: []float64{5}, Arrivals: Uniform, Dial: b.dial}},
+			Streams: []Stream{{Name: "s", URL: "http://x/", Rates: []float64{5}, Arrivals: Uniform, Dial: b.Dial}},
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -208,14 +210,14 @@ func TestAnEndlessRequestEndsWithItsContextOrItsServer(t *testing.T) {
 func TestIdleConnectionsAreClosedWhenTheTargetGoesAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var open atomic.Int64
-		b := newBubble()
+		b := memnet.NewListener(memnet.Unlimited)
 		srv := &http.Server{Handler: http.NotFoundHandler(), ConnState: func(_ net.Conn, s http.ConnState) {
 			open.Add(map[http.ConnState]int64{http.StateNew: 1, http.StateClosed: -1}[s])
 		}}
 		go func() { _ = srv.Serve(b) }()
 		g, err := New(Config{
 			Phases:  []Phase{{"p", 2 * time.Second}},
-			Streams: []Stream{{Name: "s", URL: "http://x/", Rates: []float64{10}, Arrivals: Uniform, Conns: 3, Dial: b.dial}},
+			Streams: []Stream{{Name: "s", URL: "http://x/", Rates: []float64{10}, Arrivals: Uniform, Conns: 3, Dial: b.Dial}},
 		})
 		if err != nil {
 			t.Fatal(err)

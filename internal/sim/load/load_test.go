@@ -18,57 +18,23 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/subak-io/subak/internal/base/memnet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-// bubble is a net.Listener over net.Pipe, so that an HTTP server can run in the virtual time of a
-// synctest bubble.
-type bubble struct {
-	conns  chan net.Conn
-	closed chan struct{}
-	once   sync.Once
-}
-
-func newBubble() *bubble {
-	return &bubble{conns: make(chan net.Conn), closed: make(chan struct{})}
-}
-
-func (b *bubble) Accept() (net.Conn, error) {
-	select {
-	case c := <-b.conns:
-		return c, nil
-	case <-b.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-func (b *bubble) Close() error   { b.once.Do(func() { close(b.closed) }); return nil }
-func (b *bubble) Addr() net.Addr { return &net.UnixAddr{Name: "bubble", Net: "unix"} }
-
-func (b *bubble) dial(ctx context.Context, _, _ string) (net.Conn, error) {
-	near, far := net.Pipe()
-	select {
-	case b.conns <- far:
-		return near, nil
-	case <-b.closed:
-		return nil, errors.New("closed")
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-}
 
 // inBubble runs cfg against h in virtual time.
 func inBubble(t *testing.T, cfg Config, h http.HandlerFunc) Report {
 	t.Helper()
 	var r Report
 	synctest.Test(t, func(t *testing.T) {
-		b := newBubble()
+		b := memnet.NewListener(memnet.Unlimited)
 		srv := &http.Server{Handler: h}
 		go func() { _ = srv.Serve(b) }()
 		cfg.Streams = slices.Clone(cfg.Streams)
 		for i := range cfg.Streams {
-			cfg.Streams[i].Dial = b.dial
+			cfg.Streams[i].Dial = b.Dial
 		}
 		g, err := New(cfg)
 		if err != nil {
