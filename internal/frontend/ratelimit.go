@@ -200,7 +200,7 @@ func (m *Manager) planJSON(e *changeSet, cfg *config.Config, envoys []*frontend[
 var _ kind[jsonEntry] = (*jsonFrontend)(nil)
 
 func (d *jsonFrontend) listen(address string, _ int, name string) (net.Listener, error) {
-	l, err := envoy.Listen(context.Background(), address)
+	l, err := d.deps.listen(address)
 	if err != nil {
 		return nil, config.ListenError(fmt.Sprintf("envoy[%d].ratelimit.http", d.at), fmt.Errorf("envoy frontend %q: %w", name, err))
 	}
