@@ -4,7 +4,6 @@ package clients
 
 import (
 	"crypto/rand"
-	"fmt"
 	"maps"
 	"net/http"
 	"sync"
@@ -29,14 +28,14 @@ func TestTwoProcessesOfAnApplicationShareALimit(t *testing.T) {
 				processes = append(processes, startServer(t, []string{order}, app.runtime, installed(t, app.file)))
 			}
 
-			admits100 := func() error {
+			admits100 := func() {
+				t.Helper()
 				want := map[int]int{http.StatusOK: 100, http.StatusTooManyRequests: 50}
 				if got := send150(processes, rand.Text(), func() {}); !maps.Equal(got, want) {
-					return fmt.Errorf("got the statuses %v, want %v", got, want)
+					t.Fatalf("got the statuses %v, want %v", got, want)
 				}
-				return nil
 			}
-			c.exactly(t, admits100)
+			admits100()
 
 			nodes[0].MustRun("key", "block", app.limit, app.blockedKey)
 			if got := send150(processes[:1], "mallory", func() {}); got[http.StatusTooManyRequests] != 150 {
@@ -50,7 +49,7 @@ func TestTwoProcessesOfAnApplicationShareALimit(t *testing.T) {
 			if got[http.StatusOK]+got[http.StatusTooManyRequests] != 150 || got[http.StatusOK] < 100-inFlight && !c.pauses.Since(start) {
 				t.Error("requests failed, or too few were admitted")
 			}
-			c.exactly(t, admits100)
+			admits100()
 
 			nodes[1].Kill()
 			nodes[2].Kill()

@@ -51,6 +51,7 @@ type cluster struct {
 
 func startCluster(t *testing.T) cluster {
 	f := fleet.New(t, limits+`
+node: {key_wait: 1s} # on a busy machine, loopback may seem far
 nodes: [{name: a}, {name: b}, {name: c}]
 limit_api: {listen: "$LISTENER"}
 `)
@@ -61,21 +62,6 @@ limit_api: {listen: "$LISTENER"}
 		addresses = append(addresses, n.Listener)
 	}
 	return cluster{nodes, strings.Join(addresses, ","), f.WatchPauses()}
-}
-
-// exactly runs a step that expects exact counts. Counts are exact only while no node pauses, so it
-// repeats a failed step if the probes saw a pause. The step must use new keys each time.
-func (c cluster) exactly(t *testing.T, step func() error) {
-	t.Helper()
-	for attempt := 1; ; attempt++ {
-		start := time.Now()
-		err := step()
-		if err == nil || attempt == 3 || !c.pauses.Since(start) {
-			check(t, err)
-			return
-		}
-		t.Logf("repeating a step that a pause disturbed: %v", err)
-	}
 }
 
 // startNode starts a single node with these fields in limit_api.

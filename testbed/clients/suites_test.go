@@ -11,12 +11,17 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// eachSuite calls test with the commands that run the Node.js and the Python suite of this name.
-func eachSuite(t *testing.T, name string, test func(t *testing.T, command []string)) {
-	for _, command := range [][]string{
+// suiteCommands returns the commands that run the Node.js and the Python suite of this name.
+func suiteCommands(name string) [][]string {
+	return [][]string{
 		{"node", "--test-reporter=spec", "node/" + name + ".test.mjs"},
 		{"python3", "python/test_" + name + ".py", "-v"},
-	} {
+	}
+}
+
+// eachSuite calls test with both commands in parallel.
+func eachSuite(t *testing.T, name string, test func(t *testing.T, command []string)) {
+	for _, command := range suiteCommands(name) {
 		t.Run(command[0], func(t *testing.T) {
 			t.Parallel()
 			test(t, command)
@@ -35,9 +40,10 @@ func TestTheClientsPassTheirSuites(t *testing.T) {
 	startNode(t, fmt.Sprintf(`listen: "unix:%s"`, socket))
 	c := startCluster(t)
 	env := []string{"NODES=" + c.addresses, "SOCKET=" + socket, "SECURE=" + secure.Listener, "CERT=" + cert, "TOKEN=" + token}
-	eachSuite(t, "client", func(t *testing.T, command []string) {
-		c.exactly(t, func() error { return run(t, env, command...) })
-	})
+	// These suites run in turn, because their counts are exact only while no node waits for the CPU.
+	for _, command := range suiteCommands("client") {
+		t.Run(command[0], func(t *testing.T) { check(t, run(t, env, command...)) })
+	}
 }
 
 // CLUSTER=1 spreads the operations over three nodes. That needs an idle machine, because a single

@@ -34,9 +34,6 @@ func verdict(all []evidence.Outcome, took time.Duration) (line string, kept bool
 	if t.Busy > 0 {
 		line += fmt.Sprintf("; the machine was too busy in %d of them", t.Busy)
 	}
-	if t.Again > 0 {
-		line += fmt.Sprintf("; %d repeated", t.Again)
-	}
 	return line, kept
 }
 

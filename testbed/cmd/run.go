@@ -151,14 +151,11 @@ func (o *options) runAll(ctx context.Context, out io.Writer, picked []scenario.S
 					return all, err
 				}
 			}
-			outcome := retryUntilConclusive(s.say, func() evidence.Outcome {
-				outcome := o.runOne(ctx, s, &picked[i], run.Options{Variant: v, Binaries: bins, Machine: m, Earlier: maps.Clone(earlier)})
-				s.End()
-				if ctx.Err() == nil {
-					s.conclude(&outcome)
-				}
-				return outcome
-			})
+			outcome := o.runOne(ctx, s, &picked[i], run.Options{Variant: v, Binaries: bins, Machine: m, Earlier: maps.Clone(earlier)})
+			s.End()
+			if ctx.Err() == nil {
+				s.conclude(&outcome)
+			}
 			earlier[v] = outcome.Run.MeanLatencies()
 			if ctx.Err() != nil {
 				return all, errors.New("interrupted")

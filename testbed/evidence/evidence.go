@@ -87,9 +87,6 @@ type Run struct {
 	Machine Machine `json:"machine,omitzero"`
 	// Busy lists any signs that the machine was too slow for reliable measurements.
 	Busy []string `json:"busy,omitempty"`
-	// Discarded lists the expectations that failed in earlier attempts, which were discarded
-	// because the machine was too busy.
-	Discarded []string `json:"discarded,omitempty"`
 	// Logs is the directory with the log of every node, or "" if the logs were not kept.
 	Logs string `json:"logs,omitempty"`
 }

@@ -22,11 +22,10 @@ const (
 type Pause struct{ From, To time.Time }
 
 // Pauses uses external probes to detect when a busy machine keeps a process from running. The
-// product's guarantees are weaker during a pause, so a test may retry a step that a pause
-// disturbed.
+// product's guarantees are weaker during a pause, so a test may apply the weaker bounds.
 //
 // Tests must not use the nodes' own failure detection for this purpose. A bug that makes nodes
-// wrongly suspect each other would then cause a retry instead of a test failure.
+// wrongly suspect each other would then widen the bounds instead of failing the test.
 type Pauses struct {
 	t       testing.TB
 	probing sync.WaitGroup
@@ -35,28 +34,22 @@ type Pauses struct {
 	seen []Pause
 }
 
-// WatchPauses detects pauses of the test's own process, until the test ends.
-func WatchPauses(t testing.TB) *Pauses {
-	p := &Pauses{t: t}
-	t.Cleanup(p.probing.Wait)
-	p.probe(func() bool { return true }, nil)
-	return p
-}
-
 // WatchPauses detects pauses of the test process and of each node that the fleet has so far. It
-// ignores pauses that the test causes on purpose.
+// ignores pauses that the test causes on purpose. If the test fails, it logs the pauses.
 func (f *Fleet) WatchPauses() *Pauses {
-	p := WatchPauses(f.t)
+	p := &Pauses{t: f.t}
+	f.t.Cleanup(p.finish)
+	p.probe(func() bool { return true }, nil)
 	for _, n := range f.all() {
-		p.Watch(n.AdminAddress, n.RanAt)
+		p.watch(n.AdminAddress, n.RanAt)
 	}
 	return p
 }
 
-// Watch detects pauses of a node from the latency of its /healthz, which waits for no peer and no
+// watch detects pauses of a node from the latency of its /healthz, which waits for no peer and no
 // lock. If expected is not nil, it reports whether the node was supposed to be running at a given
 // time.
-func (p *Pauses) Watch(admin string, expected func(time.Time) bool) {
+func (p *Pauses) watch(admin string, expected func(time.Time) bool) {
 	p.probe(func() bool { return Get(web, "http://"+admin+"/healthz", nil) == http.StatusOK }, expected)
 }
 
@@ -82,6 +75,18 @@ func (p *Pauses) probeUntil(ctx context.Context, answers func() bool, expected f
 		}
 		last = now
 	}
+}
+
+func (p *Pauses) finish() {
+	p.probing.Wait()
+	if !p.t.Failed() {
+		return
+	}
+	var longest time.Duration
+	for _, pause := range p.Seen() {
+		longest = max(longest, pause.To.Sub(pause.From))
+	}
+	p.t.Logf("the machine paused a process %d times, for up to %v", len(p.Seen()), longest)
 }
 
 // Seen returns the pauses that have ended so far.

@@ -47,19 +47,15 @@ func holdBackend(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestHoldsAtTheProxiesOfThreeNodes(t *testing.T) {
-	t.Parallel()
 	for _, s := range []keyShape{{3, false, true}, {3, true, false}} {
 		t.Run(s.String(), func(t *testing.T) {
-			t.Parallel()
-			undisturbed(t, func(t *testing.T) *keyFleet {
-				return newKeyFleetFor(t, s, holdLimits(4), http.HandlerFunc(holdBackend))
-			}, func(_ *testing.T, f *keyFleet) {
-				f.expect("30 parallel streams", f.openStreams(f.t.Context(), "dave", 30, f.members...), 4, 4)
-				checkLogins(f)
-				checkHangUps(f)
-				checkChangesWithOpenHolds(f)
-				checkCrashWithOpenHolds(f)
-			})
+			f := newKeyFleetFor(t, s, holdLimits(4), http.HandlerFunc(holdBackend))
+			f.pauses = f.WatchPauses()
+			f.expect("30 parallel streams", f.openStreams(f.t.Context(), "dave", 30, f.members...), 4, 4)
+			checkLogins(f)
+			checkHangUps(f)
+			checkChangesWithOpenHolds(f)
+			checkCrashWithOpenHolds(f)
 		})
 	}
 }
@@ -92,7 +88,7 @@ func (f *keyFleet) openStreams(ctx context.Context, key string, requests int, no
 func checkLogins(f *keyFleet) {
 	f.expect("correct logins in a row", f.burst(f.nginx+"/login", 30, 1, only("alice")), 30, 30)
 	if seen := f.burst(f.nginx+"/guess", 40, 40, only("alice")); seen[401] != 5 || seen[429] != 35 {
-		f.miss("40 parallel guesses: %v", seen)
+		f.t.Errorf("40 parallel guesses: %v", seen)
 	}
 	for _, n := range f.members {
 		var body []byte
@@ -100,7 +96,7 @@ func checkLogins(f *keyFleet) {
 			body, _ = io.ReadAll(res.Body)
 		}
 		if !strings.Contains(string(body), `"cause":"banned"`) {
-			f.miss("a login after the guesses, at %s: %s", n.Name, body)
+			f.t.Errorf("a login after the guesses, at %s: %s", n.Name, body)
 		}
 	}
 	f.burst(f.nginx+"/guess", 4, 1, only("bob"))
@@ -139,13 +135,13 @@ func checkHangUps(f *keyFleet) {
 	running.Wait()
 	f.t.Logf("of %d requests, %d were admitted and %d hung up before the response", *hangUpRequests, admitted.Load(), unanswered.Load())
 	if admitted.Load() == 0 || unanswered.Load() == 0 {
-		f.miss("the load had no admissions or no early hang-ups")
+		f.t.Errorf("the load had no admissions or no early hang-ups")
 	}
 	_ = rig.Sleep(f.t.Context(), hangUpNoticed)
 	for k := range keys {
 		ctx, hangUp := context.WithCancel(f.t.Context())
 		if seen := f.openStreams(ctx, fmt.Sprint("busy", k), 5, f.members...); seen[http.StatusOK] != 4 {
-			f.miss("five streams of key %d after the hang-ups: %v", k, seen)
+			f.t.Errorf("five streams of key %d after the hang-ups: %v", k, seen)
 		}
 		hangUp()
 	}

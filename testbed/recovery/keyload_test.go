@@ -58,9 +58,11 @@ func (s keyShape) String() string {
 	return fmt.Sprintf("%d %s nodes %s disks", s.nodes, map[bool]string{true: "auto", false: "listed"}[s.auto], map[bool]string{true: "with", false: "without"}[s.disks])
 }
 
-// eachShape runs a test on these clusters in parallel. At the full size they also run with ten nodes.
+// eachShape runs a test on these clusters in turn. At the full size they also run with ten nodes.
+//
+// Tests of exact counts are not parallel. Other clusters would keep a node from running for so long
+// that its peers count its keys too.
 func eachShape(t *testing.T, test func(*testing.T, *keyFleet), shapes ...keyShape) {
-	t.Parallel()
 	seen := map[keyShape]bool{}
 	for _, s := range shapes {
 		seen[s] = true
@@ -70,8 +72,9 @@ func eachShape(t *testing.T, test func(*testing.T, *keyFleet), shapes ...keyShap
 	}
 	for s := range seen {
 		t.Run(s.String(), func(t *testing.T) {
-			t.Parallel()
-			undisturbed(t, func(t *testing.T) *keyFleet { return newKeyFleet(t, s, keyLimits()) }, test)
+			f := newKeyFleet(t, s, keyLimits())
+			f.pauses = f.WatchPauses()
+			test(t, f)
 		})
 	}
 }
@@ -86,7 +89,7 @@ type keyFleet struct {
 	frame   string        // the configuration without its key limits
 	nginx   string
 	client  *http.Client
-	keyWatch
+	pauses  *fleet.Pauses
 }
 
 func newKeyFleet(t *testing.T, s keyShape, limits string) *keyFleet {
@@ -133,7 +136,7 @@ func newKeyFleetFor(t *testing.T, s keyShape, limits string, handler http.Handle
 // slack returns how many of the requests may get the wrong verdict: none, unless the machine has
 // paused a process during the test.
 func (f *keyFleet) slack(requests int) int {
-	if f.disturbances() > 0 {
+	if len(f.pauses.Seen()) > 0 {
 		f.t.Logf("the machine has paused processes, so %d requests may go wrong", requests/slackPart)
 		return requests / slackPart
 	}
@@ -217,14 +220,18 @@ func (f *keyFleet) expect(what string, seen codes, least, most int) {
 	f.t.Logf("%s: %v", what, seen)
 	for code := range seen {
 		if code != http.StatusOK && code != http.StatusTooManyRequests {
-			f.miss("%s: %d answers of %d", what, seen[code], code)
+			f.t.Errorf("%s: %d answers of %d", what, seen[code], code)
 		}
 	}
-	if n := seen[http.StatusOK]; n > most && strings.Contains(what, "strict") { // a strict limit must hold even during a pause
-		f.t.Errorf("%s: %d were admitted, want %d at most", what, n, most)
-	} else if n < least || n > most {
-		f.miss("%s: %d were admitted, want %d to %d", what, n, least, most)
+	if n := seen[http.StatusOK]; n < least || n > most {
+		f.t.Errorf("%s: %d were admitted, want %d to %d", what, n, least, most)
 	}
+}
+
+// step sends a burst of requests with new keys, and checks how many were admitted.
+func (f *keyFleet) step(what, url string, requests, clients, keys, least, most int) {
+	f.t.Helper()
+	f.expect(what, f.burst(url, requests, clients, inTurn(what+":", keys)), least, most)
 }
 
 // trickle sends a request after every gap, at most most times, until the returned function is

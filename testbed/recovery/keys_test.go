@@ -158,20 +158,15 @@ func TestKeyLimitsLoseNoCountInADeployOrARestartOfAll(t *testing.T) {
 		f.expect("the rest of the raised key", f.burst(f.nginx+"/hour", 20, 4, only("raised")), 5, 5)
 		for _, n := range f.Running() {
 			if log := n.Log(); strings.Contains(log, "kind=key") || strings.Contains(log, "not confirmed all counts") {
-				f.miss("%s has complained:\n%s", n.Name, log)
+				f.t.Errorf("%s has complained:\n%s", n.Name, log)
 			}
 		}
 	}, keyShape{3, false, true}, keyShape{3, false, false}, keyShape{3, true, false})
 }
 
 func TestKeyLimitsComeByACanaryChangeByAReloadAndGo(t *testing.T) {
-	t.Parallel()
-	undisturbed(t, func(t *testing.T) *keyFleet {
-		return &keyFleet{Fleet: fleet.New(t, ""), t: t, client: &http.Client{Timeout: 20 * time.Second}}
-	}, keyLimitsComeAndGo)
-}
-
-func keyLimitsComeAndGo(t *testing.T, f *keyFleet) {
+	f := &keyFleet{Fleet: fleet.New(t, ""), t: t, client: &http.Client{Timeout: 20 * time.Second}}
+	f.pauses = f.WatchPauses()
 	const budget = "budgets: [{name: origin, limit: 1000/s}]\n"
 	f.frame = "nodes: [{name: a}, {name: b}, {name: c}]\n" + budget + fleet.ListenerConfig
 	f.Config = f.frame
@@ -212,7 +207,7 @@ func keyLimitsComeAndGo(t *testing.T, f *keyFleet) {
 		})
 	}
 	f.expect("with a higher limit", check(a), 15, 15)
-	if len(f.missed) > 0 {
+	if t.Failed() {
 		return
 	}
 	counted := regexp.MustCompile(`(?s)serving, 3 of 3 nodes.* of 50000 counts.*hour +25/hour, strict +15 +45`)

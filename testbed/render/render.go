@@ -119,13 +119,13 @@ func sentence(lead string, names []string) string {
 	return lead + " " + strings.Join(names, ", ") + "."
 }
 
-// preface describes the machine and version, and lists the runs that failed, were scaled down, were
-// repeated or had too busy a machine.
+// preface describes the machine and version, and lists the runs that failed, were scaled down
+// or had too busy a machine.
 func preface(outcomes []evidence.Outcome, about About) string {
 	if len(outcomes) == 0 {
 		return ""
 	}
-	var broken, reduced, busy, again []string
+	var broken, reduced, busy []string
 	for _, g := range groups(outcomes) {
 		r, t := &g[0].Run, Count(g)
 		if t.Kept < t.Expectations {
@@ -137,22 +137,18 @@ func preface(outcomes []evidence.Outcome, about About) string {
 		if t.Busy > 0 {
 			busy = append(busy, r.Scenario)
 		}
-		if t.Again > 0 {
-			again = append(again, r.Scenario)
-		}
 	}
 	first := &outcomes[0].Run
 	return note(
 		fmt.Sprintf("Real processes of version %s, on %s, with %s. Written by %s; not edited by hand.",
 			first.Version, first.Started.UTC().Format("2 January 2006, 15:04 MST"), about.Machine, about.Command),
 		sentence("Failed in", broken), sentence("Run at a reduced size:", reduced),
-		sentence("The machine was too slow for reliable timing in", busy),
-		sentence("Repeated because an expectation failed while the machine was too slow:", again))
+		sentence("The machine was too slow for reliable timing in", busy))
 }
 
-// Tally counts all expectations and those that were met, and the runs that were scaled down, had
-// too busy a machine, or were repeated.
-type Tally struct{ Expectations, Kept, Reduced, Busy, Again int }
+// Tally counts all expectations and those that were met, and the runs that were scaled down or had
+// too busy a machine.
+type Tally struct{ Expectations, Kept, Reduced, Busy int }
 
 // Count returns the tally of some runs.
 func Count(outcomes []evidence.Outcome) (t Tally) {
@@ -168,7 +164,6 @@ func Count(outcomes []evidence.Outcome) (t Tally) {
 			t.Reduced++
 		}
 		t.Busy += min(1, len(o.Run.Busy))
-		t.Again += min(1, len(o.Run.Discarded))
 	}
 	return t
 }

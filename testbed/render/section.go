@@ -29,8 +29,7 @@ func scenarioSections(g []evidence.Outcome) []report.Section {
 			v.Claim = variant + v.Claim
 			head.Claims = append(head.Claims, v)
 		}
-		paragraphs = append(paragraphs, sentence(variant+"the machine was too slow for reliable timing:", g[i].Run.Busy),
-			sentence(variant+"failed in an earlier attempt, on a machine that was too slow:", g[i].Run.Discarded))
+		paragraphs = append(paragraphs, sentence(variant+"the machine was too slow for reliable timing:", g[i].Run.Busy))
 		for k, s := range runSections(&g[i].Run) {
 			s.Title = variant + s.Title
 			s.Minor = true

@@ -4,15 +4,19 @@ package upgrade
 
 import (
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-func TestUpgradeThenKeyLimitsAndBack(t *testing.T) { between(t, v020, v020, addsKeyLimits) }
+// This test is not parallel, because its count is exact only while no node has to wait for the CPU.
+func TestUpgradeThenKeyLimitsAndBack(t *testing.T) {
+	dir := releases(t)[v020]
+	t.Run(filepath.Base(dir)[:7], func(t *testing.T) { addsKeyLimits(t, releaseIn(v020, dir)) })
+}
 
 func addsKeyLimits(t *testing.T, old release) {
 	const limits = "key_limits: [{name: api, per: {header: X-Key}, limit: 10/hour}]"
@@ -58,17 +62,11 @@ func addsKeyLimits(t *testing.T, old release) {
 	}
 	replace(present, all[2])
 	f.Await("the change is taken", func() bool { return change(limits) == nil })
-	pauses := f.WatchPauses()
+	f.WatchPauses()
 	awaitLimits(true)
-	key, since := "k", time.Time{}
-	for got := admitted(key); got != 10; got = admitted(key) {
-		t.Logf("with the limit, a key gets %d of 30, want 10", got)
-		if key += "k"; len(key) > 4 {
-			t.FailNow()
-		}
-		f.Await("a pause of a process explains that", func() bool { return pauses.Since(since) })
-		since = time.Now()
-		awaitLimits(true)
+	const key = "k"
+	if got := admitted(key); got != 10 {
+		t.Fatalf("with the limit, a key gets %d of 30, want 10", got)
 	}
 
 	// The key counting service keeps running for a while after the key limits are removed. So the
@@ -76,7 +74,7 @@ func addsKeyLimits(t *testing.T, old release) {
 	f.Await("the change back is taken", func() bool { return change("key_limits: []") == nil })
 	awaitLimits(false)
 	replace(old.binary, all...)
-	// The token bucket of a node that has just started may still be empty, so retry.
+	// The token bucket of a node that has just started may still be empty.
 	f.Await("the spent key gets 30 of 30 after the rollback", func() bool { return admitted(key) == 30 })
 	for _, n := range all {
 		if log := n.Log(); strings.Contains(log, "another cluster") || strings.Contains(log, "dropped an incoming packet") {

@@ -49,9 +49,13 @@ func between(t *testing.T, first, last int, test func(*testing.T, release)) {
 	for i, dir := range releases(t)[first : last+1] {
 		t.Run(filepath.Base(dir)[:7], func(t *testing.T) {
 			t.Parallel()
-			test(t, release{first + i, filepath.Join(dir, "src"), filepath.Join(dir, "subak")})
+			test(t, releaseIn(first+i, dir))
 		})
 	}
+}
+
+func releaseIn(index int, dir string) release {
+	return release{index, filepath.Join(dir, "src"), filepath.Join(dir, "subak")}
 }
 
 // listing keeps two tests from building a release at once.

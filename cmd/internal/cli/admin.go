@@ -92,7 +92,7 @@ func (a *nodeCommand) withClient(ctx context.Context, call func(context.Context,
 	if err != nil {
 		return err
 	}
-	c, err := api.NewClient(api.ClientConfig{Address: address, Token: token, Timeout: a.timeout})
+	c, err := api.NewClient(api.ClientConfig{Address: address, Token: token, Timeout: a.timeout, Dial: a.dial})
 	if err != nil {
 		return &failure{exitUsage, err, "write --admin 127.0.0.1:7947 or --admin unix:/run/subak.sock"}
 	}

@@ -6,24 +6,26 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/memnet"
 	"github.com/subak-io/subak/internal/sim/rig"
-	"github.com/subak-io/subak/testbed/fleet"
 )
 
-const staffedNode = `cluster: {name: staffed, data_dir: %q}
-gossip: {listen: %q, seeds: ["%s"]}
-node: {key_wait: 1s} # on a busy machine, loopback may seem far
+const staffedNode = `cluster: {name: staffed, state: %[1]s, data_dir: %[2]q}
+gossip: {listen: "127.0.0.1:700%[3]d", seeds: ["127.0.0.1:7000", "127.0.0.1:7001", "127.0.0.1:7002"], keys: [%[4]q], profile: local, tick: 100ms, term: 1s}
+node: {name: n%[3]d}
+admin: {listen: "127.0.0.1:900%[3]d"}
 nodes: [{name: n0}, {name: n1}, {name: n2}]
 key_limits:
   - {name: per-key, per: {header: X-Key}, limit: 3/hour}
   - {name: by-address, per: {client: true}, limit: 2/hour, shadow: true}
-listeners: [{name: edge, listen: "127.0.0.1:0", check: {enabled: true}}]
+listeners: [{name: edge, listen: "127.0.0.1:800%[3]d", check: {enabled: true}}]
 `
 
 // pipe is like run, but supplies standard input.
@@ -33,46 +35,31 @@ func (p *process) pipe(input string, args ...string) string {
 	return fmt.Sprintf("exit %d\n%s", code, &out)
 }
 
-func TestKeyCommandsWorkAtAnyOfThreeProcesses(t *testing.T) {
-	t.Parallel()
-	for range 4 {
-		if keyAdminScenario(t) {
-			return
-		}
-	}
-	t.Error("no try had the right counts")
+func TestKeyCommandsWorkAtAnyOfThreeNodes(t *testing.T) {
+	// The race detector crashes if two threads run the timers of a bubble at once (golang/go#78156).
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	synctest.Test(t, keyAdminScenario)
 }
 
-// keyAdminScenario runs the key commands against three nodes. It returns false if the run is
-// inconclusive, because a count was wrong after a process had stalled. On a busy machine, such a
-// stall can make two nodes count the same key separately.
-func keyAdminScenario(t *testing.T) (undisturbed bool) {
+func keyAdminScenario(t *testing.T) {
 	const key = "sk-secret"
-	ports, err := rig.FreePorts("127.0.0.1", 3)
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir, nodes, seen := t.TempDir(), make([]*process, 3), ""
-	pauses := fleet.WatchPauses(t)
-	start := func(flags string, which ...int) {
-		var all sync.WaitGroup
-		for _, i := range which {
-			text := fmt.Sprintf(staffedNode, fmt.Sprint(dir, "/", i), ports[i], strings.Join(ports, `","`))
-			all.Go(func() { nodes[i] = launch(t, text, append(strings.Fields(flags), "--node", fmt.Sprint("n", i))...) })
+	time.Sleep(time.Until(time.Date(2026, time.January, 15, 12, 0, 0, 0, time.UTC)))
+	t.Cleanup(func() { time.Sleep(2 * time.Minute) }) // memberlist's last goroutines end only with their timeouts
+	network, booted, gossipKey := memnet.New(1), time.Now().Add(-time.Hour), rig.NewKey()
+	network.SetLinks(func(string, string) memnet.Link { return memnet.Link{Delay: time.Millisecond} })
+	dirs, nodes, seen := []string{t.TempDir(), t.TempDir(), t.TempDir()}, make([]*virtualNode, 3), ""
+	startAll := func(state string) {
+		for i, dir := range dirs {
+			nodes[i] = startVirtualNode(t, network, booted, fmt.Sprintf(staffedNode, state, dir, i, gossipKey))
 		}
-		all.Wait()
-		if t.Failed() {
-			t.FailNow()
-		}
-		for _, i := range which {
-			pauses.Watch(nodes[i].admin, nil)
+		for _, n := range nodes {
+			n.await(func() string { return n.pipe("", "status") }, `ready +yes`)
 		}
 	}
-	kill := func(which ...int) {
-		for _, i := range which {
-			seen += nodes[i].log()
-			nodes[i].must(nodes[i].cmd.Process.Kill())
-			_ = nodes[i].cmd.Wait()
+	killAll := func() {
+		for i, n := range nodes {
+			seen += n.log()
+			dirs[i] = n.kill()
 		}
 	}
 	// awaitOutput repeats a command until its output matches the pattern.
@@ -98,7 +85,7 @@ func keyAdminScenario(t *testing.T) (undisturbed bool) {
 		}
 		nodes[0].await(show, `^1 fingerprints\n(exit 0\nkey [^\n]*\nlimit +`+limit+`\n.*){3}`)
 	}
-	admitted := func(want int) bool {
+	expectAdmitted := func(want int) {
 		t.Helper()
 		got := 0
 		for i := range 6 {
@@ -107,42 +94,31 @@ func keyAdminScenario(t *testing.T) (undisturbed bool) {
 			}
 		}
 		if got != want {
-			t.Logf("%d of 6 were admitted, want %d", got, want)
-			nodes[0].await(func() string { return fmt.Sprint("paused: ", pauses.Since(time.Time{})) }, "paused: true")
-			kill(0, 1, 2)
+			t.Fatalf("%d of 6 were admitted, want %d", got, want)
 		}
-		return got == want
 	}
-	start("--bootstrap", 0, 1, 2)
+	startAll("new")
 	awaitOutput(0, "key show per-key -", `exit 0.*3/hour, the default\nleft +3 of 3/hour\nused +0 of 3/hour\n$`)
 	everywhere("3/hour, the default")
-	if !admitted(3) {
-		return false
-	}
+	expectAdmitted(3)
 	awaitOutput(1, "key show per-key -", `exit 0.*0 of 3/hour, renews in (59m|1h)`)
 	awaitOutput(1, "status", `exit 0.*per-key +3/hour +\d +\d +3 +3\n`)
 	fingerprint := awaitOutput(2, "top", `exit 0.*would have refused.* 127\.0\.0\.1\n.*refused 3 requests.* 3 +3 +- +(fp:\w{16})\n.*at 3 nodes`)[1]
 	awaitOutput(0, "key set per-key "+fingerprint+" 5/hour --note ticket-1", `exit 0\nset: in force at 3 nodes\n.*key +`+fingerprint+`.*by an override`)
-	if !admitted(2) {
-		return false
-	}
+	expectAdmitted(2)
 	awaitOutput(1, "key reset per-key -", `exit 0\nreset: in force at 3 nodes\n.*5 of 5/hour`)
 	// Accept any number of confirming nodes, since a node may confirm late. Retrying until all
 	// confirm would not work, because only the first attempt prints that the earlier override ends.
 	awaitOutput(2, "key block per-key - --for 1d", `exit 0\nblocked: in force at \d nodes?\nthis ends its earlier override \(5/hour\).*until`)
 	everywhere("blocked, by an override")
-	if !admitted(0) {
-		return false
-	}
+	expectAdmitted(0)
 
-	kill(0, 1, 2)
-	nodes[0].must(os.RemoveAll(dir + "/1"))
-	start("", 0, 1, 2)
+	killAll()
+	nodes[0].must(os.RemoveAll(dirs[1]))
+	startAll("existing")
 	awaitOutput(1, "key list", `exit 0.*`+fingerprint+` +- +reset.*`+fingerprint+` +- +blocked.*2 overrides`)
 	everywhere("blocked, by an override")
-	if !admitted(0) {
-		return false
-	}
+	expectAdmitted(0)
 	awaitOutput(1, "key unset per-key -", `exit 0.*the default`)
 	awaitOutput(0, "key show per-key "+fingerprint, `exit 0.*3 of 3/hour`)
 	awaitOutput(0, "top per-key --json", `exit 0.*"limits": \[\s*{\s*"name": "per-key"`)
@@ -157,10 +133,9 @@ func keyAdminScenario(t *testing.T) (undisturbed bool) {
 	}
 	nodes[0].await(func() string { return nodes[0].pipe(strings.Repeat("<", 60_000), "key", "block", "per-key", "-") }, "^exit 0")
 
-	kill(0, 1, 2)
-	saved, _ := os.ReadFile(filepath.Join(dir, "1", "overrides.log"))
+	killAll()
+	saved, _ := os.ReadFile(filepath.Join(dirs[1], "overrides.log"))
 	if seen += string(saved); strings.Contains(seen, key) || !strings.Contains(seen, "action=block") || len(saved) == 0 {
 		t.Errorf("the key is shown, or a change is not logged or saved:\n%s", seen)
 	}
-	return true
 }

@@ -17,6 +17,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"slices"
@@ -58,6 +59,9 @@ type program struct {
 	json     bool     // value of --json
 	configs  []string // values of --config
 	started  bool     // set once a command runs; earlier errors are usage errors
+
+	// dial, if set, replaces the machine's network for the commands that call a node's admin API.
+	dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // Main runs the process's command line and exits. linked is the version set by the linker, if any.

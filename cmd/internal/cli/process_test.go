@@ -76,6 +76,12 @@ func (p *process) hangUp(text string) {
 // await calls read until its result matches the pattern, and returns the match and its groups.
 func (p *process) await(read func() string, pattern string) []string {
 	p.t.Helper()
+	return awaitMatch(p.t, read, pattern, p.log)
+}
+
+// awaitMatch polls read until its result matches, and shows the log if it never does.
+func awaitMatch(t *testing.T, read func() string, pattern string, log func() string) []string {
+	t.Helper()
 	re, end := regexp.MustCompile("(?s)"+pattern), time.Now().Add(30*time.Second)
 	for poll := time.Tick(20 * time.Millisecond); ; <-poll {
 		got := read()
@@ -83,7 +89,7 @@ func (p *process) await(read func() string, pattern string) []string {
 			return found
 		}
 		if time.Now().After(end) {
-			p.t.Fatalf("never saw %q in\n%s\nlog:\n%s", pattern, got, p.log())
+			t.Fatalf("never saw %q in\n%s\nlog:\n%s", pattern, got, log())
 		}
 	}
 }
