@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/chaos/recorded"
 	"github.com/subak-io/subak/internal/adapt"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/epoch"
@@ -48,6 +49,7 @@ type siteRun struct {
 }
 
 func (s site) start(seed uint64) *siteRun {
+	seed = recorded.Seed(seed)
 	setup := engine.DefaultSetup(seed, siteLimit, engine.CityDelays(s.nodes))
 	setup.Classes, setup.RequestInterval = s.classes, time.Minute
 	sizes := epoch.Sizes{"b0": {Adapt: epoch.Adapt{MinPPM: adapt.DefaultMin}}}
@@ -110,7 +112,7 @@ func (r *siteRun) accepts() bool {
 // visit lets visitors load pages for span, and returns the percentage of the origin's rate in use.
 func (r *siteRun) visit(seed uint64, span time.Duration, tally *visitors.Tally) (usedPercent float64) {
 	traffic := visitors.Traffic{Pages: visitors.Typical(), Rate: siteVisitorRate, Nodes: visitors.Zipf(r.nodes)}
-	for _, v := range traffic.Visits(seed, span) {
+	for _, v := range traffic.Visits(recorded.Seed(seed), span) {
 		page := tally.Begin(v.Page)
 		for _, offset := range v.Page {
 			r.after(v.At+offset, func() { r.request(r.Hosts[v.Node], r.visitorClass, page.End) })
@@ -136,7 +138,7 @@ func (s site) measure(t *testing.T) (pages visitors.Tally, usedPercent float64) 
 			t.Fatalf("seed %d: %v", seed+1, r.Err())
 		}
 	}
-	t.Logf("%s, %.1f %% whole, %.1f %% of the origin's rate used", &pages, pages.WholePercent(), usedPercent)
+	recorded.Figures(t, "%s, %.1f %% whole, %.1f %% of the origin's rate used", &pages, pages.WholePercent(), usedPercent)
 	return pages, usedPercent
 }
 

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/tier"
 )
 
 func TestTheReferenceServesWhatTheManualPromises(t *testing.T) {
@@ -55,7 +57,8 @@ func atMost(t *testing.T, what string, got, want float64) {
 
 func TestNamedCasesMeetTheTargets(t *testing.T) {
 	t.Parallel()
-	for _, c := range named() {
+	small := slices.DeleteFunc(named(), func(c testCase) bool { return c.limit > 200 })
+	for _, c := range tier.Pick(small, named(), named()) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			s := mustScore(t, time.Second, c)
@@ -70,7 +73,8 @@ func TestNamedCasesMeetTheTargets(t *testing.T) {
 // the smallest limits, where a few requests decide a case; see docs/internals/scorecard.md.
 func TestASliceOfGeneratedCasesMeetsTheTargets(t *testing.T) {
 	t.Parallel()
-	cases := slices.DeleteFunc(generated(1, 200), func(c testCase) bool { return len(c.weights) > 7 || c.limit > 1000 || c.limit < 100 })
+	cases := generated(1, tier.Pick[uint64](10, 200, 200))
+	cases = slices.DeleteFunc(cases, func(c testCase) bool { return len(c.weights) > 7 || c.limit > 1000 || c.limit < 100 })
 	s := mustScore(t, time.Second, cases...)
 	atMost(t, "points of service lost, p95", s.percentile(lostWithin, 95).value, 1)
 	atMost(t, "points of the limit idle, median", s.percentile(idle, 50).value, 3)

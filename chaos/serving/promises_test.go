@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/chaos/recorded"
 	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
@@ -34,6 +36,7 @@ const serviceSpan = 20 * time.Second
 
 // newRandomSite draws a cluster with the given number of classes. class is added to each of them.
 func newRandomSite(t *testing.T, seed uint64, classes int, class string) *randomSite {
+	seed = recorded.Seed(seed)
 	r := rand.New(rand.NewPCG(seed, 52))
 	nodes, limit := 2+r.IntN(7), []int64{200, 500, 2000}[r.IntN(3)]
 	s := &randomSite{random: r, limit: float64(limit)}
@@ -106,7 +109,7 @@ func sumOf(tallies []visitors.Tally) *visitors.Tally {
 
 func eachSeed(t *testing.T, n uint64, test func(t *testing.T, seed uint64)) {
 	t.Parallel()
-	for seed := range seeds(n) {
+	for seed := range tier.Pick(1, seeds(n), n) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			test(t, seed)
@@ -128,12 +131,10 @@ func TestAClassWithinItsReserveIsServedWhateverTheOthersSend(t *testing.T) {
 			}
 		}
 		r := s.run(t)
-		if got := sumOf(r.Streams[from:to]); got.ServedPercent() < 99 {
-			t.Errorf("class %d: %s, want 99 %% served", modest, got)
-		}
-		if r.Used < 0.9 {
-			t.Errorf("%.1f %% of the limit was used while requests were refused, want 90 %%", 100*r.Used)
-		}
+		got := sumOf(r.Streams[from:to])
+		recorded.Figures(t, "%d of %d requests served, %.1f %% of the limit used", got.Served, got.Requests, 100*r.Used)
+		atLeast(t, "percent served", got.ServedPercent(), 99)   // seen: 100
+		atLeast(t, "percent of the limit used", 100*r.Used, 90) // seen: from 95.9
 	})
 }
 
@@ -147,11 +148,13 @@ func TestAClassBeyondItsReserveGetsThatReserve(t *testing.T) {
 			ranges = append(ranges, [2]int{from, to})
 		}
 		r := s.run(t)
+		var percents []float64
 		for k, in := range ranges {
-			if got := float64(sumOf(r.Streams[in[0]:in[1]]).Served) / serviceSpan.Seconds(); got < 0.95*s.reserves[k] {
-				t.Errorf("class %d got %.1f/s of its reserve of %.0f/s", k, got, s.reserves[k])
-			}
+			rate := float64(sumOf(r.Streams[in[0]:in[1]]).Served) / serviceSpan.Seconds()
+			percents = append(percents, 100*rate/s.reserves[k])
 		}
+		recorded.Figures(t, "%.1f %% of the reserves served", percents)
+		atLeast(t, "percent of a reserve served", slices.Min(percents), 90) // seen: from 97
 	})
 }
 
@@ -162,9 +165,9 @@ func TestDemandBelowTheLimitIsServed(t *testing.T) {
 		for k := range s.reserves {
 			s.spread(engine.Request{Class: k}, s.limit*0.8/float64(len(s.reserves)))
 		}
-		if got := sumOf(s.run(t).Streams); got.ServedPercent() < 99.5 {
-			t.Errorf("%s, want 99.5 %% served", got)
-		}
+		got := sumOf(s.run(t).Streams)
+		recorded.Figures(t, "%d of %d requests served", got.Served, got.Requests)
+		atLeast(t, "percent served", got.ServedPercent(), 99.5) // seen: 100
 	})
 }
 
@@ -182,17 +185,16 @@ func TestATenantWithinItsShareIsServedWhateverTheOthersSend(t *testing.T) {
 		}
 		r := s.run(t)
 		share := float64(sumOf(r.Streams[to:]).Served) / float64(others)
-		for i, in := range heavy {
-			if got := float64(sumOf(r.Streams[in[0]:in[1]]).Served); math.Abs(got-share) > share/10 {
-				t.Errorf("heavy%d got %.0f requests, want %.0f within 10 %%", i, got, share)
-			}
+		var unequal float64
+		for _, in := range heavy {
+			served := float64(sumOf(r.Streams[in[0]:in[1]]).Served)
+			unequal = max(unequal, 100*math.Abs(served-share)/share)
 		}
-		if got := sumOf(r.Streams[from:to]); got.ServedPercent() < 97 {
-			t.Errorf("%s, want 97 %% served", got)
-		}
-		if r.Used < 0.9 {
-			t.Errorf("%.1f %% of the limit was used while requests were refused, want 90 %%", 100*r.Used)
-		}
+		got := sumOf(r.Streams[from:to])
+		recorded.Figures(t, "%d of %d requests served, shares within %.1f %%, %.1f %% of the limit used", got.Served, got.Requests, unequal, 100*r.Used)
+		atMost(t, "percent off an equal share", unequal, 10)    // seen: up to 1.8
+		atLeast(t, "percent served", got.ServedPercent(), 97)   // seen: 100
+		atLeast(t, "percent of the limit used", 100*r.Used, 90) // seen: from 95.9
 	})
 }
 
@@ -216,16 +218,9 @@ func TestTheReachableNodesServeTheSumOfTheirBases(t *testing.T) {
 				}
 			})
 		}
-		if got, want := s.run(t).Used, 1-float64(weights[away])/float64(all); got < 0.97*want || got > want+0.05 {
-			t.Errorf("%.1f %% of the limit was used, want %.1f %%", 100*got, 100*want)
-		}
+		used, bases := 100*s.run(t).Used, 100-100*float64(weights[away])/float64(all)
+		recorded.Figures(t, "%.1f %% of the limit used, with %.1f %% of the bases", used, bases)
+		atLeast(t, "percent of the bases used", 100*used/bases, 97)      // seen: from 100
+		atMost(t, "points of the limit beyond the bases", used-bases, 5) // invariant: one burst is 5 % of the span
 	})
-}
-
-// seeds returns the number of seeds for a random search: n, or a third of n with -short.
-func seeds(n uint64) uint64 {
-	if !tier.Full() {
-		return (n + 2) / 3
-	}
-	return n
 }

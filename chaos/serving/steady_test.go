@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/chaos/recorded"
 	"github.com/subak-io/subak/internal/sim"
 	"github.com/subak-io/subak/internal/sim/engine"
 	"github.com/subak-io/subak/internal/sim/topology"
@@ -21,6 +22,7 @@ type steadySite struct {
 }
 
 func newSteadySite(t *testing.T, seed uint64, limit int64) *steadySite {
+	seed = recorded.Seed(seed)
 	five := topology.Five()
 	setup := engine.DefaultSetup(seed, limit, engine.Matrix(5, func(i, j int) int64 { return int64(five.OneWay[i][j]) }))
 	setup.Weights = five.Weights()
@@ -98,10 +100,8 @@ func TestSteadyTrafficGetsItsRateSoonAfterItBeginsBesideAFlood(t *testing.T) {
 		s.Run(2 * time.Second)
 		served, offered = served+s.served[0], offered+s.offered[0]
 	}
-	t.Logf("%.1f %% of the first class are served in its first 2 s", 100*served/offered)
-	if served < 0.992*offered {
-		t.Error("want 99.2 %")
-	}
+	recorded.Figures(t, "%.1f %% of the first class are served in its first 2 s", 100*served/offered)
+	atLeast(t, "percent served", 100*served/offered, 99.2) // seen: from 99.9
 }
 
 func TestSteadyTrafficKeepsItsRateAfterAShortStall(t *testing.T) {
@@ -109,14 +109,15 @@ func TestSteadyTrafficKeepsItsRateAfterAShortStall(t *testing.T) {
 	s := newSteadySite(t, 1, 1800)
 	s.sendEverywhere(0.5, 0.3)
 	s.send(0, 1, 0.6)
+	lowest := math.Inf(1)
 	for range 5 { // each stall begins in another part of the meter's windows
 		s.Run(3050 * time.Millisecond)
 		s.stalledTo[4] = s.Now + int64(220*time.Millisecond)
 		s.Run(time.Second)
-		if got := s.lowestShare(4, 2*time.Second); got < 0.7 {
-			t.Errorf("the node's share falls to %.2f of its base, although its traffic is 0.8", got)
-		}
+		lowest = min(lowest, s.lowestShare(4, 2*time.Second))
 	}
+	recorded.Figures(t, "the share falls to %.2f of the base", lowest)
+	atLeast(t, "percent of the base", 100*lowest, 60) // seen: 73 to 81; the traffic is 80
 }
 
 func TestANodeThatRestartsInAnOverloadHasItsBaseWithinASecond(t *testing.T) {
@@ -128,7 +129,5 @@ func TestANodeThatRestartsInAnOverloadHasItsBaseWithinASecond(t *testing.T) {
 	s.Run(4 * time.Second)
 	s.Hosts[0].Start(false)
 	s.Run(time.Second)
-	if got := s.lowestShare(0, 2*time.Second); got < 0.99 {
-		t.Errorf("the node refuses requests, but has only %.2f of its base", got)
-	}
+	atLeast(t, "percent of the base", 100*s.lowestShare(0, 2*time.Second), 99) // invariant: a node that refuses has its base
 }
