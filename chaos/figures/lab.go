@@ -9,6 +9,7 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sim"
 	"github.com/subak-io/subak/internal/sim/engine"
+	"github.com/subak-io/subak/internal/sim/topology"
 )
 
 // lab is a simulated cluster for measurements, without random faults. It has nodes in 22 cities,
@@ -27,7 +28,7 @@ const (
 // newLab returns a running cluster whose nodes have finished their start-up wait (quarantine).
 // total is its demand as a multiple of the budget.
 func newLab(seed uint64, lossPPM int64, total float64) *lab {
-	s := engine.DefaultSetup(seed, labNodes*labBase, engine.CityDelays(labNodes))
+	s := engine.DefaultSetup(seed, labNodes*labBase, delays(labNodes))
 	s.LossPPM, s.SingleRequest = lossPPM, true
 	l := &lab{World: engine.New(s), r: sim.NewRand(seed), load: make([]float64, labNodes)}
 	for _, h := range l.Hosts {
@@ -37,6 +38,13 @@ func newLab(seed uint64, lossPPM int64, total float64) *lab {
 	l.Run(4 * time.Second)
 	l.spread(total)
 	return l
+}
+
+// delays returns the one-way delays of nodes that are assigned round-robin to the evaluation's 22
+// cities. Nodes in the same city are 1 ms apart.
+func delays(nodes int) [][]int64 {
+	d := topology.Cities22().OneWay
+	return engine.Matrix(nodes, func(i, j int) int64 { return int64(max(d[i%len(d)][j%len(d)], time.Millisecond)) })
 }
 
 // configureUnitCosts tells a node that each request costs one unit. With SingleRequest, the engine

@@ -1,5 +1,6 @@
-// Command figures measures simulated clusters in virtual time, and prints each figure beside its
-// documented bound. It exits with status 1 if a figure misses its bound.
+// Command figures measures simulated clusters in virtual time, and prints the tables of
+// docs/reference/measurements.md, with each goal and whether it is met. It exits with status 1 only
+// on a regression, which docs/internals/benchmarks.md defines.
 //
 //	go run ./chaos/figures              reaction, utilization and recovery over 22 cities (a minute)
 //	go run ./chaos/figures contention   the eight scenarios, with shared and static limits (a minute)
@@ -14,10 +15,8 @@ import (
 	"log"
 	"os"
 	"slices"
-	"time"
 
 	"github.com/subak-io/subak/internal/sim/contention"
-	"github.com/subak-io/subak/internal/sim/engine"
 	"github.com/subak-io/subak/internal/sim/report"
 	"github.com/subak-io/subak/internal/sim/topology"
 )
@@ -25,25 +24,22 @@ import (
 func main() {
 	maxNodes := flag.Int("nodes", 330, "the largest cluster that scale measures; 100 takes about a minute")
 	flag.Parse()
-	var claims []report.Claim
 	switch flag.Arg(0) {
 	case "":
-		fmt.Printf("%d cities, longest round trip %s, tick %v, term %v; all in virtual time\n",
-			labNodes, engine.LongestRoundTrip(engine.CityDelays(labNodes)).Round(time.Millisecond), tick, term)
-		claims = append(slices.Concat(reactions(), enforcedSums()), healing(), hottestCrash())
-	case "contention":
-		claims = append(compareContention(topology.Five(), 2000), compareContention(topology.Cities22(), 1100)...)
+		figures := append(slices.Concat(reactions(), enforcedSums()), healing(), hottestCrash())
+		fmt.Print(tableOf(figures).Markdown())
+		must(regressions(figures))
 	case "scale":
-		for _, nodes := range []int{22, 100, 330} {
-			if nodes <= *maxNodes {
-				claims = append(claims, scale(nodes, 0, floods), scale(nodes, 50_000, floods))
-			}
+		table, figures := scaleUpTo(*maxNodes)
+		fmt.Print(table.Markdown())
+		must(regressions(figures))
+	case "contention":
+		claims := append(compareContention(topology.Five(), 2000), compareContention(topology.Cities22(), 1100)...)
+		if !report.Conclude(os.Stdout, "figures", claims) {
+			os.Exit(1)
 		}
 	default:
 		log.Fatalf("figures: %q is neither contention nor scale", flag.Arg(0))
-	}
-	if !report.Conclude(os.Stdout, "figures", claims) {
-		os.Exit(1)
 	}
 }
 
@@ -64,8 +60,7 @@ func compareContention(places topology.Topology, limit int64) (claims []report.C
 	return claims
 }
 
-// must exits if err is not nil. An error, such as a safety violation, makes the figures
-// meaningless.
+// must exits on an error, such as a safety violation or a regression.
 func must(err error) {
 	if err != nil {
 		log.Fatal("figures: ", err)

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -10,41 +9,38 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/sim/engine"
-	"github.com/subak-io/subak/internal/sim/report"
 )
 
 // reactions measures how fast a node's share follows a sudden rise in its demand. Each node in turn
 // raises its demand by 1.5 times its base share. The measurement is made at a total load of 0.8 and
 // of 1.1 times the budget.
-func reactions() []report.Claim {
-	var all []report.Claim
+func reactions() []figure {
+	var all []figure
+	never := 0
 	for _, c := range []struct {
-		loss      int64
-		mean, p95 float64
-	}{{0, 0.40, 0.50}, {50_000, math.Inf(1), math.Inf(1)}, {200_000, 0.60, math.Inf(1)}} {
+		loss                int64
+		meanGoal, p95Goal   threshold
+		meanBound, p95Bound float64
+	}{
+		{loss: 0, meanGoal: atMost(400), p95Goal: atMost(500), meanBound: 470, p95Bound: 630},
+		{loss: 50_000, meanBound: 480, p95Bound: 870},
+		{loss: 200_000, meanGoal: atMost(600), meanBound: 640, p95Bound: 1250},
+	} {
 		var took []float64
-		never := 0
 		for _, load := range []float64{0.8, 1.1} {
 			t, n := steps(load, c.loss)
 			took, never = append(took, t...), never+n
 		}
 		slices.Sort(took)
-		mean, p95 := meanOf(took), took[len(took)*95/100]
-		fmt.Printf("demand step at %2d %% loss: mean %.0f ms, p95 %.0f ms, max %.0f ms, %d steps, %d never served\n",
-			c.loss/10_000, mean*1e3, p95*1e3, took[len(took)-1]*1e3, len(took), never)
-		name := fmt.Sprintf("demand step to 99 %% of target at %d %% loss, ", c.loss/10_000)
-		if !math.IsInf(c.mean, 1) {
-			all = append(all, report.AtMost(name+"mean (s)", mean, c.mean))
-		}
-		if !math.IsInf(c.p95, 1) {
-			all = append(all, report.AtMost(name+"p95 (s)", p95, c.p95))
-		}
-		all = append(all, report.AtMost(name+"steps never served", float64(never), 0))
+		name := fmt.Sprintf("Reaction time at %d %% packet loss, ", c.loss/10_000)
+		all = append(all,
+			figure{name + "mean", "%.0f ms", meanOf(took), c.meanGoal, atMost(c.meanBound)},
+			figure{name + "p95", "%.0f ms", took[len(took)*95/100], c.p95Goal, atMost(c.p95Bound)})
 	}
-	return all
+	return append(all, figure{"Jumps in demand that are not served within 3 s", "%.0f", float64(never), atMost(0), atMost(0)})
 }
 
-// steps raises the demand of each node in turn. It returns the seconds from each step until the
+// steps raises the demand of each node in turn. It returns the milliseconds from each step until the
 // node's share stays at 99 % of its target, and the number of steps that never got there.
 func steps(load float64, loss int64) (took []float64, never int) {
 	l := newLab(1+uint64(loss), loss, load)
@@ -56,7 +52,7 @@ func steps(load float64, loss int64) (took []float64, never int) {
 		l.set(i, before+1.5)
 		want := l.ideal()[i] / 100 * 99
 		if d, ok := l.reached(3*time.Second, func() bool { return l.enforced(i) >= want }); ok {
-			took = append(took, d.Seconds())
+			took = append(took, 1000*d.Seconds())
 		} else {
 			never++
 		}
@@ -70,7 +66,7 @@ func meanOf(xs []float64) float64 { return floats.Sum(xs) / float64(len(xs)) }
 
 // enforcedSums measures the mean sum of all shares, as a fraction of the budget, while demand moves
 // between nodes.
-func enforcedSums() []report.Claim {
+func enforcedSums() []figure {
 	var sums []float64
 	for seed := range uint64(5) { // results differ by about 0.1 % between seeds
 		l := newLab(40+seed, 0, 1)
@@ -81,9 +77,9 @@ func enforcedSums() []report.Claim {
 			}
 		})...)
 	}
-	all := []report.Claim{
-		report.AtLeast("part of the budget enforced, demands that flip at random, mean", meanOf(sums), 0.995),
-		report.AtMost("part of the budget enforced, demands that flip at random, max", slices.Max(sums), 1),
+	all := []figure{
+		{"Fraction of the budget available to nodes while demand switches at random, mean", "%.4f", meanOf(sums), atLeast(0.995), atLeast(0.988)},
+		{"That fraction, maximum", "%.4f", slices.Max(sums), atMost(1), atMost(1)},
 	}
 	for _, load := range []float64{0.95, 1.1} {
 		l := newLab(3, 0, load)
@@ -96,7 +92,8 @@ func enforcedSums() []report.Claim {
 				}
 			}
 		})
-		all = append(all, report.AtLeast(fmt.Sprintf("part of the budget enforced at 5 %% demand noise, load %.2f, mean", load), meanOf(sums), 0.99))
+		name := fmt.Sprintf("That fraction with 5 %% noise in a demand of %.2f times the limit, mean", load)
+		all = append(all, figure{name, "%.4f", meanOf(sums), atLeast(0.99), atLeast(0.985)})
 	}
 	return all
 }
@@ -123,7 +120,7 @@ func (l *lab) normal() float64 {
 
 // healing measures the time from the end of a partition, during which demand moved, until every
 // node has 99 % of its ideal share.
-func healing() report.Claim {
+func healing() figure {
 	worst := 0.0
 	for seed := range uint64(2) {
 		for _, side := range []int{11, 5} {
@@ -132,7 +129,7 @@ func healing() report.Claim {
 			}
 		}
 	}
-	return report.AtMost("heal of a partition to 99 % of the ideal, worst of 8 (s)", worst, 1)
+	return figure{"Time from the end of a partition to 99 % of the ideal shares, worst of 8", "%.2f s", worst, atMost(1), atMost(1.3)}
 }
 
 // healOnce partitions the cluster, with side as the size of one part, and moves the demand. It
@@ -175,7 +172,7 @@ func healOnce(seed uint64, side int, load float64) time.Duration {
 
 // hottestCrash kills the node that has borrowed the most capacity, and measures how much of the
 // budget is idle after its loans (capacity leases) have expired.
-func hottestCrash() report.Claim {
+func hottestCrash() figure {
 	l := newLab(5, 0, 0.9)
 	l.set(3, 8)
 	l.Run(6 * time.Second)
@@ -186,5 +183,6 @@ func hottestCrash() report.Claim {
 	l.set(3, 0)
 	l.Run(time.Duration(l.Setup.LeaseWait()) + engine.LongestRoundTrip(l.Setup.Delay)*11/20)
 	must(l.Err())
-	return report.AtMost("idle a term after the hottest node was last heard, in bases", (1-l.sum())*labNodes, 1.001)
+	idle := (1 - l.sum()) * labNodes
+	return figure{"Idle capacity one loan term after the largest borrower crashes, as a multiple of its base", "%.3f", idle, atMost(1.001), atMost(2.9)}
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
@@ -12,7 +13,6 @@ import (
 	"github.com/subak-io/subak/internal/sim"
 	"github.com/subak-io/subak/internal/sim/engine"
 	"github.com/subak-io/subak/internal/sim/report"
-	"github.com/subak-io/subak/internal/sim/topology"
 )
 
 const (
@@ -27,9 +27,44 @@ const (
 	overhead = 2 + clusterBytes + 29 + 5 + 1 + 13 + nameBytes
 	// udp is the size of the IPv4 and UDP headers, which are reported separately.
 	udp = 28
-	// floods is the number of demand spikes over which each figure is measured.
-	floods = 6
 )
+
+// scaleCase is a cluster that scale measures, and its regression bounds.
+type scaleCase struct {
+	nodes         int
+	lossPPM       int64
+	floods        int
+	quietBound    float64 // Mbit/s
+	reactionBound float64 // ms
+}
+
+// scaleUpTo measures the published clusters that have at most maxNodes, and returns a row for each.
+func scaleUpTo(maxNodes int) (t report.Table, all []figure) {
+	t.Add("Nodes", "Packet loss", "Floods", "Mbit/s sent per node, without / with floods", "The same with UDP and IP headers",
+		"Largest datagram", "Reaction time, mean / worst", "Goal without floods")
+	for _, c := range []scaleCase{
+		{22, 0, 6, 0.2, 460},
+		{22, 50_000, 6, 0.2, 580},
+		{100, 0, 6, 0.38, 480},
+		{100, 50_000, 6, 0.38, 880},
+		// At this size, each flood takes long to simulate.
+		{330, 0, 2, 1.5, 550},
+		{330, 50_000, 2, 1.5, 1200},
+	} {
+		if c.nodes > maxNodes {
+			break
+		}
+		fmt.Fprintln(os.Stderr, "figures: simulating", c)
+		row, figures := scale(c)
+		t.Add(row...)
+		all = append(all, figures...)
+	}
+	return t, all
+}
+
+func (c scaleCase) String() string {
+	return fmt.Sprintf("%d nodes at %d %% packet loss", c.nodes, c.lossPPM/10_000)
+}
 
 // sender is a node's outbox that counts bytes. Like the gossip layer, it sends each peer a separate
 // row, and sends large packets over a stream.
@@ -46,10 +81,9 @@ type traffic struct {
 	largest   int // bytes in the largest datagram
 }
 
-// setup spreads nodes of unequal weights over the regions.
+// setup spreads nodes of unequal weights over the cities.
 func setup(nodes int, limit int64) engine.Setup {
-	d := delays()
-	s := engine.DefaultSetup(5, limit, engine.Matrix(nodes, func(i, j int) int64 { return int64(d[i%len(d)][j%len(d)]) }))
+	s := engine.DefaultSetup(5, limit, delays(nodes))
 	s.Jitter = int64(2 * time.Millisecond)
 	s.JitterPercent = 0
 	s.RhoPPM = 0
@@ -85,8 +119,8 @@ func await(w *engine.World, done func() bool) bool {
 
 // scale measures a cluster with one budget: a node's bandwidth under steady low load and while a
 // flood moves from node to node, and the time until the flooded node has 99 % of its new target.
-// Only the bandwidth without floods has a documented bound.
-func scale(nodes int, lossPPM int64, floods int) report.Claim {
+func scale(c scaleCase) (row []string, figures []figure) {
+	nodes := c.nodes
 	limit := int64(nodes) * 10_000
 	const idle = 1_000_000 // load of each class, in milli-units/s
 	w, r := engine.New(setup(nodes, limit)), sim.NewRand(5)
@@ -107,12 +141,12 @@ func scale(nodes int, lossPPM int64, floods int) report.Claim {
 	w.Run(2*term + 1500*time.Millisecond) // wait until start-up no longer affects the size of gossip messages
 	t = traffic{}
 	since = w.Now
-	w.Net.Loss = lossPPM
+	w.Net.Loss = c.lossPPM
 	w.Run(2400 * time.Millisecond)
 	quiet, quietUDP := mbit()
 	want := (budget.Limit - allocator.Rate(nodes-1)*2000*allocator.Unit) * 99 / 100
 	var took []float64
-	for range floods {
+	for range c.floods {
 		busy := w.Hosts[r.IntN(nodes)]
 		w.RunUntil(w.Now + r.Int64N(int64(tick)))
 		start := w.Now
@@ -129,10 +163,18 @@ func scale(nodes int, lossPPM int64, floods int) report.Claim {
 	must(w.Err())
 	largest := t.largest
 	flooded, floodedUDP := mbit()
-	fmt.Printf("%4d nodes, loss %d %%: %.2f Mbit/s out per node when quiet (%.2f with UDP/IP headers), %.2f (%.2f) with %d floods, largest datagram %d B; "+
-		"99 %% of the target after %.0f ms mean, %.0f at most; sum of shares at most %.4f of the budget\n",
-		nodes, lossPPM/10_000, quiet, quietUDP, flooded, floodedUDP, floods, largest, meanOf(took), slices.Max(took), float64(budget.Peak)/1e6)
-	return report.AtMost(fmt.Sprintf("Mbit/s out per node, %d nodes without floods", nodes), quiet, 1.5)
+	bandwidth := figure{c.String() + ", traffic without floods", "%.2f Mbit/s", quiet, atMost(1.5), atMost(c.quietBound)}
+	reaction := figure{name: c.String() + ", mean reaction time", format: "%.0f ms", value: meanOf(took), bound: atMost(c.reactionBound)}
+	return []string{
+		fmt.Sprint(nodes),
+		fmt.Sprintf("%d %%", c.lossPPM/10_000),
+		fmt.Sprint(c.floods),
+		fmt.Sprintf("%.2f / %.2f", quiet, flooded),
+		fmt.Sprintf("%.2f / %.2f", quietUDP, floodedUDP),
+		fmt.Sprintf("%d bytes", largest),
+		fmt.Sprintf("%.0f / %.0f ms", reaction.value, slices.Max(took)),
+		bandwidth.verdict(),
+	}, []figure{bandwidth, reaction}
 }
 
 func (s *sender) Lossy() bool { return false }
@@ -174,14 +216,4 @@ func (s *sender) send(to *engine.Host, packet []byte) {
 	s.sent.datagrams++
 	s.sent.largest = max(s.sent.largest, len(packet)+overhead)
 	s.Send(to, packet)
-}
-
-// delays returns the one-way delays between regions. The longest round trip is 282 ms, and the
-// delay within a region is 1 ms.
-func delays() [][]time.Duration {
-	d := topology.Scattered22().OneWay
-	for i := range d {
-		d[i][i] = time.Millisecond
-	}
-	return d
 }
