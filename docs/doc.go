@@ -13,4 +13,16 @@
 // the output shown.
 //
 // The guide to the Node.js and Python clients runs in make suite NAME=clients, which installs them.
+//
+// # Generated tables
+//
+// Commands write the tables of simulated figures. "make suite NAME=tables" runs each command once, from the
+// repository's root, and fails if it fails or if a page differs. FLAGS=-update rewrites the pages, and
+// RUN=Tables/PAGE/HEADING selects blocks. A block begins with one of these lines:
+//
+//	<!-- output of: COMMAND -->            all of its standard output
+//	<!-- paragraph "TEXT" of: COMMAND -->  the paragraph that begins with TEXT, and the indented ones after it
+//	<!-- rows of: go test -v ... -->       a row for each t.Attr("row", "a | b"), below the page's own header
+//
+// It ends with the line "<!-- end of output -->". A block must be the same in every run, so it can have no wall times.
 package docs

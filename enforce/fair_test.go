@@ -30,6 +30,7 @@ func TestFairTenantsGetEqualSharesUnderAnyClientStrategy(t *testing.T) {
 			g, all := hundred(t, enforce.FairConfig{}), append(moderateTenants(), s)
 			g.measure(100, all...)
 			g.gets(20, 1, all...)
+			t.Attr("row", fmt.Sprintf("Four tenants send 40/s. A fifth sends 400/s, and tries %s. | The fifth gets %.1f/s", s.name, s.got))
 		})
 	}
 }
@@ -41,6 +42,7 @@ func TestFairPartsFollowWeights(t *testing.T) {
 	for i, part := range []float64{5, 10, 25, 60} {
 		g.gets(part, 1, s[i])
 	}
+	t.Attr("row", fmt.Sprintf("Tenants have weights 0.5, 1, 2.5 and 6 | %.1f, %.1f, %.1f and %.1f/s", s[0].got, s[1].got, s[2].got, s[3].got))
 }
 
 func TestFairClassIsFullyUsedAndSmallTenantsPass(t *testing.T) {
@@ -51,6 +53,7 @@ func TestFairClassIsFullyUsedAndSmallTenantsPass(t *testing.T) {
 	g.measure(100, greedy, small, rare)
 	g.passes(1, small, rare)
 	g.between("total", total(greedy, small, rare), 99.5, 100.5)
+	t.Attr("row", fmt.Sprintf("Tenants send 0.2/s, 20/s and 500/s | The first two are never refused. The total is %.1f/s.", total(greedy, small, rare)))
 }
 
 func TestFairAmongMoreTenantsThanTheBucketHasTokens(t *testing.T) {
@@ -69,6 +72,7 @@ func TestFairIdleTimeEarnsNoLargeBurst(t *testing.T) {
 	g.run(100, others...)
 	g.run(10, append(others, idle)...)
 	g.between("requests beyond its part", float64(idle.served-200), 0, 1.25*25+12)
+	t.Attr("row", fmt.Sprintf("A tenant floods after 100 idle seconds | %d requests above its fair share, once", idle.served-200))
 }
 
 func TestFairKeysShareTheirTenantsPart(t *testing.T) {
@@ -126,14 +130,17 @@ func TestFairPoliteClientBesideAnImpatientOne(t *testing.T) {
 		g, first, waiting := play(0, true)
 		g.between("first of two polite", first, 47.5, 50.5)
 		g.between("second of two polite", waiting, 47.5, 50.5)
+		t.Attr("row", fmt.Sprintf("Two tenants obey `Retry-After`, with a concurrency of %d each | %.1f and %.1f/s", workers, first, waiting))
 		_, polite, impatient := play(0, false)
 		g.between("polite", polite, 50, 57)
 		g.between("impatient", impatient, 43, min(first, waiting))
+		t.Attr("row", fmt.Sprintf("The same if the second ignores it | %.1f and %.1f/s", polite, impatient))
 		_, first, waiting = play(2e6, true)
 		g.between("the lesser of two polite, with a retry budget", min(first, waiting), 47.5, 50.5)
 		_, polite, impatient = play(2e6, false)
 		g.between("polite, with a retry budget", polite, 50, 100)
 		g.between("impatient, with a retry budget", impatient, 0, waiting)
+		t.Attr("row", fmt.Sprintf("That with `retry_budget: 200%%` | %.1f and %.1f/s", polite, impatient))
 	}
 }
 
@@ -212,7 +219,10 @@ func TestFairAtSlowRatesWithLargeCosts(t *testing.T) {
 	g.run(3*3600, all...)
 	g.passes(0.99, all[2:]...)
 	g.between("tokens of greedy to busy", used["greedy"]/used["busy"], 0.97, 1.08)
-	g.between("part of the tokens used", (used["greedy"]+used["busy"]+used["small"]+used["tiny"])/6e6, 0.99, 1.01)
+	part := (used["greedy"] + used["busy"] + used["small"] + used["tiny"]) / 6e6
+	g.between("part of the tokens used", part, 0.99, 1.01)
+	t.Attr("row", fmt.Sprintf("Four teams, one of them greedy, share 20 requests and 33,333 tokens per minute | "+
+		"%.0f %% of the tokens are used. The two small teams get %d of %d calls.", 100*part, all[2].served+all[3].served, all[2].sent+all[3].sent))
 }
 
 func TestFairWithABucketOfOneRequest(t *testing.T) {
@@ -273,5 +283,5 @@ func TestFairAdmissionConvergesToDivisibleDRF(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("largest error: %.1f %%", 100*worst)
+	t.Attr("row", fmt.Sprintf("20 random cases with two budgets | Within %.1f %% of exact dominant resource fairness", 100*worst))
 }

@@ -1,6 +1,7 @@
 package keylimits
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -87,8 +88,11 @@ func TestRuleClassCalmIsLocal_FewRequestsOfCalmDomainsWait(t *testing.T) {
 		}
 	}
 	w.Run(length + 4*second)
-	t.Logf("%d PoPs, single requests: %v; waits %v (median), %v (p99)", *pops, &single, single.Wait(50), single.Wait(99))
-	t.Logf("%d PoPs, pages: %v; waits %v (median), %v (p90), %v (p99)", *pops, &pages, pages.Wait(50), pages.Wait(90), pages.Wait(99))
+	t.Logf("%d PoPs, single requests: %v; pages: %v", *pops, &single, &pages)
+	t.Attr("row", fmt.Sprintf("In calm, a single request waits: median, p99 | %d ms, %d ms",
+		single.Wait(50).Milliseconds(), single.Wait(99).Milliseconds()))
+	t.Attr("row", fmt.Sprintf("In calm, a page's request waits: median, p90, p99 | %d ms, %d ms, %d ms",
+		pages.Wait(50).Milliseconds(), pages.Wait(90).Milliseconds(), pages.Wait(99).Milliseconds()))
 	if wait := max(single.Wait(90), pages.Wait(50)); wait > 0 || single.Whole != single.Pages {
 		failChecker(t, int(wait), 1, "requests far below the cap wait %v, and %d of %d passed", wait, single.Whole, single.Pages)
 	}
@@ -153,7 +157,7 @@ func TestRuleClassCredit_AFloodThatStartsEverywhereStaysWithinTheBound(t *testin
 		d.flood(w.Nodes, uncleared, 20*float64(rate)/float64(len(w.Nodes)), 2*second)
 		w.Run(3 * second)
 		got, bound := d.busiest(second), 4*int(rate)+len(w.Nodes)
-		t.Logf("%d PoPs, %d/s: the busiest second has %d, and the bound is %d", *pops, rate, got, bound)
+		t.Attr("row", fmt.Sprintf("The busiest second at %d/s, if nodes first get credit and are then all flooded | %d; the bound is %d", rate, got, bound))
 		if got > bound {
 			failChecker(t, got, bound, "%d requests passed in one second at %d/s", got, rate)
 		}

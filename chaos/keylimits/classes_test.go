@@ -159,7 +159,7 @@ func (f *floodedDomains) String() string {
 
 var pops = flag.Int("pops", 22, "the number of simulated PoPs in which domains are flooded")
 
-// The figures in docs/reference/keys-file.md are the output of this test with SUBAK_TIER=full.
+// The results are in docs/internals/benchmarks.md.
 func TestVisitorsOfAFloodedDomainAreServedAtAllPoPs(t *testing.T) {
 	t.Parallel()
 	domains := 16
@@ -168,7 +168,7 @@ func TestVisitorsOfAFloodedDomainAreServedAtAllPoPs(t *testing.T) {
 	}
 	one, got := floodDomains(lan(1), domains, 10*second), floodDomains(worldwide(*pops), domains, 10*second)
 	t.Logf("one node: %v", &one)
-	t.Logf("%d PoPs: %v", *pops, &got)
+	t.Attr("row", "Cleared visitors in the flood | "+got.String())
 	// Responses take up to 150 ms longer to one PoP than to another, and the tokens of that time can fall
 	// into the same second.
 	if got.busiestSecond > 2*domainCap+15 || got.least < 95 || got.pages.WholePercent() < one.pages.WholePercent()-2 {

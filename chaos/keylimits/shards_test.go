@@ -204,12 +204,15 @@ func monthOfDeploys(t *testing.T, nodes, days, crashEvery int) {
 		}
 		w.Run(2 * second)
 	}
-	for name, keys := range map[string][]*client{"daily": daily, "active": active, "strict": strict} {
+	row := fmt.Sprintf("%d | %d", days/crashEvery, nodes)
+	for i, keys := range [][]*client{daily, active, strict} {
+		name := []string{"daily", "active", "strict"}[i]
 		mean, most := w.shards(keys)
-		t.Logf("%s keys: %.2f shards, at most %d", name, mean, most)
+		row += fmt.Sprintf(" | %.2f, %d", mean, most)
 		if bound := 2 + 2*(days/crashEvery); most > bound || most >= wire.MaxVoteShards {
 			t.Errorf("one of the %s keys has %d shards, want %d at most", name, most, bound)
 		}
 	}
+	t.Attr("row", row)
 	expectCounts(t, w, daily)
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"gonum.org/v1/gonum/floats"
+
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/epoch"
@@ -23,15 +25,15 @@ func BenchmarkChangeWAN(b *testing.B) {
 			for b.Loop() {
 				cut, raised = wanChanges(b, loss, repeats(10))
 			}
-			for name, took := range map[string][]float64{"cut": cut, "raise": raised} {
-				slices.Sort(took)
-				sum := 0.0
-				for _, ms := range took {
-					sum += ms
-				}
-				b.ReportMetric(sum/float64(len(took)), name+"-mean-ms")
-				b.ReportMetric(took[len(took)-1], name+"-max-ms")
+			row := fmt.Sprintf("%.0f %%", loss*100)
+			for i, took := range [][]float64{cut, raised} {
+				name := []string{"cut", "raise"}[i]
+				mean, worst := floats.Sum(took)/float64(len(took)), slices.Max(took)
+				b.ReportMetric(mean, name+"-mean-ms")
+				b.ReportMetric(worst, name+"-max-ms")
+				row += fmt.Sprintf(" | %.0f / %.0f ms", mean, worst)
 			}
+			b.Attr("row", row)
 			b.ReportMetric(0, "ns/op")
 		})
 	}

@@ -25,7 +25,8 @@ func tenantCredits(span time.Duration) func(*epoch.Document) {
 // for its unused share must repay it there.
 func TestATenantIsPaidBackAtAnyNode(t *testing.T) {
 	for _, nodes := range []int{1, 4} {
-		for span, want := range map[time.Duration]float64{0: 80, 5 * time.Minute: 100} {
+		for _, span := range []time.Duration{0, 5 * time.Minute} {
+			want := map[time.Duration]float64{0: 80, 5 * time.Minute: 100}[span]
 			w := newTenantWorld(t, nodes, 200, tenantCredits(span))
 			w.send("busy", 400, 0)
 			w.sendTo("lender", 400, func() int {
@@ -37,6 +38,7 @@ func TestATenantIsPaidBackAtAnyNode(t *testing.T) {
 			w.count(90)
 			t.Log("nodes:", nodes, "credits:", span)
 			w.expect(100, 0.04, map[string]float64{"lender": want, "busy": 200 - want})
+			t.Attr("row", fmt.Sprintf("Tenants | %d | %.0f min | %.0f/s | %.0f/s", nodes, span.Minutes(), w.got["lender"]/100, w.got["busy"]/100))
 		}
 	}
 }
@@ -99,13 +101,15 @@ func everySecond(int64) bool { return true }
 // Class c1 pauses for 10 s out of every 40 s. With credits, it regains the unused capacity from the
 // unprotected part of c0's reservation.
 func TestAClassIsPaidBackFromWhatIsNotProtected(t *testing.T) {
-	for span, want := range map[time.Duration]float64{0: 225, 5 * time.Minute: 300} {
+	for _, span := range []time.Duration{0, 5 * time.Minute} {
+		want := map[time.Duration]float64{0: 225, 5 * time.Minute: 300}[span]
 		w := classWorld(t, 2, allocator.Whole/2, span)
 		w.sendClass(0, everySecond, 0, 1, 2, 3)
 		w.sendClass(1, func(s int64) bool { return s%40 >= 10 }, 0, 1, 2, 3)
 		w.count(40)
 		t.Log("credits:", span)
 		w.expect(80, 0.03, map[string]float64{"c0": 600 - want, "c1": want})
+		t.Attr("row", fmt.Sprintf("Half-protected classes | %d | %.0f min | %.0f/s | %.0f/s", len(w.Hosts), span.Minutes(), w.got["c1"]/80, w.got["c0"]/80))
 	}
 }
 
@@ -113,13 +117,15 @@ func TestAClassIsPaidBackFromWhatIsNotProtected(t *testing.T) {
 // capacity that a class left unused earlier), c0 gets all spare capacity because of its priority,
 // and c1 gets its reservation of 200/s while it sends.
 func TestSpareCapacityGoesToTheClassWithMoreCredits(t *testing.T) {
-	for span, want := range map[time.Duration]float64{0: 150, 5 * time.Minute: 295} {
+	for _, span := range []time.Duration{0, 5 * time.Minute} {
+		want := map[time.Duration]float64{0: 150, 5 * time.Minute: 295}[span]
 		w := classWorld(t, 3, allocator.Whole, span)
 		w.sendClass(0, everySecond, 0, 1)
 		w.sendClass(1, func(s int64) bool { return s%40 >= 10 }, 2, 3)
 		w.count(40)
 		t.Log("credits:", span)
 		w.expect(80, 0.03, map[string]float64{"c0": 600 - want, "c1": want})
+		t.Attr("row", fmt.Sprintf("Protected classes | %d | %.0f min | %.0f/s | %.0f/s", len(w.Hosts), span.Minutes(), w.got["c1"]/80, w.got["c0"]/80))
 	}
 }
 

@@ -98,7 +98,8 @@ func TestTenantsShareByDominantResourceOverAllNodes(t *testing.T) {
 			}
 			seconds := time.Duration(25 + 75/c.scale)
 			w.count(seconds)
-			w.expect(seconds, 0.02, want)
+			ratios := w.expect(seconds, 0.02, want)
+			t.Attr("row", "Two budgets: "+c.name+" | "+ratios)
 		})
 	}
 }

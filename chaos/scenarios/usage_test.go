@@ -124,16 +124,23 @@ func (w *tenantWorld) count(seconds time.Duration) (sum float64) {
 }
 
 // expect checks the tenants' admitted rates over the given seconds.
-func (w *tenantWorld) expect(seconds time.Duration, tolerance float64, want map[string]float64) {
+// It returns the range of the ratios of measured to wanted rates, for a table of the manual.
+func (w *tenantWorld) expect(seconds time.Duration, tolerance float64, want map[string]float64) (ratios string) {
 	w.t.Helper()
 	w.count(seconds)
+	least, most := math.Inf(1), 0.0
 	for name, rate := range want {
 		got := w.got[name] / float64(seconds)
+		least, most = min(least, got/rate), max(most, got/rate)
 		w.t.Logf("%s gets %.3f of %.3g/s", name, got/rate, rate)
 		if math.Abs(got/rate-1) > tolerance {
 			w.t.Errorf("%s gets %.4g/s, want %.4g/s", name, got, rate)
 		}
 	}
+	if len(want) == 1 {
+		return fmt.Sprintf("%.3f", least)
+	}
+	return fmt.Sprintf("%.3f to %.3f", least, most)
 }
 
 // sendUnevenly starts five tenants whose demands and placements on nodes are unrelated to their
@@ -152,7 +159,8 @@ func TestFiveTenantsOverFiveNodesGetAFifthEach(t *testing.T) {
 		w.repeats = repeats
 		w.sendUnevenly(200)
 		w.count(30)
-		w.expect(60, 0.01, map[string]float64{"a": 200, "b": 200, "c": 200, "d": 200, "e": 200})
+		ratios := w.expect(60, 0.01, map[string]float64{"a": 200, "b": 200, "c": 200, "d": 200, "e": 200})
+		t.Attr("row", fmt.Sprintf("Five tenants are spread unevenly over five nodes (repeats: %v) | %s", repeats, ratios))
 	}
 }
 
@@ -162,26 +170,31 @@ func TestWeightsCountOverAllNodes(t *testing.T) {
 	})
 	w.sendUnevenly(200)
 	w.count(30)
-	w.expect(60, 0.01, map[string]float64{"a": 200, "b": 400, "c": 100, "d": 200, "e": 100})
+	ratios := w.expect(60, 0.01, map[string]float64{"a": 200, "b": 400, "c": 100, "d": 200, "e": 100})
+	t.Attr("row", "Five tenants with different weights are spread unevenly over five nodes | "+ratios)
 }
 
 func TestTenPlacesGainNothing(t *testing.T) {
 	all := []int{0, 1, 2, 3, 4, 5, 6, 7, 8, 9}
-	for name, run := range map[string]func(*tenantWorld){
-		"flooding": func(w *tenantWorld) { w.send("x", 400, all...) },
-		"thinly":   func(w *tenantWorld) { w.send("x", 40, all...) },
-		"pulsing":  func(w *tenantWorld) { w.pulse("x", time.Second, 2*time.Second) },
-		"hopping":  func(w *tenantWorld) { w.sendTo("x", 2000, func() int { return int(w.Now / 1e9 % 10) }) },
+	for _, c := range []struct {
+		name string
+		run  func(*tenantWorld)
+	}{
+		{"floods ten nodes", func(w *tenantWorld) { w.send("x", 400, all...) }},
+		{"spreads twice its share over ten nodes", func(w *tenantWorld) { w.send("x", 40, all...) }},
+		{"floods ten nodes every other second", func(w *tenantWorld) { w.pulse("x", time.Second, 2*time.Second) }},
+		{"floods another node every second", func(w *tenantWorld) { w.sendTo("x", 2000, func() int { return int(w.Now / 1e9 % 10) }) }},
 	} {
 		w := newTenantWorld(t, 10, 1000, nil)
 		for i := range 4 {
 			w.send(fmt.Sprint(i), 400, i)
 		}
-		run(w)
+		c.run(w)
 		w.count(30)
 		sum := w.count(20)
 		gain, others := w.got["x"]/20/200, (sum-w.got["x"])/20/800
-		t.Logf("%s: gain %.3f, the others get %.3f of their parts", name, gain, others)
+		t.Logf("%s: gain %.3f, the others get %.3f of their parts", c.name, gain, others)
+		t.Attr("row", fmt.Sprintf("One of five tenants %s | %.3f", c.name, gain))
 		if gain > 1.05 || others < 0.95 {
 			t.Fail()
 		}
@@ -197,7 +210,8 @@ func TestATenantCannotHideBelowTheHeaviest(t *testing.T) {
 	}
 	w.send("x", 5, 0, 1, 2, 3, 4)
 	w.count(15)
-	w.expect(30, 0.05, map[string]float64{"x": 5})
+	ratios := w.expect(30, 0.05, map[string]float64{"x": 5})
+	t.Attr("row", "One of 301 tenants calls five nodes, and is the smallest tenant at each | "+ratios)
 }
 
 func TestSmallTenantsAreServedAndTheRestIsUsed(t *testing.T) {
@@ -219,7 +233,8 @@ func TestSixtyRequestsAMinuteAreSharedToo(t *testing.T) {
 	w.send("b", 1, 0)
 	w.send("c", 1, 0)
 	w.count(120)
-	w.expect(600, 0.05, map[string]float64{"spread": 1.0 / 3, "b": 1.0 / 3, "c": 1.0 / 3})
+	ratios := w.expect(600, 0.05, map[string]float64{"spread": 1.0 / 3, "b": 1.0 / 3, "c": 1.0 / 3})
+	t.Attr("row", "Three tenants share 60/min over three nodes | "+ratios)
 }
 
 func limitAcme(perSecond allocator.Rate, allowances ...epoch.Allowance) func(*epoch.Document) {

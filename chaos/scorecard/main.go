@@ -55,7 +55,11 @@ func main() {
 		for i := 0; *verbose && i < len(scores); i++ {
 			fmt.Print(scores[i].details)
 		}
-		fmt.Printf("\n%d cases, callers that wait for up to %s\n%s", len(cases), wait, total(scores).table())
+		sum := total(scores)
+		fmt.Printf("\n**%d cases, callers that wait for up to %s**\n\n%s", len(cases), wait, sum.table())
+		if wait == time.Second {
+			fmt.Printf("\n%s", sum.goals())
+		}
 	}
 }
 
@@ -92,7 +96,7 @@ func total(scores []score) *score {
 }
 
 func (s *score) table() string {
-	var t report.Table
+	t := report.Table{{"Figure", "Samples", "Mean", "Median", "p95", "Worst", "In case"}}
 	for m := range measures {
 		worst := s.percentile(m, 100)
 		row := []string{m.String(), fmt.Sprint(len(s.samples[m]))}
@@ -101,6 +105,26 @@ func (s *score) table() string {
 		}
 		t.Add(append(row, worst.from)...)
 	}
-	return t.Headed("  ", "", ">samples", ">mean", ">median", ">p95", ">worst", "in case") +
-		fmt.Sprintf("  %.2f %% of the %d requests that waited were then refused\n", s.failedPercent(), s.waited)
+	if s.waited == 0 {
+		return t.Markdown()
+	}
+	return t.Markdown() + fmt.Sprintf("\n%.2f %% of the %d requests that waited were then refused.\n", s.failedPercent(), s.waited)
+}
+
+// goals returns a table of the goals for callers that wait for up to a second, and whether each is met.
+func (s *score) goals() string {
+	t := report.Table{{"Figure", "Goal"}}
+	under := func(name string, value, goal float64) {
+		verdict := "NOT MET"
+		if value < goal {
+			verdict = "met"
+		}
+		t.Add(name, fmt.Sprintf("under %g: %s", goal, verdict))
+	}
+	under("points of service lost, p95", s.percentile(lostWithin, 95).value, 1)
+	under("points of service lost, worst", s.percentile(lostWithin, 100).value, 5)
+	under("points of the limit idle, median", s.percentile(idle, 50).value, 3)
+	under("points of the limit idle, p95", s.percentile(idle, 95).value, 10)
+	under("percent of the waits that end in a refusal", s.failedPercent(), 2)
+	return t.Markdown()
 }
