@@ -33,8 +33,8 @@ func four() Topology {
 }
 
 // Scattered22 returns the simulators' topology: 22 cities of equal weight, without regions or time
-// zones. The simulated reaction times to a step in demand are measured on this topology. On
-// Cities22, their p95 is 16 ms longer.
+// zones. The fault campaigns, the scorecard and the tests of pages use it. The published reaction
+// times use Cities22.
 func Scattered22() Topology {
 	var places []Place
 	for _, p := range []struct {
