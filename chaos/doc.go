@@ -18,6 +18,6 @@
 //   - scenarios, churn, keylimits and deferredcost test budgets, automatic membership, key limits
 //     and costs that are reported after the call.
 //   - nodes tests complete nodes under faults.
-//   - serving tests whom a cluster serves, and recorded keeps the figures of such tests.
+//   - serving tests whom a cluster serves.
 //   - adapt and figures are commands that print measurements.
 package chaos

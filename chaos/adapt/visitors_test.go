@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/chaos/recorded"
 	"github.com/subak-io/subak/internal/adapt"
+	"github.com/subak-io/subak/internal/base/tier/recorded"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sim"
@@ -169,7 +169,7 @@ func TestPagesArriveWholeBesideAFloodAtAThrottlingOrigin(t *testing.T) {
 				t.Parallel()
 				s := usualSite(nodes)
 				c.change(&s)
-				// Sets of seeds give 91 to 96 % of the pages, and 84 to 97 % of the rate.
+				// Sets of seeds give 89 to 96 % of the pages, and 84 to 98 % of the rate.
 				if pages, used := s.measure(t); pages.WholePercent() < 80 || used < 78 {
 					t.Error("want 80 % of the pages whole, and 78 % of the origin's rate used")
 				}

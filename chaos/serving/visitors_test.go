@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/chaos/recorded"
 	"github.com/subak-io/subak/internal/base/tier"
+	"github.com/subak-io/subak/internal/base/tier/recorded"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sim/engine"
