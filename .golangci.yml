@@ -73,6 +73,8 @@ linters:
             - {pkg: github.com/subak-io/subak/allocator/ledger, desc: "a frontend knows limits, not loans"}
         gossip:
           files: ["**/gossip/*.go", "**/gossip/wire/*.go"]
+          list-mode: lax
+          allow: [github.com/subak-io/subak/internal/base/memnet, github.com/subak-io/subak/internal/base/tier] # for tests
           deny:
             - {pkg: github.com/subak-io/subak/enforce, desc: "gossip does not know enforce"}
             - {pkg: github.com/subak-io/subak/internal, desc: "imports point inward"}

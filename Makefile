@@ -55,14 +55,15 @@ frontends-test overload-test recovery-test:
 	@scripts/suite.sh $(@:-test=)
 
 # Steps marked "beside:" only compute, and run in the background at low priority.
-CI_STEPS = setup build beside:lint,suite/campaigns beside:suite/macos test suite/slow suite/api suite/upgrade suite/recovery suite/frontends suite/clients demo suite/race
+CI_STEPS = setup build test beside:lint,suite/macos beside:suite/slow-pure beside:suite/campaigns \
+    suite/slow suite/race suite/api suite/upgrade suite/recovery suite/frontends suite/clients demo
 
 ci: ## the checks for every change; installs what they need, and prints the time of each
 	@TIER=ci MAKE='$(MAKE)' scripts/steps.sh $(CI_STEPS)
 
 # Two lanes of suites that only compute. All other suites run one after the other.
 LANE_1 = suite/campaigns,suite/mutants,suite/explore,suite/explore-voting,suite/hour
-LANE_2 = suite/macos,suite/adapt-claims,suite/tables
+LANE_2 = suite/macos,suite/slow-pure,suite/adapt-claims,suite/tables
 
 ci-full: ## all suites; continues after a failure, resumes on the same commit, and ends with one table
 	@others=$$(scripts/suite.sh --names | sed 's|^|suite/|' | grep -vxFf <(tr , '\n' <<<$(LANE_1),$(LANE_2))); \

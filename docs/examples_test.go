@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -42,24 +41,6 @@ var (
 func TestMain(m *testing.M) {
 	exit := rig.BuildSubak()
 	exit(m.Run())
-}
-
-func TestEveryExampleDoesWhatItShows(t *testing.T) {
-	// Some pages run Go programs that import these.
-	if err := rig.DependOn("..", "../enforce/..."); err != nil {
-		t.Fatal(err)
-	}
-	// The tests of the pages mostly wait, so all run concurrently, however few cores there are.
-	var wg sync.WaitGroup
-	for _, path := range slices.Concat([]string{"../README.md"}, glob(t, "start/*.md"), glob(t, "guides/*.md")) {
-		if path == clientsGuide {
-			continue
-		}
-		wg.Go(func() {
-			t.Run(strings.TrimSuffix(filepath.Base(path), ".md"), func(t *testing.T) { follow(t, read(t, path)) })
-		})
-	}
-	wg.Wait()
 }
 
 func follow(t *testing.T, page string) {

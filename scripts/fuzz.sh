@@ -20,7 +20,7 @@ fail() {
 while read -r dir name; do
     echo "fuzz $dir $name"
     if [[ $dir != "$built" ]]; then
-        go test -c -vet=off -gcflags="$module/...=-d=libfuzzer" -ldflags='-s -w' -o "$work/test" "./$dir" >"$work/log" 2>&1 || fail
+        go test -c -vet=off -tags slow -gcflags="$module/...=-d=libfuzzer" -ldflags='-s -w' -o "$work/test" "./$dir" >"$work/log" 2>&1 || fail
         built=$dir
     fi
     # Minimizing an input that merely adds coverage can take a minute, so that is bounded too.

@@ -26,7 +26,7 @@ start_lane() {
     if chrt --idle 0 true 2>/dev/null; then idle=(chrt --idle 0); fi
     set -m # a process group of its own, so that a failure elsewhere can end it
     # One thread for each lane, because the steps seldom leave more than a core idle.
-    STEPS_NAME=beside STEPS_TABLE=$table GOMAXPROCS=1 GOGC=400 "${idle[@]}" scripts/steps.sh "$@" >"$work/$n" 2>&1 </dev/null &
+    STEPS_NAME=beside STEPS_TABLE=$table GOMAXPROCS=1 TEST_JOBS=1 GOGC=400 "${idle[@]}" scripts/steps.sh "$@" >"$work/$n" 2>&1 </dev/null &
     lanes[n]=$!
     set +m
 }

@@ -26,13 +26,14 @@ go_test() {
     scripts/check.sh "$name" "$go" test -vet=off -timeout 90m "$@" ${run:+-run "$run"} ${flags[@]+"${flags[@]}"}
 }
 
-# tagged [FLAG...] runs the tests in the files that have the suite's tag, one package at a time.
+# tagged [FLAG...] runs the tests in the files that have the suite's tag, one package at a time. They may use
+# the helpers of slow tests.
 tagged() {
     local found tests packages
     found=$(test_names "$name")
     read -r tests packages <<<"$found"
     # shellcheck disable=SC2086
-    SUBAK_TIER=$tier go_test -tags "${name//-/,}" -count 1 -v -p 1 -run "$tests" $packages "$@"
+    SUBAK_TIER=$tier go_test -tags "${name//-/,},slow" -count 1 -v -p 1 -run "$tests" $packages "$@"
 }
 
 # slice REGEXP selects the tests that make ci runs.

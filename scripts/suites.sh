@@ -3,21 +3,37 @@
 
 # The packages' own tests
 
-suite_slow() { ## the tests that take seconds or need other programs, and searches at full length
-    local found tests packages longer=(tier.Full rapid.Check)
-    if [[ $tier == ci ]]; then
-        longer=()
-        export RAPID_SEED=${RAPID_SEED:-1}
-    fi
-    setup
-    found=$(test_names slow tier.Pick ${longer[@]+"${longer[@]}"})
-    read -r tests packages <<<"$found"
-    # The proxies' tests take longest, and mostly wait, so they start first.
-    SUBAK_TIER=$tier GOGC=400 go_test -tags slow -shuffle on -p "$TEST_JOBS" -run "$tests" ./testbed/proxies $packages
+# only_pure [-v] filters packages by pure.txt, whose packages start no goroutine. make lint checks that.
+only_pure() {
+    grep "$@" -xE -f <(sed 's,^,(.*/subak|\\.)/,' scripts/pure.txt)
 }
 
-# The packages in pure.txt start no goroutine, which make lint checks. They have the longest tests, which the detector
-# would make ten times slower. By default it also makes each package wait a second before it exits.
+# beyond_make_test FILTER...: the tests with the tag slow, and those that do more in this tier, in the packages that
+# pass the filter.
+beyond_make_test() {
+    local found tests packages longer='tier.Full rapid.Check'
+    if [[ $tier == ci ]]; then
+        longer=
+        export RAPID_SEED=${RAPID_SEED:-1}
+    fi
+    found=$(test_names slow tier.Pick $longer)
+    read -r tests packages <<<"$found"
+    # The proxies' tests take longest, and mostly wait, so they start first.
+    packages=$(printf '%s\n' ./testbed/proxies $packages | "$@")
+    SUBAK_TIER=$tier GOGC=400 go_test -tags slow -shuffle on -p "$TEST_JOBS" -run "$tests" $packages
+}
+
+suite_slow() { ## tests that take seconds or need other programs, and longer searches, in packages that start goroutines
+    setup
+    beyond_make_test only_pure -v
+}
+
+suite_slow-pure() { ## the same in all other packages, which only compute
+    beyond_make_test only_pure
+}
+
+# Pure packages have the longest tests, which the detector would make ten times slower. By default it also makes each
+# package wait a second before it exits.
 suite_race() { ## the race detector in all packages that start goroutines; TIER=ci for the request path and the node
     local patterns=(./enforce/... ./internal/{base/fastpath,frontend,node}/...) tags=
     if [[ $tier == full ]]; then
@@ -25,8 +41,7 @@ suite_race() { ## the race detector in all packages that start goroutines; TIER=
         patterns=(./testbed/... ./...) tags=slow
     fi
     export CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 GOGC=400
-    go_test -race -tags "$tags" -shuffle on -p "$TEST_JOBS" \
-        $("$go" list -tags "$tags" "${patterns[@]}" | grep -vxE -f <(sed 's|^|.*/subak/|' scripts/pure.txt))
+    go_test -race -tags "$tags" -shuffle on -p "$TEST_JOBS" $("$go" list -tags "$tags" "${patterns[@]}" | only_pure -v)
 }
 
 suite_fuzz() { ## each fuzz target 20,000 times, or for FUZZTIME=60s
@@ -76,7 +91,7 @@ suite_explore() { ## every interleaving in small models of the ledger; some minu
 }
 
 suite_explore-voting() { ## every sequence of restarts, pauses and lost disks under a strict key limit
-    go_test -count 1 -v -run TestExploreVoting ./internal/keylimit/replication -deep
+    go_test -tags slow -count 1 -v -run TestExploreVoting ./internal/keylimit/replication -deep
 }
 
 suite_hour() { ## an hour of deploys, scaling and pauses in virtual time, which must leave no alarm and exact invoices
@@ -170,7 +185,7 @@ suite_overload() { ## each job of subak init under a flood, with a stalled origi
 
 suite_floods() { ## nginx and HAProxy under ten times their limit, and tenants at five nodes
     setup
-    tagged -tags floods,slow
+    tagged
 }
 
 suite_scaling() { ## 3 to 20 to 2 nodes under load; FLAGS='-nodes 30 -limit 300 -stay 5s' also checks the utilization
@@ -200,7 +215,7 @@ suite_testbed() { ## five scenarios of make testbed; as root
 }
 
 suite_relaychoice() { ## the relays that serf's coordinates choose, beside random ones, on the emulated WAN; as root
-    tagged -tags relaychoice,slow
+    tagged
 }
 
 # Clients

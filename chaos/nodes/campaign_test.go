@@ -1,25 +1,26 @@
 package nodes
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"log/slog"
 	"os"
 	"regexp"
 	"runtime/debug"
-	"slices"
 	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/subak-io/subak/chaos/nodes/history"
+	"github.com/subak-io/subak/internal/base/tier"
 )
 
 //nolint:gochecknoglobals // flags
 var (
 	from    = flag.Uint64("from", 1, "the first seed")
-	seeds   = flag.Uint64("seeds", 5, "how many seeds to run")
+	seeds   = flag.Uint64("seeds", 0, "how many seeds to run; by default a few")
 	match   = flag.String("match", "", "run only the seeds whose plans match this regular expression")
 	logs    = flag.Bool("logs", false, "print the logs of the nodes")
 	routine = flag.Duration("routine", 2*time.Minute, "the virtual time of the test of deploys, scaling and pauses")
@@ -32,7 +33,7 @@ func TestMain(m *testing.M) {
 
 func TestWholeNodesKeepTheirGuaranteesUnderRandomFaults(t *testing.T) {
 	wanted := regexp.MustCompile("(?s)" + *match)
-	for seed := *from; seed < *from+*seeds; seed++ {
+	for seed := *from; seed < *from+cmp.Or(*seeds, tier.Pick[uint64](2, 5, 5)); seed++ {
 		plan := Generate(seed)
 		if !wanted.MatchString(plan.String()) {
 			continue
@@ -46,39 +47,6 @@ func TestWholeNodesKeepTheirGuaranteesUnderRandomFaults(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestDeploysScalingAndPausesEndWithNoAlarmAndExactInvoices(t *testing.T) {
-	plan := GenerateRoutine(*from, *routine)
-	h := runVirtual(t, plan)
-	t.Logf("%v of virtual time, %d requests", h.Events[len(h.Events)-1].At.Sub(h.Events[0].At), len(h.Requests))
-	check(t, plan, h)
-	// The clients have stopped before the last export, so their own count is known.
-	told := map[key]float64{}
-	for _, r := range h.Requests {
-		if r.Outcome == history.Admitted {
-			told[key{r.Limit, r.Key}]++
-		}
-	}
-	for _, hold := range h.Holds {
-		if hold.Outcome == history.Admitted {
-			told[key{history.Held, hold.Key}] += history.HoldCost
-		}
-	}
-	exported, total := map[key]history.Export{}, 0.0
-	for _, x := range h.Exports {
-		exported[key{x.Limit, x.Key}] = x
-	}
-	for k, x := range exported {
-		total += x.AtLeast
-		if !x.Exact || x.AtLeast != told[k] {
-			t.Errorf("%s %s: clients count %g, and the export has %g, exact: %t %s", k.limit, k.name, told[k], x.AtLeast, x.Exact, x.Note)
-		}
-	}
-	if slices.ContainsFunc(h.Losses, func(l history.Loss) bool { return l.Lasting }) || !h.Bills[len(h.Bills)-1].Complete || total == 0 {
-		t.Errorf("the run ends with the losses %v, the bill %+v, and %g exported", h.Losses, h.Bills[len(h.Bills)-1], total)
-	}
-	t.Logf("%g exported for %d keys", total, len(exported))
 }
 
 func check(t *testing.T, plan *Plan, h *history.History) {

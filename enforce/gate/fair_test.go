@@ -1,5 +1,5 @@
 // These tests decide on one goroutine, so the race detector would only slow them down.
-//go:build !race
+//go:build slow && !race
 
 package gate_test
 

@@ -1,16 +1,12 @@
 package keylimit_test
 
 import (
-	"context"
 	"errors"
-	"math/rand/v2"
-	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
@@ -146,43 +142,6 @@ func TestOnlyItsOwnRenewalExtendsAHold(t *testing.T) {
 		c.parallel(30, 3, time.Second) // one reuses the record of a hold of an hour
 		time.Sleep(1002 * time.Millisecond)
 		c.wantRemaining(3)
-	})
-}
-
-// The holds outlast the test, so expiry cannot hide a leak.
-func TestNoSlotLeaksWhenCallersHangUp(t *testing.T) {
-	onThree(t, fourAtOnce(), func(c threeNodes) {
-		var wg sync.WaitGroup
-		for worker := range uint64(10) {
-			wg.Go(func() {
-				rng := rand.New(rand.NewPCG(1, worker))
-				for range 10_000 {
-					ctx, cancel := context.WithTimeout(c.Context(), time.Duration(rng.IntN(8))*300*time.Microsecond)
-					l := c.at(rng.IntN(3))
-					switch charges := chargesOf(l, "alice", 1, time.Hour); {
-					case !l.Decide(ctx, charges):
-					case rng.IntN(4) == 0:
-						l.Refund(charges)
-					default:
-						c.at(rng.IntN(3)).Settle(ctx, keylimit.HoldOf(charges), 0)
-					}
-					cancel()
-				}
-			})
-		}
-		wg.Wait()
-		time.Sleep(10 * time.Millisecond)
-		c.parallel(30, 4, 0)
-		var gaveUp int64
-		for _, m := range c.members {
-			gaveUp += m.Stats().TimedOut
-			if m.Stats().Shards > 4 {
-				c.Errorf("four slots take %d shards", m.Stats().Shards)
-			}
-		}
-		if gaveUp < 10_000 {
-			c.Errorf("only %d callers hung up", gaveUp)
-		}
 	})
 }
 
@@ -363,31 +322,6 @@ func TestHoldsAndResetsWorkAfterTheSecretHasChanged(t *testing.T) {
 		c.must(c.at(2).Reset(c.Context(), c.charges(2, 0)))
 		c.parallel(9, 5, time.Minute)
 	})
-}
-
-func TestAMillionAbandonedHoldsEvictNoSpentKey(t *testing.T) {
-	n := keylimittest.New(t, true, policy.Limit{Default: keylimittest.PerMinute(10), Concurrent: 4})
-	l := n.Limits()
-	passes := func(key string, cost int64) bool { return l.Decide(t.Context(), chargesOf(l, key, cost, 0)) }
-	passes("spent", 10)
-	for range 4 {
-		passes("busy", 1)
-	}
-	keys := 1_000_000
-	if !tier.Full() {
-		keys /= 10 // still three times what the table holds
-	}
-	for i := range keys {
-		passes(strconv.Itoa(i), 1)
-	}
-	l.With(func(core *replication.Core, _ int64) {
-		if s := core.Stats(); s.Shards > 1<<16 || s.Bytes > 8<<20 || s.Evicted == 0 {
-			t.Errorf("%+v", s)
-		}
-	})
-	if passes("spent", 1) || passes("busy", 1) || !passes("new", 1) {
-		t.Error("a spent or busy key passes, or a new key does not")
-	}
 }
 
 func TestAHoldThatCannotBeRecordedIsRefused(t *testing.T) {

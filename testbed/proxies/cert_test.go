@@ -1,3 +1,5 @@
+//go:build slow
+
 package proxies
 
 import "github.com/subak-io/subak/internal/sim/rig"

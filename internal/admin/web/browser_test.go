@@ -1,3 +1,5 @@
+//go:build slow
+
 package web
 
 import (
@@ -17,10 +19,6 @@ import (
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 )
-
-// stepTimeout bounds each step in the browser, only so that a broken page cannot hang the tests.
-// The total time depends on the machine and is not bounded.
-const stepTimeout = 2 * time.Minute
 
 // programPath finds a program by one of its names, or skips the test. With CI=true, a missing
 // program fails the test instead.

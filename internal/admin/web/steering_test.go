@@ -1,3 +1,5 @@
+//go:build slow
+
 package web
 
 import (
@@ -5,10 +7,6 @@ import (
 
 	"github.com/subak-io/subak/internal/model/api"
 )
-
-func (b *scripted) Steering() (api.Steering, error) {
-	return api.Steering{Listeners: b.Status().Steering}, nil
-}
 
 func testSteeringShowsBackendsAndFlows(t *testing.T, b *browser) {
 	setUpDashboard(t, b, fiveCities(), Config{}, func(st *api.Status) {
