@@ -16,7 +16,7 @@ beyond_make_test() {
         longer=
         export RAPID_SEED=${RAPID_SEED:-1}
     fi
-    found=$(test_names slow tier.Pick $longer)
+    found=$(test_names slow tier.Pick recorded.Figures $longer)
     read -r tests packages <<<"$found"
     # The proxies' tests take longest, and mostly wait, so they start first.
     packages=$(printf '%s\n' ./testbed/proxies $packages | "$@")
