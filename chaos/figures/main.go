@@ -2,7 +2,7 @@
 // docs/reference/measurements.md, with each goal and whether it is met. It exits with status 1 only
 // on a regression, which docs/internals/benchmarks.md defines.
 //
-//	go run ./chaos/figures              reaction, utilization and recovery over 22 cities (a minute)
+//	go run ./chaos/figures              reaction, utilization and recovery over 22 cities (some minutes)
 //	go run ./chaos/figures contention   the eight scenarios, with shared and static limits (a minute)
 //	go run ./chaos/figures scale        bandwidth and reaction of 22, 100 and 330 nodes
 //
@@ -22,7 +22,7 @@ import (
 )
 
 func main() {
-	maxNodes := flag.Int("nodes", 330, "the largest cluster that scale measures; 100 takes about a minute")
+	maxNodes := flag.Int("nodes", 330, "the largest cluster that scale measures; 100 takes some minutes")
 	flag.Parse()
 	switch flag.Arg(0) {
 	case "":
