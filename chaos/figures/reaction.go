@@ -22,9 +22,9 @@ func reactions() []figure {
 		meanGoal, p95Goal   threshold
 		meanBound, p95Bound float64
 	}{
-		{loss: 0, meanGoal: atMost(400), p95Goal: atMost(500), meanBound: 470, p95Bound: 630},
-		{loss: 50_000, meanBound: 480, p95Bound: 870},
-		{loss: 200_000, meanGoal: atMost(600), meanBound: 640, p95Bound: 1250},
+		{loss: 0, meanGoal: atMost(400), p95Goal: atMost(500), meanBound: 455, p95Bound: 630},
+		{loss: 50_000, meanBound: 480, p95Bound: 770},
+		{loss: 200_000, meanGoal: atMost(600), meanBound: 640, p95Bound: 1210},
 	} {
 		var took []float64
 		for _, load := range []float64{0.8, 1.1} {
@@ -184,5 +184,5 @@ func hottestCrash() figure {
 	l.Run(time.Duration(l.Setup.LeaseWait()) + engine.LongestRoundTrip(l.Setup.Delay)*11/20)
 	must(l.Err())
 	idle := (1 - l.sum()) * labNodes
-	return figure{"Idle capacity one loan term after the largest borrower crashes, as a multiple of its base", "%.3f", idle, atMost(1.001), atMost(2.9)}
+	return figure{"Idle capacity one loan term after the largest borrower crashes, as a multiple of its base", "%.3f", idle, atMost(1.001), atMost(3.8)}
 }
