@@ -99,7 +99,7 @@ fmt: ## format the Go sources, and give each step that an if hides its own line
 	@git ls-files '*.go' | $(HIDDEN_STEPS) -fix
 	@gofmt -w $$(git ls-files '*.go') && echo "fmt: ok"
 
-bin/sim: $(shell git ls-files '*.go' go.mod go.sum)
+bin/sim: $(shell git ls-files '*.go' go.mod go.sum 2>/dev/null)
 	@$(GO) build -ldflags '-s -w' -o $@ ./chaos/sim
 
 # Each campaign has a command, which takes the first seed and the number of seeds. It also has three
@@ -138,7 +138,7 @@ scorecard: ## compare simulated clusters with one central limiter on 500 generat
 scale: ## measure traffic and reaction time of 22, 100 and 330 simulated nodes; some minutes
 	@$(GO) run ./chaos/figures scale
 
-bin/testbed: $(shell git ls-files '*.go' '*.yaml' go.mod go.sum)
+bin/testbed: $(shell git ls-files '*.go' '*.yaml' go.mod go.sum 2>/dev/null)
 	@$(GO) build -ldflags '-s -w' -o $@ ./testbed/cmd
 
 testbed: bin/testbed ## run real nodes on an emulated WAN and write a report, as root; SCENARIO=name runs one scenario

@@ -35,11 +35,14 @@ suite_slow-pure() { ## the same in all other packages, which only compute
 # Pure packages have the longest tests, which the detector would make ten times slower. By default it also makes each
 # package wait a second before it exits.
 suite_race() { ## the race detector in all packages that start goroutines; TIER=ci for the request path and the node
-    local patterns=(./enforce/... ./internal/{base/fastpath,frontend,node}/...) tags=
+    local patterns=(./enforce ./enforce/{gate,envoy,internal/...,limit/...} ./internal/{frontend,node}) tags=
     if [[ $tier == full ]]; then
         setup
         patterns=(./testbed/... ./...) tags=slow
+    else
+        export RAPID_SEED=${RAPID_SEED:-1}
     fi
+    export RAPID_CHECKS=20 # of 100, since the other suites search the properties
     export CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 GOGC=400
     go_test -race -tags "$tags" -shuffle on -p "$TEST_JOBS" $("$go" list -tags "$tags" "${patterns[@]}" | only_pure -v)
 }

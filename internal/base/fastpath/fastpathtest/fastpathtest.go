@@ -38,7 +38,9 @@ func (b BothPaths) Run() (code int) {
 	if _, subtests, ok := strings.Cut(flag.Lookup("test.run").Value.String(), "/"); ok {
 		pattern += "/" + subtests
 	}
-	for name, value := range map[string]string{"test.run": pattern, "test.bench": "", "test.fuzz": ""} {
+	// The first run has logged the files that these tests read. Package testing would not flush that log
+	// a second time, and go test caches no result whose log is incomplete.
+	for name, value := range map[string]string{"test.run": pattern, "test.bench": "", "test.fuzz": "", "test.testlogfile": ""} {
 		_ = flag.Set(name, value) // these flags take any string
 	}
 	fmt.Printf("repeating %d tests without the fast path\n", len(names))
