@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	seeds = flag.Uint64("seeds", 10, "number of runs")
+	seeds = flag.Uint64("seeds", 0, "number of runs; by default a few")
 	from  = flag.Uint64("from", 1, "first seed")
 )
 
@@ -24,8 +24,8 @@ var (
 // unless a membership roster has lost its majority. If all members restarted during a configuration
 // change, recovery requires an operator.
 func TestSearch(t *testing.T) {
-	if !tier.Full() {
-		*seeds = 2
+	if *seeds == 0 {
+		*seeds = tier.Pick[uint64](2, 2, 10)
 	}
 	var healed, epochs, removed, alive int
 	for seed := *from; seed < *from+*seeds; seed++ {

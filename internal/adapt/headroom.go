@@ -17,7 +17,7 @@ import "time"
 //
 // With a limit of 400/s before an origin that accepts 200/s and bursts of 50, about 95 % of the
 // pages beside a flood arrive whole, and about 90 % of the origin's rate is used. To simulate that,
-// run "go test -v -run PagesArrive ./chaos/adapt". A smaller bucket at the origin costs more of its
+// run "go test -tags slow -v -run PagesArrive ./chaos/adapt". A smaller bucket at the origin costs more of its
 // rate: 15 % if it holds 20 requests, and 40 % or more if it holds 10.
 
 const (
