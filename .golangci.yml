@@ -1,6 +1,5 @@
 version: "2"
-run:
-  timeout: 10m
+# There is no timeout, because make ci gives the linter only the CPU that other steps leave idle.
 linters:
   default: none
   enable:

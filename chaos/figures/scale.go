@@ -49,7 +49,6 @@ func scaleUpTo(maxNodes int) (t report.Table, all []figure) {
 		{100, 50_000, 6, 0.38, 880},
 		// At this size, each flood takes long to simulate.
 		{330, 0, 2, 1.5, 550},
-		{330, 50_000, 2, 1.5, 1200},
 	} {
 		if c.nodes > maxNodes {
 			break
