@@ -59,15 +59,15 @@ CI_STEPS = setup build test beside:lint,suite/macos beside:suite/slow-pure besid
     suite/slow suite/race suite/api suite/upgrade suite/recovery suite/frontends suite/clients demo
 
 ci: ## the checks for every change; installs what they need, and prints the time of each
-	@TIER=ci MAKE='$(MAKE)' scripts/steps.sh $(CI_STEPS)
+	@MAKEFLAGS= TIER=ci RUN= FLAGS= MAKE='$(MAKE)' scripts/steps.sh $(CI_STEPS)
 
 # Two lanes of suites that only compute. All other suites run one after the other.
 LANE_1 = suite/campaigns,suite/mutants,suite/explore,suite/explore-voting,suite/hour
-LANE_2 = suite/macos,suite/slow-pure,suite/adapt-claims,suite/tables
+LANE_2 = suite/macos,suite/slow-pure,suite/seeded,suite/adapt-claims,suite/tables
 
 ci-full: ## all suites; continues after a failure, resumes on the same commit, and ends with one table
 	@others=$$(scripts/suite.sh --names | sed 's|^|suite/|' | grep -vxFf <(tr , '\n' <<<$(LANE_1),$(LANE_2))); \
-	    STEPS_NAME=$@ STEPS_PASSED=bin/ci-full MAKE='$(MAKE)' scripts/steps.sh setup build lint test beside:$(LANE_1) beside:$(LANE_2) $$others
+	    MAKEFLAGS= TIER= RUN= FLAGS= STEPS_NAME=$@ STEPS_PASSED=bin/ci-full MAKE='$(MAKE)' scripts/steps.sh setup build lint test beside:$(LANE_1) beside:$(LANE_2) $$others
 
 setup: ## install the programs that suites need (as root on Debian; elsewhere it lists what is missing)
 	@scripts/setup.sh

@@ -16,7 +16,7 @@ lanes=() work=$(mktemp -d) failed=0
 table=${STEPS_TABLE:-$work/table} # a lane adds its rows to the table of the whole run
 passed=
 if [[ -n ${STEPS_PASSED:-} && -z $(git status --porcelain) ]]; then
-    passed=$STEPS_PASSED/$(git rev-parse HEAD)${CI:+-ci} # in CI a skipped test fails
+    passed=$STEPS_PASSED/$(git rev-parse HEAD)${CI:+-ci}${TIER:+-$TIER} # in CI a skipped test fails
     mkdir -p "$passed"
 fi
 trap 'for lane in "${lanes[@]}"; do kill -- "-$lane" 2>/dev/null; done; rm -rf "$work"' EXIT
@@ -25,8 +25,8 @@ start_lane() {
     local idle=(nice -n 19) n=${#lanes[@]}
     if chrt --idle 0 true 2>/dev/null; then idle=(chrt --idle 0); fi
     set -m # a process group of its own, so that a failure elsewhere can end it
-    # One thread for each lane, because the steps seldom leave more than a core idle.
-    STEPS_NAME=beside STEPS_TABLE=$table GOMAXPROCS=1 TEST_JOBS=1 GOGC=400 "${idle[@]}" scripts/steps.sh "$@" >"$work/$n" 2>&1 </dev/null &
+    # One thread for each lane, because the steps seldom leave more than a core idle. For the same reason it has no timeout.
+    STEPS_NAME=beside STEPS_TABLE=$table GOMAXPROCS=1 TEST_JOBS=1 TEST_TIMEOUT=0 GOGC=400 "${idle[@]}" scripts/steps.sh "$@" >"$work/$n" 2>&1 </dev/null &
     lanes[n]=$!
     set +m
 }
@@ -68,7 +68,7 @@ step() {
     *) verdict=FAILED ;;
     esac
     read -r user system <"$work/cpu"
-    row=$(printf '%-7s %5d s, %4d s of CPU  %s' $verdict $((SECONDS - start)) $((user + system)) "$1")
+    row=$(printf '%-7s %5d s, %4d s of CPU  %s' "$verdict" $((SECONDS - start)) $((user + system)) "$1")
     echo "$row" >>"$table"
     echo "$name: $1 took $((SECONDS - start)) s"
     if [[ $verdict == FAILED ]]; then

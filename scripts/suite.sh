@@ -23,7 +23,7 @@ test_names() {
 
 # go_test ARGUMENT...: make lint runs vet.
 go_test() {
-    scripts/check.sh "$name" "$go" test -vet=off -timeout 90m "$@" ${run:+-run "$run"} ${flags[@]+"${flags[@]}"}
+    scripts/check.sh "$name" "$go" test -vet=off -timeout "${TEST_TIMEOUT:-90m}" "$@" ${run:+-run "$run"} ${flags[@]+"${flags[@]}"}
 }
 
 # tagged [FLAG...] runs the tests in the files that have the suite's tag, one package at a time. They may use

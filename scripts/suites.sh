@@ -32,6 +32,12 @@ suite_slow-pure() { ## the same in all other packages, which only compute
     beyond_make_test only_pure
 }
 
+suite_seeded() { ## compare the recorded figures of seeded tests, which are those of the tier ci; FLAGS=-update records them
+    local packages
+    packages=$(git ls-files '*/testdata/figures.txt' | sed 's|^|./|; s|/testdata/.*||')
+    SUBAK_TIER=ci GOGC=400 go_test -tags slow -count 1 $packages
+}
+
 # Pure packages have the longest tests, which the detector would make ten times slower. By default it also makes each
 # package wait a second before it exits.
 suite_race() { ## the race detector in all packages that start goroutines; TIER=ci for the request path and the node
@@ -39,6 +45,7 @@ suite_race() { ## the race detector in all packages that start goroutines; TIER=
     if [[ $tier == full ]]; then
         setup
         patterns=(./testbed/... ./...) tags=slow
+        export SUBAK_TIER=ci
     else
         export RAPID_SEED=${RAPID_SEED:-1}
     fi
