@@ -96,7 +96,7 @@ func (v *virtual) parse(machine int, text string) *config.Config {
 		}
 		seeds = strings.Join(all, `", "`)
 	}
-	if v.plan.Nodes > 1 {
+	if v.plan.Nodes > 1 && !strings.Contains(text, "seeds:") {
 		text = strings.Replace(text, "gossip: {", `gossip: {seeds: ["`+seeds+`"], `, 1)
 	}
 	if v.plan.Disks {

@@ -1,0 +1,96 @@
+//go:build slow
+
+package nodes
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// Each node is offered 100 requests/s, which is at least the largest limit of a routine.
+const (
+	offerEvery    = 250 * time.Millisecond
+	offeredAtOnce = 25
+)
+
+// meter offers requests to the running nodes, counts those that they admit, and reads their reports. It
+// makes the calls of a program that embeds a node, because HTTP would multiply the cost of a run.
+type meter struct {
+	cluster  *virtual
+	operator *operator
+	model    *routineModel
+
+	largest int     // the largest limit in use since the laws last held
+	excess  float64 // the most by which any window that ends now has exceeded that limit
+	counted time.Time
+}
+
+// offer lets time pass under load, and checks the bound of limit x (window + burst) throughout.
+func (m *meter) offer(span time.Duration) (admitted [routineMachines]int) {
+	m.allow(m.model.largestLimit())
+	for ; span > 0; span -= offerEvery {
+		time.Sleep(offerEvery)
+		m.excess = max(0, m.excess-float64(m.largest)*time.Since(m.counted).Seconds())
+		m.counted = time.Now()
+		for machine := range m.model.running.Each {
+			n := m.offerTo(machine)
+			admitted[machine] += n
+			m.excess += float64(n)
+		}
+		if m.excess > float64(m.largest+routineMachines) {
+			m.cluster.t.Fatalf("the sum: the nodes have admitted %.0f requests more than %d/s", m.excess, m.largest)
+		}
+	}
+	return admitted
+}
+
+func (m *meter) offerTo(machine int) (admitted int) {
+	class, err := m.cluster.processes[machine].node.Class(limitName(budgetLimit), "default")
+	m.cluster.check(err)
+	for range offeredAtOnce {
+		if class.Allow() {
+			admitted++
+		}
+	}
+	return admitted
+}
+
+// allow raises the bound to a limit that a node may be using.
+func (m *meter) allow(limit int) { m.largest = max(m.largest, limit) }
+
+// settled lowers the bound to the limits that are still in use.
+func (m *meter) settled() {
+	if largest := m.model.largestLimit(); largest < m.largest {
+		m.largest, m.excess = largest, 0
+	}
+}
+
+func (m *meter) observe() *observation {
+	o := &observation{admitted: m.offer(measureFor)}
+	for machine := range m.model.running.Each {
+		o.reports[machine] = m.report(machine)
+	}
+	return o
+}
+
+func (m *meter) report(machine int) nodeReport {
+	r := nodeReport{Status: m.cluster.processes[machine].node.Status()}
+	if b := r.Budget(limitName(budgetLimit)); b != nil {
+		r.limits[budgetLimit] = int(b.Limit)
+	}
+	var k api.Key
+	_, err := m.operator.call(machine, api.KeyShow.Path(), api.KeyRequest{Name: limitName(keyQuota), Key: "k"}, &k)
+	if err == nil {
+		r.limits[keyQuota] = int(k.Amounts[0].Units)
+	}
+	for _, peer := range r.Members {
+		if peer.Listed {
+			r.listed |= machinesNamed(peer.Name)
+		}
+		if peer.Self || peer.Live || peer.Gossip == "alive" {
+			r.reaches |= machinesNamed(peer.Name)
+		}
+	}
+	return r
+}

@@ -1,0 +1,199 @@
+//go:build slow
+
+package nodes
+
+import (
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/chaos/nodes/history"
+)
+
+// routineModel is what an operator knows from the manual and from the steps so far. It shares no code
+// with the product. Where the manual leaves a choice, such as when a change of nodes finishes, the model
+// follows what the nodes report, within the choices that somebody asked for.
+type routineModel struct {
+	script
+	running, cutOff history.Set
+	downSince       [routineMachines]time.Time
+
+	members   history.Set // the nodes that divide the limit
+	wanted    history.Set // the members that the operator has asked for
+	optional  history.Set // asked both in and out, or where the request may lose
+	forgotten history.Set // and not started since
+	// interrupted is the target of a change of nodes during which a node failed, or empty.
+	interrupted history.Set
+	justFailed  bool // since the last check, so the other nodes may not have noticed
+
+	unconfirmed history.Set // started after a long stop, and has not met half of the members since
+	emptyDisk   history.Set // started without state, and has not met all members since
+	handedOver  history.Set // stopped gracefully within a majority, and has not met one since
+	maybeHanded history.Set // the same, but including ties, which one node's second vote decides
+
+	limits [limitKinds]limitHistory
+}
+
+func newRoutineModel(s script) *routineModel {
+	m := &routineModel{script: s, running: firstNodes, members: firstNodes, wanted: firstNodes, emptyDisk: spareMachine}
+	for kind, value := range firstRevision().limits {
+		m.limits[kind].ask(firstNodes, value, 1)
+	}
+	return m
+}
+
+// groups returns the sets of running nodes that reach each other.
+func (m *routineModel) groups() []history.Set {
+	sides := []history.Set{m.running &^ m.cutOff, m.running & m.cutOff}
+	return slices.DeleteFunc(sides, func(s history.Set) bool { return s == 0 })
+}
+
+func (m *routineModel) groupOf(machine int) history.Set {
+	if m.cutOff.Has(machine) {
+		return m.running & m.cutOff
+	}
+	return m.running &^ m.cutOff
+}
+
+func (m *routineModel) voters(group history.Set) history.Set { return group & m.members &^ m.emptyDisk }
+func (m *routineModel) isMajority(group history.Set) bool {
+	return 2*m.voters(group).Len() > m.members.Len()
+}
+func (m *routineModel) isHalf(group history.Set) bool {
+	return 2*m.voters(group).Len() >= m.members.Len()
+}
+
+// communicate applies what follows from the nodes of each group exchanging messages.
+func (m *routineModel) communicate() {
+	for _, group := range m.groups() {
+		for kind := range limitKinds {
+			m.limits[kind].spread(group, m.members)
+		}
+		if m.isHalf(group) {
+			m.unconfirmed &^= group
+		}
+		if !m.isMajority(group) {
+			continue
+		}
+		m.handedOver &^= group
+		m.maybeHanded &^= group
+		if m.members&^group == 0 {
+			m.emptyDisk &^= m.members
+		}
+		if m.auto() {
+			m.wanted = group
+		}
+	}
+}
+
+func (m *routineModel) stopped(machine int) {
+	group, node := m.groupOf(machine), history.One(machine)
+	if m.takeover != "none" && m.isHalf(group) {
+		if m.isMajority(group&^node) && m.interrupted == 0 {
+			m.handedOver |= node & m.serving(group)
+		}
+		m.maybeHanded |= node
+	}
+	m.crashed(machine)
+}
+
+func (m *routineModel) crashed(machine int) {
+	m.running &^= history.One(machine)
+	m.downSince[machine] = time.Now()
+	m.justFailed = true
+}
+
+func (m *routineModel) started(machine int) {
+	node := history.One(machine)
+	if m.auto() || time.Since(m.downSince[machine]) > 55*time.Second { // a minute, less the time that a stop takes
+		m.unconfirmed |= node
+	}
+	m.running |= node
+	m.optional |= node & m.forgotten & m.members
+	m.forgotten &^= node
+}
+
+func (m *routineModel) lostDisk(machine int) {
+	m.emptyDisk |= history.One(machine)
+	for kind := range limitKinds {
+		m.limits[kind].received[machine] = 0
+	}
+}
+
+func (m *routineModel) forgot(nodes history.Set) {
+	m.forgotten |= nodes
+	m.wanted &^= nodes
+	m.optional &^= nodes
+}
+
+// askedForNodes records that a machine was given a list of nodes. The list is binding for the nodes in
+// meant, if a majority receives it.
+func (m *routineModel) askedForNodes(machine int, listed, meant history.Set) {
+	if m.auto() {
+		return
+	}
+	listed &^= m.forgotten
+	if !m.isMajority(m.groupOf(machine)) || !m.accepts(machine) {
+		meant = 0
+	}
+	meant &= m.wanted ^ listed
+	m.wanted ^= meant
+	m.optional |= m.wanted ^ listed
+	if m.justFailed && listed != m.members {
+		m.interrupted = listed
+	}
+}
+
+// finished records that a majority has put a list of nodes in force, as far as anybody asked for it.
+func (m *routineModel) finished(listed history.Set) {
+	changed := (m.members ^ listed) & (m.members ^ m.wanted | m.optional)
+	m.members ^= changed
+	m.emptyDisk &^= changed & m.members
+	m.interrupted = 0
+}
+
+// accepts reports whether a machine must accept changes.
+func (m *routineModel) accepts(machine int) bool { return m.serving(m.groupOf(machine)).Has(machine) }
+
+// askedFor records that a machine has accepted a value. To repeat the present one changes nothing.
+func (m *routineModel) askedFor(machine, kind, value, revision int) {
+	h := &m.limits[kind]
+	if !slices.Equal(h.allowed(machine), []int{value}) {
+		h.ask(m.groupOf(machine), value, revision)
+	} else if revision != 0 {
+		h.requests[h.latest(h.received[machine])[0]].revision = revision
+	}
+}
+
+// reloaded records that a machine has replaced the file from with the file to, and then reported seen.
+//
+// An edit of a limit is one request, however many hosts load it. It must take effect if this reload
+// brings it, unless the node reports that it refuses a value that was in force before. It may take effect if
+// the host has had it since a restart.
+func (m *routineModel) reloaded(machine int, from, to revision, seen nodeReport) {
+	refused := len(seen.Reload.Problems) > 0
+	for kind, value := range to.limits {
+		h := &m.limits[kind]
+		received := h.received[machine]
+		if !m.members.Has(machine) || h.any(received, func(r limitRequest) bool { return r.revision >= to.setIn[kind] }) {
+			continue
+		}
+		outdated := refused && h.any(received, func(r limitRequest) bool { return r.value == value })
+		binding := from.limits[kind] != value && m.accepts(machine) && !outdated
+		if binding || seen.limits[kind] == value {
+			m.askedFor(machine, kind, value, to.setIn[kind])
+		}
+	}
+	edited := from.nodes ^ to.nodes
+	if refused {
+		edited = 0
+	}
+	m.askedForNodes(machine, to.nodes, edited)
+}
+
+// applied records an accepted subak apply, which asks for everything in the file.
+func (m *routineModel) applied(machine int, file revision) {
+	for kind, value := range file.limits {
+		m.askedFor(machine, kind, value, file.setIn[kind])
+	}
+	m.askedForNodes(machine, file.nodes, firstNodes|spareMachine)
+}
