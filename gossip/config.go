@@ -18,17 +18,16 @@ import (
 )
 
 const (
-	// MaxPacket is the longest packet that can be sent, in bytes. With frame,
-	// label and encryption it fits an Ethernet MTU of 1500; see Overhead for
-	// smaller ones.
+	// MaxPacket is the longest packet that Publish, SendTo and SendExpress accept, in bytes. See
+	// Overhead for the longest that goes in a datagram.
 	MaxPacket = 1200
 	// MaxLong is the longest packet that can go by stream, in bytes (SendReliable).
 	MaxLong = wire.MaxLong
 	// MaxState is the longest state blob for push/pull, in bytes. memberlist
 	// silently loses state over 20 MiB; this is far below.
 	MaxState = wire.MaxStateSent
-	// MaxName bounds the length of node and cluster names, in bytes, so that a
-	// full packet with its frame still fits the relay queue's datagram.
+	// MaxName bounds the length of node and cluster names, in bytes, since both are part of
+	// most datagrams.
 	MaxName = 64
 
 	defaultQueueLen = 1024
@@ -39,9 +38,15 @@ const (
 	keyBytes        = 32
 	maxKeys         = 16
 	maxSeeds        = 256
-	// datagramBytes is memberlist's UDPBufferSize: the maximum size of a datagram into which
-	// memberlist packs messages.
-	datagramBytes = 1400
+
+	// maxDatagram is the UDP payload that fits IPv6's minimum MTU (RFC 8200, section 5), which is also
+	// that of many tunnels. Longer datagrams are still received, because older releases send them.
+	maxDatagram = 1280 - 40 - 8
+	// memberlist packs messages into a datagram with a header, and with the length of each.
+	compoundHeader, compoundEntry = 2, 2
+	// packedBytes is memberlist's UDPBufferSize. memberlist exceeds it by its checksum, and by the entry
+	// of the ping or acknowledgement to which it adds other messages.
+	packedBytes = maxDatagram - checkedAt - compoundEntry
 )
 
 // Profile selects memberlist's timing.
@@ -187,7 +192,7 @@ func (c *Config) memberlist() *memberlist.Config {
 	}
 	m.Name = c.Name
 	m.Label = c.Cluster
-	m.UDPBufferSize = datagramBytes
+	m.UDPBufferSize = packedBytes
 	m.EnableCompression = false // rows are small and already dense
 	// Allow a node that died to rejoin under the same name at another address.
 	m.DeadNodeReclaimTime = 5 * time.Second

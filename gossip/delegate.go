@@ -43,7 +43,7 @@ func (d delegate) NotifyMsg(buf []byte) {
 	case kindReach:
 		g.reach.takeReach(&f)
 	default:
-		if len(f.packet) > MaxPacket { // a packet too large for a datagram could never leave the relay queue
+		if len(f.packet) > MaxPacket { // no release publishes a longer row
 			g.metrics.dropped.WithLabelValues(reasonOversize).Inc()
 			return
 		}

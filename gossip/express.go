@@ -118,7 +118,7 @@ func (e *express) OnExpress(receive func(from string, packet []byte)) {
 // is not live, belongs to another lineage (cluster identity), or runs an older release.
 //
 // If the peer stops responding directly but another peer can reach it, packets are relayed through
-// that peer.
+// that peer. A packet of up to 1113 bytes fits an MTU of 1280, also when it is relayed.
 func (e *express) SendExpress(name string, packet []byte) bool {
 	t, ok := findTarget(*e.peers.targets.Load(), name)
 	return ok && metaHas(t.node.Meta, flagExpress) && e.fits(packet, MaxPacket) && e.sendData(t, packet)

@@ -78,7 +78,7 @@ func FuzzMessage(f *testing.F) {
 		}
 		drained(t, g)
 		noPanics(t, g)
-		for _, frame := range d.GetBroadcasts(3, datagramBytes) { // relayed frames must be well-formed
+		for _, frame := range d.GetBroadcasts(3, 1400) { // relayed frames must be well-formed
 			if _, err := parseFrame(frame); err != nil {
 				t.Fatal(err)
 			}

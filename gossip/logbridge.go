@@ -36,6 +36,10 @@ const (
 
 const keyHint = "a node with another gossip key, or none, is talking to this one"
 
+// udpHint names both causes, because probes carry relayed rows and can fill a datagram.
+const udpHint = "TCP works but UDP probes are lost: check that firewalls pass UDP both ways, " +
+	"and that the path's MTU is at least 1280 (1455 while a node runs v0.6.0 or older)"
+
 // reportKinds is searched in order; the first match decides.
 func reportKinds() []reportKind {
 	w, d := slog.LevelWarn, slog.LevelDebug
@@ -62,7 +66,7 @@ func reportKinds() []reportKind {
 		{"Refuting", "refute", "", "peers believed this node dead or suspect", slog.LevelInfo, reportEvery},
 		{"Push/Pull with", "pushpull_failed", "", "", slog.LevelInfo, reportEvery},
 		{"fallback TCP ping", "ping_failed", "", "", slog.LevelInfo, reportEvery},
-		{"over TCP but UDP probes failed", "udp_blocked", "", "TCP works but UDP does not: check firewalls", w, reportEvery},
+		{"over TCP but UDP probes failed", "udp_blocked", "", udpHint, w, reportEvery},
 		{"without encryption", "unencrypted", "", "", d, reportEvery}, // New logs its own warning
 		{"", "other", "", "", w, reportEvery},
 	}

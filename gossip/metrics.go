@@ -88,7 +88,7 @@ func newMetrics() *metrics {
 	m.wireBytes = vec("wire_bytes_total", "All gossip bytes in datagrams and on streams, memberlist's own included, without IP, UDP and TCP headers.", "direction", "proto")
 	m.datagramBytes = m.wireBytes.WithLabelValues("in", "udp")
 	m.relayQueued = counter("relay_queued_total", "Packets queued for relay.")
-	m.relayDropped = counter("relay_dropped_total", "Packets dropped from a full relay queue.")
+	m.relayDropped = counter("relay_dropped_total", "Packets that were not relayed, because the relay queue was full or they fit no datagram.")
 	m.resendQueued = counter("resend_queued_total", "Changed rows queued to be sent again to lossy peers.")
 	m.resendLost = counter("resend_dropped_total", "Re-sends dropped because too many were waiting.")
 	m.rejoins = vec("rejoin_attempts_total", "Contacts to seeds and to members believed dead.", "result")

@@ -38,7 +38,8 @@ type resend struct {
 // Publish sends this node's row to every live peer immediately, and queues it for relay in place of
 // the previous row. If changed is set, lossy peers get it again 25 ms later (see "Loss" in the
 // package comment). A packet over MaxPacket is counted and dropped. A node without a fingerprint
-// publishes nothing. packet is not kept.
+// publishes nothing. A packet that fits no datagram (see Overhead) goes over TCP, and is not relayed.
+// packet is not kept.
 func (x *rows) Publish(packet []byte, changed bool) {
 	if x.Fingerprint() == 0 || !x.fits(packet, MaxPacket) {
 		return
@@ -138,7 +139,11 @@ func (x *rows) takeRow(f *frame) {
 // queueRelay queues a published packet so that memberlist passes it on to other peers.
 func (x *rows) queueRelay(key string, f *frame) {
 	r := frame{kind: kindRelay, fingerprint: f.fingerprint, counter: f.counter, from: f.from, packet: f.packet}
-	x.relay.add(key, r.encode())
+	if b := r.encode(); x.sender.canRelay(b) {
+		x.relay.add(key, b)
+	} else {
+		x.metrics.relayDropped.Inc()
+	}
 }
 
 // sendRow sends the encoded frame b to each peer, stamped with a per-peer counter from which the

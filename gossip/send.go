@@ -1,6 +1,9 @@
 package gossip
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // maxReliable bounds SendReliable calls in flight.
 const maxReliable = 64
@@ -13,10 +16,13 @@ type sender struct {
 }
 
 // Overhead is the number of bytes around a packet in a datagram, without IP and
-// UDP headers. A caller that must fit an MTU of 1280 keeps packets under
-// 1280 - 48 - Overhead.
-func (s *sender) Overhead() int {
-	n := frameFixed + len(s.cfg.Name) + 1 /* user message */ + 5 /* checksum */ + 2 + len(s.cfg.Cluster)
+// UDP headers. Datagrams fit an MTU of 1280, so a packet over 1280 - 48 - Overhead
+// goes over TCP.
+func (s *sender) Overhead() int { return frameFixed + len(s.cfg.Name) + s.aroundFrame() }
+
+// aroundFrame is the number of bytes around a single frame in a datagram.
+func (s *sender) aroundFrame() int {
+	n := 1 /* user message */ + checkedAt + 2 + len(s.cfg.Cluster)
 	if len(s.cfg.Keys) > 0 {
 		n += 29 // version, nonce, tag
 	}
@@ -25,12 +31,29 @@ func (s *sender) Overhead() int {
 
 func (s *sender) sendAll(frame []byte, to []target, via string) {
 	for _, t := range to {
-		s.count(t, via, frame, s.shortcut.send(t.node, frame))
+		_ = s.send(frame, t, via) // it is counted and logged
 	}
 }
 
-// SendTo sends a packet in one datagram to one live peer, even one that has no cluster fingerprint
-// yet. The packet may be lost, is not relayed and never counts as a duplicate. The error is
+// send sends a frame in a datagram if it fits, and otherwise over TCP. It does not keep the frame.
+func (s *sender) send(frame []byte, to target, via string) error {
+	if len(frame)+s.aroundFrame() > maxDatagram {
+		s.sendByTCP(to, slices.Clone(frame))
+		return nil
+	}
+	err := s.shortcut.send(to.node, frame)
+	s.count(to, via, frame, err)
+	return err
+}
+
+// canRelay reports whether memberlist can pack a frame into a datagram. It would keep a longer one
+// queued forever.
+func (s *sender) canRelay(frame []byte) bool {
+	return compoundHeader+compoundEntry+len(frame)+s.aroundFrame()-checkedAt <= packedBytes
+}
+
+// SendTo sends a packet to one live peer, even one that has no cluster fingerprint yet, in a datagram
+// if it fits. The packet may be lost, is not relayed and never counts as a duplicate. The error is
 // ErrOversize, ErrUnknownPeer (also for refused peers) or a network error.
 func (s *sender) SendTo(name string, packet []byte) error {
 	if !s.fits(packet, MaxPacket) {
@@ -41,10 +64,7 @@ func (s *sender) SendTo(name string, packet []byte) error {
 		s.metrics.sendFailed.WithLabelValues(reasonUnknownPeer).Inc()
 		return fmt.Errorf("send to %q: %w", name, ErrUnknownPeer)
 	}
-	f := s.encodeFrame(kindUnicast, packet)
-	err := s.shortcut.send(t.node, f)
-	s.count(t, viaUnicastOut, f, err)
-	if err != nil {
+	if err := s.send(s.encodeFrame(kindUnicast, packet), t, viaUnicastOut); err != nil {
 		return fmt.Errorf("send to %q: %w", name, err)
 	}
 	return nil
@@ -96,11 +116,5 @@ func (s *sender) Greet(name string, packet []byte) {
 	if node == nil || !s.fits(packet, MaxLong) {
 		return
 	}
-	f := s.encodeFrame(kindGreeting, packet)
-	to := (target{name: name, node: node})
-	if len(packet) > MaxPacket {
-		s.sendByTCP(to, f)
-	} else {
-		s.sendAll(f, []target{to}, viaUnicastOut)
-	}
+	s.sendAll(s.encodeFrame(kindGreeting, packet), []target{{name: name, node: node}}, viaUnicastOut)
 }

@@ -289,28 +289,12 @@ func TestProfilesHaveNamesAndNoCompression(t *testing.T) {
 			t.Errorf("%v: %v %v", p, got, err)
 		}
 		c := Config{Cluster: "c", Name: "n", Profile: p}
-		if m := c.memberlist(); m.EnableCompression || m.Label != "c" || m.UDPBufferSize != datagramBytes {
+		if m := c.memberlist(); m.EnableCompression || m.Label != "c" || m.UDPBufferSize != packedBytes {
 			t.Errorf("%v: %+v", p, m)
 		}
 	}
 	if _, err := ParseProfile("moon"); err == nil {
 		t.Error("moon is no profile")
-	}
-}
-
-// The relay queue must be able to send the largest packet under the longest names: memberlist
-// silently keeps a message that does not fit queued forever.
-func TestLargestRelayFrameFitsADatagram(t *testing.T) {
-	g := &sender{sharedState: &sharedState{cfg: Config{Cluster: strings.Repeat("c", MaxName), Name: strings.Repeat("n", MaxName), Keys: [][]byte{nil}}}}
-	const compound = 2 + 2 // memberlist's header and its overhead per message
-	if got := MaxPacket + g.Overhead() - 5 + compound; got > datagramBytes {
-		t.Errorf("%d bytes, limit %d", got, datagramBytes)
-	}
-	q := newRelayQueue(1, func() int { return 1 }, newMetrics())
-	q.add("k", make([]byte, MaxPacket+frameFixed+MaxName))
-	// The limit is the space that memberlist has left after label and encryption.
-	if got := q.take(2+1, datagramBytes-2-(2+MaxName)-29); len(got) != 1 {
-		t.Error("memberlist would never send it")
 	}
 }
 
