@@ -1,10 +1,12 @@
 // Package certdir loads the server certificates in a directory, and chooses one by the name that a
 // client asks for (SNI).
 //
-// layout.go finds the files, pair.go reads a certificate with its key, trust.go completes and verifies
-// its chain, and index.go chooses. A file that cannot be used keeps its former certificate, and does
-// not affect the others. Handshakes read one pointer and never wait for a scan. Everything is safe for
-// concurrent use; nothing starts a goroutine or reads a clock.
+// layout.go finds the files, pair.go reads a certificate with its key, chain.go completes its chain,
+// trust.go verifies it, and index.go chooses.
+//
+// A file that cannot be used keeps its former certificate, and does not affect the others. Handshakes
+// read one pointer and never wait for a scan. Everything is safe for concurrent use; nothing starts a
+// goroutine or reads a clock.
 package certdir
 
 import (
@@ -64,7 +66,7 @@ func (d *Dir) Scan(now time.Time) (changed bool, err error) {
 		p.missing = false
 	}
 	slices.Sort(d.problems)
-	if changed = d.dropMissing(&found) || changed; changed {
+	if changed = d.dropMissing(&found) || changed || d.current.Load().outdated(now); changed {
 		d.current.Store(newIndex(d.pairs, now))
 	}
 	return changed, nil

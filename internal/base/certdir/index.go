@@ -19,22 +19,27 @@ type index struct {
 	// needed lists the certificates that are the last to expire for one of their names, earliest first.
 	// One that does not verify is no successor of one that does.
 	needed    []*certificate
-	untrusted []string // sorted
+	untrusted []string  // sorted
+	until     time.Time // when the chains must be completed again; zero if never
 }
 
 func newIndex(pairs map[string]*pair, now time.Time) *index {
 	var all []*certificate
-	v := newVerifier(pairs, now)
+	chains := newCompleter(pairs, now)
+	v := verifier{now: now, trustedIssuers: map[string]*x509.Certificate{}}
 	for _, p := range pairs {
 		if p.loaded != nil {
-			all = append(all, v.prepare(*p.loaded))
+			c := *p.loaded
+			c.Certificate.Certificate = chains.complete(&c)
+			c.untrusted = v.verify(&c.Certificate)
+			all = append(all, &c)
 		}
 	}
 	// RSA comes last, because its signatures take many times as long.
 	slices.SortFunc(all, func(a, b *certificate) int {
 		return cmp.Or(cmp.Compare(a.rank(), b.rank()), compareExpiry(b, a))
 	})
-	x := &index{byName: make(map[string][]*certificate, len(all)), count: len(all)}
+	x := &index{byName: make(map[string][]*certificate, len(all)), count: len(all), until: chains.until}
 	for _, c := range all {
 		for _, name := range c.names {
 			x.byName[name] = append(x.byName[name], c)
@@ -52,6 +57,8 @@ func newIndex(pairs map[string]*pair, now time.Time) *index {
 	return x
 }
 
+func (x *index) outdated(now time.Time) bool { return !x.until.IsZero() && now.After(x.until) }
+
 func (c *certificate) rank() int {
 	if c.Leaf.PublicKeyAlgorithm == x509.RSA {
 		return 1
@@ -59,8 +66,9 @@ func (c *certificate) rank() int {
 	return 0
 }
 
+// compareExpiry breaks a tie by the length of the chain, since a certificate may be saved with and without it.
 func compareExpiry(a, b *certificate) int {
-	return cmp.Or(a.Leaf.NotAfter.Compare(b.Leaf.NotAfter), strings.Compare(a.file, b.file))
+	return cmp.Or(a.Leaf.NotAfter.Compare(b.Leaf.NotAfter), cmp.Compare(len(a.Certificate.Certificate), len(b.Certificate.Certificate)), strings.Compare(a.file, b.file))
 }
 
 func compareSuccessors(a, b *certificate) int {

@@ -98,8 +98,8 @@ func isPartOfFullChain(name string, has func(string) bool) bool {
 func keyOf(name, dirName string, has func(string) bool) string {
 	stem := strings.TrimSuffix(name, filepath.Ext(name))
 	candidates := []string{name + ".key", stem + ".key", stem + "-key.pem", stem + ".key.pem"}
-	if stem == "fullchain" || stem == "cert" {
-		candidates = append(candidates, "privkey.pem", "key.pem", strings.TrimSuffix(dirName, "_ecc")+".key")
+	if stem == "fullchain" || stem == "cert" || stem == "certificate" {
+		candidates = append(candidates, "privkey.pem", "key.pem", strings.TrimSuffix(dirName, "_ecc")+".key", "private.key")
 	}
 	if i := slices.IndexFunc(candidates, has); i >= 0 {
 		return candidates[i]

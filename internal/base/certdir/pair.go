@@ -110,10 +110,10 @@ func parse(certText, keyText []byte) (c tls.Certificate, err error) {
 	if err != nil {
 		return c, err
 	}
-	if !bytes.Contains(keyText, []byte("PRIVATE KEY-----")) {
-		if leaf, err := x509.ParseCertificate(first); err == nil && leaf.IsCA && len(leaf.DNSNames) == 0 {
-			return c, errOther
-		}
+	if isBundle(first, certText, keyText) {
+		return c, errOther
+	}
+	if !hasKey(keyText) {
 		return c, errors.New("its private key is missing; put it into this file, or beside it with the extension .key")
 	}
 	if bytes.Contains(keyText, []byte("ENCRYPTED")) {
@@ -129,6 +129,30 @@ func parse(certText, keyText []byte) (c tls.Certificate, err error) {
 		err = errors.New("the certificate names no domain; only cert_file can serve it")
 	}
 	return c, err
+}
+
+func hasKey(text []byte) bool { return bytes.Contains(text, []byte("PRIVATE KEY-----")) }
+
+// isBundle reports whether a file has only certificates of authorities. A key under the same name may be
+// another file's, as with shop.crt, shop.key and shop.ca-bundle.
+func isBundle(first, certText, keyText []byte) bool {
+	c, err := x509.ParseCertificate(first)
+	switch {
+	case err != nil || !c.IsCA || len(c.DNSNames) > 0:
+		return false
+	case !hasKey(keyText):
+		return true
+	}
+	for _, a := range authoritiesIn(certText) {
+		// A chain in reverse order ends with the server's certificate, and openssl req -x509 marks a
+		// server's certificate as a CA's. The operator must learn why neither is served.
+		c, err := x509.ParseCertificate([]byte(a.Value()))
+		if err == nil && len(namesOf(c)) > 0 && (!c.IsCA || selfSigned(c) && bytes.Equal(c.Raw, first)) {
+			return false
+		}
+	}
+	_, err = tls.X509KeyPair(certText, keyText)
+	return err != nil
 }
 
 // firstCertificate checks that all PEM blocks are complete. Package tls skips broken ones, and would

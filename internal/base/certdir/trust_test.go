@@ -46,10 +46,12 @@ func (c *issued) text() string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw}))
 }
 
-func (c *issued) withKey() string {
+func (c *issued) keyText() string {
 	der, _ := x509.MarshalPKCS8PrivateKey(c.key)
-	return string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})) + c.text()
+	return string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
 }
+
+func (c *issued) withKey() string { return c.keyText() + c.text() }
 
 // trustedRoot is the only authority that this process trusts.
 var trustedRoot = sync.OnceValue(func() *issued {
@@ -78,11 +80,15 @@ func open(t *testing.T, dir string) *certdir.Dir {
 	return d
 }
 
+func servedBy(d *certdir.Dir) *tls.Certificate {
+	hello := &tls.ClientHelloInfo{ServerName: "a.shop.test", SupportedVersions: []uint16{tls.VersionTLS13}, SignatureSchemes: []tls.SignatureScheme{tls.Ed25519}}
+	return d.Choose(hello, today())
+}
+
 // rejection returns what a client says about the chain that it gets for a.shop.test.
 func rejection(d *certdir.Dir) error {
-	hello := &tls.ClientHelloInfo{ServerName: "a.shop.test", SupportedVersions: []uint16{tls.VersionTLS13}, SignatureSchemes: []tls.SignatureScheme{tls.Ed25519}}
-	served := d.Choose(hello, today())
-	options := x509.VerifyOptions{DNSName: hello.ServerName, Intermediates: x509.NewCertPool(), CurrentTime: today()}
+	served := servedBy(d)
+	options := x509.VerifyOptions{DNSName: "a.shop.test", Intermediates: x509.NewCertPool(), CurrentTime: today()}
 	for _, der := range served.Certificate[1:] {
 		c, _ := x509.ParseCertificate(der)
 		options.Intermediates.AddCert(c)
