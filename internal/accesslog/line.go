@@ -58,7 +58,7 @@ type Entry struct {
 	KeyUnit            string
 	KeyBlocked         bool
 	KeySource, KeyPlan string // where KeyAmount is configured
-	KeyClass           string // the request's class in a key limit with classes
+	KeyClass           string // the request's class in a key limit with classes; a summary has it without KeyLimit
 
 	Backend string
 	Status  int
@@ -106,6 +106,8 @@ func (e *Entry) appendLine(b []byte, cfg *Config) []byte {
 	b = number(b, `,"cost":`, e.Cost)
 	if e.KeyLimit != "" {
 		b = e.appendKey(b)
+	} else if e.Omitted > 0 {
+		b = text(b, `,"key_class":"`, e.KeyClass)
 	}
 	b = text(b, `,"backend":"`, e.Backend)
 	b = number(b, `,"bytes":`, e.Bytes)

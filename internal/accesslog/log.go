@@ -102,7 +102,7 @@ func (l *Log) use(out *output) {
 	}
 }
 
-// SetRefusalRate limits a log of [Refusals] to perSecond lines for each listener and cause. 0 means
+// SetRefusalRate limits a log of [Refusals] to perSecond lines for each listener, cause and class. 0 means
 // no limit.
 func (l *Log) SetRefusalRate(perSecond int) {
 	l.mu.Lock()

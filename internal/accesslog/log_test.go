@@ -154,6 +154,60 @@ func TestAFloodOfRefusalsIsSampledAndCounted(t *testing.T) {
 	})
 }
 
+func TestAFloodOfOneClassHidesNoRefusalOfAnother(t *testing.T) {
+	for field, refusal := range map[string]func(class string) *Entry{
+		"class":     func(class string) *Entry { return &Entry{Decision: Refused, Budget: "api", Class: class} },
+		"key_class": func(class string) *Entry { return &Entry{Decision: Refused, KeyLimit: "site", KeyClass: class} },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "refused.log")
+			l, _ := logTo(t, path)
+			commit, _, err := l.Prepare(Refusals, path)
+			must(t, err)
+			commit()
+			l.SetRefusalRate(1)
+			for range 20 {
+				for range 200 {
+					l.Write(refusal("free"))
+				}
+				l.Write(refusal("paid"))
+				time.Sleep(time.Second)
+			}
+			l.Close()
+
+			text, err := os.ReadFile(path)
+			must(t, err)
+			logged, omitted := map[any]float64{}, map[any]float64{}
+			for line := range strings.Lines(string(text)) {
+				var e map[string]any
+				must(t, json.Unmarshal([]byte(line), &e))
+				if n, summary := e["omitted"].(float64); summary {
+					omitted[e[field]] += n
+				} else {
+					logged[e[field]]++
+				}
+			}
+			if logged["paid"] != 20 || logged["free"] != 119 || omitted["free"] != 4000-119 {
+				t.Errorf("by %s: logged %v, omitted %v", field, logged, omitted)
+			}
+		})
+	}
+}
+
+func TestSamplingEvictsTheNamesOfEarlierConfigurations(t *testing.T) {
+	s, now := sampler{interval: time.Second}, time.Now()
+	for range 101 {
+		s.keeps(now, &Entry{Listener: "flooded"})
+	}
+	for range 50 {
+		now = now.Add(time.Hour)
+		s.keeps(now, &Entry{Listener: now.String()})
+	}
+	if summaries := s.summarize(now); len(s.kinds) != 2 || len(summaries) != 1 {
+		t.Errorf("%d kinds and %d summaries, want 2 and 1", len(s.kinds), len(summaries))
+	}
+}
+
 func TestALogOfAllRequestsIsNotSampled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "access.log")

@@ -21,9 +21,11 @@ type sampler struct {
 	kinds    map[kind]*kindState
 }
 
-// kind consists of configured names and constants, so clients cannot add kinds.
+// kind consists of configured names and constants, so clients cannot add kinds. It leaves out the
+// budget, because a flood at a thousand domains would otherwise write a thousand times as much.
 type kind struct {
 	listener, cause string
+	class, keyClass string
 	decision        Decision
 }
 
@@ -34,16 +36,19 @@ type kindState struct {
 
 // keeps reports whether e is to be logged, and otherwise counts it.
 func (s *sampler) keeps(now time.Time, e *Entry) bool {
-	k := kind{e.Listener, e.Cause, e.Decision}
+	k := kind{e.Listener, e.Cause, e.Class, e.KeyClass, e.Decision}
+	earliest := now.Add(s.interval - burstTime)
 	state := s.kinds[k]
 	if state == nil {
 		if s.kinds == nil {
 			s.kinds = map[kind]*kindState{}
 		}
+		// An idle kind equals a new one. Evicting those keeps renamed classes from accumulating.
+		maps.DeleteFunc(s.kinds, func(_ kind, old *kindState) bool { return old.omitted == 0 && old.due.Before(earliest) })
 		state = &kindState{}
 		s.kinds[k] = state
 	}
-	if earliest := now.Add(s.interval - burstTime); state.due.Before(earliest) {
+	if state.due.Before(earliest) {
 		state.due = earliest
 	}
 	if state.due.After(now) {
@@ -58,7 +63,10 @@ func (s *sampler) keeps(now time.Time, e *Entry) bool {
 func (s *sampler) summarize(now time.Time) (summaries []Entry) {
 	for _, k := range slices.SortedFunc(maps.Keys(s.kinds), kind.compare) {
 		if state := s.kinds[k]; state.omitted > 0 {
-			summaries = append(summaries, Entry{Time: now, Listener: k.listener, Decision: k.decision, Cause: k.cause, Omitted: state.omitted})
+			summaries = append(summaries, Entry{
+				Time: now, Listener: k.listener, Decision: k.decision, Cause: k.cause,
+				Class: k.class, KeyClass: k.keyClass, Omitted: state.omitted,
+			})
 			state.omitted = 0
 		}
 	}
@@ -66,5 +74,6 @@ func (s *sampler) summarize(now time.Time) (summaries []Entry) {
 }
 
 func (k kind) compare(other kind) int {
-	return cmp.Or(cmp.Compare(k.listener, other.listener), cmp.Compare(k.cause, other.cause), cmp.Compare(k.decision, other.decision))
+	return cmp.Or(cmp.Compare(k.listener, other.listener), cmp.Compare(k.cause, other.cause), cmp.Compare(k.decision, other.decision),
+		cmp.Compare(k.class, other.class), cmp.Compare(k.keyClass, other.keyClass))
 }

@@ -121,7 +121,7 @@ log:
 access_log:
   # none, refused or all. Default none.
   requests: none
-  # With refused: the most lines a second for each listener and cause. A summary
+  # With refused: the most lines a second for each listener, cause and class. A summary
   # line counts the rest. 0 is no limit. Default 10.
   refusals_per_second: 10
   # The log's path. Default empty: standard output.

@@ -5,7 +5,7 @@ package config
 type AccessLog struct {
 	// Requests selects the requests to log; refused includes those that queued for long. Default none.
 	Requests LoggedRequests `yaml:"requests" default:"none"`
-	// RefusalsPerSecond limits the lines for each listener and cause if requests is refused. Bursts of
+	// RefusalsPerSecond limits the lines for each listener, cause and class if requests is refused. Bursts of
 	// 100 times as many pass, and a summary line counts the rest. 0 is unlimited. Default 10.
 	RefusalsPerSecond int `yaml:"refusals_per_second" default:"10"`
 	// File is the log's path, reopened after rotation. Default empty: standard output.
