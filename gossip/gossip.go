@@ -15,6 +15,8 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/coordinate"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/subak-io/subak/internal/base/seedlist"
 )
 
 // Errors that callers may test for.
@@ -91,6 +93,7 @@ func newGossip(cfg Config, logger *slog.Logger, reg prometheus.Registerer, looku
 		cfg: cfg, log: logger.With("subsystem", "gossip"), metrics: newMetrics(), limit: newLogLimit(), lookup: lookup,
 		peers: newPeerTable(cfg.Fingerprint), coords: coords, rng: rand.New(rand.NewPCG(seed, 0x5ba4)), ctx: ctx, cancel: cancel,
 	}}
+	seedlist.Set(g, cfg.Seeds)
 	g.connect()
 	g.registerGauges()
 	if err := g.metrics.register(reg); err != nil {
@@ -175,6 +178,8 @@ func (g *Gossip) Close() error {
 // sharedState is the state that all components of a Gossip share: memberlist, the peer table, the keys,
 // and the lifetime of the goroutines.
 type sharedState struct {
+	seedList // initially cfg.Seeds
+
 	cfg     Config
 	log     *slog.Logger
 	metrics *metrics
@@ -201,6 +206,11 @@ type sharedState struct {
 	wg         sync.WaitGroup
 	pingWG     sync.WaitGroup // waits for pings, which must end before the network is shut down
 }
+
+// seedList keeps the embedded field unexported.
+type seedList = seedlist.List
+
+func (s *sharedState) currentSeeds() []string { return seedlist.Get(s) }
 
 // Addr is the address announced to peers.
 func (s *sharedState) Addr() string { return *s.self.Load() }

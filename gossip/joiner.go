@@ -63,8 +63,10 @@ func (k *joiner) rejoinLoop() {
 // rejoinSeed contacts one random seed. A node without peers tries the next seed at once
 // if that fails, so that a dead seed does not delay its start.
 func (k *joiner) rejoinSeed() {
-	for _, i := range k.shuffled(len(k.cfg.Seeds)) {
-		seed := k.cfg.Seeds[i]
+	seeds := k.currentSeeds()
+	k.seeds.keepOnly(seeds)
+	for _, i := range k.shuffled(len(seeds)) {
+		seed := seeds[i]
 		addrs, err := k.resolveSeed(seed)
 		if err != nil {
 			k.metrics.rejoins.WithLabelValues(resultUnresolved).Inc()
@@ -240,6 +242,13 @@ func (t *seedTable) resolved(seed string, addrs []netip.AddrPort) {
 	})
 }
 
+// keepOnly drops the addresses of seeds that a reload has removed.
+func (t *seedTable) keepOnly(seeds []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.addrs, func(seed string, _ []netip.AddrPort) bool { return !slices.Contains(seeds, seed) })
+}
+
 // missing returns the addresses of a seed at which no live node is known.
 func (t *seedTable) missing(seed string, live map[string]bool) (addrs []netip.AddrPort) {
 	t.mu.Lock()
@@ -279,7 +288,7 @@ func (k *joiner) SeedAddrs() (all [][]string) {
 	self, _ := netip.ParseAddrPort(k.Addr())
 	k.seeds.mu.Lock()
 	defer k.seeds.mu.Unlock()
-	for _, seed := range k.cfg.Seeds {
+	for _, seed := range k.currentSeeds() {
 		var addrs []string
 		for _, a := range k.seeds.addrs[seed] {
 			if a.Addr().Is4() == self.Addr().Is4() {
@@ -299,7 +308,7 @@ func (k *joiner) callLoop() {
 				live[m.Addr] = true
 			}
 		}
-		for _, seed := range k.cfg.Seeds {
+		for _, seed := range k.currentSeeds() {
 			if len(k.seeds.missing(seed, live)) > 0 {
 				k.callMissing(seed, live)
 			}

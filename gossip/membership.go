@@ -144,7 +144,7 @@ func (m *membership) watchLoop() {
 		}
 		if j.Isolated && now.Sub(logged) >= isolatedEvery {
 			logged = now
-			m.log.Warn("isolated: no peer can be reached", "state", j.State.String(), "seeds", strings.Join(m.cfg.Seeds, ","))
+			m.log.Warn("isolated: no peer can be reached", "state", j.State.String(), "seeds", strings.Join(m.currentSeeds(), ","))
 		}
 	}
 }

@@ -158,7 +158,8 @@ func (x *reach) Reach(ctx context.Context) (Reach, error) {
 func (x *reach) reachSeeds(ctx context.Context) []SeedReach {
 	ctx, cancel := context.WithTimeout(ctx, reachSeedWait)
 	defer cancel()
-	seeds := x.cfg.Seeds[:min(len(x.cfg.Seeds), maxReachSeeds)]
+	seeds := x.currentSeeds()
+	seeds = seeds[:min(len(seeds), maxReachSeeds)]
 	out := make([]SeedReach, len(seeds))
 	var all sync.WaitGroup
 	for i, seed := range seeds {

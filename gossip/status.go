@@ -51,7 +51,7 @@ func (s *sharedState) Joined() Join {
 	case s.peers.met.Load():
 		j.State = LostPeers
 	}
-	j.Isolated = len(*s.peers.reach.Load()) == 0 && len(s.cfg.Seeds) > 0
+	j.Isolated = len(*s.peers.reach.Load()) == 0 && len(s.currentSeeds()) > 0
 	return j
 }
 

@@ -48,6 +48,7 @@ func (c *Config) Over(present *epoch.Document) *epoch.Document {
 		d.KeyLimits = c.keyPolicyWithBudgets(d.Budgets)
 	}
 	d.Auto, d.Calendar = auto, c.calendarOver(present.Calendar)
+	d.Notes.Overridden = c.overridesOver(present)
 	return d
 }
 

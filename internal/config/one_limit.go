@@ -62,14 +62,18 @@ func limitNames(d *epoch.Document) (names []string) {
 	return names
 }
 
-// setBudgetLimit changes the limit of b, a budget of d, and everything that is derived from it.
 func setBudgetLimit(d *epoch.Document, b *epoch.Budget, amounts []string) error {
 	limit, err := parseBudgetLimit(b, amounts)
 	if err != nil {
 		return err
 	}
+	return setBudgetRate(d, b, limit)
+}
+
+// setBudgetRate changes the limit of b, a budget of d, and everything that is derived from it.
+func setBudgetRate(d *epoch.Document, b *epoch.Budget, limit Limit) error {
 	before := b.Spec.Budget
-	if err := scaleReserves(b, limit.Rate); err != nil {
+	if err := scaleReserves(b, limit.Rate, partsInFile(d, b)); err != nil {
 		return err
 	}
 	d.Sizes = maps.Clone(d.Sizes)
@@ -111,8 +115,8 @@ func parseBudgetLimit(b *epoch.Budget, amounts []string) (limit Limit, err error
 }
 
 // scaleReserves sets the limit of b, of which each class keeps its part.
-func scaleReserves(b *epoch.Budget, limit allocator.Rate) error {
-	reserves, err := allocator.LargestRemainder(limit, partsOfClasses(&b.Spec))
+func scaleReserves(b *epoch.Budget, limit allocator.Rate, parts []int64) error {
+	reserves, err := allocator.LargestRemainder(limit, parts)
 	if err != nil {
 		return err
 	}
@@ -135,17 +139,13 @@ func scaleReserves(b *epoch.Budget, limit allocator.Rate) error {
 
 // partsOfClasses returns weights in proportion to the reserves. An epoch stores only rounded rates, and
 // scaling those would let errors add up. So it looks for the shortest percentages that give these rates.
-func partsOfClasses(s *allocator.Spec) []int64 {
-	reserves := make([]allocator.Rate, len(s.Classes))
-	for k, c := range s.Classes {
-		reserves[k] = c.Reservation
-	}
+func partsOfClasses(limit allocator.Rate, reserves []allocator.Rate) []int64 {
 	parts := make([]int64, len(reserves))
 	for whole := 100.0; whole <= float64(Whole); whole *= 10 {
 		for k, r := range reserves {
-			parts[k] = int64(math.Round(whole * float64(r) / float64(s.Budget)))
+			parts[k] = int64(math.Round(whole * float64(r) / float64(limit)))
 		}
-		if again, err := allocator.LargestRemainder(s.Budget, parts); err == nil && slices.Equal(again, reserves) {
+		if again, err := allocator.LargestRemainder(limit, parts); err == nil && slices.Equal(again, reserves) {
 			return parts
 		}
 	}

@@ -11,8 +11,8 @@ import (
 func (c *Config) NeedRestart(next *Config) (paths []string) {
 	was, is := reflect.ValueOf(c).Elem(), reflect.ValueOf(next).Elem()
 	for _, s := range settings() {
-		// A reload applies log.level, and cluster.state matters only at startup.
-		if s.path == "log.level" || s.path == "cluster.state" {
+		// A reload applies log.level and gossip.seeds, and cluster.state matters only at startup.
+		if s.path == "log.level" || s.path == "gossip.seeds" || s.path == "cluster.state" {
 			continue
 		}
 		if s.path == "node.key_table" || s.path == "node.key_wait" { // the key counter reloads these

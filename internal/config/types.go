@@ -160,7 +160,7 @@ type Gossip struct {
 	// Default empty: the listen address, or the machine's private address if that is 0.0.0.0.
 	Advertise string `yaml:"advertise"`
 	// Seeds are the host:port addresses of about three nodes to join through, which may include
-	// this node. Names are resolved again at every retry. Required unless cluster.single is set.
+	// this node; reloadable. Names are resolved again at every retry. Required unless cluster.single is set.
 	Seeds []string `yaml:"seeds"`
 	// Keys are base64 AES-256 keys from subak keygen; reloadable. Every key decrypts, and the first
 	// key that all live peers have encrypts. Default none: anyone who reaches the port can read and

@@ -43,7 +43,8 @@ func (n *Node) facts(t loop.Turn) status.Facts {
 		Awaited: awaited,
 		Prefilled: api.Status{
 			Version: n.opts.Version, Baseline: n.opts.Baseline, Uptime: time.Since(n.started).Seconds(), Dropped: n.drops.Counts(),
-			FileDiffers: n.reloader.Differs(t), Reload: reload, Tenants: n.accounts.HasTenantReport(), Keys: keys, RateLimitCalls: calls, RateLimitDomains: domains,
+			FileDiffers: n.reloader.Differs(t), Overridden: n.reloader.Overridden(t),
+			Reload: reload, Tenants: n.accounts.HasTenantReport(), Keys: keys, RateLimitCalls: calls, RateLimitDomains: domains,
 			Unpriced: n.bills.Spending.Unpriced(time.Now()), PausedConnections: n.frontends.PausedConnections(),
 		},
 	}

@@ -81,6 +81,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	n.reloader = changes.NewReloader(changes.ReloadDeps{
 		Config: cfg, Secrets: secrets, Log: n.log, Level: opts.Level, Calls: n.calls, Load: opts.Load, Files: opts.Files, Signals: opts.Reload,
 		Changes: n.changes, ReloadTLS: n.frontends.ReloadTLS, LoadKeysFiles: n.keyFiles.Load, SetSecrets: n.setSecrets, Swap: n.swapFile, Done: n.refreshStatus,
+		CheckSeeds: n.checkSeeds, SetSeeds: n.setSeeds,
 	})
 	n.joining = joining.New(joining.Deps{
 		Config: cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Drops: &n.drops, Gaps: n.durable, BootstrapFile: opts.BootstrapFile, Witness: opts.Host.Witness,

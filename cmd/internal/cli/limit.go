@@ -25,8 +25,9 @@ unreachable node. It ends by printing at which nodes the limit is in force.
 The classes of a budget keep their parts of the limit. For a key limit, each RATE
 replaces the default amount with the same period; its other amounts, plans and keys stay.
 
-The nodes save the new limit, but no file changes. Write it into your file too, or the
-next change that you apply from that file restores the old limit.`,
+The nodes save the new limit, but no file changes. A reload leaves the limit alone as
+long as the file has the value that this command replaced. To end that, set the file's
+value again, reload a file with another value, or run "subak apply".`,
 		Example: `  subak limit api 60/s
   subak limit tokens '400k tokens/min' --dry-run
   subak limit per-key 200k/month`,

@@ -278,6 +278,9 @@ func labelledList(label string, names []string) string {
 // configWords describes the config epoch and how the node's file differs from it.
 func configWords(s *api.Status) []string {
 	words := []string{epochWords(s), reloadWords(s), labelledList("these changes need a restart", s.Reload.NeedRestart)}
+	for _, limit := range s.Overridden {
+		words = append(words, limit+" (set by subak limit; it stays until the file's value changes)")
+	}
 	if len(s.FileDiffers) == 0 {
 		return words
 	}

@@ -68,7 +68,7 @@ func nodeFamilies() []Family[Scrape] {
 		}, "result"),
 		nodeMetric("config_last_reload_successful", "0 if the last reload rejected the file, a part of it, or the limits of an Envoy frontend with ratelimit. The last valid configuration stays in force.", func(s *Scrape) float64 { return bit(len(s.Reload.Problems) == 0) }),
 		nodeMetric("config_restart_needed", "1 if a reload found changed settings that need a restart.", func(s *Scrape) float64 { return bit(len(s.Reload.NeedRestart) > 0) }),
-		nodeMetric("config_file_differs", "1 if the nodes or budgets in this node's file, as it was last loaded, differ from the cluster's active configuration.", func(s *Scrape) float64 { return bit(len(s.FileDiffers) > 0) }),
+		nodeMetric("config_file_differs", "1 if the nodes or budgets in this node's file, as it was last loaded, differ from the cluster's active configuration. A limit that subak limit has set does not count.", func(s *Scrape) float64 { return bit(len(s.FileDiffers) > 0) }),
 	}
 }
 

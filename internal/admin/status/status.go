@@ -47,7 +47,7 @@ type Facts struct {
 	Alarms  []api.Alarm
 	Awaited Awaited
 	// Prefilled has the status fields that the caller fills in: Version, Baseline, Uptime, Dropped,
-	// FileDiffers, Reload, Tenants, Keys, RateLimitCalls and RateLimitDomains.
+	// FileDiffers, Overridden, Reload, Tenants, Keys, RateLimitCalls and RateLimitDomains.
 	Prefilled api.Status
 }
 

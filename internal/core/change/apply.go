@@ -59,6 +59,10 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 		p.Differences = append(p.Differences, firstSizes)
 		same = false
 	}
+	if ended := epoch.EndedOverrides(c.Document(), doc); len(ended) > 0 {
+		p.Differences = append(p.Differences, ended...)
+		same = same && c.onTrial() != nil // that alone is no reason to disturb a trial
+	}
 	if same && ch.AcceptDropped && len(c.Dropped()) > 0 {
 		p.Differences = append(p.Differences, droppedAccepted)
 		same = false
@@ -71,9 +75,10 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 		return p, ErrNothingToChange
 	}
 	present := content == c.lineage.cur.Content || content == top.Content
-	if ch.Document != nil && !ch.Revert && !present && (top.HadContent(content) || c.lineage.cur.HadContent(content)) {
+	if ch.Document != nil && !ch.Revert && !present && (top.HadContent(content) || c.lineage.cur.HadContent(content) || c.hadFile(&ch, doc, content)) {
 		return p, ErrOlder
 	}
+	c.noteFile(&ch, doc, content)
 	doc.Notes.Amended = c.Document().Notes.Amended
 	doc.Notes.Amend(p.Differences)
 	edit := epoch.Edit{Document: doc, Forced: dead, Canary: ch.Canary, Replaces: c.pending()}

@@ -31,6 +31,8 @@ type Change struct {
 	// one. If Document has no Sizes (the budgets' periods, costs, adapt settings and modes), the
 	// current ones are kept.
 	Document *epoch.Document
+	// File is the content hash of the reloaded file from which Document was derived, or 0.
+	File uint64
 	// Forget declares nodes dead up to an incarnation (rule "force-one-incarnation"); 0 means the highest
 	// incarnation known here. The nodes lose their base and are removed from the roster. They must
 	// be fewer than half of the roster, and must not have sent a row recently.

@@ -40,9 +40,12 @@ type Status struct {
 	// Membership is absent unless membership is automatic (nodes: auto).
 	Membership *Membership `json:"membership,omitempty"`
 	// FileDiffers lists the differences between this node's file and the cluster's active
-	// configuration.
+	// configuration, except for overridden limits.
 	FileDiffers []string `json:"file_differs,omitempty"`
-	Reload      Reload   `json:"reload"`
+	// Overridden lists the limits of this node's file that `subak limit` has replaced. A reload leaves
+	// them alone.
+	Overridden []string `json:"overridden,omitempty"`
+	Reload     Reload   `json:"reload"`
 	// Change describes a configuration change that is not active on this node yet, or is being
 	// tried on a canary node.
 	Change     string  `json:"change,omitempty"`

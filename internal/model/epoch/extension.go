@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 )
 
@@ -32,13 +33,17 @@ type Notes struct {
 	Amended []string `json:"amended,omitempty"`
 	// Forgotten lists the nodes that an operator has declared dead and has not added again, oldest first.
 	Forgotten []string `json:"forgotten,omitempty"`
+	// Overridden has the files' values of the limits that `subak limit` has set (see override.go).
+	Overridden []LimitValue `json:"overridden,omitempty"`
+	// Files has the content hashes of reloaded files that resulted in another content, newest first.
+	Files []uint64 `json:"files,omitempty"`
 }
 
 // seal encodes the record's extension and appends its hash to the history. It returns nil if no
 // extension is needed.
 func (c *content) seal() (plain []byte, err error) {
 	notes := c.Document.Notes
-	if c.Document.Sizes == nil && notes.Dropped == nil && notes.Amended == nil && notes.Forgotten == nil {
+	if c.Document.Sizes == nil && reflect.ValueOf(notes).IsZero() {
 		return nil, nil
 	}
 	if plain, err = json.Marshal(extension{c.Document.Sizes, notes}); err != nil {

@@ -64,6 +64,7 @@ func Reconcile(base, lost, winner *Document) *Document {
 	out.keepLowerBudgets(base, lost)
 	out.keepLowerKeyLimits(base, lost)
 	out.Canonical()
+	out.mergeOverrides(base, lost, winner)
 
 	var missing []Difference
 	if known {

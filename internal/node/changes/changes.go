@@ -12,6 +12,7 @@
 //	trial.go     trying a change at one canary node first
 //	versions.go  rejecting settings that older members cannot read
 //	reload.go    Reloader, which reloads the file on SIGHUP or when it changes
+//	loaded_file.go  how that file differs from the cluster's configuration
 //
 // Methods that take a [loop.Turn] run on the node's main loop, which owns the state. The other
 // methods of Manager wait for the loop, and are safe for concurrent use.

@@ -60,6 +60,7 @@ func (d *Manager) applyLimit(t loop.Turn, l *api.LimitChange, ch core.Change) (a
 		size.Period = 0
 		next.Sizes[l.Name] = size
 	}
+	next.NoteOverrides(present)
 	ch.Document = next
 	out, err := d.Apply(t, ch, 0)
 	if out.State == api.ChangeNone {

@@ -42,6 +42,9 @@ type ReloadDeps struct {
 	LoadKeysFiles func(*config.Config) error
 	// SetSecrets applies gossip keys and admin tokens. It is called outside the main loop.
 	SetSecrets func(config.Secrets) error
+	// CheckSeeds validates gossip.seeds, and SetSeeds applies them. Both are called outside the main loop.
+	CheckSeeds func([]string) error
+	SetSeeds   func([]string)
 	// Swap calls changeBudgets, and then applies the listeners of cfg. After an error, the
 	// listeners are unchanged.
 	Swap func(t loop.Turn, cfg *config.Config, changeBudgets func()) error
@@ -56,19 +59,27 @@ type ReloadDeps struct {
 //
 // Run reads the files outside the main loop. All other methods must be called on the main loop.
 type Reloader struct {
-	deps     ReloadDeps
-	reader   *configReader
-	doc      *epoch.Document
-	compared cachedDiff
-	outcome  api.Reload // without Problems, which Status derives from the errors below
+	deps    ReloadDeps
+	reader  *configReader
+	file    *loadedFile
+	outcome api.Reload // without Problems, which Status derives from the errors below
 	// Each of these errors says why one part of the file was not applied. In order, they cover the
 	// entire file, its gossip keys and admin tokens, its listeners, and its cluster-wide nodes and
 	// budgets.
 	fileErr, secretsErr, frontendsErr, sharedErr error
 	// pending is a change that the node could not apply yet. pendingBase is the configuration that
 	// was in force at the last attempt, or nil if that was unknown.
-	pending     *core.Change
+	pending     *fileChange
 	pendingBase *epoch.Document
+}
+
+// fileChange is a reload's request to change the cluster.
+type fileChange struct {
+	doc *epoch.Document
+	// edited is false if the cluster-wide sections are as before the reload, as when logs or certificates are rotated.
+	edited bool
+	// revert allows a configuration that was in force earlier.
+	revert bool
 }
 
 // errAtStart is the reason reported if the file has differed from the configuration in force since
@@ -78,21 +89,15 @@ var errAtStart = errors.New("the cluster had a different configuration when this
 
 // NewReloader returns a reloader that holds the configuration from startup.
 func NewReloader(deps ReloadDeps) *Reloader {
-	r := &Reloader{deps: deps, reader: newConfigReader(deps), doc: canonical(deps.Config)}
+	r := &Reloader{deps: deps, reader: newConfigReader(deps), file: newLoadedFile(deps.Config)}
 	if r.watching() { // with node.watch, operators expect the file to be in force, so report any difference
 		r.sharedErr = errAtStart
 	}
 	return r
 }
 
-func canonical(cfg *config.Config) *epoch.Document {
-	doc := cfg.Document()
-	doc.Canonical()
-	return doc
-}
-
 // Document returns the nodes and budgets in the file. The caller must not modify the result.
-func (r *Reloader) Document() *epoch.Document { return r.doc }
+func (r *Reloader) Document() *epoch.Document { return r.file.doc }
 
 // Run reloads the configuration on each signal, and whenever a watched file changes, until ctx
 // ends.
@@ -148,6 +153,9 @@ func (r *Reloader) reloadOnce(ctx context.Context) *config.Config {
 		return nil
 	}
 	cfg, err := r.reader.read()
+	if err == nil {
+		err = r.deps.CheckSeeds(cfg.Gossip.Seeds)
+	}
 	if err == nil { // first, so that no new limit is in force without its file
 		err = r.deps.LoadKeysFiles(cfg)
 	}
@@ -158,6 +166,7 @@ func (r *Reloader) reloadOnce(ctx context.Context) *config.Config {
 	} else {
 		restart, secrets = r.deps.Config.NeedRestart(cfg), r.applySecrets(cfg)
 		slices.Sort(restart)
+		r.deps.SetSeeds(cfg.Gossip.Seeds)
 		if r.deps.Level != nil {
 			r.deps.Level.Set(cfg.Log.Level.Level())
 		}
@@ -204,16 +213,22 @@ func (r *Reloader) apply(t loop.Turn, cfg *config.Config, restart []string) {
 	if len(restart) > 0 {
 		r.deps.Log.Warn("reload: these settings take effect at the next start", "settings", strings.Join(restart, ", "))
 	}
+	former, before := r.file, r.compare(t)
+	r.file = newLoadedFile(cfg)
+	doc := r.file.doc
+	ch := fileChange{doc: doc.WithSizes(doc.Sizes.Reloaded(former.doc.Sizes, t.Core.Document().Sizes)), edited: !r.file.sameAs(former)}
 	// If the file matched the cluster's configuration before this reload, then a change of the file
 	// to older content is a deliberate revert. If the file already differed, it may merely be out
 	// of date, and must not revert the cluster.
-	inStep := !t.Provisional && len(r.Differs(t)) == 0
-	doc, former := canonical(cfg), r.doc.Sizes
-	r.doc = doc.Clone()
-	doc.Sizes = doc.Sizes.Reloaded(former, t.Core.Document().Sizes)
+	ch.revert = ch.edited && before.current
+	r.file.wasInForce = former.wasInForce && !ch.edited
 
 	r.frontendsErr = r.deps.Swap(t, cfg, func() {
-		r.applyFile(t, core.Change{Document: doc, Revert: inStep})
+		if r.file.wasInForce && (t.Provisional || len(before.differs) > 0) { // the file asks for nothing new
+			r.WarnIfDiffers(t)
+			return
+		}
+		r.applyFile(t, ch)
 		if r.sharedErr != nil {
 			r.deps.Log.Error("reload: nodes and budgets stay as they are", "err", r.sharedProblem())
 		}
@@ -227,8 +242,15 @@ func (r *Reloader) apply(t loop.Turn, cfg *config.Config, restart []string) {
 
 // applyFile submits the file's nodes and budgets as a change, and keeps the change for a retry if
 // the failure is temporary.
-func (r *Reloader) applyFile(t loop.Turn, ch core.Change) {
-	c, err := r.deps.Changes.Apply(t, ch, 0)
+func (r *Reloader) applyFile(t loop.Turn, ch fileChange) {
+	c, err := r.submit(t, ch)
+	if errors.Is(err, change.ErrOlder) && !ch.edited && r.sharedErr == nil { // it was outdated before this process started
+		r.WarnIfDiffers(t)
+		return
+	}
+	for _, limit := range r.Overridden(t) {
+		r.deps.Log.Info("reload: a limit stays as subak limit set it", "limit", limit)
+	}
 	r.sharedErr = err
 	r.pending = nil
 	r.pendingBase = nil
@@ -246,6 +268,21 @@ func (r *Reloader) applyFile(t loop.Turn, ch core.Change) {
 			r.pendingBase = t.Core.Document()
 		}
 	}
+}
+
+// submit applies a file, except for the limits that `subak limit` overrides.
+func (r *Reloader) submit(t loop.Turn, ch fileChange) (api.Change, error) {
+	present := t.Core.Document()
+	doc, err := config.KeepOverrides(ch.doc, present)
+	if err != nil {
+		return api.Change{}, err
+	}
+	// An outdated file has the limit in force if `subak limit` has taken back a rollout that is still under way.
+	// The override must outlast the rest of that rollout.
+	if !ch.edited && r.file.wasInForce {
+		doc.Notes.Overridden = present.Notes.Overridden
+	}
+	return r.deps.Changes.Apply(t, core.Change{Document: doc, File: epoch.FileOf(ch.doc.Clone()).Content, Revert: ch.revert}, 0)
 }
 
 // FollowUp clears the error of a rejected change once the cluster's configuration matches the file,
@@ -306,26 +343,18 @@ func (r *Reloader) sharedProblem() string {
 	return fmt.Sprintf("%v. Update the file, or put it in force at a node that is ready: %s", err, command)
 }
 
-// Differs describes how the file differs from the config epoch that this node has adopted. It
-// ignores a maximum request cost that is lower in the file than in the epoch, because the epoch
-// must also cover other nodes' rules, which may charge more per request.
-func (r *Reloader) Differs(t loop.Turn) []string {
-	if t.Provisional {
-		return nil // the cluster's configuration is not known yet
-	}
-	if d := t.Core.Document(); r.compared.inForce != d || r.compared.file != r.doc {
-		r.compared = cachedDiff{inForce: d, file: r.doc}
-		for _, x := range epoch.Diff(d.WithModes(r.doc.Sizes), r.doc.Over(d).WithSizes(r.doc.Sizes.Raised(d.Sizes))) {
-			r.compared.words = append(r.compared.words, x.DescribeAgainstFile())
-		}
-	}
-	return r.compared.words
-}
+// Differs describes how the file differs from the config epoch that this node has adopted, apart from
+// the limits that [Reloader.Overridden] lists.
+func (r *Reloader) Differs(t loop.Turn) []string { return r.compare(t).differs }
 
-// cachedDiff caches the difference between two immutable documents.
-type cachedDiff struct {
-	inForce, file *epoch.Document
-	words         []string // read only
+// Overridden describes the file's limits that `subak limit` has replaced.
+func (r *Reloader) Overridden(t loop.Turn) []string { return r.compare(t).overridden }
+
+func (r *Reloader) compare(t loop.Turn) comparison {
+	if t.Provisional {
+		return comparison{} // the cluster's configuration is not known yet
+	}
+	return r.file.compare(t.Core.Document())
 }
 
 // WarnIfDiffers logs a warning if the file differs from the configuration in force.

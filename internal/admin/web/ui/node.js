@@ -14,7 +14,7 @@ export function show(status, b) {
     ['Config epoch', status.provisional ? 'not known yet'
       : `${epoch.version ?? '?'} (${epoch.active ? 'in force' : epoch.acked ? 'acknowledged, not in force yet' : 'not acknowledged'})`],
     ['Change', status.change ? name(status.change, 300) : 'none in progress'],
-    ['Config file, as last loaded', status.reload?.problems ? 'not in force, see above' : differs(status.file_differs ?? [])],
+    ['Config file, as last loaded', status.reload?.problems ? 'not in force, see above' : differs([...status.file_differs ?? [], ...(status.overridden ?? []).map((limit) => `${limit} (set by subak limit)`)])],
     ['Peers', { joined: 'joined', alone: 'configured as a single node', 'never-joined': 'never joined', 'lost-peers': 'lost all peers' }[status.join] ?? name(status.join)],
     ['Start confirmed', status.proved ? 'yes' : 'not yet'],
     ['Quarantine', status.quarantine_seconds > 0 ? `${span(status.quarantine_seconds * 1000)} left` : 'over'],

@@ -1,0 +1,32 @@
+package change
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/subak-io/subak/internal/model/epoch"
+)
+
+// An epoch's content differs from the file that caused it if a limit is overridden, or if the file lists a
+// forgotten node. The history of contents alone would then not show that such a file is outdated.
+
+// hadFile reports whether the file behind a change has been applied before. doc is the result of the change,
+// and content is its hash.
+func (c *Tracker) hadFile(ch *Change, doc *epoch.Document, content uint64) bool {
+	cur, file := c.lineage.cur, cmp.Or(ch.File, content)
+	if !cur.HadContent(file) && !slices.Contains(cur.Doc.Notes.Files, file) {
+		return false
+	}
+	// The newest file is applied a second time to add a forgotten node that runs again.
+	forgotten := c.forgotten()
+	rest, err := epoch.ContentOf(doc.Without(func(name string) bool { return slices.Contains(forgotten, name) }))
+	return err != nil || rest != cur.Content
+}
+
+// noteFile records the file behind a change in doc, unless the history will show it.
+func (c *Tracker) noteFile(ch *Change, doc *epoch.Document, content uint64) {
+	doc.Notes.Files = c.Document().Notes.Files
+	if ch.File != 0 && ch.File != content {
+		doc.Notes.AddFile(ch.File)
+	}
+}
