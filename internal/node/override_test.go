@@ -20,6 +20,13 @@ type deployment struct {
 	dirs  map[string]string
 }
 
+func newDeployment(t *testing.T) *deployment {
+	d := &deployment{T: t, dirs: map[string]string{"a": t.TempDir(), "b": t.TempDir(), "c": t.TempDir()}}
+	d.nodes = clusterIn(t, d.dirs)
+	d.settle()
+	return d
+}
+
 func (d *deployment) file(node, limit, percent int) string {
 	name := d.nodes[node].name
 	text := setup{name: name, dir: d.dirs[name], limit: limit, existing: true, seed: d.nodes[0].node.gossip.Addr()}.yaml()
@@ -198,12 +205,7 @@ func TestAReloadChangesWhatTheFileChanges(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			inVirtualTime(t, func(t *testing.T) {
-				d := &deployment{T: t, dirs: map[string]string{"a": t.TempDir(), "b": t.TempDir(), "c": t.TempDir()}}
-				d.nodes = clusterIn(t, d.dirs)
-				d.settle()
-				steps(d)
-			})
+			inVirtualTime(t, func(t *testing.T) { steps(newDeployment(t)) })
 		})
 	}
 }

@@ -142,6 +142,7 @@ func (n *Node) begin(s lineage.Start, provisional bool) error {
 	n.core, n.namesMax = c, c.Names()+newNamesLimit()
 	c.Steering().Configure(n.clock.Now(), n.frontends.Steered())
 	n.putInForce()
+	n.changes.LogEpoch(n.turn())
 	n.reloader.WarnIfDiffers(n.turn())
 	if n.handles != nil { // else the node is still opening
 		n.renewFrontends()

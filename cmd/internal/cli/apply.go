@@ -163,7 +163,7 @@ func (p *program) changeCommand() *cobra.Command {
 	c := p.newChangeRunner()
 	cmd := &cobra.Command{
 		Use:   "change [EPOCH]",
-		Short: "Show the progress of the latest configuration change, or of version EPOCH",
+		Short: "Show the values and progress of the latest configuration change, or of version EPOCH",
 		Args:  cobra.MaximumNArgs(1),
 		RunE: c.runWithClient(func(ctx context.Context, client *api.Client, args []string) error {
 			now, err := client.Progress(ctx, strings.Join(args, ""))
@@ -417,6 +417,7 @@ func (c *changeRunner) printLine(format string, args ...any) error {
 func statePage(now *api.Change) *page {
 	p := newPage("%s", progressWords(now))
 	p.labelled("state", string(now.State), now.Reason)
+	p.labelled("changed", now.Changed...)
 	var rows [][]string
 	for _, n := range now.Nodes {
 		rows = append(rows, []string{n.Name, yesNo(n.Adopted), yesNo(n.Acked), yesNo(n.InForce), millis(n.AgeMillis), n.Waits})

@@ -44,6 +44,7 @@ func (p *program) initCommand() *cobra.Command {
 		Long: `Write subak.yaml and a gossip key into this directory, and print what to do next.
 At a terminal, init prompts for settings that have no flag; otherwise it uses defaults.
 It overwrites configuration files only with --force, and never overwrites a key or domains.csv.
+It adds the secrets and the data directory to .gitignore.
 --job selects what to limit:
 
 ` + jobList() + `
@@ -224,6 +225,12 @@ func (n *initRun) write(start *scaffold.Setup) (*initResult, error) {
 			return nil, err
 		}
 		done.Written = append(done.Written, f.Name)
+	}
+	switch changed, err := extendGitignore(start.Untracked()); {
+	case err != nil: // the cluster works without it
+		done.Warnings = append(done.Warnings, fmt.Sprintf("%v; keep these out of git yourself: %s", err, strings.Join(start.Untracked(), ", ")))
+	case changed:
+		done.Written = append(done.Written, gitignoreFile)
 	}
 	done.Warnings = append(done.Warnings, n.warnings(start)...)
 	return done, nil

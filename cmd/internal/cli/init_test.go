@@ -63,3 +63,22 @@ func TestInitOverwritesFilesOnlyWithForceAndNeverAKey(t *testing.T) {
 		t.Errorf("with --force: %+v", got)
 	}
 }
+
+func TestInitAddsItsSecretsAndDataToGitignoreOnce(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const own = "gossip.keys\r\n*.bak"
+	if err := os.WriteFile(".gitignore", []byte(own), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		if got := subak(t, nil, "init", "--job", "gateway", "--nodes", machines, "--force"); got.code != exitOK {
+			t.Fatalf("got %+v", got)
+		}
+	}
+	got := contentOf(t, ".gitignore")
+	for _, want := range []string{own + "\n", "gossip.keys", "\n/teams.txt\n", "\n/data/\n"} {
+		if strings.Count(got, want) != 1 {
+			t.Errorf("want %q once in\n%s", want, got)
+		}
+	}
+}

@@ -66,6 +66,17 @@ type Setup struct {
 	Samples []File
 }
 
+// Untracked returns the .gitignore patterns for the secrets, and for the files that the nodes write.
+func (s *Setup) Untracked() (patterns []string) {
+	for _, name := range s.Secrets {
+		patterns = append(patterns, "/"+name)
+	}
+	if len(s.Teams) > 0 {
+		patterns = append(patterns, "/"+TeamFile)
+	}
+	return append(patterns, "/"+DataDir+"/", "/*-refused.log")
+}
+
 // File is the name and the content of a generated file.
 type File struct{ Name, Text string }
 

@@ -77,6 +77,9 @@ type Change struct {
 	Plan     []string     `json:"plan"`
 	Warnings []string     `json:"warnings,omitempty"`
 	Nodes    []ChangeNode `json:"nodes"`
+	// Changed lists the old and new values at the responding node, in a response to a request for progress.
+	// It may be empty if the node has restarted since the change.
+	Changed []string `json:"changed,omitempty"`
 	// Disrupts is set if the change is known to stop some traffic, or to take a rule's class away.
 	// The warnings say how.
 	Disrupts bool `json:"disrupts,omitempty"`

@@ -4,14 +4,15 @@
 // Package internal/core/change decides whether a change is allowed. This package parses the input,
 // submits it to the core, and reports the result:
 //
-//	changes.go   Manager, which serves `subak apply`
-//	limit.go     changing one limit, for `subak limit`
-//	disrupt.go   warning of traffic that a change stops
-//	progress.go  how far a change has spread
-//	outlook.go   warning of what an unreachable node delays
-//	trial.go     trying a change at one canary node first
-//	versions.go  rejecting settings that older members cannot read
-//	reload.go    Reloader, which reloads the file on SIGHUP or when it changes
+//	changes.go      Manager, which serves `subak apply`
+//	limit.go        changing one limit, for `subak limit`
+//	disrupt.go      warning of traffic that a change stops
+//	progress.go     how far a change has spread
+//	adoptions.go    the old and new values of each change
+//	outlook.go      warning of what an unreachable node delays
+//	trial.go        trying a change at one canary node first
+//	versions.go     rejecting settings that older members cannot read
+//	reload.go       Reloader, which reloads the file on SIGHUP or when it changes
 //	loaded_file.go  how that file differs from the cluster's configuration
 //
 // Methods that take a [loop.Turn] run on the node's main loop, which owns the state. The other
@@ -62,6 +63,7 @@ type Manager struct {
 	deps      Deps
 	trial     trial
 	logged    loggedEpoch
+	adoptions adoptions
 	firstSeen map[ledger.EpochID]int64 // when this node first saw each epoch, on the lease clock
 }
 

@@ -32,7 +32,10 @@ func (d *Manager) Progress(text string) (api.Change, error) {
 		case text != "" && t.Core.Record(id) == nil:
 			return api.Change{}, fmt.Errorf("%w: epoch %s is not known here; it is too old, or has not arrived yet; fix: see subak change for the newest", web.ErrNotFound, text)
 		}
-		return d.describe(t, id), nil
+		out := d.describe(t, id)
+		described, err := parseEpoch(out.Epoch)
+		out.Changed = d.adoptions.changedBy(t.Core, described)
+		return out, err
 	})
 	if err != nil && !errors.Is(err, web.ErrNotFound) {
 		err = changeError(err)
@@ -182,6 +185,7 @@ func (d *Manager) LogEpoch(t loop.Turn) {
 		d.logged = loggedEpoch{id: id}
 		d.knownFor(t, id)
 	}
+	d.adoptions.observe(t.Core, d.deps.Log)
 	if active && !d.logged.active {
 		d.deps.Log.Info("epoch in force here", "epoch", id.String())
 	}
