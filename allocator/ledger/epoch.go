@@ -70,7 +70,11 @@ type BudgetBase struct {
 
 // Soft returns the soft part of the base at a roster position: the part that other nodes may take
 // over if that member fails.
-func (b *BudgetBase) Soft(position int) allocator.Rate { return (*model.Budget)(b).Soft(position) }
+func (b *BudgetBase) Soft(position int) allocator.Rate { return b.model().Soft(position) }
+
+func (b *BudgetBase) model() *model.Budget {
+	return &model.Budget{Name: b.Name, Classes: b.Classes, Base: b.Base, Takeover: b.Takeover, SoftPPM: b.SoftPPM}
+}
 
 // Position returns the roster position of id, or -1.
 func (e *Epoch) Position(id NodeID) int {
@@ -186,7 +190,7 @@ func (e *Epoch) model() *model.Epoch {
 		m.Forced[int(k)] = inc
 	}
 	for _, b := range e.Budgets {
-		m.Budgets = append(m.Budgets, model.Budget(b))
+		m.Budgets = append(m.Budgets, *b.model())
 	}
 	m.Index()
 	return m

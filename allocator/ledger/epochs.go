@@ -59,6 +59,7 @@ func (l *Ledger) Adopt(now int64, e *Epoch) error {
 // enter makes e the current epoch. m must be e.model().
 func (l *Ledger) enter(now int64, e *Epoch, m *model.Epoch) {
 	l.epoch = e
+	l.listed = l.listed && !e.Auto
 	l.chain.Adopt(now, m)
 	l.books.Adopt(m, l.chain.Position(), l.incarnation.Proved())
 	if l.chain.Steady() == nil {

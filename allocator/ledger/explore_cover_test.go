@@ -32,7 +32,7 @@ func fieldTreatment() map[string]map[string]string {
 	)
 	return map[string]map[string]string{
 		"ledger.Ledger": {
-			"cfg": constant, "epoch": derived, "last": "", "digest": shown, "steps": scratch, "activeBody": shown,
+			"cfg": constant, "epoch": derived, "last": "", "digest": shown, "steps": scratch, "activeBody": shown, "listed": "no roster changes by itself here",
 			"books": "", "peers": "", "chain": "", "incarnation": "", "disk": "", "tenure": "", "voter": "", "lending": "it has only scratch",
 		},
 		"loanbook.Books": {"books": "", "tracked": skipsOnly, "listed": "", "nodes": derived, "layouts": "a row comes with its epoch, so it can always be read", "frozen": "", "withheld": ""},
@@ -87,8 +87,9 @@ func fieldTreatment() map[string]map[string]string {
 			"unsaved": shown, "flags": shown, "busyUntil": shown, "rowDue": shown, "renewOftenUntil": shown,
 		},
 		"takeover.candidate": {"cast": shown, "echo": "", "goneFrom": "", "aliveFrom": "", "gone": "", "unsaved": "no disk is full here", "left": ""},
-		"ledger.Pending":     {"Added": oneBudget, "Dropped": oneBudget, "Retuned": "", "Resized": ""},
-		"epochchain.Steady":  {"Added": oneBudget, "Dropped": oneBudget, "Retuned": "", "Resized": ""},
+		"ledger.Pending":     {"Added": oneBudget, "Dropped": oneBudget, "Retuned": "", "Resized": "", "Least": ""},
+		"epochchain.Steady":  {"Added": oneBudget, "Dropped": oneBudget, "Retuned": "", "Resized": "", "Least": ""},
+		"model.Least":        {"Budget": "a world has one budget", "Limit": "", "Base": "", "Soft": ""},
 		"ledger.StoredVotes": {"Term": constant, "Gone": "", "Left": "", "Forgotten": "", "InForce": "", "Returning": ""},
 		"ledger.Row": {
 			"Node": "", "Inc": "", "Seq": "", "Term": "", "Epoch": "", "Acked": "", "Recovering": "", "Digest": shown, "Tagged": "",
@@ -102,7 +103,7 @@ func fieldTreatment() map[string]map[string]string {
 		"ledger.Stored": {
 			"Incarnation": "", "Term": "", "Epoch": "", "Body": derived, "Active": "", "Strayed": "", "Replaceable": "", "Recovering": "",
 			"Ceilings": "", "Wait": "", "Floors": "", "LentTo": "", "LentUnknown": "", "Votes": "", "Pending": "", "OtherRoster": "",
-			"ActiveBody": shown, "Fractions": "",
+			"ActiveBody": shown, "Fractions": "", "HardPPM": "",
 		},
 		"ledger.StoredCeiling":  {"Budget": "a world has one budget", "Ceiling": ""},
 		"ledger.StoredFraction": {"Budget": "a world has one budget", "Base": "", "Limit": ""},

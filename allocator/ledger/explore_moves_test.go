@@ -297,7 +297,7 @@ func (w *smallWorld) receive(n *worldState, p *actor, now int64, r *Row, as kind
 }
 
 // operate applies configuration edit k if a real node would allow it. An edit that declares
-// incarnations dead is applied only if those incarnations have really ended.
+// incarnations dead is applied only if those incarnations have really ended or handed over.
 func (w *smallWorld) operate(n *worldState, p *actor, now int64, k int) bool {
 	e := w.epochs[w.edits[k].epoch]
 	onParent := p.l.MayEdit() && p.l.Epoch().ID == e.Parent
@@ -306,6 +306,9 @@ func (w *smallWorld) operate(n *worldState, p *actor, now int64, k int) bool {
 		return false
 	}
 	for id, inc := range e.Forced {
+		if _, entirely := p.l.HasLeft(id); entirely && p.l.HighestOf(id) == inc {
+			continue
+		}
 		if q := n.actors[id]; q != nil && q.l.Incarnation() <= inc || uint64(n.incarnations[id]) < inc {
 			return false
 		}

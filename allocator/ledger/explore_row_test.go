@@ -74,6 +74,10 @@ func (x *encoder) stored(s *Stored) {
 		x.buf = append(x.buf, c.Budget...)
 		x.rate(c.Ceiling)
 	}
+	x.byte(byte(len(s.HardPPM)))
+	for _, ppm := range s.HardPPM {
+		x.num(uint64(ppm))
+	}
 	x.byte(byte(len(s.Fractions)))
 	for _, f := range s.Fractions {
 		x.rate(f.Base)

@@ -313,7 +313,14 @@ func (x *encoder) standing(now int64, l *Ledger) {
 func (x *encoder) pending(p *Pending) {
 	x.flag(p != nil)
 	if p != nil {
-		x.byte(byte(len(p.Retuned)), byte(len(p.Resized))) // a world has one budget
+		x.byte(byte(len(p.Retuned)), byte(len(p.Resized)), byte(len(p.Least))) // a world has one budget
+		for _, least := range p.Least {
+			x.rate(least.Limit)
+			for i := range least.Base {
+				x.rate(least.Base[i])
+				x.rate(least.Soft[i])
+			}
+		}
 	}
 }
 

@@ -54,6 +54,44 @@ func worldOfAHandover() *smallWorld {
 	return w.depths(6, 14)
 }
 
+// withCStopped appends initial moves in which c hands over and stops.
+func (w *smallWorld) withCStopped() {
+	w.crashes++
+	w.start = append(w.start, move{kind: leave, node: c})
+	w.meet(3, a)
+	w.start = append(w.start, move{kind: crash, node: c})
+}
+
+func worldOfMaintenance() *smallWorld {
+	w := votingTrio("maintenance", "c has handed over and may return; an edit moves a's base to c; one more crash", 0)
+	w.epoch(2, 7, 0, 0, 1, 2).Scales = true
+	w.withTakeover(0)
+	w.edit(a)
+	w.crashes = 1
+	w.withCStopped()
+	return w.depths(4, 14)
+}
+
+func worldOfRetiring() *smallWorld {
+	w := votingTrio("retiring", "c has handed over, and a declares it dead although it may restart quickly", 0)
+	w.epoch(2, 7, 0, 2, 1, -1).Forced = map[NodeID]uint64{c: 1}
+	w.withTakeover(0)
+	w.edit(a)
+	w.quickRestarts = true
+	w.withCStopped()
+	return w.depths(4, 14)
+}
+
+func worldOfAStuckChange() *smallWorld {
+	w := votingTrio("stuck", "a and b use c's soft part; c changes the weights and turns takeover off; one quick restart", 500_000)
+	w.epoch(2, 7, 0, 1, 1, 1).Roster[1].Weight = 2
+	w.edit(c)
+	w.quickRestarts = true
+	w.crashes = 1
+	w.withoutC(3)
+	return w.depths(4, 14)
+}
+
 func worldOfNewVoters() *smallWorld {
 	w := votingTrio("voters", "a and b use c's soft part, and an edit removes b, which leaves a and c with a tie", 500_000)
 	w.epoch(2, 7, 0, 1, -1, 2).Roster[1].Weight = 2

@@ -172,6 +172,7 @@ func smallWorlds() []*smallWorld {
 		worldOfCrashes(), worldOfTrio(), worldOfForgetting(), worldOfAnEdit(), worldOfRivals(), worldOfJoining(), worldOfForce(),
 		worldOfResuming(), worldOfATie(), worldOfVotes(), worldOfAHandover(), worldOfNewVoters(), worldOfALoweredLimit(),
 		worldOfScaling(), worldOfScaledVotes(), worldOfQuickRestarts(),
+		worldOfMaintenance(), worldOfRetiring(), worldOfAStuckChange(),
 	}
 }
 

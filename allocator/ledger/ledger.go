@@ -26,6 +26,9 @@ type Ledger struct {
 	steps  []loanbook.Step // scratch
 	// activeBody is the Body of the active epoch during a change, if it is known.
 	activeBody []byte
+	// listed is set if the active epoch and all that were adopted since are known to list their nodes, so
+	// that only an operator can declare this node dead.
+	listed bool
 
 	// The components. Each depends only on those listed before it.
 	books       *loanbook.Books
@@ -51,8 +54,10 @@ func New(cfg Config, e *Epoch, now int64) (*Ledger, error) {
 	if err := e.Validate(cfg.Directory); err != nil {
 		return nil, fmt.Errorf("ledger epoch: %w", err)
 	}
-	if cfg.Stored != nil && cfg.Stored.Epoch != e.ID {
-		return nil, fmt.Errorf("ledger: started under epoch %v, stored is %v", e.ID, cfg.Stored.Epoch)
+	if cfg.Stored != nil {
+		if err := cfg.Stored.fits(e); err != nil {
+			return nil, err
+		}
 	}
 	l := assemble(cfg)
 	l.grow()
@@ -158,6 +163,7 @@ func (l *Ledger) tryProve(now int64) {
 }
 
 func (l *Ledger) activate() {
+	l.listed = !l.epoch.Auto
 	l.chain.Activate()
 	l.books.Activate()
 	l.tenure.Activate()

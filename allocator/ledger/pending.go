@@ -22,6 +22,9 @@ type Pending struct {
 	Retuned []string `json:"retuned,omitempty"`
 	// Resized lists those of the retuned budgets that differ only in their bases.
 	Resized []string `json:"resized,omitempty"`
+	// Least bounds the portions in the retuned budgets that have takeover in all those epochs (rule
+	// "least-portions").
+	Least []model.Least `json:"least,omitempty"`
 }
 
 // PendingAfter returns the value that Stored.Pending would have if the valid epoch e were adopted
@@ -80,6 +83,9 @@ func (l *Ledger) serveSteady(now int64) (raised bool) {
 
 // unopened returns the positions of the added budgets in which this node lacks its base.
 func (l *Ledger) unopened(steady *epochchain.Steady) (positions []int) {
+	if l.tenure.HandedOver() { // its peers may declare it dead without knowing of the budget
+		return nil
+	}
 	for _, i := range steady.AddedIn(l.chain.Epoch()) {
 		if b := l.books.Listed()[i]; b.Ceiling() < b.Base() {
 			positions = append(positions, i)

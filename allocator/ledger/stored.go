@@ -51,6 +51,9 @@ type Stored struct {
 	// Fractions has, while Epoch is not active, the node's fraction of each budget's limit (rule
 	// "own-fraction"). If a budget has no entry, its ceiling rises only with an activation.
 	Fractions []StoredFraction `json:"fractions,omitempty"`
+	// HardPPM has, while a change of listed nodes is pending, the part of each ceiling that a quick
+	// restart resumes, in parts per million and in the order of Epoch's budgets (rule "quick-hard-part").
+	HardPPM []int64 `json:"hard_ppm,omitempty"`
 	// Wait is the wait set: the nodes that must acknowledge Epoch before it is activated.
 	Wait []string `json:"wait"`
 	// Floors are the highest incarnations known of other nodes.
@@ -123,12 +126,36 @@ func (s *Stored) validate() error {
 			errs = append(errs, fmt.Errorf("stored fraction %d/%d of budget %s is outside 0 to 1", f.Base, f.Limit, f.Budget))
 		}
 	}
+	for _, ppm := range s.HardPPM {
+		if ppm < 0 || ppm > allocator.Whole {
+			errs = append(errs, fmt.Errorf("stored hard part of %d ppm is outside 0 to 1", ppm))
+		}
+	}
 	for _, f := range s.Floors {
 		if f.Incarnation > MaxIncarnation {
 			errs = append(errs, fmt.Errorf("stored incarnation %d of node %s is too large", f.Incarnation, f.Node))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// fits returns an error unless s can be the state of a node that has adopted e.
+func (s *Stored) fits(e *Epoch) error {
+	if s.Epoch != e.ID {
+		return fmt.Errorf("ledger: started under epoch %v, stored is %v", e.ID, s.Epoch)
+	}
+	if s.HardPPM != nil && len(s.HardPPM) != len(e.Budgets) {
+		return fmt.Errorf("ledger: the stored hard parts do not fit epoch %v", e.ID)
+	}
+	if s.Pending == nil {
+		return nil
+	}
+	for _, least := range s.Pending.Least {
+		if !least.Valid(len(e.Roster)) {
+			return fmt.Errorf("ledger: the stored bases of budget %s do not fit epoch %v", least.Budget, e.ID)
+		}
+	}
+	return nil
 }
 
 // StoredVersion increases whenever Stored has a change that must be on disk before the next row is
@@ -157,6 +184,7 @@ func (l *Ledger) Stored() Stored {
 	if !l.chain.IsActive() && s.Active != (EpochID{}) {
 		s.ActiveBody = l.activeBody
 		s.Fractions = l.storedFractions()
+		s.HardPPM = l.storedHardParts()
 	}
 	for k := range l.peers.Len() {
 		if f := l.peers.Floor(k); f > 0 && !l.chain.LongGone(k) {
@@ -229,6 +257,11 @@ func (l *Ledger) resume(now int64, s *Stored, quick bool) {
 		l.books.Resume() // New has adopted the epoch as an unproved node
 	}
 	l.voter.Start(now, votes)
+	l.listed = !l.epoch.Auto && (l.chain.IsActive() || s.Pending != nil || s.HardPPM != nil)
+	//mutant:quick-hard-part/slow set true at 1
+	if quick && s.HardPPM != nil {
+		l.resumeHardParts(s)
+	}
 }
 
 // ErrHeld means that an epoch was not adopted because the state cannot be saved. Rows published

@@ -357,14 +357,6 @@ func TestRuleHandoverEnds_TheNextIncarnationHasNoBaseBeforeTenure(t *testing.T) 
 	v.want(12, 12, 12)
 }
 
-func TestRuleHandoverEnds_ANewEpochLeavesOnlyTheSoftPart(t *testing.T) {
-	v, _, _ := afterHandover(t)
-	v.adopt(softEpoch(2, v.epoch, 50, a, b, c))
-	v.run(round)
-	v.wantVote(a, c, Gone)
-	v.want(15, 15)
-}
-
 func TestRuleHandoverEnds_OnlyTheVotersStateCarriesItOverARestart(t *testing.T) {
 	v, _, last := afterHandover(t)
 	v.start(a, v.stop(a))

@@ -58,13 +58,15 @@ type seen struct {
 
 // seenTakeover holds the additional counters of a run with takeover. Each is 0 or 1.
 type seenTakeover struct {
-	Portion         int64 `must:"runs: a portion in use"`
-	PortionLent     int64 `must:"runs: a portion lent on"`
-	PortionInChange int64 `must:"runs: a portion in use during a change"`
-	TenureLost      int64 `must:"runs: soft part given up"`
-	HandedOver      int64 `must:"runs: handed over"`
-	WholeBase       int64 `must:"runs: a whole base divided"`
-	Returned        int64 `must:"runs: a running node's base in use elsewhere"`
-	TurnedOn        int64 `must:"runs: takeover turned on"`
-	TurnedOff       int64 `must:"runs: takeover turned off"`
+	Portion           int64 `must:"runs: a portion in use"`
+	PortionLent       int64 `must:"runs: a portion lent on"`
+	PortionInChange   int64 `must:"runs: a portion in use during a change"`
+	TenureLost        int64 `must:"runs: soft part given up"`
+	Retired           int64 `must:"runs: removed after a handover"`
+	WholeBaseInChange int64 `must:"runs: handover during a change"`
+	HandedOver        int64 `must:"runs: handed over"`
+	WholeBase         int64 `must:"runs: a whole base divided"`
+	Returned          int64 `must:"runs: a running node's base in use elsewhere"`
+	TurnedOn          int64 `must:"runs: takeover turned on"`
+	TurnedOff         int64 `must:"runs: takeover turned off"`
 }

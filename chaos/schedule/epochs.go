@@ -156,7 +156,11 @@ func (w *world) edit(a Action, p *process) {
 	}
 	for k, inc := range r.forced {
 		w.gone[k] = max(w.gone[k], inc)
-		w.series[k].declareDead(inc)
+		if _, entirely := p.l.HasLeft(k); entirely {
+			w.seenTakeover.Retired = 1
+		} else {
+			w.series[k].declareDead(inc)
+		}
 	}
 	if w.log != nil {
 		w.logf("n%d edits %v from %v: roster %v, forced %v, budgets %v", p.name, e.ID, parent.ID, e.Roster, e.Forced, e.Budgets)
@@ -214,7 +218,7 @@ func (w *world) change(rng *sim.Rand, flags int32, p *process, parent *ledger.Ep
 	return r
 }
 
-// force selects incarnations that are really dead, so that an operator at p may force them out of
+// force selects incarnations that are really dead or have handed over, so that p may force them out of
 // the roster. It selects fewer than half of the roster's members.
 func (w *world) force(p *process, parent *ledger.Epoch) map[ledger.NodeID]uint64 {
 	var forced map[ledger.NodeID]uint64
@@ -223,13 +227,16 @@ func (w *world) force(p *process, parent *ledger.Epoch) map[ledger.NodeID]uint64
 		if m.ID == p.name || known == nil || 2*(len(forced)+1) >= len(parent.Roster) {
 			continue
 		}
-		if q := w.procs[m.ID]; q != nil && (q.l.Incarnation() <= known.Inc || w.series[m.ID].covers(known.Inc)) {
+		inc := known.Inc
+		if _, entirely := p.l.HasLeft(m.ID); entirely {
+			inc = p.l.HighestOf(m.ID)
+		} else if q := w.procs[m.ID]; q != nil && (q.l.Incarnation() <= known.Inc || w.series[m.ID].covers(known.Inc)) {
 			continue
 		}
 		if forced == nil {
 			forced = map[ledger.NodeID]uint64{}
 		}
-		forced[m.ID] = known.Inc
+		forced[m.ID] = inc
 	}
 	return forced
 }

@@ -36,6 +36,10 @@ func outage(ad *adversary) {
 		for _, k := range s[:2+ad.rng.IntN(len(s)-2)] {
 			group |= 1 << k
 		}
+		if ad.w.Takeover && ad.rng.Chance(15) {
+			maintenance(ad, s)
+			continue
+		}
 		switch ad.rng.IntN(12) {
 		case 0, 1, 2, 3:
 			ad.do(Action{Kind: Edit, Node: n, Ref: Amend | sim.Pick[int32](&ad.rng, 0, Budgets, Budgets) | sim.Pick[int32](&ad.rng, 0, OnTop, OnTop), Arg: ad.detail()})

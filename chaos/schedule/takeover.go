@@ -48,6 +48,7 @@ func (w *world) countTakeover(p *process) {
 	for _, m := range e.Roster {
 		v, q := p.l.Verdict(now, m.ID), w.procs[m.ID]
 		saw(&w.seenTakeover.WholeBase, v == ledger.Left)
+		saw(&w.seenTakeover.WholeBaseInChange, v == ledger.Left && p.l.Active() != e.ID)
 		saw(&w.seenTakeover.Returned, v != ledger.NoVote && q != nil && !q.leaving)
 	}
 }

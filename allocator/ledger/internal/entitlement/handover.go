@@ -11,11 +11,11 @@ func (t *Tenure) DeferHandover(until int64) { t.handOverFrom = max(t.handOverFro
 
 // mayHandOver reports whether this node may give its base to the other nodes in a planned stop. A
 // majority must vote it alive, which guarantees that a majority has recorded this incarnation. Its
-// adopted config epoch must also be active, so that no later incarnation gets a base under an
-// earlier epoch.
+// adopted config epoch must also have the votes of the active one, so that a later incarnation needs
+// the same majority under either of them.
 func (t *Tenure) mayHandOver(now int64) bool {
 	//mutant:handover/quarantine set true at 1
-	return t.incarnation.Usable() && t.chain.IsActive() && !t.disk.SavesFailing() && t.InForce() && now < t.until
+	return t.incarnation.Usable() && t.chain.HasSameVotes() && !t.disk.SavesFailing() && t.InForce() && now < t.until
 }
 
 // TryHandOver gives a leaving node's base to the other nodes, once none of its loans is outstanding
@@ -41,7 +41,7 @@ func (t *Tenure) HandedOver() bool { return t.handedOver }
 
 // HandsOverSoon reports whether this node has handed over or can do so within a term.
 func (t *Tenure) HandsOverSoon(now int64) bool {
-	return t.leaving && t.chain.IsActive() && (t.handedOver || t.mayHandOver(now)) && t.handOverFrom <= now+int64(t.cfg.Term)
+	return t.leaving && t.chain.HasSameVotes() && (t.handedOver || t.mayHandOver(now)) && t.handOverFrom <= now+int64(t.cfg.Term)
 }
 
 // Returning reports whether other nodes may have taken over this node's entire base (its own part

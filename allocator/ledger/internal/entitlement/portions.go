@@ -1,6 +1,8 @@
 package entitlement
 
 import (
+	"slices"
+
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger/internal/ballot"
 	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
@@ -41,6 +43,9 @@ func (t *Tenure) HardPart(b *loanbook.Book) (hard allocator.Rate, hasTakeover bo
 		if spec := r.takeoverOf(b); spec != nil {
 			hasTakeover = true
 			hard = min(hard, spec.Base[r.self]-spec.Soft(r.self))
+			if spec.Least != nil { // a lower bound for the soft part says nothing about the hard part
+				hard = 0
+			}
 			softPPM = max(softPPM, spec.SoftPPM)
 		}
 	}
@@ -53,6 +58,23 @@ func (t *Tenure) HardPart(b *loanbook.Book) (hard allocator.Rate, hasTakeover bo
 		hard = 0
 	}
 	return hard, hasTakeover
+}
+
+// HardPPM returns the part of b's ceiling, in parts per million, that needs no votes in the adopted epoch
+// or in any of t.rosters.
+func (t *Tenure) HardPPM(b *loanbook.Book) int64 {
+	hard := allocator.Whole
+	for _, r := range append(slices.Clip(t.rosters), t.currentElectorate()) {
+		switch spec := r.takeoverOf(b); {
+		case spec == nil:
+		case t.returning:
+			return 0
+		default:
+			//mutant:quick-hard-part drop
+			hard = min(hard, allocator.Whole-spec.SoftPPM)
+		}
+	}
+	return hard
 }
 
 // DeferPortions keeps this node from taking over absent nodes' bases until the given time.
@@ -87,10 +109,10 @@ func (t *Tenure) portion(at int64, b *loanbook.Book) allocator.Rate {
 // A node takes its portion only while a majority votes it alive, so every node includes it in
 // others. The portions therefore add up to at most free.
 func (t *Tenure) divide(at int64, e *model.Epoch, spec *model.Budget) (free, others allocator.Rate) {
+	others = spec.Limit() // subtracting from the limit errs on the safe side if the bases are lower bounds
 	for i, k := range e.Roster {
-		if t.remains(at, k) {
-			others += spec.Base[i]
-		} else {
+		if !t.remains(at, k) {
+			others -= spec.Base[i]
 			free += t.freedBy(at, k, spec, i)
 		}
 	}

@@ -5,7 +5,8 @@
 // may have a base in an epoch since the last activation. The package reads rows from package peers
 // and does not deal with rates. activation.go has the conditions for activation, formerroster.go a
 // rule for restarts during a membership change, steady.go the record of a change that stays pending,
-// and auto.go the cleanup for automatic membership. A Chain is not safe for concurrent use.
+// handover.go the epochs in which a handover is valid, and auto.go the cleanup for automatic membership.
+// A Chain is not safe for concurrent use.
 package epochchain
 
 import (

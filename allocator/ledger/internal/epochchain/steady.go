@@ -18,6 +18,15 @@ import (
 // immutable. ledger.Pending explains the fields.
 type Steady struct {
 	Added, Dropped, Retuned, Resized []string
+	Least                            []model.Least
+}
+
+// LeastOf returns the entry of Least for a budget, or nil.
+func (s *Steady) LeastOf(budget string) *model.Least {
+	if i := slices.IndexFunc(s.Least, func(l model.Least) bool { return l.Budget == budget }); i >= 0 {
+		return &s.Least[i]
+	}
+	return nil
 }
 
 // Steady returns the summary of the pending epochs, or nil if the adopted epoch is active or this
@@ -66,6 +75,13 @@ func (s *Steady) next(from, to *model.Epoch) *Steady {
 			next.Retuned = append(next.Retuned, b.Name)
 			if b.SameTakeoverSetting(old) && (!retuned[b.Name] || slices.Contains(s.Resized, b.Name)) {
 				next.Resized = append(next.Resized, b.Name)
+			}
+			least := s.LeastOf(b.Name)
+			if !retuned[b.Name] && old != nil && old.Takeover {
+				least = model.LeastOf(old)
+			}
+			if least != nil && b.Takeover {
+				next.Least = append(next.Least, least.With(model.LeastOf(b)))
 			}
 		}
 		delete(dropped, b.Name)

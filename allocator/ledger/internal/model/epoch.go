@@ -40,6 +40,9 @@ type Budget struct {
 	Base     []allocator.Rate
 	Takeover bool
 	SoftPPM  int64
+	// Least is set only in the budget that stands for several epochs after a restart. It then decides the
+	// limit and the soft parts.
+	Least *Least
 }
 
 // Index computes the fields that derive from the rosters. The epoch must not change afterwards.
@@ -77,8 +80,11 @@ func (e *Epoch) SameMembers(o *Epoch) bool {
 	return e.Auto == o.Auto && slices.Equal(e.Roster, o.Roster) && slices.Equal(e.Weights, o.Weights)
 }
 
-// Limit returns the sum of the bases.
+// Limit returns the limit, which the bases of an epoch add up to.
 func (b *Budget) Limit() (sum allocator.Rate) {
+	if b.Least != nil {
+		return b.Least.Limit
+	}
 	for _, base := range b.Base {
 		sum += base // within MaxRate, see ledger.Epoch.Validate
 	}
@@ -107,5 +113,8 @@ func (b *Budget) SameTakeoverSetting(o *Budget) bool {
 // Soft returns the soft part of the base at a roster position: the part that other nodes may take
 // over if that member fails.
 func (b *Budget) Soft(position int) allocator.Rate {
+	if b.Least != nil {
+		return b.Least.Soft[position]
+	}
 	return Fraction(b.Base[position], allocator.Rate(b.SoftPPM), allocator.Rate(allocator.Whole))
 }

@@ -26,7 +26,7 @@ func (v *Voter) desiredVote(now int64, k int) ballot.Vote {
 	c, member := &v.nodes[k], v.chain.Epoch().Members.Has(k)
 	switch {
 	case !v.votesOn(k) || v.votesUnknown || v.peers.Distrusted(k):
-	case c.left && member:
+	case c.left:
 		return ballot.Left
 	case v.present(now, k):
 		//mutant:vote-gap/alive set true at 2
@@ -126,7 +126,7 @@ func (v *Voter) flagsAt(now int64) (flags byte) {
 	if t.Leaving() {
 		flags |= ballot.Leaving
 	}
-	if t.HandedOver() && v.chain.IsActive() {
+	if t.HandedOver() && v.chain.HasSameVotes() {
 		flags |= ballot.HandedOver
 	}
 	return flags

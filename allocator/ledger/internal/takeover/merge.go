@@ -38,7 +38,7 @@ func (v *Voter) Merge(now int64, voter int, r *peers.Row) {
 	//mutant:portions/no-tenure set true
 	if alive {
 		r.Ballot.Each(e, func(k int, vote ballot.Vote) {
-			if vote == ballot.Left && r.Epoch != v.chain.Epoch().ID {
+			if vote == ballot.Left && !v.chain.AcceptsHandoversUnder(e) {
 				vote = ballot.Gone
 			}
 			v.tenure.RecordAgainst(voter, k, vote, end)
@@ -55,7 +55,7 @@ func (v *Voter) mergeHandover(k int, r *peers.Row) {
 		v.rowDue = true // the leaving peer has recalled its loans, and waits for this node's acknowledgement
 	}
 	//mutant:handover-ends/old-row set true at 3
-	if r.Ballot.Has(ballot.HandedOver) && r.Epoch == v.chain.Epoch().ID && r.Echo.Inc == v.peers.Own().Inc {
+	if r.Ballot.Has(ballot.HandedOver) && v.chain.AcceptsHandoversUnder(r.Layout.Epoch()) && r.Echo.Inc == v.peers.Own().Inc {
 		v.nodes[k].left = true
 	}
 }
@@ -66,6 +66,12 @@ func (v *Voter) NewIncarnation(k int) {
 	if v.begun() {
 		v.nodes[k].left = false
 	}
+}
+
+// HasLeft reports whether the newest incarnation of k that any peer has reported has handed over.
+func (v *Voter) HasLeft(k int) bool {
+	//mutant:retire-after-handover/returned set true at 3
+	return k < len(v.nodes) && v.nodes[k].left && v.peers.Highest(k) == v.peers.Floor(k)
 }
 
 // VoteOf returns the vote in the voter's newest row. The voter may be this node.
