@@ -20,6 +20,9 @@ func (c *Core) Epoch() *ledger.Epoch { return c.node.Epoch }
 // Document returns the configuration of the adopted epoch. The caller must not modify it.
 func (c *Core) Document() *epoch.Document { return c.changes.Document() }
 
+// Wanted calls [change.Tracker.Wanted].
+func (c *Core) Wanted() *epoch.Document { return c.changes.Wanted() }
+
 // Active returns the newest config epoch that is in force at this node.
 func (c *Core) Active() ledger.EpochID { return c.node.Ledger.Active() }
 

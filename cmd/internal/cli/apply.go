@@ -123,8 +123,12 @@ lent or borrowed has expired.
 
 Make sure that the nodes' processes have ended, and stay stopped for a minute. A node
 that is only partitioned, paused or restarting can still use its part, and the cluster
-could exceed the budget. If a node sent data in the last minute, the command first
-waits for the rest of that minute.
+could exceed the budget. No node can check that, so at a terminal the command asks.
+If a node sent data in the last minute, the command waits for the rest of that minute.
+It neither asks nor waits for a node that has handed over in a graceful stop.
+
+While another node is unreachable, the removal is postponed until that node returns
+or is forgotten too.
 
 The command refuses to forget a node that is still sending data, or half or more
 of the nodes at once. A forgotten node stays out, even if your file lists it, until it
@@ -230,9 +234,6 @@ func (c *changeRunner) change(ctx context.Context, r api.ChangeRequest) (err err
 		return &failure{exitBroken, err, "references are read where this command runs, not at the nodes"}
 	}
 	return c.withClient(ctx, func(ctx context.Context, client *api.Client) error {
-		if err := c.awaitStopped(ctx, client, r); err != nil {
-			return err
-		}
 		made, err := c.submit(ctx, client, r)
 		if err != nil {
 			return err

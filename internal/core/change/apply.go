@@ -25,21 +25,7 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	if err != nil {
 		return p, err
 	}
-	doc := c.Document()
-	if ch.Document != nil {
-		if doc = ch.Document.Over(doc); doc.Sizes == nil {
-			doc = doc.WithSizes(c.Document().Sizes)
-		}
-		doc = doc.WithoutDefaultModes(c.sized(c.Document()).Sizes)
-	}
-	p.StayOut = c.stayOut(now, doc)
-	p.MayResumeFor = c.mayResumeFor(now, dead)
-	doc = doc.Without(func(name string) bool { return dead[name] != 0 || slices.Contains(p.StayOut, name) })
-	doc.Notes.Forgotten = c.forgottenAfter(doc, dead)
-	doc.Notes.Dropped = c.Document().Notes.Dropped
-	if ch.AcceptDropped {
-		doc.Notes.Dropped = nil
-	}
+	doc := c.requested(now, &ch, dead, &p)
 	if doc.Cluster != c.Document().Cluster {
 		return p, fmt.Errorf("%w: %q, not %q", ErrForeign, doc.Cluster, c.Document().Cluster)
 	}
@@ -50,7 +36,7 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	if err != nil {
 		return p, err
 	}
-	p.Differences = epoch.Diff(c.sized(c.Document()), doc.WithModes(c.node.File.Sizes))
+	p.Differences = epoch.Diff(c.sized(c.Wanted()), doc.WithModes(c.node.File.Sizes))
 	same := c.hasContent(c.lineage.cur, doc, content) || c.hasContent(top, doc, content)
 	// If the cluster's configuration has no periods and costs yet, or lacks a mode, adding this node's
 	// counts as a change, because other nodes may be using different values from their own files.
@@ -74,14 +60,15 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 		p.Epoch = p.Parent
 		return p, ErrNothingToChange
 	}
-	present := content == c.lineage.cur.Content || content == top.Content
+	present := content == c.lineage.cur.WantedContent || content == top.WantedContent
 	if ch.Document != nil && !ch.Revert && !present && (top.HadContent(content) || c.lineage.cur.HadContent(content) || c.hadFile(&ch, doc, content)) {
 		return p, ErrOlder
 	}
-	c.noteFile(&ch, doc, content)
 	doc.Notes.Amended = c.Document().Notes.Amended
 	doc.Notes.Amend(p.Differences)
 	edit := epoch.Edit{Document: doc, Forced: dead, Canary: ch.Canary, Replaces: c.pending()}
+	c.stage(now, &edit)
+	c.noteFile(&ch, edit.Document, content)
 	if ch.AcceptDropped {
 		for _, l := range c.lost { // the alarm has named them
 			edit.Replaces = append(edit.Replaces, l.record)
@@ -99,10 +86,32 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	}
 	c.complete(&p, r)
 	p.Outlook = c.outlook(now, r, p.MustAck)
+	p.Postponed = c.postponement(now, r)
 	if ch.DryRun {
 		return p, nil
 	}
 	return p, c.commit(now, r)
+}
+
+// requested returns the configuration that a change asks for, and notes in p how it treats dead nodes.
+func (c *Tracker) requested(now int64, ch *Change, dead map[string]uint64, p *Plan) *epoch.Document {
+	doc := c.Wanted()
+	if ch.Document != nil {
+		if doc = ch.Document.Wanted().Over(c.Document()); doc.Sizes == nil {
+			doc = doc.WithSizes(c.Document().Sizes)
+		}
+		doc = doc.WithoutDefaultModes(c.sized(c.Document()).Sizes)
+	}
+	p.StayOut = slices.DeleteFunc(c.stayOut(now, doc), func(name string) bool { return slices.Contains(ch.Adds, name) })
+	p.MustBeStopped = c.mustBeStopped(dead)
+	p.MayResumeFor = c.mayResumeFor(now, p.MustBeStopped)
+	doc = doc.Without(func(name string) bool { return dead[name] != 0 || slices.Contains(p.StayOut, name) })
+	doc.Notes.Forgotten = c.forgottenAfter(doc, dead)
+	doc.Notes.Dropped = c.Document().Notes.Dropped
+	if ch.AcceptDropped {
+		doc.Notes.Dropped = nil
+	}
+	return doc
 }
 
 // droppedAccepted is the difference that operators are shown if a change only ends the alarm for
@@ -139,14 +148,18 @@ func (c *Tracker) declaredDead(now int64, names map[string]uint64) (map[string]u
 	for name, inc := range names {
 		id, known := c.node.Dir.Lookup(name)
 		if !known || !c.concerns(id) {
+			if slices.Contains(c.Wanted().NodeNames(), name) { // it has yet to join
+				dead[name] = 1
+				continue
+			}
 			return nil, fmt.Errorf("%w: %q", ErrUnknownNode, name)
 		}
 		high := c.node.Ledger.HighestOf(id)
 		age := c.node.Ledger.Age(now, id)
-		switch {
+		switch _, left := c.node.Ledger.HasLeft(id); {
 		case id == c.node.ID:
 			return nil, fmt.Errorf("%w: %s is this node", ErrAlive, name)
-		case age >= 0 && age <= c.node.Live.Nanoseconds():
+		case !left && age >= 0 && age <= c.node.Live.Nanoseconds():
 			return nil, fmt.Errorf("%w: %s sent data %s ago", ErrAlive, name, rounded(age))
 		case inc != 0 && inc < high:
 			return nil, fmt.Errorf("%w: %s was seen in a later incarnation (%d) than the one declared dead (%d)", ErrAlive, name, high, inc)
@@ -186,11 +199,15 @@ func (c *Tracker) derive(now int64, e epoch.Edit, mayReplace bool) (*epoch.Recor
 	if cur.Epoch.ID == active {
 		e.Document.Notes.Amended = nil
 	}
+	parent := c.lineage.known[active]
+	e.Document.Notes.Values = nil
+	if parent != nil && parent != cur && cur.Canary == "" {
+		e.Document.NoteValues(parent.Doc, cur.Doc)
+	}
 	e.Above, e.Forced = max(e.Above, top.Epoch.ID.Version), c.stillDead(&e)
 	if len(e.Forced) > 0 && !c.node.Ledger.MayForce() {
 		return nil, fmt.Errorf("%w, so it cannot declare nodes dead; another node may be able to", ErrNotReady)
 	}
-	parent := c.lineage.known[active]
 	var r *epoch.Record
 	var err error
 	switch {
@@ -311,7 +328,11 @@ func (c *Tracker) endTrial(now int64, doc *epoch.Document, replaces ...*epoch.Re
 	if name := c.remoteEvaluator(now); name != "" && c.node.Ledger.Active().Less(c.lineage.top.Epoch.Parent) {
 		return p, fmt.Errorf("%w: it is behind %s, which can end the trial", ErrNotReady, name)
 	}
-	r, err := c.derive(now, epoch.Edit{Document: doc.Clone(), Replaces: replaces}, true)
+	edit := epoch.Edit{Document: doc.Clone(), Replaces: replaces}
+	if doc.Notes.Postponed == nil { // a node may have failed during the trial
+		c.stage(now, &edit)
+	}
+	r, err := c.derive(now, edit, true)
 	if err != nil {
 		return p, err
 	}

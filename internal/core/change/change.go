@@ -8,6 +8,8 @@
 // "own-fraction" and "raise-last"). rivals.go accounts for changes that lose. A node outside the
 // membership roster follows the epochs and admits nothing (see also forgotten.go). progress.go reports how
 // far a change has come, and outlook.go predicts which parts of it an unreachable node delays.
+// postpone.go keeps a change of nodes from beginning until it can finish, and bypassed.go keeps the epochs of
+// removed nodes from winning.
 //
 // An epoch on trial (trial.go) is sent to all nodes but adopted only by its canary. Any member can
 // end the trial with another epoch ([Tracker.Promote], [Tracker.Abandon]), so a trial does not
@@ -33,6 +35,8 @@ type Change struct {
 	Document *epoch.Document
 	// File is the content hash of the reloaded file from which Document was derived, or 0.
 	File uint64
+	// Adds lists the nodes that the operator has just added to the file. They join even if they were forgotten earlier.
+	Adds []string
 	// Forget declares nodes dead up to an incarnation (rule "force-one-incarnation"); 0 means the highest
 	// incarnation known here. The nodes lose their base and are removed from the roster. They must
 	// be fewer than half of the roster, and must not have sent a row recently.
@@ -70,6 +74,8 @@ type Plan struct {
 	// Forgotten lists the nodes that are declared dead. A node can reuse their capacity one loan
 	// term after it has adopted the change.
 	Forgotten []string
+	// MustBeStopped lists the nodes of [Change].Forget that have not handed over.
+	MustBeStopped []string
 	// MayResumeFor is for how long one of those nodes would still resume its base if it started again
 	// while it cannot reach its peers.
 	MayResumeFor time.Duration
@@ -78,6 +84,8 @@ type Plan struct {
 	StayOut []string
 	// Outlook says what the change does until the unreachable nodes in MustAck return.
 	Outlook Outlook
+	// Postponed is the part of the change that does not begin yet.
+	Postponed Postponement
 }
 
 // Reasons for rejecting a change. Except after ErrNotSaved, a rejected change has no effect.

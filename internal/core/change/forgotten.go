@@ -58,13 +58,26 @@ func (c *Tracker) forgottenAfter(doc *epoch.Document, dead map[string]uint64) []
 	return names[max(len(names)-forgottenMax, 0):]
 }
 
+// mustBeStopped returns those of the dead nodes that have not handed over. Only the operator can know that
+// they do not use their bases.
+func (c *Tracker) mustBeStopped(dead map[string]uint64) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(dead)), func(name string) bool {
+		id, known := c.node.Dir.Lookup(name)
+		if !known || !c.concerns(id) {
+			return true
+		}
+		_, entirely := c.node.Ledger.HasLeft(id)
+		return entirely
+	})
+}
+
 // mayResumeFor returns for how long one of the nodes could still make a quick restart, if it stopped when
 // its last row arrived.
-func (c *Tracker) mayResumeFor(now int64, dead map[string]uint64) (longest time.Duration) {
+func (c *Tracker) mayResumeFor(now int64, dead []string) (longest time.Duration) {
 	if c.node.Epoch.Auto {
 		return 0
 	}
-	for name := range dead {
+	for _, name := range dead {
 		if age := c.node.Ledger.Age(now, c.node.Dir.Intern(name)); age >= 0 {
 			longest = max(longest, QuickRestartMax-time.Duration(age))
 		}

@@ -7,8 +7,9 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// An epoch's content differs from the file that caused it if a limit is overridden, or if the file lists a
-// forgotten node. The history of contents alone would then not show that such a file is outdated.
+// An epoch's content differs from the file that caused it if a limit is overridden, if the file lists a
+// forgotten node, or if its change of nodes is postponed. The history of contents alone would then not
+// show that such a file is outdated.
 
 // hadFile reports whether the file behind a change has been applied before. doc is the result of the change,
 // and content is its hash.
@@ -20,13 +21,13 @@ func (c *Tracker) hadFile(ch *Change, doc *epoch.Document, content uint64) bool 
 	// The newest file is applied a second time to add a forgotten node that runs again.
 	forgotten := c.forgotten()
 	rest, err := epoch.ContentOf(doc.Without(func(name string) bool { return slices.Contains(forgotten, name) }))
-	return err != nil || rest != cur.Content
+	return err != nil || rest != cur.WantedContent
 }
 
 // noteFile records the file behind a change in doc, unless the history will show it.
 func (c *Tracker) noteFile(ch *Change, doc *epoch.Document, content uint64) {
 	doc.Notes.Files = c.Document().Notes.Files
-	if ch.File != 0 && ch.File != content {
-		doc.Notes.AddFile(ch.File)
+	if file := cmp.Or(ch.File, content); file != content || doc.Notes.Postponed != nil {
+		doc.Notes.AddFile(file)
 	}
 }

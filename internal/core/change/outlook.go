@@ -22,7 +22,7 @@ type Outlook struct {
 	Held []string
 	// Lowered lists the budgets whose limit falls.
 	Lowered []string
-	// RestartsWait is set if a member that restarts meanwhile gets no base of any budget.
+	// RestartsWait is set if a member that restarts meanwhile, unless quickly, gets no base of any budget.
 	RestartsWait bool
 }
 
@@ -30,7 +30,7 @@ type Outlook struct {
 func (c *Tracker) outlook(now int64, r *epoch.Record, mustAck []string) (o Outlook) {
 	led := c.node.Ledger
 	for _, name := range mustAck {
-		if !led.Live(now, c.node.Dir.Intern(name)) {
+		if !c.runs(now, c.node.Dir.Intern(name)) {
 			o.Absent = append(o.Absent, name)
 		}
 	}

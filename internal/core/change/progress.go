@@ -26,6 +26,7 @@ type Progress struct {
 	// progress.
 	Everywhere bool
 	Nodes      []NodeProgress // sorted by name
+	Postponed  Postponement
 }
 
 // NodeProgress is one node's progress in a configuration change. A node that the change removes is
@@ -45,7 +46,7 @@ type NodeProgress struct {
 // Progress returns how far the newest configuration change has come.
 func (c *Tracker) Progress(now int64) Progress {
 	r := c.lineage.cur
-	p := Progress{Epoch: c.node.Epoch.ID, Active: c.node.Ledger.Active()}
+	p := Progress{Epoch: c.node.Epoch.ID, Active: c.node.Ledger.Active(), Postponed: c.postponement(now, r)}
 	p.InForce = p.Active == p.Epoch && c.node.Ledger.Usable()
 	if trial := c.onTrial(); trial != nil {
 		r = trial
@@ -232,5 +233,5 @@ func (c *Tracker) SupersededBy(id ledger.EpochID) (Superseded, bool) {
 	}
 	before := c.lineage.known[r.Epoch.Parent]
 	undone := before != nil && before.Same(top) && !r.Same(top)
-	return Superseded{top.Epoch.ID, epoch.Diff(c.sized(r.Doc), c.sized(top.Doc)), undone}, true
+	return Superseded{top.Epoch.ID, epoch.Diff(c.sized(r.Wanted), c.sized(top.Wanted)), undone}, true
 }

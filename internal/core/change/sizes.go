@@ -61,7 +61,7 @@ func (c *Tracker) sized(d *epoch.Document) *epoch.Document {
 // hasContent reports whether epoch r has the configuration d, whose hash is content. If r specifies
 // no periods and costs, those of this node's file are compared with d's.
 func (c *Tracker) hasContent(r *epoch.Record, d *epoch.Document, content uint64) bool {
-	return r.Content == content && (d.Sizes == nil || maps.Equal(c.sized(d).Sizes, c.sized(r.Doc).Sizes))
+	return r.WantedContent == content && (d.Sizes == nil || maps.Equal(c.sized(d).Sizes, c.sized(r.Doc).Sizes))
 }
 
 // firstSizes is the difference that operators are shown when the budgets' periods, costs, adapt

@@ -83,6 +83,9 @@ type Change struct {
 	// Disrupts is set if the change is known to stop some traffic, or to take a rule's class away.
 	// The warnings say how.
 	Disrupts bool `json:"disrupts,omitempty"`
+	// MustBeStopped lists the nodes that the change forgets and that have not handed over. The limits hold only
+	// if their processes have ended, and stay stopped for a minute.
+	MustBeStopped []string `json:"must_be_stopped,omitempty"`
 	// StaysStoppedSeconds is for how long the nodes that the change forgets must yet stay stopped.
 	StaysStoppedSeconds float64 `json:"stays_stopped_seconds,omitempty"`
 	// Canary is the node that is trying the change, if any.

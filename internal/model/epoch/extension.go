@@ -33,6 +33,10 @@ type Notes struct {
 	Amended []string `json:"amended,omitempty"`
 	// Forgotten lists the nodes that an operator has declared dead and has not added again, oldest first.
 	Forgotten []string `json:"forgotten,omitempty"`
+	// Values has the values, oldest first, of each limit that has had several since the active epoch (see values.go).
+	Values map[string][]string `json:"values,omitempty"`
+	// Postponed is the change of nodes that waits until it can finish, or nil.
+	Postponed *Postponed `json:"postponed,omitempty"`
 	// Overridden has the files' values of the limits that `subak limit` has set (see override.go).
 	Overridden []LimitValue `json:"overridden,omitempty"`
 	// Files has the content hashes of reloaded files that resulted in another content, newest first.

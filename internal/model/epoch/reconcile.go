@@ -2,16 +2,12 @@ package epoch
 
 import (
 	"cmp"
-	"maps"
-	"reflect"
 	"slices"
-
-	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // Both sides of a partition may accept changes, and only one epoch can win. Its version says nothing
-// about which change matters more. But a limit is usually lowered because something is failing, so
-// raising it again unasked does harm, whereas any other change can be repeated (rule "lower-stays").
+// about which change matters more, so the changes are merged. Where they conflict, the lower limit stays: it is
+// usually lowered because something is failing, whereas any other change can be repeated (rule "lower-stays").
 
 // notesMax bounds Notes.Dropped and Notes.Amended, which later epochs carry.
 const notesMax = 32
@@ -46,24 +42,23 @@ func restored(base, side, out *Document) []Difference {
 }
 
 // Reconcile returns the document that follows winner, given that the concurrent change from base to
-// lost has been discarded. The result is winner's, except that it keeps each limit that the lost change
-// added or changed, if winner has a higher one or none. Its notes list the parts of either change that
+// lost has been discarded. The result merges both (see merge.go), and has the wanted nodes
+// of any postponed change. Its notes list the parts of either change that
 // it lacks. base is nil if it is unknown; all of lost then counts as changed.
 //
 // The result depends only on the arguments, so all nodes that see the loss create the same epoch. It
 // shares nothing with them.
 func Reconcile(base, lost, winner *Document) *Document {
-	lost = lost.Over(winner) // automatic changes of the members are not an operator's
+	winner = winner.Wanted()
+	lost = lost.Wanted().Over(winner) // automatic changes of the members are not an operator's
+	m := merge{base: &Document{}, lost: lost, out: winner.Clone()}
 	known := base != nil
 	if known {
-		base = base.Over(winner)
-	} else {
-		base = &Document{}
+		m.base = base.Wanted().Over(winner)
+		m.compareWith(winner)
 	}
-	out := winner.Clone()
-	out.keepLowerBudgets(base, lost)
-	out.keepLowerKeyLimits(base, lost)
-	out.Canonical()
+	m.run()
+	base, out := m.base, m.out
 	out.mergeOverrides(base, lost, winner)
 
 	var missing []Difference
@@ -74,15 +69,16 @@ func Reconcile(base, lost, winner *Document) *Document {
 	} else {
 		missing = slices.Concat(Diff(out, lost), Diff(out, winner))
 	}
-	out.noteDropped(missing, base, lost)
+	out.noteDropped(slices.DeleteFunc(missing, m.isOutdated), base, lost)
 	return out
 }
 
-// Abandoned is like Reconcile, but keeps no limit of lost. It is for a change so old that later ones may
-// have had good reason to differ.
+// Abandoned is like Reconcile, but keeps no limit of lost. It is for the change of a node that has
+// been removed.
 func Abandoned(base, lost, winner *Document) *Document {
-	lost = lost.Over(winner)
-	base = cmp.Or(base, winner).Over(winner)
+	winner = winner.Wanted()
+	lost = lost.Wanted().Over(winner)
+	base = cmp.Or(base, winner).Wanted().Over(winner)
 	kept := Diff(base, winner)
 	out := winner.Clone()
 	out.noteDropped(slices.DeleteFunc(Diff(base, lost), func(d Difference) bool { return slices.Contains(kept, d) }), base, lost)
@@ -101,105 +97,4 @@ func (d *Document) noteDropped(missing []Difference, base, lost *Document) {
 		dropped = append(dropped, x.String())
 	}
 	d.Notes.Dropped = bounded(dropped)
-}
-
-func (d *Document) budget(name string) *Budget {
-	if i := slices.IndexFunc(d.Budgets, func(b Budget) bool { return b.Name == name }); i >= 0 {
-		return &d.Budgets[i]
-	}
-	return nil
-}
-
-// keepLowerBudgets copies to d the budgets whose limit lost has changed to below d's. It copies entire
-// budgets, because their reserves and cells must fit their limits.
-func (d *Document) keepLowerBudgets(base, lost *Document) {
-	lost = lost.WithNodes(d.Nodes).Clone()
-	for i := range lost.Budgets { // sorted, so a budget precedes the limits of its tenants
-		b := &lost.Budgets[i]
-		before, ours := base.budget(b.Name), d.budget(b.Name)
-		switch {
-		case b.Tenant != nil && d.budget(b.Tenant.Budget) == nil:
-		case ours == nil:
-			if before == nil || b.enforcesLess(before) || !slices.Equal(lowerAllowances(before.Allowances, nil, b.Allowances), before.Allowances) {
-				d.Budgets = append(d.Budgets, *b)
-				d.copySizes(lost, b)
-			}
-		default:
-			var former []Allowance
-			changed := before == nil || slices.Contains(lost.Notes.Amended, Difference{Subject: "budget " + b.Name, What: "limit"}.setting())
-			if before != nil {
-				former = before.Allowances
-				changed = changed || b.enforcesLess(before) || before.enforcesLess(b)
-			}
-			allowances := lowerAllowances(ours.Allowances, former, b.Allowances)
-			//mutant:lower-stays set false
-			if changed && b.enforcesLess(ours) {
-				*ours = *b
-				d.copySizes(lost, b)
-			}
-			ours.Allowances = allowances
-		}
-	}
-}
-
-// enforcesLess reports whether b admits a lower rate than o.
-func (b *Budget) enforcesLess(o *Budget) bool {
-	return !b.Shadow && (o.Shadow || b.Spec.Budget < o.Spec.Budget)
-}
-
-// lowerAllowances returns ours, with each allowance of lost that is not in former and is lower or new.
-func lowerAllowances(ours, former, lost []Allowance) []Allowance {
-	ours = slices.Clone(ours)
-	for _, a := range lost {
-		switch i := slices.IndexFunc(ours, func(x Allowance) bool { return x.Per == a.Per }); {
-		case slices.Contains(former, a):
-		case i < 0:
-			ours = append(ours, a)
-		default:
-			ours[i].Amount = min(ours[i].Amount, a.Amount)
-		}
-	}
-	slices.SortFunc(ours, func(x, y Allowance) int { return cmp.Compare(x.Per, y.Per) })
-	return ours
-}
-
-// copySizes gives d the sizes that the budget b has in the document from.
-func (d *Document) copySizes(from *Document, b *Budget) {
-	if from.Sizes == nil {
-		return
-	}
-	sizes := maps.Clone(d.Sizes)
-	if sizes == nil {
-		sizes = maps.Clone(from.Sizes)
-	}
-	sizes[b.Name] = from.Sizes[b.Name]
-	for _, t := range b.Tenants {
-		each := EachOf(b.Name, t.Class)
-		sizes[each] = from.Sizes[each]
-	}
-	d.Sizes = sizes
-}
-
-func (d *Document) keyLimit(name string) *policy.Limit {
-	if i := slices.IndexFunc(d.KeyLimits, func(l policy.Limit) bool { return l.Name == name }); i >= 0 {
-		return &d.KeyLimits[i]
-	}
-	return nil
-}
-
-// keepLowerKeyLimits copies to d the key limits that lost has added, or has made stricter than d's.
-func (d *Document) keepLowerKeyLimits(base, lost *Document) {
-	d.KeyLimits = slices.Clone(d.KeyLimits)
-	for _, l := range lost.KeyLimits {
-		before, ours := base.keyLimit(l.Name), d.keyLimit(l.Name)
-		switch {
-		case before != nil && !before.AllowsMoreThan(&l):
-		case l.CostOf != "" && l.CostOf != policy.Priced && d.budget(l.CostOf) == nil:
-		case ours == nil:
-			d.KeyLimits = append(d.KeyLimits, l)
-		case ours.AllowsMoreThan(&l) && (!l.AllowsMoreThan(ours) || reflect.DeepEqual(ours, before)):
-			*ours = l
-		}
-	}
-	slices.SortFunc(d.KeyLimits, func(a, b policy.Limit) int { return cmp.Compare(a.Name, b.Name) })
 }

@@ -49,18 +49,21 @@ func TestRuleLowerStays_WhicheverChangeWins(t *testing.T) {
 		"another setting against a lowered limit": {burst, limit(10), []edit{limit(10)}, "burst 1s -> 2s"},
 		"another setting against a raised limit":  {burst, limit(80), []edit{limit(80)}, "burst 1s -> 2s"},
 		"a lowered limit against a raised one":    {limit(10), limit(80), []edit{limit(10)}, "limit 50/s -> 80/s"},
-		"a raised limit against another setting":  {limit(80), burst, []edit{burst}, "limit 50/s -> 80/s"},
+		"a raised limit against another setting":  {limit(80), burst, []edit{limit(80)}, "burst 1s -> 2s"},
 		"a lowered limit against its removal":     {limit(10), remove, []edit{limit(10)}, "origin: removed"},
 		"a lowered limit against forget":          {limit(10), forget, []edit{limit(10), forget}, ""},
-		"forget against a lowered limit":          {forget, limit(10), []edit{limit(10)}, "node sin: removed"},
+		"forget against a lowered limit":          {forget, limit(10), []edit{limit(10), forget}, ""},
 		"a lowered limit against an allowance":    {limit(10), allowance(5), []edit{limit(10), allowance(5)}, ""},
 		"an allowance against a lowered limit":    {allowance(5), limit(10), []edit{limit(10), allowance(5)}, ""},
 		"a tenant's limit against a setting":      {block, burst, []edit{block, burst}, ""},
 		"a lowered key limit against a setting":   {keyLimit(6), burst, []edit{keyLimit(6), burst}, ""},
-		"a raised key limit against a setting":    {keyLimit(600), burst, []edit{burst}, "user"},
+		"a raised key limit against a setting":    {keyLimit(600), burst, []edit{keyLimit(600), burst}, ""},
 		"a lowered limit against its restoration": {limit(10), restore, []edit{limit(10)}, "origin: limit 10/s -> 50/s"},
 		"a restored limit against a lowered one":  {restore, limit(10), []edit{limit(10)}, "origin: limit 10/s -> 50/s"},
 		"a restored limit against a raised one":   {restore, limit(80), nil, "limit 50/s -> 80/s"},
+		"a setting against a key limit":           {burst, keyLimit(6), []edit{burst, keyLimit(6)}, ""},
+		"a removal against a key limit":           {remove, keyLimit(6), []edit{remove, keyLimit(6)}, ""},
+		"two raised key limits":                   {keyLimit(100), keyLimit(600), []edit{keyLimit(100)}, "600"},
 		"the same change twice":                   {limit(10), limit(10), []edit{limit(10)}, ""},
 	} {
 		got := Reconcile(made(), made(tc.lost), made(tc.winner))
@@ -73,6 +76,41 @@ func TestRuleLowerStays_WhicheverChangeWins(t *testing.T) {
 		}
 		if again := Reconcile(made(), made(tc.lost), got); len(Diff(got, again)) > 0 || !slices.Equal(again.Notes.Dropped, got.Notes.Dropped) {
 			t.Errorf("%s: reconciling again changes %v, %q", name, Diff(got, again), again.Notes.Dropped)
+		}
+	}
+}
+
+func TestRuleLaterValueStays_WhicheverChangeWins(t *testing.T) {
+	made := func(units int64) *Document {
+		d := scaled(units)
+		d.KeyLimits = []policy.Limit{{Name: "user", Default: policy.Allowed{Amounts: []policy.Amount{{Units: units, Period: time.Minute}}}}}
+		d.Canonical()
+		return d
+	}
+	after := func(values ...int64) *Document {
+		d := made(50)
+		for _, units := range values {
+			next := made(units)
+			next.Notes.Amend(Diff(d, next))
+			next.NoteValues(made(50), d)
+			d = next
+		}
+		return d
+	}
+	for name, tc := range map[string]struct {
+		one, other *Document
+		want       int64
+		alarm      bool
+	}{
+		"one side has moved on":               {after(25, 10, 50), after(10), 50, false},
+		"it never had the other's value":      {after(25, 50), after(10), 10, true},
+		"it had the value before they parted": {after(10, 50, 80), after(10, 50, 10), 10, true},
+		"each has had the other's value":      {after(10, 25), after(25, 10), 10, true},
+	} {
+		for _, got := range []*Document{Reconcile(made(50), tc.one, tc.other), Reconcile(made(50), tc.other, tc.one)} {
+			if differs := Diff(made(tc.want), got); len(differs) > 0 || tc.alarm != (len(got.Notes.Dropped) > 0) {
+				t.Errorf(`checker "reconciled" objects at a peak of 0 ppm: %s: the result differs in %v, and has dropped %q`, name, differs, got.Notes.Dropped)
+			}
 		}
 	}
 }

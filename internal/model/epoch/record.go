@@ -26,6 +26,9 @@ type Record struct {
 	Doc   *Document
 	// Content is the hash of the document alone, so epochs with equal documents have equal Content.
 	Content uint64
+	// Wanted is Doc.Wanted(), and WantedContent is its hash.
+	Wanted        *Document
+	WantedContent uint64
 	// History holds the content hashes of up to HistoryMax ancestors and amended changes, newest first.
 	// It also holds the hashes in the IDs of replaced epochs (see [Edit].Replaces).
 	History []uint64
@@ -35,9 +38,9 @@ type Record struct {
 	encoded *content
 }
 
-// Same reports whether two epochs have the same content and sizes.
+// Same reports whether two epochs ask for the same content and sizes.
 func (r *Record) Same(o *Record) bool {
-	return r.Content == o.Content && maps.Equal(r.Doc.Sizes, o.Doc.Sizes)
+	return r.WantedContent == o.WantedContent && maps.Equal(r.Doc.Sizes, o.Doc.Sizes)
 }
 
 // HadContent reports whether an ancestor of the epoch had this content hash.
@@ -150,6 +153,11 @@ func (r *Record) Considers(o *Record) bool {
 	return r.historyFollows(o, 0) // an older release records only the content that it amends
 }
 
+// Predates reports whether r was made without knowledge of an epoch that some node has activated.
+func (r *Record) Predates(activated ledger.EpochID) bool {
+	return r.Epoch.Parent.Less(activated) && r.Epoch.ID != activated && !slices.Contains(r.History, activated.Hash)
+}
+
 // ReachesBackTo reports whether r's history includes o.
 func (r *Record) ReachesBackTo(o *Record) bool {
 	for i := range r.History {
@@ -160,15 +168,15 @@ func (r *Record) ReachesBackTo(o *Record) bool {
 	return false
 }
 
-// HistoryIsFull reports whether r may have more ancestors than its history has room for.
-func (r *Record) HistoryIsFull() bool { return len(r.History) >= HistoryMax-1 }
+// historyIsFull reports whether r may have more ancestors than its history has room for.
+func (r *Record) historyIsFull() bool { return len(r.History) >= HistoryMax-1 }
 
 // historyFollows reports whether r's history, from position i on, is o's content followed by o's history.
 // The content alone would prove nothing, because an operator may have made the same change in an earlier incident.
 func (r *Record) historyFollows(o *Record, i int) bool {
 	have := slices.Compact(slices.Clone(r.History[i:]))
 	want := slices.Compact(slices.Concat([]uint64{o.Content}, o.History))
-	if r.HistoryIsFull() {
+	if r.historyIsFull() {
 		n := min(len(have), len(want))
 		return slices.Equal(have[:n], want[:n])
 	}
@@ -185,6 +193,15 @@ func (r *Record) Forced() map[string]uint64 {
 		m[f.Node] = f.Incarnation
 	}
 	return m
+}
+
+// Dead is like Forced, but includes the declarations of a postponed change.
+func (r *Record) Dead() map[string]uint64 {
+	dead := r.Forced()
+	if p := r.Doc.Notes.Postponed; p != nil {
+		maps.Copy(dead, p.Dead)
+	}
+	return dead
 }
 
 // ParentRoster returns the names of the parent epoch's members, or of r's own members if r is the
@@ -315,6 +332,10 @@ func build(c *content, id ledger.EpochID, body []byte, dir *ledger.Directory) (*
 	if err != nil {
 		return nil, err
 	}
+	r := &Record{Doc: d, Content: hash, History: c.ancestors(), Canary: c.Canary, encoded: c}
+	if err := r.setWanted(); err != nil {
+		return nil, err
+	}
 	e := &ledger.Epoch{ID: id, Parent: ledger.EpochID(c.Parent), Root: c.Root, Auto: d.Auto != nil, Body: body}
 	e.Scales = c.Canary == "" // a trial may be abandoned, so its higher limits wait
 	if e.Root == 0 {
@@ -336,7 +357,8 @@ func build(c *content, id ledger.EpochID, body []byte, dir *ledger.Directory) (*
 		}
 	}
 	c.internNames(e, dir)
-	return &Record{Epoch: e, Doc: d, Content: hash, History: c.ancestors(), Canary: c.Canary, encoded: c}, nil
+	r.Epoch = e
+	return r, nil
 }
 
 // internNames adds the record's node names to the directory, and stores their IDs in e. It runs

@@ -131,7 +131,7 @@ func (d *Manager) change(r *api.ChangeRequest, ch core.Change, span time.Duratio
 		if t.Provisional {
 			return nil, change.ErrNotReady
 		}
-		return t.Core.Document(), nil
+		return t.Core.Wanted(), nil
 	})
 	if err != nil {
 		return api.Change{}, changeError(err)
@@ -152,7 +152,7 @@ func (d *Manager) change(r *api.ChangeRequest, ch core.Change, span time.Duratio
 		}
 	}
 	out, err := loop.Query(d.deps.Calls, func(t loop.Turn) (api.Change, error) {
-		if t.Core.Document() != present {
+		if t.Core.Wanted() != present {
 			return api.Change{}, errEpochChanged
 		}
 		return d.Apply(t, ch, span)
@@ -174,7 +174,7 @@ func (d *Manager) Apply(t loop.Turn, ch core.Change, span time.Duration) (api.Ch
 	if t.Provisional { // the node has not joined a cluster, so its core reflects only the local file
 		return api.Change{}, change.ErrNotReady
 	}
-	if err := errors.Join(d.checkAuto(ch.Document), d.checkVersions(ch.Document, t.Core.Document())); err != nil {
+	if err := errors.Join(d.checkAuto(ch.Document), d.checkVersions(ch.Document, t.Core.Wanted())); err != nil {
 		return api.Change{}, err
 	}
 	plan, err := t.Core.Apply(t.Now, loop.WallMillis(), ch)
@@ -205,6 +205,7 @@ func (d *Manager) Apply(t loop.Turn, ch core.Change, span time.Duration) (api.Ch
 	out.Warnings = describeOutlook(&plan.Outlook)
 	out.Disrupts = len(plan.Outlook.Stopped) > 0
 	out.Warnings = append(out.Warnings, describeNodes(&plan)...)
+	out.MustBeStopped = plan.MustBeStopped
 	out.StaysStoppedSeconds = plan.MayResumeFor.Seconds()
 	return out, nil
 }

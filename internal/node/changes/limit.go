@@ -48,7 +48,7 @@ func (d *Manager) applyLimit(t loop.Turn, l *api.LimitChange, ch core.Change) (a
 	if ch.Expect == nil { // this node may know a newer epoch that it could not save, and so has not adopted
 		ch.Expect = new(t.Core.Epoch().ID)
 	}
-	present := t.Core.Document()
+	present := t.Core.Wanted()
 	if present.Sizes == nil { // each node still uses those of its own file
 		present = present.WithSizes(d.deps.Config.Sizes())
 	}

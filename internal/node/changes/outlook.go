@@ -2,23 +2,52 @@ package changes
 
 import (
 	"fmt"
-	"time"
+	"slices"
+	"strings"
 
 	"github.com/subak-io/subak/internal/admin/status"
 	"github.com/subak-io/subak/internal/core/change"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
-// describeNodes returns warnings about the forgotten nodes that a change concerns.
+// describeNodes returns warnings about forgotten nodes, and about a postponed change of nodes.
 func describeNodes(p *change.Plan) (out []string) {
 	if len(p.StayOut) > 0 {
 		out = append(out, fmt.Sprintf("the file lists %s, which subak forget has removed and which is not running, so it stays out; "+
 			"fix: delete it from nodes, or start it and apply the file again", status.Names(p.StayOut)))
 	}
-	if p.MayResumeFor > 0 {
-		out = append(out, fmt.Sprintf("keep %s stopped for another %v: if it starts sooner and cannot reach its peers, it serves its part on top of the limit",
-			status.Names(p.Forgotten), p.MayResumeFor.Round(time.Second)))
+	if len(p.MustBeStopped) > 0 {
+		out = append(out, fmt.Sprintf("keep %s stopped for a full minute from the end of its process, and do not let systemd or another supervisor restart it: "+
+			"a node that is only cut off, or that starts sooner and cannot reach its peers, serves its part on top of the limit", status.Names(p.MustBeStopped)))
+	}
+	if words := describePostponement(&p.Postponed); words != "" {
+		out = append(out, words)
 	}
 	return out
+}
+
+// describePostponement says what a postponed change of nodes waits for, or returns "" if there is none.
+func describePostponement(p *change.Postponement) string {
+	if len(p.Differences) == 0 {
+		return ""
+	}
+	var differences, fixes []string
+	for _, d := range p.Differences {
+		differences = append(differences, d.String())
+	}
+	words := fmt.Sprintf("the change of nodes (%s) is postponed", strings.Join(api.Abbreviate(differences, 5), ", "))
+	if len(p.Joining) > 0 {
+		fixes = append(fixes, fmt.Sprintf("start the new node %s, or delete it from nodes", status.Names(p.Joining)))
+	}
+	switch {
+	case len(p.Members) > 0 && p.MayForget:
+		fixes = append(fixes, fmt.Sprintf("start %s or, if it is stopped permanently, run subak forget %s", status.Names(p.Members), strings.Join(p.Members, " ")))
+	case len(p.Members) > 0:
+		fixes = append(fixes, fmt.Sprintf("start %s, or repair the network", status.Names(p.Members)))
+	case len(p.Joining) == 0:
+		return words + " until the change before it has finished"
+	}
+	return fmt.Sprintf("%s, and waits for %s; all other settings apply; fix: %s", words, status.Names(slices.Concat(p.Members, p.Joining)), strings.Join(fixes, "; also "))
 }
 
 // describeOutlook returns warnings that say what a change does while it waits for unreachable nodes.
@@ -41,7 +70,7 @@ func describeOutlook(o *change.Outlook) []string {
 	warn(o.Held, "until then, this node's part of these budgets cannot rise to its new size: %s")
 	warn(o.Lowered, "until then, a node that is only cut off keeps its part of the old limit of these budgets: %s")
 	if o.RestartsWait {
-		out = append(out, "until then, a node that restarts stays not ready, because the nodes or their weights are changing")
+		out = append(out, "until then, a node that reboots or is stopped for a minute stays not ready, because the nodes or their weights are changing")
 	}
 	return out
 }

@@ -72,15 +72,21 @@ func (d *Manager) describe(t loop.Turn, id ledger.EpochID) api.Change {
 		out.Nodes, _ = d.nodesOf(&p)
 	case p.Epoch.Less(id):
 		out.State, out.Reason = api.ChangeSpreading, cmp.Or(status.DiskWords(t.Core, d.deps.Config), "this node has not adopted it yet")
+	case id != p.Epoch && t.Core.Record(id).Doc.Notes.Postponed != nil: // a later epoch begins its change of nodes
+		return d.describe(t, p.Epoch)
 	case id != p.Epoch:
 		out.State, out.Reason = api.ChangeInForce, fmt.Sprintf("epoch %v follows it", p.Epoch)
 	case p.Trial != (ledger.EpochID{}):
 		out.State, out.Reason = api.ChangeInForce, fmt.Sprintf("epoch %v is on trial at %s", p.Trial, p.Canary)
 	default:
 		var waits []string
-		if out.Nodes, waits = d.nodesOf(&p); len(waits) == 0 {
+		out.Nodes, waits = d.nodesOf(&p)
+		switch postponed := describePostponement(&p.Postponed); {
+		case postponed != "":
+			out.State, out.Reason = api.ChangeSpreading, postponed
+		case len(waits) == 0:
 			out.State = api.ChangeInForce
-		} else {
+		default:
 			out.State, out.Reason = api.ChangeSpreading, "waits for "+strings.Join(waits, ", ")
 			if disks := status.PeerDiskWords(t.Core.UnsavedPeers(t.Now)); disks != "" {
 				out.Reason += "; " + disks
@@ -141,7 +147,9 @@ func (d *Manager) Summary(t loop.Turn) (s status.Change) {
 		return s
 	}
 	p := t.Core.Progress(t.Now)
+	postponed := describePostponement(&p.Postponed)
 	if p.Trial == (ledger.EpochID{}) && p.Active == p.Epoch {
+		s.Words = postponed
 		return s
 	}
 	c := d.describe(t, ledger.EpochID{})
@@ -153,6 +161,8 @@ func (d *Manager) Summary(t loop.Turn) (s status.Change) {
 	case p.Trial == (ledger.EpochID{}) && p.Epoch.Version == 1: // the first epoch changes nothing
 	case c.State == api.ChangeCanary:
 		s.Words = fmt.Sprintf("epoch %s is on trial at %s; %s", c.Epoch, c.Canary, c.Reason)
+	case postponed != "":
+		s.Words, s.Reason = postponed, "waits for "+strings.Join(s.Awaited, ", ")
 	case c.State == api.ChangeInForce: // in force at all members, and this node is not a member
 	case strings.HasPrefix(c.Reason, "waits for") && slices.ContainsFunc(p.Nodes, func(n change.NodeProgress) bool { return n.Self && n.InForce }):
 		s.Words = fmt.Sprintf("epoch %s is in force here, but not finished; it %s", c.Epoch, c.Reason)

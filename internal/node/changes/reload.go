@@ -80,6 +80,7 @@ type fileChange struct {
 	edited bool
 	// revert allows a configuration that was in force earlier.
 	revert bool
+	adds   []string // the nodes that the edit has added to a file that was current
 }
 
 // errAtStart is the reason reported if the file has differed from the configuration in force since
@@ -216,11 +217,14 @@ func (r *Reloader) apply(t loop.Turn, cfg *config.Config, restart []string) {
 	former, before := r.file, r.compare(t)
 	r.file = newLoadedFile(cfg)
 	doc := r.file.doc
-	ch := fileChange{doc: doc.WithSizes(doc.Sizes.Reloaded(former.doc.Sizes, t.Core.Document().Sizes)), edited: !r.file.sameAs(former)}
+	ch := fileChange{doc: doc.WithSizes(doc.Sizes.Reloaded(former.doc.Sizes, t.Core.Wanted().Sizes)), edited: !r.file.sameAs(former)}
 	// If the file matched the cluster's configuration before this reload, then a change of the file
 	// to older content is a deliberate revert. If the file already differed, it may merely be out
 	// of date, and must not revert the cluster.
 	ch.revert = ch.edited && before.current
+	if before.current {
+		ch.adds = slices.DeleteFunc(doc.NodeNames(), func(name string) bool { return slices.Contains(former.doc.NodeNames(), name) })
+	}
 	r.file.wasInForce = former.wasInForce && !ch.edited
 
 	r.frontendsErr = r.deps.Swap(t, cfg, func() {
@@ -265,14 +269,14 @@ func (r *Reloader) applyFile(t loop.Turn, ch fileChange) {
 	case UnderWay(err) && t.Automatic(), r.watching() && (UnderWay(err) || errors.Is(err, change.ErrNotReady) || errors.Is(err, change.ErrNotSaved)):
 		r.pending = &ch
 		if !t.Provisional {
-			r.pendingBase = t.Core.Document()
+			r.pendingBase = t.Core.Wanted()
 		}
 	}
 }
 
 // submit applies a file, except for the limits that `subak limit` overrides.
 func (r *Reloader) submit(t loop.Turn, ch fileChange) (api.Change, error) {
-	present := t.Core.Document()
+	present := t.Core.Wanted()
 	doc, err := config.KeepOverrides(ch.doc, present)
 	if err != nil {
 		return api.Change{}, err
@@ -282,7 +286,7 @@ func (r *Reloader) submit(t loop.Turn, ch fileChange) (api.Change, error) {
 	if !ch.edited && r.file.wasInForce {
 		doc.Notes.Overridden = present.Notes.Overridden
 	}
-	return r.deps.Changes.Apply(t, core.Change{Document: doc, File: epoch.FileOf(ch.doc.Clone()).Content, Revert: ch.revert}, 0)
+	return r.deps.Changes.Apply(t, core.Change{Document: doc, File: epoch.FileOf(ch.doc.Clone()).Content, Adds: ch.adds, Revert: ch.revert}, 0)
 }
 
 // FollowUp clears the error of a rejected change once the cluster's configuration matches the file,
@@ -295,7 +299,7 @@ func (r *Reloader) FollowUp(t loop.Turn) {
 	case r.pending == nil:
 	// Another change, such as `subak forget`, was made while this one was pending. Applying the
 	// file now would undo that change.
-	case r.pendingBase != nil && len(epoch.Diff(r.pendingBase.Over(t.Core.Document()), t.Core.Document())) > 0:
+	case r.pendingBase != nil && len(epoch.Diff(r.pendingBase.Over(t.Core.Wanted()), t.Core.Wanted())) > 0:
 		r.sharedErr, r.pending = errors.New("somebody made another change while this one waited"), nil
 	default:
 		r.applyFile(t, *r.pending)
@@ -354,7 +358,7 @@ func (r *Reloader) compare(t loop.Turn) comparison {
 	if t.Provisional {
 		return comparison{} // the cluster's configuration is not known yet
 	}
-	return r.file.compare(t.Core.Document())
+	return r.file.compare(t.Core.Wanted())
 }
 
 // WarnIfDiffers logs a warning if the file differs from the configuration in force.

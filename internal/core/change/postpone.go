@@ -1,0 +1,135 @@
+package change
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/model/epoch"
+)
+
+// A change of listed nodes or weights gains nothing until every node has acknowledged it. While it waits,
+// it ends all handovers, and a node that restarts may get no base. So a change that cannot finish does not
+// begin (rule "finish-or-postpone"). Its epoch keeps the present nodes, and has the wanted ones in its notes.
+// Every member then begins the change as soon as it can finish; those that do so at once create the same epoch.
+
+// stage turns an edit that has the wanted nodes into one that has as much of their change as can finish.
+func (c *Tracker) stage(now int64, e *epoch.Edit) {
+	wanted, present := e.Document, c.Document()
+	if wanted.Auto != nil || present.Auto != nil || c.nodesAreChanging() && present.Notes.Postponed == nil {
+		return
+	}
+	declared := c.declarations(now, wanted, e.Forced)
+	dead := c.withRetired(wanted, declared)
+	remaining := present.Without(func(name string) bool { return dead[name] != 0 })
+	switch {
+	case slices.Equal(wanted.Nodes, present.Nodes), 2*len(declared) >= len(present.Nodes): // the ledger refuses the latter
+		e.Forced = declared
+	//mutant:finish-or-postpone set false
+	case len(c.missing(now, remaining)) > 0 || len(dead) > 0 && e.Canary != "":
+		e.Document, e.Forced = wanted.PostponingNodes(present, declared), nil
+	case len(c.missing(now, wanted)) > 0: // only new nodes are missing, and need not delay the removal of dead ones
+		e.Document, e.Forced = wanted.PostponingNodes(remaining, nil), dead
+	default:
+		e.Forced = dead
+	}
+}
+
+// nodesAreChanging reports whether a change of nodes has begun here and has not finished. Postponing the next
+// one would then protect nothing, and could keep it from replacing a change that is stuck.
+func (c *Tracker) nodesAreChanging() bool {
+	active := c.lineage.known[c.node.Ledger.Active()]
+	return active == nil || !slices.Equal(active.Doc.Nodes, c.Document().Nodes) || len(c.node.Ledger.Concerned()) != len(active.Doc.Nodes)
+}
+
+// declarations returns the members that an operator has declared dead, now or for the postponed change, and
+// that wanted omits. A declaration ends when its node returns, which can then acknowledge its removal itself.
+func (c *Tracker) declarations(now int64, wanted *epoch.Document, fresh map[string]uint64) map[string]uint64 {
+	dead := map[string]uint64{}
+	if p := c.Document().Notes.Postponed; p != nil {
+		maps.Copy(dead, p.Dead)
+	}
+	maps.Copy(dead, fresh)
+	maps.DeleteFunc(dead, func(name string, incarnation uint64) bool {
+		id, known := c.node.Dir.Lookup(name)
+		return !known || !c.concerns(id) || slices.Contains(wanted.NodeNames(), name) ||
+			c.node.Ledger.HighestOf(id) > incarnation || c.runs(now, id)
+	})
+	return dead
+}
+
+// withRetired adds to the declarations the members that wanted omits and that have handed over (rule
+// "retire-after-handover"), unless that would be half of the members.
+func (c *Tracker) withRetired(wanted *epoch.Document, declared map[string]uint64) map[string]uint64 {
+	dead := maps.Clone(declared)
+	for _, m := range c.node.Epoch.Roster {
+		name := c.node.Dir.Name(m.ID)
+		if _, entirely := c.node.Ledger.HasLeft(m.ID); entirely && !slices.Contains(wanted.NodeNames(), name) {
+			dead[name] = c.node.Ledger.HighestOf(m.ID)
+		}
+	}
+	if 2*len(dead) >= len(c.node.Epoch.Roster) {
+		return declared
+	}
+	return dead
+}
+
+// runs reports whether a node is reachable, and has not handed over in order to stop.
+func (c *Tracker) runs(now int64, id ledger.NodeID) bool {
+	left, _ := c.node.Ledger.HasLeft(id)
+	return !left && c.node.Ledger.Live(now, id)
+}
+
+// missing returns the nodes of doc that cannot acknowledge a change. A new node must first have been confirmed
+// by the present members, because they may be too few to confirm it in the new roster.
+func (c *Tracker) missing(now int64, doc *epoch.Document) []string {
+	return slices.DeleteFunc(doc.NodeNames(), func(name string) bool {
+		id, known := c.node.Dir.Lookup(name)
+		return known && c.runs(now, id) && (c.node.Epoch.Position(id) >= 0 || !c.unconfirmed(id))
+	})
+}
+
+// Postponement describes a change of nodes that has not begun. It is zero if there is none.
+type Postponement struct {
+	Differences []epoch.Difference
+	// Members and Joining are the present and the new nodes that it waits for.
+	Members, Joining []string
+	// MayForget is set if the missing members are few enough to be declared dead.
+	MayForget bool
+}
+
+// postponement describes the change of nodes that r postpones.
+func (c *Tracker) postponement(now int64, r *epoch.Record) (p Postponement) {
+	doc, wanted := r.Doc, r.Wanted
+	if doc.Notes.Postponed == nil {
+		return p
+	}
+	p.Differences = epoch.Diff(doc, wanted)
+	dead := c.withRetired(wanted, c.declarations(now, wanted, doc.Notes.Postponed.Dead))
+	members := c.missing(now, doc)
+	p.MayForget = 2*len(members) < len(doc.Nodes)
+	p.Members = slices.DeleteFunc(slices.Clone(members), func(name string) bool { return dead[name] != 0 })
+	p.Joining = slices.DeleteFunc(c.missing(now, wanted), func(name string) bool { return slices.Contains(members, name) })
+	return p
+}
+
+// beginPostponed creates the epoch for as much of the postponed change as can now finish. After an error it
+// tries again at the next tick.
+func (c *Tracker) beginPostponed(now int64) {
+	cur := c.lineage.cur
+	if cur.Doc.Notes.Postponed == nil || c.lineage.top != cur || c.OnTrial() || len(c.lost) > 0 || c.nodesAreChanging() {
+		return
+	}
+	edit := epoch.Edit{Document: cur.Wanted.Clone(), Replaces: c.pending()}
+	c.stage(now, &edit)
+	if slices.Equal(edit.Document.Nodes, cur.Doc.Nodes) {
+		return
+	}
+	if edit.Replaces != nil {
+		edit.Amends = cur
+	}
+	// Without dead nodes, a pending epoch is about to be activated, and all members should build on it.
+	if r, err := c.derive(now, edit, len(edit.Forced) > 0); err == nil {
+		_ = c.commit(now, r)
+	}
+}
