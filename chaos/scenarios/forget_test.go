@@ -119,7 +119,9 @@ func TestAJoinerOfALostEditThatNeverCameIsForgotten(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 54, fiveNodes)
 	w.start()
-	w.run(time.Second)
+	joiner := w.addNode("n9")
+	w.run(5 * time.Second)
+	joiner.Kill() // too late for the change to be postponed
 	w.hosts[4].cut = true
 	w.hosts[0].apply(core.Change{Document: w.hosts[0].edit(limited(6000, 60, 40))})
 	w.hosts[4].apply(core.Change{Document: w.hosts[4].edit(with("n9", 10))})

@@ -50,7 +50,7 @@ func (w *world) settlesAt(want epoch.Size) (version uint64) {
 				return false
 			}
 		}
-		return w.everywhere(w.hosts[0].Core.Epoch().ID)()
+		return w.hosts[0].Core.Document().Notes.Postponed == nil && w.everywhere(w.hosts[0].Core.Epoch().ID)()
 	}
 	w.until(10*time.Second, "all nodes have the size", settled)
 	id := w.hosts[0].Core.Epoch().ID

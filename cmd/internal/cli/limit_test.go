@@ -71,3 +71,42 @@ func TestADisruptiveChangeAsksFirstOnlyAtATerminal(t *testing.T) {
 		}
 	}
 }
+
+func TestForgetAsksAtATerminalUnlessTheNodeHasHandedOver(t *testing.T) {
+	for name, tc := range map[string]struct {
+		handedOver, script bool
+		typed              string
+		asks, applies      bool
+	}{
+		"yes":         {typed: "y\n", asks: true, applies: true},
+		"no":          {typed: "n\n", asks: true},
+		"handed over": {handedOver: true, applies: true},
+		"a script":    {script: true, applies: true},
+	} {
+		applied := make(chan struct{}, 1)
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			var asked api.ChangeRequest
+			_ = json.NewDecoder(r.Body).Decode(&asked)
+			if !asked.DryRun {
+				applied <- struct{}{}
+			}
+			plan := api.Change{State: api.ChangeInForce}
+			if !tc.handedOver {
+				plan.MustBeStopped = asked.Forget
+			}
+			_ = json.NewEncoder(w).Encode(plan)
+		}))
+		t.Cleanup(node.Close)
+		args := []string{"forget", "sin", "--admin", node.Listener.Addr().String()}
+		var got result
+		if tc.script {
+			got = subak(t, nil, args...)
+		} else {
+			got = runInteractive(t, tc.typed, args...)
+		}
+		asks := strings.Contains(got.err, "sin ended, and will it stay stopped for a minute? [y/N]")
+		if asks != tc.asks || len(applied) != boolToInt(tc.applies) || (got.code == exitOK) != tc.applies {
+			t.Errorf("%s: applied %d times: %+v", name, len(applied), got)
+		}
+	}
+}

@@ -126,7 +126,8 @@ func (m *merge) budgets() {
 			}
 			//mutant:lower-stays set false
 			lower := changed && b.enforcesLess(ours)
-			if later := m.later["budget "+b.Name]; later == lostSide || later == neither && lower {
+			later := m.later["budget "+b.Name]
+			if later == lostSide || later == neither && lower {
 				*ours = *b
 				d.copySizes(lost, b)
 			}
