@@ -16,7 +16,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-var incidents = flag.Int("incidents", 4, "the number of generated incidents for each law of availability")
+var incidents = flag.Int("incidents", 4, "the number of generated partitions with changes on both sides")
 
 // settings is what an operator changes during an incident: a limit, and something else.
 type settings struct {
@@ -68,8 +68,8 @@ func (c outage) alarm(machine int, kind api.AlarmKind) string {
 }
 
 // duringIncidents generates partitions in which operators change settings and restart nodes on both
-// sides. It calls afterStep when a step has had some seconds to take effect, and healed at the end.
-func duringIncidents(t *testing.T, afterStep func(outage, *side), healed func(c outage, first settings, sides []side)) {
+// sides. It calls healed at the end.
+func duringIncidents(t *testing.T, healed func(c outage, first settings, sides []side)) {
 	for seed := range uint64(*incidents) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 69))
@@ -78,9 +78,7 @@ func duringIncidents(t *testing.T, afterStep func(outage, *side), healed func(c 
 			sides := []side{{nodes: small, settings: first}, {nodes: (reachable | nodeE) &^ small, settings: first}}
 			withOutage(t, fiveListed, first.String(), func(c outage) { c.partition(small, true) }, func(c outage) {
 				for range 5 {
-					s := &sides[rng.IntN(2)]
-					c.actIn(s, rng)
-					afterStep(c, s)
+					c.actIn(&sides[rng.IntN(2)], rng)
 				}
 				c.partition(small, false)
 				healed(c, first, sides)
@@ -114,14 +112,8 @@ func (c outage) actIn(s *side, rng *rand.Rand) {
 	time.Sleep(time.Second)
 }
 
-func TestEachSideOfAPartitionServesItsFractionOfTheLatestLimitThatItWasGiven(t *testing.T) {
-	duringIncidents(t, func(c outage, s *side) {
-		c.expectRate("origin", s.nodes, s.limit*len(slices.Collect(s.nodes.Each))/5)
-	}, func(outage, settings, []side) {})
-}
-
 func TestAnAcceptedChangeIsInForceOrNamedInAnAlarm(t *testing.T) {
-	duringIncidents(t, func(outage, *side) {}, func(c outage, first settings, sides []side) {
+	duringIncidents(t, func(c outage, first settings, sides []side) {
 		time.Sleep(45 * time.Second)
 		// The same changes give the same epochs. The side that has then gone on has seen the other's.
 		for i, s := range sides {

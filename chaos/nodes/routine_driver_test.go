@@ -77,6 +77,7 @@ func (d *driver) step(op operation) {
 
 func (d *driver) perform(op operation) {
 	up, down := op.nodes&d.model.running, op.nodes&^d.model.running
+	hosts := up & d.git.head().nodes // a node rejects a file that does not list it, so a deploy leaves it out
 	each := func(nodes history.Set, do func(machine int)) {
 		for machine := range nodes.Each {
 			do(machine)
@@ -103,9 +104,9 @@ func (d *driver) perform(op operation) {
 	case "quota":
 		each(up, func(machine int) { d.setLimit(machine, keyQuota, op.value) })
 	case "reload": // this and the next four use the newest file
-		each(up, d.reload)
+		each(hosts, d.reload)
 	case "restart":
-		each(up, d.deployByRestart)
+		each(hosts, d.deployByRestart)
 	case "apply":
 		each(up, d.apply)
 	case "canary-promote", "canary-abandon":
@@ -153,6 +154,7 @@ func (d *driver) start(machine int) {
 	if d.files[machine].number == 0 {
 		d.files[machine] = d.git.head()
 	}
+	d.files[machine].nodes |= history.One(machine) // a new node may start before the commit that adds it
 	d.bootstrapped &^= history.One(machine)
 	d.Start(machine, d.fileOf(machine))
 	d.model.started(machine)

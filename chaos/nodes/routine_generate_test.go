@@ -27,7 +27,8 @@ func generateScript(seed uint64) string {
 	header := pick(g.Rand, "111111", "322212", "152134", "auto") + " " + pick(g.Rand, "0%", "0%", "0%", "0%", "none", "100%")
 
 	var tasks []task
-	ofNodes := []func() task{g.maintain, g.crash, g.forget, g.retire, g.add, g.partition, g.loseCutOffNode}
+	cut := pick(g.Rand, g.partition, g.loseCutOffNode, g.loseCutOffNode) // the network has only two sides
+	ofNodes := []func() task{g.maintain, g.crash, g.forget, g.retire, g.add, cut}
 	for _, draw := range some(g.Rand, ofNodes, pick(g.Rand, 1, 2, 2)) {
 		tasks = append(tasks, draw())
 	}

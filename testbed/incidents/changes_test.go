@@ -38,11 +38,17 @@ func (c *cluster) expectRate(want float64, nodes ...int) {
 		}
 	})
 	defer stop()
+	c.expectCounted(want, &admitted)
+}
+
+// expectCounted checks the rate at which a count of admitted requests rises, once the buckets are empty.
+func (c *cluster) expectCounted(want float64, admitted *atomic.Int64) {
+	c.t.Helper()
 	time.Sleep(5 * time.Second)
 	before, start := admitted.Load(), time.Now()
 	time.Sleep(10 * time.Second)
 	got := float64(admitted.Load()-before) / time.Since(start).Seconds()
-	c.t.Logf("nodes %v admit %.1f/s", nodes, got)
+	c.t.Logf("the nodes admit %.1f/s", got)
 	if got < want*0.85 || got > want*1.1 { // the bound allows one burst in addition
 		c.t.Errorf("want %v/s", want)
 	}

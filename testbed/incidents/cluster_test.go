@@ -65,7 +65,8 @@ type cluster struct {
 	processes [monitor]*rig.Process
 }
 
-func newCluster(t *testing.T) *cluster {
+// newHosts returns a cluster in which nothing runs yet.
+func newHosts(t *testing.T) *cluster {
 	t.Parallel()
 	c := &cluster{t: t}
 	var err error
@@ -75,23 +76,32 @@ func newCluster(t *testing.T) *cluster {
 	c.rig, c.hosts = fleet.Rig(t), c.net.Hosts()
 	c.web = &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DialContext: c.hosts[monitor].DialContext}}
 	c.cut()
+	return c
+}
+
+func newCluster(t *testing.T) *cluster {
+	c := newHosts(t)
 	var seeds, targets []string
 	for _, h := range c.hosts[:monitor] {
 		seeds = append(seeds, fmt.Sprintf(`"%s:7946"`, h.V4))
 		targets = append(targets, fmt.Sprintf(`{targets: ["%s:7947"], labels: {pop: %s}}`, h.V4, h.Name))
 	}
 	c.write("subak.yaml", fmt.Sprintf(config, rig.NewKey(), strings.Join(seeds, ", "), c.write("token", token)))
+	c.bootstrap()
+	c.startPrometheus(targets)
+	return c
+}
+
+func (c *cluster) bootstrap() {
 	for node := range monitor {
 		c.must(os.Mkdir(c.dataDir(node), 0o700))
 		c.must(syscall.Mount("tmpfs", c.dataDir(node), "tmpfs", 0, "size=2m,mode=700"))
-		t.Cleanup(func() { _ = syscall.Unmount(c.dataDir(node), syscall.MNT_DETACH) })
+		c.t.Cleanup(func() { _ = syscall.Unmount(c.dataDir(node), syscall.MNT_DETACH) })
 		c.start(node, "--bootstrap")
 	}
 	for node := range monitor {
 		c.awaitStatus(node, "ready     yes", "5 of 5 nodes live", "serving, 5 of 5")
 	}
-	c.startPrometheus(targets)
-	return c
 }
 
 func (c *cluster) must(err error) {
@@ -165,6 +175,7 @@ func (c *cluster) run(node int, args ...string) string {
 	var out strings.Builder
 	cmd := exec.CommandContext(c.t.Context(), subak(), args...)
 	cmd.Env = append(rig.CleanEnv(), "SUBAK_ADMIN=127.0.0.1:7947", "SUBAK_TOKEN_FILE="+filepath.Join(c.rig.Dir, "token"))
+	cmd.Dir = c.rig.Dir
 	cmd.Stdout, cmd.Stderr = &out, &out
 	c.must(c.hosts[node].Start(cmd))
 	_ = cmd.Wait() // the output says what is wrong
