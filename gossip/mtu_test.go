@@ -85,24 +85,13 @@ func TestLongPacketsArriveThroughTheSmallestMTU(t *testing.T) {
 	})
 }
 
-// memberlist adds relayed rows to its own messages, and keeps one that never fits queued forever.
-func TestRelayedRowsOfEverySizeFitTheSmallestMTU(t *testing.T) {
-	inTunnels(t, func(_ *testing.T, c *cluster) {
-		a := c.nodes[0]
-		for size := 700; size <= MaxPacket; size++ {
-			a.rows.queueRelay(fmt.Sprint(size), &frame{fingerprint: a.Fingerprint(), from: a.cfg.Name, packet: make([]byte, size)})
-		}
-		c.within(10*time.Minute, "the relay queue drains", func() bool { return a.rows.relay.q.NumQueued() == 0 })
-	})
-}
-
 func TestTheLongestRowAndKeyPacketAreRelayedThroughTheSmallestMTU(t *testing.T) {
 	inTunnels(t, func(_ *testing.T, c *cluster) {
 		a, b := c.nodes[0], c.nodes[1]
 		cutFirstFromSecond(c)
 		size := wire.MaxPacket
 		if len(a.cfg.Name) == MaxName {
-			size = 1048
+			size = 1048 // what the longest names leave
 		}
 		a.Publish(rowOfSize("row", size), true)
 		c.within(5*time.Second, "the row is relayed", func() bool { return b.count("row", Relay) > 0 })

@@ -236,11 +236,6 @@ CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=$version" -o bi
 CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o bin/image/traffic ./docker/traffic
 cp /etc/ssl/certs/ca-certificates.crt bin/image/
 go build -o "$dir/observe" ./docker/observe
-if command -v promtool >/dev/null; then
-    quietly promtool promtool check config docker/prometheus/prometheus.yml
-    quietly promtool-test promtool test rules docker/prometheus/alerts_test.yml
-    detail "promtool: $(grep -c 'alert:' docker/prometheus/alerts.yml) alerts; their tests pass"
-fi
 status=0
 if [[ $engine == the ]]; then
     "$0" --run "$dir" || status=$?

@@ -43,7 +43,7 @@ needs() {
 		engine|dockerd|Debian|docker.io|make suite NAME=docker|docker
 		compose|docker-compose|Debian|docker-compose|make suite NAME=docker|docker
 		nft|nft|Debian|nftables|make suite NAME=docker|docker
-		prometheus|promtool|Debian|prometheus|checking the alerts in make suite NAME=docker and make suite NAME=incidents|docker
+		prometheus|promtool|Debian|prometheus|checking the alerts in the suites alerts, docker and incidents|docker
 		mmdebstrap|mmdebstrap|Debian|mmdebstrap|make suite NAME=package|package
 		nspawn|systemd-nspawn|Debian|systemd-container|make suite NAME=package|package
 	LIST

@@ -148,6 +148,11 @@ suite_kube() { ## the Helm chart against a real API server, with its pods as pro
     PATH=$PWD/bin:$PWD/bin/tools/bin:$PATH tagged -parallel 4
 }
 
+suite_alerts() { ## the alerts and the Grafana dashboard, with promtool
+    SETUP_SKIP='engine compose nft' setup docker
+    tagged
+}
+
 suite_docker() { ## five nodes in containers through a partition and a crash
     make build
     scripts/docker-smoke.sh

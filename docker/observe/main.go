@@ -42,8 +42,10 @@ type dashboard struct {
 type rules struct {
 	Groups []struct {
 		Rules []struct {
-			Alert string `yaml:"alert"`
-			Expr  string `yaml:"expr"`
+			Alert       string            `yaml:"alert"`
+			Record      string            `yaml:"record"`
+			Expr        string            `yaml:"expr"`
+			Annotations map[string]string `yaml:"annotations"`
 		} `yaml:"rules"`
 	} `yaml:"groups"`
 }
@@ -54,7 +56,7 @@ func panelQueries(text []byte) (all []query, err error) {
 	if err := json.Unmarshal(text, &d); err != nil {
 		return nil, fmt.Errorf("dashboard: %w", err)
 	}
-	variables := strings.NewReplacer("$budget", ".*", "$pop", ".*", "$__rate_interval", "10s")
+	variables := strings.NewReplacer("$cluster", ".*", "$instance", ".*", "$budget", ".*", "$pop", ".*", "$__rate_interval", "10s")
 	for _, p := range d.Panels {
 		for _, t := range p.Targets {
 			expr := variables.Replace(t.Expr)
@@ -74,7 +76,7 @@ func alertQueries(text []byte) (all []query, err error) {
 	}
 	for _, g := range r.Groups {
 		for _, rule := range g.Rules {
-			all = append(all, query{"alert " + rule.Alert, rule.Expr})
+			all = append(all, query{"rule " + rule.Alert + rule.Record, rule.Expr})
 		}
 	}
 	return all, nil

@@ -1,10 +1,13 @@
 # promtool test rules: checks that the alerts fire when they should, and not before.
 rule_files: [alerts.yml]
 evaluation_interval: 2s
+group_eval_order: [subak-page, subak-ticket]
 tests:
   - name: a sum that is over while capacity moves is no alarm, one that stays over is
     interval: 2s
     input_series:
+      - {series: 'up{job="subak", pop="ams"}', values: "1x70"}
+      - {series: 'up{job="subak", pop="fra"}', values: "1x70"}
       - {series: 'budget_limit_rate{budget="origin", pop="ams"}', values: "600x60"}
       - {series: 'budget_limit_rate{budget="origin", pop="fra"}', values: "600x60"}
       - {series: 'budget_share_rate{budget="origin", pop="ams"}', values: "300x20 400x40"}
@@ -28,6 +31,8 @@ tests:
   - name: a loan that goes back and forth, and that every scrape finds at its borrower, is no alarm
     interval: 2s
     input_series:
+      - {series: 'up{job="subak", pop="ams"}', values: "1x70"}
+      - {series: 'up{job="subak", pop="fra"}', values: "1x70"}
       - {series: 'budget_limit_rate{budget="origin", pop="ams"}', values: "600x60"}
       - {series: 'budget_limit_rate{budget="origin", pop="fra"}', values: "600x60"}
       - {series: 'budget_share_rate{budget="origin", pop="ams"}', values: "550x60"}
@@ -43,6 +48,9 @@ tests:
   - name: a node without peers is told, one that is meant to be alone is not
     interval: 2s
     input_series:
+      - {series: 'up{job="subak", pop="ams"}', values: "1x70"}
+      - {series: 'up{job="subak", pop="solo"}', values: "1x70"}
+      - {series: 'up{job="subak", pop="fra"}', values: "1x70"}
       - {series: 'budget_node_live_members{pop="ams"}', values: "5x10 1x30"}
       - {series: 'budget_node_join_state{state="alone", pop="ams"}', values: "0x40"}
       - {series: 'budget_node_live_members{pop="solo"}', values: "1x40"}
@@ -84,6 +92,7 @@ tests:
   - name: a drifting clock and views that differ for long are told
     interval: 2s
     input_series:
+      - {series: 'up{job="subak", pop="gru"}', values: "1x70"}
       - {series: 'budget_node_alarm{kind="clock", pop="gru"}', values: "0x5 1x60"}
       - {series: 'budget_node_alarm{kind="twin", pop="gru"}', values: "0x65"}
       - {series: 'budget_node_view_digests{pop="gru"}', values: "1 2 1 2x62"}
@@ -106,6 +115,8 @@ tests:
   - name: a key table that fills up and unresponsive key owners raise alerts
     interval: 1m
     input_series:
+      - {series: 'up{job="subak", pop="ams"}', values: "1x70"}
+      - {series: 'up{job="subak", pop="fra"}', values: "1x70"}
       - {series: 'budget_key_table_counts{table="default", pop="ams"}', values: "900x12"}
       - {series: 'budget_key_table_counts{table="strict", pop="ams"}', values: "700x12"}
       - {series: 'budget_key_table_max_counts{pop="ams"}', values: "1000x12"}
@@ -129,6 +140,8 @@ tests:
   - name: idle capacity is told once, in the words of the larger side
     interval: 1m
     input_series:
+      - {series: 'up{job="subak", pop="ams"}', values: "1x70"}
+      - {series: 'up{job="subak", pop="sin"}', values: "1x70"}
       - {series: 'budget_idle_rate{budget="api", pop="ams"}', values: "125x5"}
       - {series: 'budget_idle_rate{budget="api", pop="sin"}', values: "375x5"}
       - {series: 'budget_idle_since_timestamp_seconds{budget="api", pop="ams", words="125/s idle: sin is down", fix="Start sin"}', values: "1x5"}
@@ -145,6 +158,8 @@ tests:
   - name: an origin that takes less than the limit is told, and pages nobody
     interval: 1m
     input_series:
+      - {series: 'up{job="subak", pop="ams"}', values: "1x70"}
+      - {series: 'up{job="subak", pop="sin"}', values: "1x70"}
       - {series: 'budget_adapt_factor_ratio{budget="api", pop="ams"}', values: "0.4x12"}
       - {series: 'budget_adapt_factor_ratio{budget="api", pop="sin"}', values: "0.41x12"}
       - {series: 'budget_adapt_factor_ratio{budget="web", pop="ams"}', values: "1x12"}
@@ -170,6 +185,7 @@ tests:
   - name: a file that is not in force is told
     interval: 1m
     input_series:
+      - {series: 'up{job="subak", pop="ams"}', values: "1x70"}
       - {series: 'budget_config_last_reload_successful{pop="ams"}', values: "0x62"}
       - {series: 'budget_config_restart_needed{pop="ams"}', values: "1x62"}
       - {series: 'budget_config_file_differs{pop="ams"}', values: "1x62"}
@@ -202,6 +218,8 @@ tests:
   - name: takeover and automatic membership
     interval: 1m
     input_series:
+      - {series: 'up{job="subak", pop="sin"}', values: "1x70"}
+      - {series: 'up{job="subak", pop="ams"}', values: "1x70"}
       - {series: 'budget_given_up_rate{pop="sin",budget="origin"}', values: "500x12"}
       - {series: 'budget_taken_over_rate{pop="ams",budget="origin"}', values: "500x12"}
       - {series: 'budget_portion_rate{pop="ams",budget="origin",peer="sin"}', values: "500x12"}
@@ -239,6 +257,8 @@ tests:
   - name: without a label pop, nodes are named and told apart by their addresses
     interval: 2s
     input_series:
+      - {series: 'up{job="subak", instance="n2:7947"}', values: "1x70"}
+      - {series: 'up{job="subak", instance="solo:7947"}', values: "1x70"}
       - {series: 'up{job="subak", instance="n1:7947"}', values: "0x40"}
       - {series: 'budget_node_live_members{job="subak", instance="n2:7947"}', values: "1x40"}
       - {series: 'budget_node_join_state{job="subak", state="alone", instance="n2:7947"}', values: "0x40"}
@@ -275,6 +295,7 @@ tests:
   - name: a second failure pages again, even if it comes and goes
     interval: 10s
     input_series:
+      - {series: 'up{job="subak", pop="ams"}', values: "1x70"}
       - {series: 'budget_node_peer_unreachable{pop="ams", side="ams, fra", peer="sin"}', values: "1x11 stale"}
       - {series: 'budget_node_peer_unreachable{pop="ams", side="ams", peer="sin"}', values: "_x12 1x12"}
       - {series: 'budget_node_peer_unreachable{pop="ams", side="ams", peer="fra"}', values: "_x12 1 stale 1 stale 1 stale 1"}
@@ -293,3 +314,29 @@ tests:
             exp_annotations:
               summary: "ams cannot reach fra, sin. "
               description: *repair
+  - name: a node that is down keeps its cluster, and only its own peers' report replaces its page
+    interval: 10s
+    input_series:
+      - {series: 'up{job="subak", instance="p1"}', values: "1 0x40"}
+      - {series: 'up{job="subak", instance="s1"}', values: "1 0x40"}
+      - {series: 'budget_node_info{job="subak", instance="p1", node="ams", cluster="production"}', values: "1 stale"}
+      - {series: 'budget_node_info{job="subak", instance="s1", node="ams", cluster="staging"}', values: "1 stale"}
+      - {series: 'budget_node_info{job="subak", instance="s2", node="fra", cluster="staging"}', values: "1x41"}
+      - {series: 'budget_node_peer_unreachable{job="subak", instance="s2", side="fra", peer="ams"}', values: "1x41"}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: SubakNodeDown
+        exp_alerts:
+          - exp_labels: {severity: page, job: subak, instance: p1, subak_cluster: production}
+            exp_annotations:
+              summary: "p1 does not answer"
+              description: "Start it with its data directory, or check the path to its admin address. Only if it has stopped and will not return: subak forget NAME."
+  - name: an address that moves to another cluster is in that one only, until it is no target
+    interval: 10s
+    input_series:
+      - {series: 'up{job="subak", instance="n1"}', values: "1 1 1 1 0 0 stale"}
+      - {series: 'budget_node_info{job="subak", instance="n1", cluster="production"}', values: "1 1 stale"}
+      - {series: 'budget_node_info{job="subak", instance="n1", cluster="staging"}', values: "_ _ 1 1 stale"}
+    promql_expr_test:
+      - {expr: "subak:node", eval_time: 50s, exp_samples: [{labels: 'subak:node{instance="n1", subak_cluster="staging"}', value: 1}]}
+      - {expr: "subak:node", eval_time: 70s, exp_samples: []}

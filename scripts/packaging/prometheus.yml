@@ -8,6 +8,7 @@ global:
 rule_files: [alerts.yml]
 scrape_configs:
   # The alerts need this job name. They and the dashboard identify a node by the label pop.
+  # Other clusters go into the same job. If two have the same cluster.name, add a label subak_cluster.
   - job_name: subak
     authorization: {credentials_file: read.token}
     static_configs:

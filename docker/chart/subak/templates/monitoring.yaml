@@ -25,11 +25,11 @@ spec:
         {{- end }}
 {{- end }}
 {{- if .Values.prometheusRule.enabled }}
-{{- /* Restrict every metric to this cluster, or two releases would be summed. */}}
+{{- /* Restrict every metric to this cluster, or each release would repeat the alerts of the others. */}}
 {{- $alerts := .Files.Get "files/alerts.yml" | fromYaml }}
 {{- range $alerts.groups }}
   {{- range .rules }}
-    {{- $_ := regexReplaceAll `\b(budget_\w+|up)\b` .expr (printf "${1}{subak_cluster=%q}" $cluster) | replace "}{" "," | set . "expr" }}
+    {{- $_ := regexReplaceAll `\b(budget_\w+|subak:\w+|up)\b` .expr (printf "${1}{subak_cluster=%q}" $cluster) | replace "}{" "," | set . "expr" }}
   {{- end }}
 {{- end }}
 ---
