@@ -45,6 +45,12 @@ func (d *deployment) deploy(limit, percent int, nodes ...int) {
 	}
 }
 
+// deployOutdated reloads a file that the node must refuse.
+func (d *deployment) deployOutdated(limit, percent, node int) {
+	d.Helper()
+	mustLog(d.T, d.nodes[node].reload(d.file(node, limit, percent)), "older than the cluster's")
+}
+
 func (d *deployment) restart(node, limit, percent int) {
 	d.nodes[node].end()
 	d.nodes[node] = beginText(d.T, setup{name: d.nodes[node].name}, d.file(node, limit, percent))
@@ -134,12 +140,12 @@ func TestAReloadChangesWhatTheFileChanges(t *testing.T) {
 			d.deploy(3000, 70, 0, 1)
 			d.deploy(3000, 80, 0)
 			d.limit("100/s")
-			d.deploy(3000, 60, 2)
+			d.deployOutdated(3000, 60, 2)
 			d.restart(1, 3000, 70)
-			d.deploy(3000, 70, 1)
+			d.deployOutdated(3000, 70, 1)
 			d.want(100, 80)
-			mustLog(d.T, d.nodes[2].reload(d.file(2, 3000, 70)), "older than the cluster's")
-			mustLog(d.T, d.nodes[2].reload(d.file(2, 3000, 60)), "older than the cluster's")
+			d.deployOutdated(3000, 70, 2)
+			d.deployOutdated(3000, 60, 2)
 			d.want(100, 80)
 		},
 		"a restart leaves a new file to the next reload": func(d *deployment) {
@@ -159,7 +165,7 @@ func TestAReloadChangesWhatTheFileChanges(t *testing.T) {
 			d.settle()
 			made := a.change(api.ChangeRequest{File: budgetFile(3000, 70)})
 			mustLog(d.T, strings.Join(made.Plan, "\n"), "budget origin: undoes the 100/s that subak limit set")
-			d.deploy(3000, 60, 0, 1)
+			d.deployOutdated(3000, 60, 1)
 			d.want(3000, 70)
 		},
 		"an abandoned trial keeps the override": func(d *deployment) {
@@ -180,7 +186,7 @@ func TestAReloadChangesWhatTheFileChanges(t *testing.T) {
 			d.nodes[0].change(api.ChangeRequest{Forget: []string{"c"}})
 			d.settle()
 			d.restart(1, 3000, 60)
-			d.deploy(3000, 60, 1)
+			d.deployOutdated(3000, 60, 1)
 			d.want(3000, 70)
 			d.deploy(3000, 60, 0)
 			d.want(3000, 60)
@@ -196,7 +202,7 @@ func TestAReloadChangesWhatTheFileChanges(t *testing.T) {
 			if err != nil {
 				d.Fatal(err)
 			}
-			d.deploy(3000, 70, 0)
+			d.deployOutdated(3000, 70, 0)
 			d.want(100, 70)
 			if len(d.nodes[0].status().FileDiffers) == 0 {
 				d.Error("the status does not show that the next edit would undo the limit")

@@ -64,7 +64,7 @@ func TestRulesFollowBudgetsThatComeAndGoUnderLoad(t *testing.T) {
 		}
 
 		deny := strings.Replace(withRule, "default: {budget: origin, class: low}", "on_unknown: deny", 1)
-		mustLog(t, a.reload(deny), "differs from the epoch in force and is not applied", "--revert", "listeners are as in the file")
+		mustLog(t, a.reload(deny), "older than the cluster's configuration", "subak apply -f FILE --revert", "listeners are as in the file")
 		if status := a.get("/new"); status != 403 {
 			t.Errorf("a request without a budget where unknown ones are denied: %d, want 403", status)
 		}

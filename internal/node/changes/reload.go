@@ -228,11 +228,14 @@ func (r *Reloader) apply(t loop.Turn, cfg *config.Config, restart []string) {
 	r.file.wasInForce = former.wasInForce && !ch.edited
 
 	r.frontendsErr = r.deps.Swap(t, cfg, func() {
-		if r.file.wasInForce && (t.Provisional || len(before.differs) > 0) { // the file asks for nothing new
+		switch {
+		case !r.file.wasInForce, before.current && len(before.differs) == 0:
+			r.applyFile(t, ch)
+		case before.current, t.Provisional: // the file asks for nothing new, not even for a forgotten node
 			r.WarnIfDiffers(t)
-			return
+		default:
+			r.sharedErr, r.pending = change.ErrOlder, nil
 		}
-		r.applyFile(t, ch)
 		if r.sharedErr != nil {
 			r.deps.Log.Error("reload: nodes and budgets stay as they are", "err", r.sharedProblem())
 		}
@@ -248,10 +251,6 @@ func (r *Reloader) apply(t loop.Turn, cfg *config.Config, restart []string) {
 // the failure is temporary.
 func (r *Reloader) applyFile(t loop.Turn, ch fileChange) {
 	c, err := r.submit(t, ch)
-	if errors.Is(err, change.ErrOlder) && !ch.edited && r.sharedErr == nil { // it was outdated before this process started
-		r.WarnIfDiffers(t)
-		return
-	}
 	for _, limit := range r.Overridden(t) {
 		r.deps.Log.Info("reload: a limit stays as subak limit set it", "limit", limit)
 	}
