@@ -118,6 +118,13 @@ func TestAReloadChangesWhatTheFileChanges(t *testing.T) {
 			d.limit("3000/s")
 			d.wantOverridden()
 		},
+		"the chart's hooks keep a limit": func(d *deployment) {
+			d.limit("100/s")
+			for _, file := range []string{d.file(0, 3000, 70), "nodes: [{name: a}, {name: b}, {name: c, weight: 2}]\n", d.file(0, 3000, 70)} {
+				d.nodes[0].change(api.ChangeRequest{File: file, Revert: true, Replace: true, KeepOverrides: true})
+				d.want(100, 70)
+			}
+		},
 		"another value ends the override": func(d *deployment) {
 			for _, written := range []int{2000, 100} {
 				d.limit("100/s")

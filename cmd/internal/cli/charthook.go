@@ -104,7 +104,12 @@ func (c *changeRunner) shrinkRoster(ctx context.Context, nodes []config.Node) er
 // change if replace is set, and otherwise waits for it.
 func (c *changeRunner) applyWithRetries(ctx context.Context, file string, replace bool) error {
 	for deadline := time.Now().Add(c.waitMax); ; time.Sleep(time.Second) {
-		err := c.change(ctx, api.ChangeRequest{File: file, Revert: true, Replace: replace})
+		r := api.ChangeRequest{File: file, Revert: true, Replace: replace, KeepOverrides: true}
+		err := c.change(ctx, r)
+		if err != nil && strings.Contains(err.Error(), `unknown field "keep_overrides"`) { // the pod runs v0.6.0 or older
+			r.KeepOverrides = false
+			err = c.change(ctx, r)
+		}
 		if err != nil && ctx.Err() == nil && time.Now().Before(deadline) {
 			continue
 		}

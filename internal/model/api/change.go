@@ -27,6 +27,9 @@ type ChangeRequest struct {
 	CanarySeconds float64 `json:"canary_seconds,omitempty"`
 	// Revert allows returning to a configuration that was active before.
 	Revert bool `json:"revert,omitempty"`
+	// KeepOverrides leaves a limit as `subak limit` set it if File still has the replaced value, as a
+	// reload does.
+	KeepOverrides bool `json:"keep_overrides,omitempty"`
 	// Replace allows replacing a change that is still in progress.
 	Replace bool `json:"replace,omitempty"`
 	// Expect, if set, makes the change conditional on this configuration version (VERSION-HASH)

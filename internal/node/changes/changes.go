@@ -143,6 +143,11 @@ func (d *Manager) change(r *api.ChangeRequest, ch core.Change, span time.Duratio
 			return api.Change{}, fmt.Errorf("%w:\n%w", web.ErrInvalid, err)
 		}
 		ch.Document = cfg.Over(present)
+		if r.KeepOverrides && len(present.Notes.Overridden) > 0 {
+			if err := keepOverrides(&ch, present); err != nil {
+				return api.Change{}, fmt.Errorf("%w: %w", web.ErrInvalid, err)
+			}
+		}
 		if warnings, err = d.deps.CheckKeysFiles(cfg, ch.Document.KeyLimits); err != nil {
 			return api.Change{}, fmt.Errorf("%w: %w", web.ErrInvalid, err)
 		}
