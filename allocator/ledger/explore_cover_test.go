@@ -33,7 +33,8 @@ func fieldTreatment() map[string]map[string]string {
 	return map[string]map[string]string{
 		"ledger.Ledger": {
 			"cfg": constant, "epoch": derived, "last": "", "digest": shown, "steps": scratch, "activeBody": shown, "listed": "no roster changes by itself here",
-			"books": "", "peers": "", "chain": "", "incarnation": "", "disk": "", "tenure": "", "voter": "", "lending": "it has only scratch",
+			"hardUnder": "no world has two quick restarts during a change of nodes with takeover",
+			"books":     "", "peers": "", "chain": "", "incarnation": "", "disk": "", "tenure": "", "voter": "", "lending": "it has only scratch",
 		},
 		"loanbook.Books": {"books": "", "tracked": skipsOnly, "listed": "", "nodes": derived, "layouts": "a row comes with its epoch, so it can always be read", "frozen": "", "withheld": ""},
 		"loanbook.Book": {
@@ -86,11 +87,11 @@ func fieldTreatment() map[string]map[string]string {
 			"nodes": "", "formerEnd": "", "formerTerm": constant, "votesUnknown": "", "votesEnd": "takeover is not turned off here",
 			"unsaved": shown, "flags": shown, "busyUntil": shown, "rowDue": shown, "renewOftenUntil": shown,
 		},
-		"takeover.candidate": {"cast": shown, "echo": "", "goneFrom": "", "aliveFrom": "", "gone": "", "unsaved": "no disk is full here", "left": ""},
+		"takeover.candidate": {"cast": shown, "echo": "", "goneFrom": "", "aliveFrom": "", "gone": "", "unsaved": "no disk is full here", "left": "", "final": derived},
 		"ledger.Pending":     {"Added": oneBudget, "Dropped": oneBudget, "Retuned": "", "Resized": "", "Least": ""},
 		"epochchain.Steady":  {"Added": oneBudget, "Dropped": oneBudget, "Retuned": "", "Resized": "", "Least": ""},
 		"model.Least":        {"Budget": "a world has one budget", "Limit": "", "Base": "", "Soft": ""},
-		"ledger.StoredVotes": {"Term": constant, "Gone": "", "Left": "", "Forgotten": "", "InForce": "", "Returning": ""},
+		"ledger.StoredVotes": {"Term": constant, "Gone": "", "Left": "", "Forgotten": "", "InForce": "", "Returning": "", "Final": derived},
 		"ledger.Row": {
 			"Node": "", "Inc": "", "Seq": "", "Term": "", "Epoch": "", "Acked": "", "Recovering": "", "Digest": shown, "Tagged": "",
 			"Clock": "the ledger does not read it", "Group": constant, "Heard": "", "Only": "", "Extra": "", "Sections": "", "Pressures": shown,

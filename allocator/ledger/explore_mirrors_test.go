@@ -165,9 +165,9 @@ type voterMirror struct {
 	lowerParts
 	tenure *entitlement.Tenure
 	nodes  []struct {
-		cast                      ballot.Vote
-		echo, goneFrom, aliveFrom int64
-		gone, unsaved, left       bool
+		cast                       ballot.Vote
+		echo, goneFrom, aliveFrom  int64
+		gone, unsaved, left, final bool
 	}
 	formerEnd                  int64
 	formerTerm                 time.Duration

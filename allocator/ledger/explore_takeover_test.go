@@ -73,11 +73,13 @@ func worldOfMaintenance() *smallWorld {
 }
 
 func worldOfRetiring() *smallWorld {
-	w := votingTrio("retiring", "c has handed over, and a declares it dead although it may restart quickly", 0)
+	w := votingTrio("retiring", "c has handed over, and may return at once; a declares it dead, and lists it again", 0)
 	w.epoch(2, 7, 0, 2, 1, -1).Forced = map[NodeID]uint64{c: 1}
-	w.withTakeover(0)
 	w.edit(a)
-	w.quickRestarts = true
+	w.epoch(3, 7, 0, 1, 1, 1)
+	w.edit(a)
+	w.withTakeover(0)
+	w.amends, w.quickRestarts = true, true
 	w.withCStopped()
 	return w.depths(4, 14)
 }

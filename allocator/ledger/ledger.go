@@ -29,6 +29,8 @@ type Ledger struct {
 	// listed is set if the active epoch and all that were adopted since are known to list their nodes, so
 	// that only an operator can declare this node dead.
 	listed bool
+	// hardUnder is the epoch under which this incarnation resumed only the hard parts of its ceilings.
+	hardUnder EpochID
 
 	// The components. Each depends only on those listed before it.
 	books       *loanbook.Books
@@ -227,7 +229,9 @@ func (l *Ledger) Usable() bool { return l.incarnation.Usable() }
 // Continuable reports whether a process that replaced this one at once could set
 // [Config].QuickRestart: this incarnation uses its ceilings, or is itself about to resume them after
 // a quick restart.
-func (l *Ledger) Continuable() bool { return l.incarnation.Continuable(l.books.Withheld()) }
+func (l *Ledger) Continuable() bool {
+	return !l.tenure.Returning() && l.incarnation.Continuable(l.books.Withheld())
+}
 
 // Unconfirmed reports whether this restarted node still waits for a peer's row that names its
 // previous incarnation. Such a row shows that the state file is up to date, which can shorten the

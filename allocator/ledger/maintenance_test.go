@@ -1,9 +1,11 @@
 package ledger
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger/internal/ballot"
 )
 
 // withBases returns a child of parent for a, b and c, with half of each base soft.
@@ -120,6 +122,42 @@ func TestRuleRetireAfterHandover_AQuickRestartBehindABrokenLinkGetsNothing(t *te
 	}
 }
 
+func TestRuleRetireAfterHandover_ARevertDoesNotReturnABaseThatAnotherNodeHas(t *testing.T) {
+	v, state, _ := afterHandover(t)
+	first, removal := v.epoch, softEpoch(2, v.epoch, -1, a, b)
+	removal.Budgets[0].Base = []allocator.Rate{12 * unit, 24 * unit}
+	removal.Forced = map[NodeID]uint64{c: v.all[a].HighestOf(c)}
+	v.adopt(removal)
+	v.hears = func(from, _ NodeID) bool { return from == a } // only b activates the removal
+	v.run(2 * termAndMargin)
+	v.split(b)
+	v.epoch = first
+	v.start(c, quickly(state))
+	revert := softEpoch(3, first, 50, a, b, c)
+	if v.share(b) != 24*unit || v.all[a].Adopt(v.now, revert) != nil || v.all[c].Adopt(v.now, revert) != nil {
+		t.Fatal("the removal is not in force at b, or the revert was refused")
+	}
+	v.stop(b) // so that the check below reports the excess
+	v.run(3 * termAndMargin)
+	if got := v.all[c].Ceiling(v.now, 0); got != 0 {
+		t.Errorf(`checker "budget" objects at a peak of 0 ppm: c has a ceiling of %d`, got)
+	}
+}
+
+func TestRuleRetireAfterHandover_NotAfterTheHandoverOfAnOlderRelease(t *testing.T) {
+	v, _, last := afterHandover(t)
+	older, votes := *last, slices.Clone(last.Tagged.Part(TagTakeover))
+	votes[0] &^= ballot.Final
+	older.Seq, older.Tagged = older.Seq+1, Tagged(nil).With(TagTakeover, votes)
+	v.all[a].Merge(v.now, &older)
+	for id, want := range map[NodeID]bool{a: false, b: true} {
+		v.start(id, v.stop(id))
+		if left, entirely := v.all[id].HasLeft(c); !left || entirely != want {
+			t.Errorf("node %d after a restart: left %v, entirely %v", id, left, entirely)
+		}
+	}
+}
+
 func TestRuleRetireAfterHandover_NotOnceAPeerReportsARestart(t *testing.T) {
 	v, state, _ := afterHandover(t)
 	v.hears = func(from, to NodeID) bool { return from == b || to == b }
@@ -137,6 +175,8 @@ func TestRuleQuickHardPart_ARestartDuringAChangeOfWeightsThatCannotFinish(t *tes
 		pending := softEpoch(2, v.epoch, percent, a, b, c)
 		pending.Roster[0].Weight++
 		v.adopt(pending)
+		v.start(a, quickly(v.stop(a)))
+		v.run(2 * termAndMargin)
 		v.start(a, quickly(v.stop(a)))
 		v.start(b, v.stop(b))
 		v.run(2 * termAndMargin)

@@ -17,7 +17,11 @@ func (l *Ledger) storedHardParts() (parts []int64) {
 		return nil
 	}
 	for _, b := range l.books.Listed() {
-		parts = append(parts, l.tenure.HardPPM(b))
+		ppm := l.tenure.HardPPM(b)
+		if l.hardUnder == l.epoch.ID { // the ceiling has no soft part left
+			ppm = allocator.Whole
+		}
+		parts = append(parts, ppm)
 	}
 	return parts
 }
@@ -32,6 +36,7 @@ func (l *Ledger) resumeHardParts(s *Stored) {
 		f := b.Fraction()
 		l.books.Restore(b.Name(), hard(b.Ceiling()), loanbook.Fraction{Base: hard(f.Base), Limit: f.Limit})
 	}
+	l.hardUnder = l.epoch.ID
 	l.books.Resume()
 	l.tenure.Refresh()
 }

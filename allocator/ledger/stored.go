@@ -103,6 +103,8 @@ type StoredVotes struct {
 	// Returning is set if other nodes may be using this node's entire base, as after a planned
 	// stop.
 	Returning bool `json:"returning,omitempty"`
+	// Final lists those of Left that have ruled out a quick restart (rule "retire-after-handover").
+	Final []string `json:"final,omitempty"`
 }
 
 func (s *Stored) validate() error {
@@ -175,7 +177,7 @@ func (l *Ledger) Stored() Stored {
 		s.Term = l.incarnation.FormerTerm() // the previous incarnation's loans may still be outstanding
 	}
 	if v := l.voter.Persisted(); v != nil {
-		s.Votes = &StoredVotes{v.Term, d.sortedNames(v.Gone), d.sortedNames(v.Left), v.Forgotten, v.InForce, v.Returning}
+		s.Votes = &StoredVotes{v.Term, d.sortedNames(v.Gone), d.sortedNames(v.Left), v.Forgotten, v.InForce, v.Returning, d.sortedNames(v.Final)}
 	}
 	for _, b := range l.books.All() {
 		s.Ceilings = append(s.Ceilings, StoredCeiling{b.Name(), b.Kept()})
@@ -224,6 +226,7 @@ func (l *Ledger) restoreCeilings(s *Stored) {
 // [Config].QuickRestart.
 func (l *Ledger) resume(now int64, s *Stored, quick bool) {
 	l.activeBody = s.ActiveBody
+	l.hardUnder = EpochID{}
 	d := l.cfg.Directory
 	wait, lent := d.internAll(s.Wait), d.internAll(s.LentTo)
 	for _, f := range s.Floors {
@@ -234,9 +237,11 @@ func (l *Ledger) resume(now int64, s *Stored, quick bool) {
 	var votes *takeover.Persisted
 	if v := s.Votes; v != nil {
 		votes = &takeover.Persisted{
-			Term: v.Term, Gone: d.internAll(v.Gone), Left: d.internAll(v.Left),
+			Term: v.Term, Gone: d.internAll(v.Gone), Left: d.internAll(v.Left), Final: d.internAll(v.Final),
 			Forgotten: v.Forgotten, InForce: v.InForce, Returning: v.Returning,
 		}
+		//mutant:retire-after-handover/quick drop
+		quick = quick && !v.Returning
 	}
 	l.grow()
 	l.chain.Resume(epochchain.Persisted{

@@ -51,13 +51,12 @@ func (l *Ledger) Leave() { l.tenure.Leave() }
 func (l *Ledger) HandingOver(now int64) bool { return l.voter.HandingOver(now) }
 
 // HasLeft reports whether the incarnation [Ledger.HighestOf](k) has handed over in a planned stop. If
-// entirely is set, that covers every budget, so the incarnation may be declared dead at once, even if it still
-// runs or k restarts quickly (rule "retire-after-handover"). A later incarnation has no base until a majority
-// votes it alive, and one of those voters then reveals it when it acknowledges the removal.
+// entirely is set, that covers every budget and k's next restart needs witnesses, so the incarnation may be
+// declared dead at once, even if it still runs (rule "retire-after-handover").
 func (l *Ledger) HasLeft(k NodeID) (left, entirely bool) {
-	left = l.voter.HasLeft(int(k))
+	left, final := l.voter.HasLeft(int(k))
 	//mutant:retire-after-handover set true at 2
-	entirely = left && l.chain.AllBudgetsKeepTakeover()
+	entirely = final && l.chain.AllBudgetsKeepTakeover()
 	return left, entirely
 }
 

@@ -166,6 +166,7 @@ func Mutants() []Mutant {
 		{"handover-ends/old-row", "a handover that was sent to the voter's previous incarnation counts", votes(4000)},
 		{"handover-stays", "a handover survives every change", Adversary{Tests: "allocator/ledger"}},
 		{"retire-after-handover", "a node is removed at once although it has kept a budget", outageWithVotes},
+		{"retire-after-handover/quick", "a restart after a handover can be a quick one", Adversary{Tests: "allocator/ledger"}},
 		{"retire-after-handover/returned", "a handover covers an incarnation that only peers have seen", Adversary{Tests: "allocator/ledger"}},
 		{"membership-lease", "fewer than half of the roster renew a lease", churn},
 		{"membership-lease/arrival", "a lease starts when an acknowledgement is read", churn},

@@ -108,3 +108,28 @@ func TestRuleActiveStays_AForgottenMachineChangesNothingAndReportsItsLoss(t *tes
 		})
 	}
 }
+
+func TestARetiredNodeMayStillBeForgottenOrListedAgain(t *testing.T) {
+	for name, forgets := range map[string]bool{"forgotten": true, "listed again": false} {
+		t.Run(name, func(t *testing.T) {
+			w := runningFive(t)
+			h, retired := w.hosts[0], w.hosts[4]
+			h.apply(core.Change{Document: h.edit(func(d *epoch.Document) { d.Budgets[0].TakeoverPPM = new(int64) })})
+			w.run(5 * time.Second)
+			five := h.Core.Document()
+			retired.Core.Leave(w.Now, 1)
+			w.run(time.Second)
+			retired.Kill()
+			h.apply(core.Change{Document: five.Without(func(name string) bool { return name == "n4" })})
+			w.untilMembers("n0", "n1", "n2", "n3")
+			if forgets {
+				w.until(3*time.Second, "the change is in force", w.everywhere(h.apply(forget("n4")).Epoch))
+				return
+			}
+			h.apply(core.Change{Document: five, Revert: true})
+			w.run(time.Second)
+			retired.Start(false)
+			w.untilMembers(five.NodeNames()...)
+		})
+	}
+}

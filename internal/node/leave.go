@@ -103,8 +103,11 @@ func (n *Node) returnCapacity() {
 	n.log.Info("leaving: returning borrowed capacity")
 	var takeover atomic.Bool
 	if !n.calls.Do(func(t loop.Turn) {
-		t.Core.Leave(t.Now, loop.WallMillis())
 		takeover.Store(t.Core.Ledger().Tenure(t.Now).On)
+		if takeover.Load() {
+			n.beginHandover()
+		}
+		t.Core.Leave(t.Now, loop.WallMillis())
 	}) {
 		n.log.Warn("leaving: the loop did not answer; loans will expire instead")
 	}
@@ -193,7 +196,7 @@ func (n *Node) awaitHandover() {
 	for n.calls.Is(func(t loop.Turn) bool { return t.Now < limit && t.Core.Ledger().HandingOver(t.Now) }) {
 		time.Sleep(loop.HandoverPoll)
 	}
-	if n.calls.Is(func(t loop.Turn) bool { return t.Core.Ledger().Tenure(t.Now).HandedOver }) {
+	if n.calls.Is(n.endHandover) {
 		n.log.Info("leaving: the base is handed over")
 	} else {
 		n.log.Warn("leaving: the base is not handed over; a majority can still take over the part that takeover allows after a term")

@@ -172,6 +172,7 @@ type Node struct {
 	tagsObjects  bool           // loadedConfig.TagsObjects(), which is too slow for each turn of the main loop
 	hasClearance bool           // likewise for loadedConfig.HasClearance()
 	reloading    bool           // a reload is about to replace the frontends' rules
+	handingOver  bool           // see beginHandover
 	keysFrom     keysSource
 	mergeWatch   mergeWatch
 	namesMax     int // see compactNames

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"math"
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
@@ -15,10 +16,27 @@ import (
 
 // markAlive records that a restart would now be a quick one. A failure only makes the restart wait for peers.
 func (n *Node) markAlive(t loop.Turn) {
-	if n.state == nil || n.bootID == "" || t.Provisional || t.Automatic() || !t.Core.Ledger().Continuable() {
+	if n.state == nil || n.bootID == "" || n.handingOver || t.Provisional || t.Automatic() || !t.Core.Ledger().Continuable() {
 		return
 	}
 	_ = n.state.MarkAlive(state.Alive{Boot: n.bootID, Incarnation: t.Core.Ledger().Incarnation(), At: t.Now})
+}
+
+// beginHandover invalidates the record, because no restart after a handover may be a quick one (rule
+// "retire-after-handover"). The ledger ensures that too, but that of v0.6.0 would not after a rollback.
+func (n *Node) beginHandover() {
+	n.handingOver = true
+	if n.state != nil && n.bootID != "" {
+		_ = n.state.MarkAlive(state.Alive{Boot: n.bootID})
+	}
+}
+
+// endHandover reports whether the node has handed over. If not, it never will, and may restart quickly again.
+func (n *Node) endHandover(t loop.Turn) bool {
+	t.Core.Ledger().DeferHandover(math.MaxInt64)
+	n.handingOver = false
+	n.markAlive(t)
+	return t.Core.Ledger().Tenure(t.Now).HandedOver
 }
 
 // restartsQuickly reports whether the incarnation that saved stored was alive a moment ago.

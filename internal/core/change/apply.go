@@ -107,6 +107,7 @@ func (c *Tracker) requested(now int64, ch *Change, dead map[string]uint64, p *Pl
 	p.MayResumeFor = c.mayResumeFor(now, p.MustBeStopped)
 	doc = doc.Without(func(name string) bool { return dead[name] != 0 || slices.Contains(p.StayOut, name) })
 	doc.Notes.Forgotten = c.forgottenAfter(doc, dead)
+	doc.Notes.Retired = c.retiredAfter(doc, dead)
 	doc.Notes.Dropped = c.Document().Notes.Dropped
 	if ch.AcceptDropped {
 		doc.Notes.Dropped = nil
@@ -148,7 +149,8 @@ func (c *Tracker) declaredDead(now int64, names map[string]uint64) (map[string]u
 	for name, inc := range names {
 		id, known := c.node.Dir.Lookup(name)
 		if !known || !c.concerns(id) {
-			if slices.Contains(c.Wanted().NodeNames(), name) { // it has yet to join
+			// It has yet to join, or its removal did not need the declaration that a script still makes.
+			if slices.Contains(c.Wanted().NodeNames(), name) || slices.Contains(c.Document().Notes.Retired, name) {
 				dead[name] = 1
 				continue
 			}

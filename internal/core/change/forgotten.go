@@ -12,7 +12,7 @@ import (
 // (rule "quick-restart"). A node that an operator declares dead must stay stopped for that long.
 const QuickRestartMax = time.Minute
 
-// forgottenMax bounds Notes.Forgotten. The oldest names are dropped first.
+// forgottenMax bounds Notes.Forgotten and Notes.Retired. The oldest names are dropped first.
 const forgottenMax = 256
 
 // forgotten returns the nodes that an operator has declared dead and has not added again.
@@ -23,7 +23,7 @@ func (c *Tracker) forgotten() []string {
 	}
 	names := slices.Clone(cur.Doc.Notes.Forgotten)
 	for _, name := range slices.Sorted(maps.Keys(cur.Forced())) { // an older release writes no notes
-		if !slices.Contains(names, name) {
+		if !slices.Contains(names, name) && !slices.Contains(cur.Doc.Notes.Retired, name) {
 			names = append(names, name)
 		}
 	}
@@ -52,7 +52,21 @@ func (c *Tracker) forgottenAfter(doc *epoch.Document, dead map[string]uint64) []
 	listed := doc.NodeNames()
 	names := slices.DeleteFunc(c.forgotten(), func(name string) bool { return slices.Contains(listed, name) || dead[name] != 0 })
 	names = append(names, slices.Sorted(maps.Keys(dead))...)
-	if len(names) == 0 || doc.Auto != nil {
+	if doc.Auto != nil {
+		return nil
+	}
+	return newest(names)
+}
+
+// retiredAfter is like forgottenAfter, for Notes.Retired.
+func (c *Tracker) retiredAfter(doc *epoch.Document, dead map[string]uint64) []string {
+	listed, names := doc.NodeNames(), slices.Clone(c.Document().Notes.Retired)
+	return newest(slices.DeleteFunc(names, func(name string) bool { return doc.Auto != nil || slices.Contains(listed, name) || dead[name] != 0 }))
+}
+
+// newest bounds a list of names for the notes.
+func newest(names []string) []string {
+	if len(names) == 0 {
 		return nil
 	}
 	return names[max(len(names)-forgottenMax, 0):]

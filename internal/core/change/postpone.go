@@ -16,14 +16,15 @@ import (
 // stage turns an edit that has the wanted nodes into one that has as much of their change as can finish.
 func (c *Tracker) stage(now int64, e *epoch.Edit) {
 	wanted, present := e.Document, c.Document()
-	if wanted.Auto != nil || present.Auto != nil || c.nodesAreChanging() && present.Notes.Postponed == nil {
+	if present.Auto != nil {
 		return
 	}
 	declared := c.declarations(now, wanted, e.Forced)
 	dead := c.withRetired(wanted, declared)
 	remaining := present.Without(func(name string) bool { return dead[name] != 0 })
 	switch {
-	case slices.Equal(wanted.Nodes, present.Nodes), 2*len(declared) >= len(present.Nodes): // the ledger refuses the latter
+	case wanted.Auto != nil, slices.Equal(wanted.Nodes, present.Nodes), c.nodesAreChanging() && present.Notes.Postponed == nil,
+		2*len(declared) >= len(present.Nodes): // the ledger refuses that many
 		e.Forced = declared
 	//mutant:finish-or-postpone set false
 	case len(c.missing(now, remaining)) > 0 || len(dead) > 0 && e.Canary != "":
@@ -32,6 +33,11 @@ func (c *Tracker) stage(now int64, e *epoch.Edit) {
 		e.Document, e.Forced = wanted.PostponingNodes(remaining, nil), dead
 	default:
 		e.Forced = dead
+	}
+	for _, name := range slices.Sorted(maps.Keys(e.Forced)) {
+		if notes := &e.Document.Notes; declared[name] == 0 {
+			notes.Retired = newest(slices.Concat(notes.Retired, []string{name}))
+		}
 	}
 }
 

@@ -33,6 +33,8 @@ type Notes struct {
 	Amended []string `json:"amended,omitempty"`
 	// Forgotten lists the nodes that an operator has declared dead and has not added again, oldest first.
 	Forgotten []string `json:"forgotten,omitempty"`
+	// Retired is like Forgotten, for the nodes that were removed after a handover. A file may add them again.
+	Retired []string `json:"retired,omitempty"`
 	// Values has the values, oldest first, of each limit that has had several since the active epoch (see values.go).
 	Values map[string][]string `json:"values,omitempty"`
 	// Postponed is the change of nodes that waits until it can finish, or nil.

@@ -57,9 +57,15 @@ func (m *merge) run() {
 	m.out.Canonical()
 }
 
+// winnerAmended reports whether the winner has changed a setting with this prefix, perhaps back to its value in base.
+func (m *merge) winnerAmended(prefix string) bool {
+	return slices.ContainsFunc(m.out.Notes.Amended, func(setting string) bool { return strings.HasPrefix(setting, prefix) })
+}
+
 // nodes takes the lost change's nodes if the winner has not changed them.
 func (m *merge) nodes() {
-	if m.lost.Auto == nil && m.out.Auto == nil && slices.Equal(m.base.Nodes, m.out.Nodes) && !slices.Equal(m.lost.Nodes, m.out.Nodes) {
+	untouched := slices.Equal(m.base.Nodes, m.out.Nodes) && !m.winnerAmended("node ")
+	if untouched && m.lost.Auto == nil && m.out.Auto == nil && !slices.Equal(m.lost.Nodes, m.out.Nodes) {
 		m.out = m.out.withCells(m.lost.Nodes, m.lost.cellsOutside(m.out))
 		m.out.Notes.Forgotten = m.lost.Notes.Forgotten
 	}
@@ -121,7 +127,7 @@ func (m *merge) budgets() {
 				changed = changed || b.enforcesLess(before) || before.enforcesLess(b)
 			}
 			allowances := lowerAllowances(ours.Allowances, former, b.Allowances)
-			if before != nil && slices.Equal(ours.Allowances, former) {
+			if before != nil && slices.Equal(ours.Allowances, former) && !m.winnerAmended("budget "+b.Name+": allowance") {
 				allowances = b.Allowances
 			}
 			//mutant:lower-stays set false

@@ -80,6 +80,19 @@ func TestRuleLowerStays_WhicheverChangeWins(t *testing.T) {
 	}
 }
 
+func TestWhatTheWinnerHasTakenBackStaysTakenBack(t *testing.T) {
+	base := scaled(50)
+	base.Canonical()
+	base.budget("origin").Allowances = []Allowance{{1000, calendar.Month}}
+	pending := base.Without(func(name string) bool { return name == "sin" })
+	pending.budget("origin").Allowances = []Allowance{{5000, calendar.Month}}
+	winner := base.Clone()
+	winner.Notes.Amend(Diff(pending, winner))
+	if differs := Diff(base, Reconcile(base, pending, winner)); len(differs) > 0 {
+		t.Errorf("the result differs in %v", differs)
+	}
+}
+
 func TestRuleLaterValueStays_WhicheverChangeWins(t *testing.T) {
 	made := func(units int64) *Document {
 		d := scaled(units)

@@ -72,8 +72,11 @@ func (d *Manager) describe(t loop.Turn, id ledger.EpochID) api.Change {
 		out.Nodes, _ = d.nodesOf(&p)
 	case p.Epoch.Less(id):
 		out.State, out.Reason = api.ChangeSpreading, cmp.Or(status.DiskWords(t.Core, d.deps.Config), "this node has not adopted it yet")
-	case id != p.Epoch && t.Core.Record(id).Doc.Notes.Postponed != nil: // a later epoch begins its change of nodes
-		return d.describe(t, p.Epoch)
+	case id != p.Epoch && t.Core.Record(id).Doc.Notes.Postponed != nil: // a later epoch begins or cancels its change of nodes
+		if slices.Equal(t.Core.Record(id).Wanted.Nodes, t.Core.Wanted().Nodes) {
+			return d.describe(t, p.Epoch)
+		}
+		out.State, out.Reason = api.ChangeSuperseded, fmt.Sprintf("epoch %v asks for other nodes", p.Epoch)
 	case id != p.Epoch:
 		out.State, out.Reason = api.ChangeInForce, fmt.Sprintf("epoch %v follows it", p.Epoch)
 	case p.Trial != (ledger.EpochID{}):

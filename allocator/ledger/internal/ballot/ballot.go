@@ -43,6 +43,8 @@ const (
 	HandedOver
 	flagShort
 	flagBitmap
+	// Final accompanies HandedOver, and promises that the next restart is no quick one. Older releases do not.
+	Final
 
 	bitmapVoteShift = 6
 )

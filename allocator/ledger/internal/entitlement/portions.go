@@ -65,11 +65,7 @@ func (t *Tenure) HardPart(b *loanbook.Book) (hard allocator.Rate, hasTakeover bo
 func (t *Tenure) HardPPM(b *loanbook.Book) int64 {
 	hard := allocator.Whole
 	for _, r := range append(slices.Clip(t.rosters), t.currentElectorate()) {
-		switch spec := r.takeoverOf(b); {
-		case spec == nil:
-		case t.returning:
-			return 0
-		default:
+		if spec := r.takeoverOf(b); spec != nil {
 			//mutant:quick-hard-part drop
 			hard = min(hard, allocator.Whole-spec.SoftPPM)
 		}

@@ -127,7 +127,7 @@ func (v *Voter) flagsAt(now int64) (flags byte) {
 		flags |= ballot.Leaving
 	}
 	if t.HandedOver() && v.chain.HasSameVotes() {
-		flags |= ballot.HandedOver
+		flags |= ballot.HandedOver | ballot.Final
 	}
 	return flags
 }

@@ -56,7 +56,7 @@ func (v *Voter) mergeHandover(k int, r *peers.Row) {
 	}
 	//mutant:handover-ends/old-row set true at 3
 	if r.Ballot.Has(ballot.HandedOver) && v.chain.AcceptsHandoversUnder(r.Layout.Epoch()) && r.Echo.Inc == v.peers.Own().Inc {
-		v.nodes[k].left = true
+		v.nodes[k].left, v.nodes[k].final = true, r.Ballot.Has(ballot.Final)
 	}
 }
 
@@ -68,10 +68,12 @@ func (v *Voter) NewIncarnation(k int) {
 	}
 }
 
-// HasLeft reports whether the newest incarnation of k that any peer has reported has handed over.
-func (v *Voter) HasLeft(k int) bool {
+// HasLeft reports whether the newest incarnation of k that any peer has reported has handed over, and
+// whether it has ruled out a quick restart.
+func (v *Voter) HasLeft(k int) (left, final bool) {
 	//mutant:retire-after-handover/returned set true at 3
-	return k < len(v.nodes) && v.nodes[k].left && v.peers.Highest(k) == v.peers.Floor(k)
+	left = k < len(v.nodes) && v.nodes[k].left && v.peers.Highest(k) == v.peers.Floor(k)
+	return left, left && v.nodes[k].final
 }
 
 // VoteOf returns the vote in the voter's newest row. The voter may be this node.
