@@ -137,7 +137,7 @@ func (d *driver) expectLaws(within time.Duration) {
 			d.t.Fatal(err)
 		}
 	}
-	d.model.justFailed = false
+	d.model.justFailed = 0
 	d.meter.settled()
 }
 
@@ -180,7 +180,7 @@ func (d *driver) partition(side history.Set) {
 		}
 	}
 	d.model.cutOff = side
-	d.model.justFailed = true
+	d.model.justFailed |= side
 }
 
 // submit sends a change, and reports whether the node has accepted it.

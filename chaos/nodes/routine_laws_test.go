@@ -149,6 +149,9 @@ func (m *routineModel) serving(group history.Set) history.Set {
 	if m.exceptMinorityThatMayBeReplaced(group) {
 		return 0
 	}
+	if m.interrupted != 0 {
+		group &= m.interrupted // see exceptInterruptedChange: a node that is being removed has no new fraction
+	}
 	return group & m.members &^ (m.exceptLongStop() | m.exceptHandover() | m.exceptEmptyDisk())
 }
 
@@ -181,7 +184,6 @@ func (m *routineModel) exceptChangeThatNeedsAnAbsentNode(group history.Set) bool
 func (m *routineModel) exceptInterruptedChange(bases history.Set) float64 {
 	total := m.weight(m.members)
 	if m.interrupted != 0 {
-		bases &= m.interrupted
 		total = max(total, m.weight(m.interrupted))
 	}
 	return float64(m.weight(bases)) / float64(total)

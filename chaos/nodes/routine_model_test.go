@@ -23,7 +23,7 @@ type routineModel struct {
 	forgotten history.Set // and not started since
 	// interrupted is the target of a change of nodes during which a node failed, or empty.
 	interrupted history.Set
-	justFailed  bool // since the last check, so the other nodes may not have noticed
+	justFailed  history.Set // since the last check, so the other nodes may not have noticed
 
 	unconfirmed history.Set // started after a long stop, and has not met half of the members since
 	emptyDisk   history.Set // started without state, and has not met all members since
@@ -99,7 +99,7 @@ func (m *routineModel) stopped(machine int) {
 func (m *routineModel) crashed(machine int) {
 	m.running &^= history.One(machine)
 	m.downSince[machine] = time.Now()
-	m.justFailed = true
+	m.justFailed |= history.One(machine)
 }
 
 func (m *routineModel) started(machine int) {
@@ -138,7 +138,8 @@ func (m *routineModel) askedForNodes(machine int, listed, meant history.Set) {
 	meant &= m.wanted ^ listed
 	m.wanted ^= meant
 	m.optional |= m.wanted ^ listed
-	if m.justFailed && listed != m.members {
+	seemPresent := m.groupOf(machine) | m.justFailed
+	if m.justFailed != 0 && listed != m.members && listed&^seemPresent == 0 {
 		m.interrupted = listed
 	}
 }

@@ -88,9 +88,6 @@ func (s *site) expectAtOrigin(want float64, nodes ...int) {
 	})
 	defer stop()
 	s.expectCounted(want, &s.served)
-	if s.t.Failed() {
-		s.t.Fatal(s.run(nodes[0], "status"))
-	}
 }
 
 func (s *site) expectNoReloadProblem(node int) {
