@@ -205,7 +205,7 @@ func (d *driver) forget(nodes history.Set) {
 			d.meter.offer(time.Minute - time.Since(m.downSince[machine]))
 			r.Forget = append(r.Forget, history.Name(machine))
 		}
-		if _, accepted := d.submit(firstOf(m.voters(group)), r); !accepted {
+		if _, accepted := d.submit(firstOf(m.serving(group)), r); !accepted {
 			d.t.Fatal("nodes: a majority refuses subak forget")
 		}
 		m.forgot(nodes)

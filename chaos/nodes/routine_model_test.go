@@ -169,7 +169,7 @@ func (m *routineModel) askedFor(machine, kind, value, revision int) {
 //
 // An edit of a limit is one request, however many hosts load it. It must take effect if this reload
 // brings it, unless the node reports that it refuses a value that was in force before. It may take effect if
-// the host has had it since a restart.
+// the host has had it since a restart, or if it reverts an edit that never took effect.
 func (m *routineModel) reloaded(machine int, from, to revision, seen nodeReport) {
 	refused := len(seen.Reload.Problems) > 0
 	for kind, value := range to.limits {
@@ -179,7 +179,7 @@ func (m *routineModel) reloaded(machine int, from, to revision, seen nodeReport)
 			continue
 		}
 		outdated := refused && h.any(received, func(r limitRequest) bool { return r.value == value })
-		binding := from.limits[kind] != value && m.accepts(machine) && !outdated
+		binding := from.limits[kind] != value && h.lastFromFile(received) != value && m.accepts(machine) && !outdated
 		if binding || seen.limits[kind] == value {
 			m.askedFor(machine, kind, value, to.setIn[kind])
 		}

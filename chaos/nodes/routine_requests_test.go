@@ -58,6 +58,16 @@ func (h *limitHistory) any(set requestSet, matches func(limitRequest) bool) bool
 	return false
 }
 
+// lastFromFile returns the last value in the set that came from a file, or 0.
+func (h *limitHistory) lastFromFile(set requestSet) int {
+	for i, r := range slices.Backward(h.requests) {
+		if set.has(i) && r.revision != 0 {
+			return r.value
+		}
+	}
+	return 0
+}
+
 // latest returns the indexes of the requests in the set that no other has followed.
 func (h *limitHistory) latest(set requestSet) (indexes []int) {
 	for i := range h.requests {

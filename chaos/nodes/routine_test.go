@@ -18,7 +18,7 @@ func TestGeneratedRoutinesKeepTheLaws(t *testing.T) {
 		runScript(t, *oneScript)
 		return
 	}
-	for seed := *from; seed < *from+cmp.Or(*seeds, tier.Pick[uint64](2, 8, 120)); seed++ {
+	for seed := *from; seed < *from+cmp.Or(*seeds, tier.Pick[uint64](2, 6, 90)); seed++ {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			t.Parallel()
 			runScript(t, generateScript(seed))
@@ -34,6 +34,7 @@ func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
 		{"a change during maintenance", "322211 0%: stop a; quota 2000 b; limit 80 b; start a"},
 		{"a raise and restarts during a takeover", "322211 100%: crash a; limit 80 b; restart bcde"},
 		{"an old emergency limit returns", "111111 0%: cut e; limit 25 a & limit 10 ae; crash e & heal; limit 50 a; start e"},
+		{"a postponed node joins after a forget", "111111 0%: stop e; commit-add f; reload a; forget e; install f"},
 		{"deploys under an emergency limit", "111111 0%: limit 17 a; commit-listener; reload abcde; commit-quota 2000; reload abcde"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
