@@ -152,7 +152,7 @@ func (m *routineModel) serving(group history.Set) history.Set {
 	if m.interrupted != 0 {
 		group &= m.interrupted // see exceptInterruptedChange: a node that is being removed has no new fraction
 	}
-	return group & m.members &^ (m.exceptLongStop() | m.exceptHandover() | m.exceptEmptyDisk())
+	return group & m.members &^ (m.exceptLongStop() | m.exceptHandover() | m.exceptEmptyDisk() | m.exceptRestartInInterruptedChange())
 }
 
 // exceptMinorityThatMayBeReplaced: with nodes: auto or takeover: 100%, a majority may be using the bases of
@@ -164,6 +164,10 @@ func (m *routineModel) exceptMinorityThatMayBeReplaced(group history.Set) bool {
 // exceptLongStop: a node that was down for a minute may have been forgotten, and with nodes: auto it may
 // have been removed sooner. Only half of the members can rule out that others now have its base.
 func (m *routineModel) exceptLongStop() history.Set { return m.unconfirmed }
+
+// exceptRestartInInterruptedChange: either list of nodes may be in force at the failed node, so the peers of a
+// restarted one can rule out neither its removal nor a takeover.
+func (m *routineModel) exceptRestartInInterruptedChange() history.Set { return m.unresumed }
 
 // exceptHandover: the peers use the base of a node that has handed it over, until a majority returns it.
 func (m *routineModel) exceptHandover() history.Set { return m.maybeHanded }

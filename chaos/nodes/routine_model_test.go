@@ -26,6 +26,7 @@ type routineModel struct {
 	justFailed  history.Set // since the last check, so the other nodes may not have noticed
 
 	unconfirmed history.Set // started after a long stop, and has not met half of the members since
+	unresumed   history.Set // started during an interrupted change, after a long stop or without a hard part
 	emptyDisk   history.Set // started without state, and has not met all members since
 	handedOver  history.Set // stopped gracefully within a majority, and has not met one since
 	maybeHanded history.Set // the same, but including ties, which one node's second vote decides
@@ -107,6 +108,9 @@ func (m *routineModel) started(machine int) {
 	if m.auto() || time.Since(m.downSince[machine]) > 55*time.Second { // a minute, less the time that a stop takes
 		m.unconfirmed |= node
 	}
+	if m.interrupted != 0 && (m.unconfirmed.Has(machine) || m.takeover == "100%") {
+		m.unresumed |= node
+	}
 	m.running |= node
 	m.optional |= node & m.forgotten & m.members
 	m.forgotten &^= node
@@ -149,7 +153,7 @@ func (m *routineModel) finished(listed history.Set) {
 	changed := (m.members ^ listed) & (m.members ^ m.wanted | m.optional)
 	m.members ^= changed
 	m.emptyDisk &^= changed & m.members
-	m.interrupted = 0
+	m.interrupted, m.unresumed = 0, 0
 }
 
 // accepts reports whether a machine must accept changes.

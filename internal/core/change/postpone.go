@@ -16,6 +16,9 @@ import (
 // stage turns an edit that has the wanted nodes into one that has as much of their change as can finish.
 func (c *Tracker) stage(now int64, e *epoch.Edit) {
 	wanted, present := e.Document, c.Document()
+	if active := c.lineage.known[c.node.Ledger.Active()]; active != nil && c.lineage.cur.Canary != "" {
+		present = active.Doc // only this node has the trial's nodes
+	}
 	if present.Auto != nil {
 		return
 	}
@@ -23,11 +26,10 @@ func (c *Tracker) stage(now int64, e *epoch.Edit) {
 	dead := c.withRetired(wanted, declared)
 	remaining := present.Without(func(name string) bool { return dead[name] != 0 })
 	switch {
-	case wanted.Auto != nil, slices.Equal(wanted.Nodes, present.Nodes), c.nodesAreChanging() && present.Notes.Postponed == nil,
-		2*len(declared) >= len(present.Nodes): // the ledger refuses that many
+	case wanted.Auto != nil, slices.Equal(wanted.Nodes, present.Nodes), 2*len(declared) >= len(present.Nodes): // the ledger refuses that many
 		e.Forced = declared
 	//mutant:finish-or-postpone set false
-	case len(c.missing(now, remaining)) > 0 || len(dead) > 0 && e.Canary != "":
+	case len(c.absent(now, dead)) > 0 || len(dead) > 0 && e.Canary != "":
 		e.Document, e.Forced = wanted.PostponingNodes(present, declared), nil
 	case len(c.missing(now, wanted)) > 0: // only new nodes are missing, and need not delay the removal of dead ones
 		e.Document, e.Forced = wanted.PostponingNodes(remaining, nil), dead
@@ -40,13 +42,6 @@ func (c *Tracker) stage(now int64, e *epoch.Edit) {
 			notes.Retired = newest(slices.Concat(notes.Retired, []string{name}))
 		}
 	}
-}
-
-// nodesAreChanging reports whether a change of nodes has begun here and has not finished. Postponing the next
-// one would then protect nothing, and could keep it from replacing a change that is stuck.
-func (c *Tracker) nodesAreChanging() bool {
-	active := c.lineage.known[c.node.Ledger.Active()]
-	return active == nil || !slices.Equal(active.Doc.Nodes, c.Document().Nodes) || len(c.node.Ledger.Concerned()) != len(active.Doc.Nodes)
 }
 
 // declarations returns the members that an operator has declared dead, now or for the postponed change, and
@@ -75,7 +70,7 @@ func (c *Tracker) withRetired(wanted *epoch.Document, declared map[string]uint64
 			dead[name] = c.node.Ledger.HighestOf(m.ID)
 		}
 	}
-	if 2*len(dead) >= len(c.node.Epoch.Roster) {
+	if 2*len(c.stillDead(&epoch.Edit{Document: wanted, Forced: dead})) >= len(c.node.Epoch.Roster) {
 		return declared
 	}
 	return dead
@@ -107,6 +102,18 @@ func (c *Tracker) runs(now int64, id ledger.NodeID) bool {
 	return !left && c.node.Ledger.Live(now, id)
 }
 
+// absent returns the nodes that any change must wait for, and that neither run nor are declared dead.
+func (c *Tracker) absent(now int64, dead map[string]uint64) (names []string) {
+	for _, id := range c.node.Ledger.Concerned() {
+		name := c.node.Dir.Name(id)
+		if !c.runs(now, id) && dead[name] == 0 && c.node.Epoch.Forced[id] == 0 {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // missing returns the nodes of doc that cannot acknowledge a change. A new node must first have been confirmed
 // by the present members, because they may be too few to confirm it in the new roster.
 func (c *Tracker) missing(now int64, doc *epoch.Document) []string {
@@ -133,7 +140,7 @@ func (c *Tracker) postponement(now int64, r *epoch.Record) (p Postponement) {
 	}
 	p.Differences = epoch.Diff(doc, wanted)
 	dead := c.withRetired(wanted, c.declarations(now, wanted, doc.Notes.Postponed.Dead))
-	members := c.missing(now, doc)
+	members := c.absent(now, nil)
 	p.MayForget = 2*len(members) < len(doc.Nodes)
 	p.Members = slices.DeleteFunc(slices.Clone(members), func(name string) bool { return dead[name] != 0 })
 	p.Joining = slices.DeleteFunc(c.missing(now, wanted), func(name string) bool { return slices.Contains(members, name) })
@@ -144,12 +151,12 @@ func (c *Tracker) postponement(now int64, r *epoch.Record) (p Postponement) {
 // tries again at the next tick.
 func (c *Tracker) beginPostponed(now int64) {
 	cur := c.lineage.cur
-	if cur.Doc.Notes.Postponed == nil || c.lineage.top != cur || c.OnTrial() || len(c.lost) > 0 || c.nodesAreChanging() {
+	if cur.Doc.Notes.Postponed == nil || c.lineage.top != cur || c.OnTrial() || len(c.lost) > 0 {
 		return
 	}
 	edit := epoch.Edit{Document: cur.Wanted.Clone(), Replaces: c.pending()}
 	c.stage(now, &edit)
-	if slices.Equal(edit.Document.Nodes, cur.Doc.Nodes) {
+	if len(edit.Forced) == 0 && slices.Equal(edit.Document.Nodes, cur.Doc.Nodes) {
 		return
 	}
 	if edit.Replaces != nil {
