@@ -7,16 +7,18 @@
 # only the CPU that the other steps leave idle, and its output comes last.
 #
 # With STEPS_PASSED=DIR, it continues after a failure, and records in DIR what has passed. A later run on the same commit,
-# without uncommitted changes, leaves those targets out.
+# without uncommitted changes, leaves those targets out. With SINCE=commit, so does a run on any later commit.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 name=${STEPS_NAME:-ci}
 make=("${MAKE:-make}" --no-print-directory)
 lanes=() work=$(mktemp -d) failed=0
 table=${STEPS_TABLE:-$work/table} # a lane adds its rows to the table of the whole run
-passed=
+passed='' trusted=''
+variant=${CI:+-ci}${TIER:+-$TIER} # in CI a skipped test fails
 if [[ -n ${STEPS_PASSED:-} && -z $(git status --porcelain) ]]; then
-    passed=$STEPS_PASSED/$(git rev-parse HEAD)${CI:+-ci}${TIER:+-$TIER} # in CI a skipped test fails
+    passed=$STEPS_PASSED/$(git rev-parse HEAD)$variant
+    trusted=$(git rev-list HEAD --not "${SINCE:-HEAD}^@") || exit 2
     mkdir -p "$passed"
 fi
 trap 'for lane in "${lanes[@]}"; do kill -- "-$lane" 2>/dev/null; done; rm -rf "$work"' EXIT
@@ -53,13 +55,23 @@ conclude() {
     exit $failed
 }
 
+# earlier_pass FILE prints the row of a step that has passed on this commit, or on one since SINCE.
+earlier_pass() {
+    local commit record
+    for commit in $trusted; do
+        record=$STEPS_PASSED/$commit$variant/$1
+        if [[ -s $record ]]; then
+            echo "$(cat "$record") (in an earlier run, on ${commit:0:8})"
+            return
+        fi
+    done
+    return 1
+}
+
 # step NAME COMMAND...
 step() {
     local start=$SECONDS verdict row user system TIMEFORMAT='%0U %0S' record=$passed/${1//\//-}
-    if [[ -n $passed && -s $record ]]; then
-        echo "$(cat "$record") (in an earlier run)" >>"$table"
-        return
-    fi
+    if earlier_pass "${record##*/}" >>"$table"; then return; fi
     # In a subshell, or the CPU time of a lane that ends meanwhile would count.
     (time "${@:2}" 2>&3 3>&-) 3>&2 2>"$work/cpu"
     case $? in

@@ -180,8 +180,10 @@ suite_incidents() { ## cut, kill, pause and fill the disks of five nodes, and ex
 
 suite_frontends() { ## every promise through every frontend; RUN=Promises/near/nginx/pages for some, FLAGS=-update writes the manual's table
     setup
+    # Separately, or it would hide a pattern below that matches nothing.
+    if [[ $tier == ci && -z $run ]]; then tagged -run PartialRun; fi
     # This promise needs little CPU, measures no rate, and waits for no distant node.
-    slice 'PartialRun|Promises/near/(nginx-4|haproxy-4|caddy|traefik|envoy)/pages'
+    slice 'Promises/near/(nginx-4|haproxy-4|caddy|traefik|envoy)/pages'
     tagged -parallel 4
 }
 
