@@ -61,7 +61,11 @@ func (l *Ledger) enter(now int64, e *Epoch, m *model.Epoch) {
 	l.epoch = e
 	l.listed = l.listed && !e.Auto
 	l.chain.Adopt(now, m)
-	l.books.Adopt(m, l.chain.Position(), l.incarnation.Proved())
+	continues := l.continuesUnsteady()
+	if continues {
+		l.books.Resume()
+	}
+	l.books.Adopt(m, l.chain.Position(), continues || l.incarnation.Proved())
 	if l.chain.Steady() == nil {
 		l.books.DropWithheld()
 	}

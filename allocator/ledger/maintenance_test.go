@@ -186,6 +186,20 @@ func TestRuleQuickHardPart_ARestartDuringAChangeOfWeightsThatCannotFinish(t *tes
 	}
 }
 
+func TestRuleQuickHardPart_TheFailedNodeReturnsWhileAnotherIsAway(t *testing.T) {
+	v := newVoters(t, 3, 50)
+	v.stop(c)
+	v.start(a, quickly(v.stop(a)))
+	pending := softEpoch(2, v.epoch, 50, a, b, c)
+	pending.Roster[0].Weight++
+	v.adopt(pending)
+	v.run(2 * termAndMargin)
+	v.want(15, 15)
+	v.split(a)
+	v.run(2 * termAndMargin)
+	v.want(6, 6)
+}
+
 func TestRuleQuickHardPart_NotIfMembersCouldRemoveTheNode(t *testing.T) {
 	v := newVoters(t, 3, -1)
 	first, auto := v.epoch, softEpoch(2, v.epoch, -1, a, b, c)

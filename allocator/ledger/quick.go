@@ -40,3 +40,11 @@ func (l *Ledger) resumeHardParts(s *Stored) {
 	l.books.Resume()
 	l.tenure.Refresh()
 }
+
+// continuesUnsteady reports whether the ceilings of a quick restart survive the change of nodes that was just
+// adopted, as they would in a process that was only paused. That is the case of the member that died.
+func (l *Ledger) continuesUnsteady() bool {
+	_, dead := l.epoch.Forced[l.cfg.Self]
+	//mutant:quick-hard-part/adopted set true at 1
+	return l.incarnation.Quick() && l.listed && !dead && l.chain.Steady() == nil && !l.chain.Strayed()
+}

@@ -17,6 +17,9 @@ func (l *Incarnation) continues() bool {
 	return l.quick && !l.recovering && !c.Epoch().Auto && (c.IsActive() || c.Steady() != nil)
 }
 
+// Quick reports whether this incarnation began with a quick restart from complete state.
+func (l *Incarnation) Quick() bool { return l.quick && !l.recovering }
+
 // needsNoWitness reports whether rule "quick-restart" applies at now.
 func (l *Incarnation) needsNoWitness(now int64) bool {
 	return l.continues() && now >= l.QuarantineEnd()
