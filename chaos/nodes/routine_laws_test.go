@@ -108,7 +108,8 @@ func (m *routineModel) servesItsFraction(group history.Set, o *observation) erro
 			bases |= m.members &^ group
 		}
 	}
-	want := float64(limit) * m.exceptInterruptedChange(bases)
+	own, taken := m.exceptInterruptedChange(m.serving(group)), m.exceptInterruptedChange(bases&^m.serving(group))
+	want := float64(limit) * (own + taken*m.exceptPortionWithoutBase(group))
 	if least, most := o.rate(group); most < want {
 		return fmt.Errorf("service: %v admit %.1f/s, want %.1f/s of %d/s", group, (least+most)/2, want, limit)
 	}
@@ -175,6 +176,12 @@ func (m *routineModel) exceptHandover() history.Set { return m.maybeHanded }
 // exceptEmptyDisk: a node without state cannot know whether it has acknowledged a smaller base. Any member
 // that it has not reached may hold that change.
 func (m *routineModel) exceptEmptyDisk() history.Set { return m.emptyDisk }
+
+// exceptPortionWithoutBase returns the part of a takeover that the group must use. A running member without a
+// base has its portion reserved, because it may regain its base at any moment without its peers' knowledge.
+func (m *routineModel) exceptPortionWithoutBase(group history.Set) float64 {
+	return float64(m.weight(m.serving(group))) / float64(m.weight(group&m.members))
+}
 
 // exceptChangeThatNeedsAnAbsentNode: an absent node may be serving its old fraction, so the fractions
 // cannot change. That does not apply if it is forgotten, or is removed after it has handed over.

@@ -132,7 +132,7 @@ or is forgotten too.
 
 The command refuses to forget a node that is still sending data, or half or more
 of the nodes at once. A forgotten node stays out, even if your file lists it, until it
-runs again and you add it back with "subak apply".`,
+runs again and you add it back with "subak apply --revert".`,
 		Example: "  subak forget sin --wait",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, names []string) error {

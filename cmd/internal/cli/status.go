@@ -286,7 +286,7 @@ func configWords(s *api.Status) []string {
 	}
 	words = append(words, "as it was last loaded, this node's file differs from the cluster's configuration: "+strings.Join(api.Abbreviate(s.FileDiffers, 5), "; "))
 	if len(s.Reload.Problems) == 0 { // reload errors come with their own suggested fix
-		words = append(words, "reload if the file is newer (a restart does not apply it); otherwise update it and reload, or apply it: subak apply -f FILE (an older one needs --revert)")
+		words = append(words, "give this node your newest file and reload it; a restart does not apply nodes, budgets or key limits")
 	}
 	return words
 }

@@ -92,7 +92,7 @@ func (v *view) unprovedWords() string {
 func (v *view) outsideWords() string {
 	const prefix = "not a member yet: "
 	if !v.Automatic() {
-		return prefix + "the cluster's configuration does not list this node, so it admits nothing; add it to nodes, then run on a member: subak apply -f FILE"
+		return prefix + "the cluster's configuration does not list this node, so it admits nothing; add it to nodes, then run on a member: subak apply -f FILE (with --revert if it was a member before)"
 	}
 	nodes, state := len(v.Core.Epoch().Roster), v.Core.Membership(v.Now)
 	switch _, remedy := v.silent(); {

@@ -305,7 +305,7 @@ func parseEpoch(text string) (ledger.EpochID, error) {
 	v, err1 := strconv.ParseUint(version, 10, 64)
 	h, err2 := strconv.ParseUint(hash, 16, 64)
 	if err1 != nil || err2 != nil {
-		return ledger.EpochID{}, fmt.Errorf("%w: epoch %q is not VERSION-HASH as subak status prints it", web.ErrInvalid, text)
+		return ledger.EpochID{}, fmt.Errorf("%w: epoch %q is not VERSION-HASH as subak change prints it", web.ErrInvalid, text)
 	}
 	return ledger.EpochID{Version: v, Hash: h}, nil
 }
