@@ -29,8 +29,12 @@ type meter struct {
 // offer lets time pass under load, and checks the bound of limit x (window + burst) throughout.
 func (m *meter) offer(span time.Duration) (admitted [routineMachines]int) {
 	m.allow(m.model.largestLimit())
-	for ; span > 0; span -= offerEvery {
-		time.Sleep(offerEvery)
+	every := offerEvery
+	if m.model.running&m.model.members&(m.model.emptyDisk|m.model.unresumed) != 0 {
+		every /= 5 // a node without a base stores only a quarter of a burst, which would overflow between the offers
+	}
+	for ; span > 0; span -= every {
+		time.Sleep(every)
 		m.excess = max(0, m.excess-float64(m.largest)*time.Since(m.counted).Seconds())
 		m.counted = time.Now()
 		for machine := range m.model.running.Each {
