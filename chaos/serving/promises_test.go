@@ -192,7 +192,7 @@ func TestATenantWithinItsShareIsServedWhateverTheOthersSend(t *testing.T) {
 		}
 		got := sumOf(r.Streams[from:to])
 		recorded.Figures(t, "%d of %d requests served, shares within %.1f %%, %.1f %% of the limit used", got.Served, got.Requests, unequal, 100*r.Used)
-		atMost(t, "percent off an equal share", unequal, 40)    // seen: mostly under 2, but up to 19
+		atMost(t, "percent off an equal share", unequal, 10)    // seen: up to 1.8
 		atLeast(t, "percent served", got.ServedPercent(), 97)   // seen: from 99.6
 		atLeast(t, "percent of the limit used", 100*r.Used, 90) // seen: from 95.9
 	})

@@ -126,7 +126,7 @@ func TestPagesArriveWholeAsAtACentralLimiter(t *testing.T) {
 		{"a lower class floods all nodes", site{floods: "all"}, 8},                 // seen: 1.2 to 2.6
 		{"the only class floods one node", site{floods: "one", oneClass: true}, 8}, // seen: 1.6 to 2.0
 		{"another tenant floods one node", site{floods: "one", fair: true}, 4},     // seen: up to 0.2
-		{"another tenant floods every node", site{floods: "all", fair: true}, 4},   // seen: 0
+		{"another tenant floods every node", site{floods: "all", fair: true}, 4},   // seen: up to 0.6
 	}
 	for _, c := range tier.Pick(cases[:2], cases, cases) {
 		t.Run(c.name, func(t *testing.T) {

@@ -79,16 +79,26 @@ func (c Curve) at(level allocator.Rate) (sum allocator.Rate) {
 		return level
 	}
 	for i, g := range c {
-		part := enforce.MaxRate
-		if hi, lo := bits.Mul64(uint64(level), uint64(g.Weight)); hi < WholeTenant/2 {
-			part = min(part, allocator.Rate(hi*(1<<64/WholeTenant)+lo/WholeTenant))
-		}
+		part := g.part(level)
 		if i < len(c)-1 {
 			part = min(part, g.Demand)
 		}
 		sum += part
 	}
 	return sum
+}
+
+// exceeds reports whether some tenants demand more than their fair shares at level.
+func (c Curve) exceeds(level allocator.Rate) bool {
+	return slices.ContainsFunc(c, func(g Group) bool { return g.Demand > g.part(level) })
+}
+
+// part returns the sum of the group's fair shares at level.
+func (g Group) part(level allocator.Rate) allocator.Rate {
+	if hi, lo := bits.Mul64(uint64(level), uint64(g.Weight)); hi < WholeTenant/2 {
+		return min(enforce.MaxRate, allocator.Rate(hi*(1<<64/WholeTenant)+lo/WholeTenant))
+	}
+	return enforce.MaxRate
 }
 
 // divideByTenants moves target rate between nodes in b.Target, so that the tenants of each class

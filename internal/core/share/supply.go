@@ -43,6 +43,7 @@ func (x *Exchange) supply(b *Budget) {
 		// waits is served at its share, and a tenant that arrives meanwhile may lower that.
 		if len(b.Divisions) > 0 && b.Divisions[k] != nil && b.Divisions[k].Level > 0 {
 			b.Supplies[k].Level = b.Divisions[k].Level
+			b.Supplies[k].OverShare = b.Divisions[k].Curves[pos].exceeds(b.Divisions[k].Level)
 			b.Supplies[k].Most = min(b.ShedTargets()[k*n+pos], b.Divisions[k].Level) * 7 / 10
 		}
 	}
