@@ -30,8 +30,9 @@ type meter struct {
 func (m *meter) offer(span time.Duration) (admitted [routineMachines]int) {
 	m.allow(m.model.largestLimit())
 	every := offerEvery
-	if m.model.running&m.model.members&(m.model.emptyDisk|m.model.unresumed) != 0 {
-		every /= 5 // a node without a base stores only a quarter of a burst, which would overflow between the offers
+	// A node without a hard part may store only a quarter of a burst, which would overflow between the offers.
+	if m.model.takeover == "100%" || m.model.running&m.model.members&(m.model.emptyDisk|m.model.unresumed) != 0 {
+		every /= 5
 	}
 	for ; span > 0; span -= every {
 		time.Sleep(every)

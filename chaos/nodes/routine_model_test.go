@@ -17,10 +17,11 @@ type routineModel struct {
 	running, cutOff history.Set
 	downSince       [routineMachines]time.Time
 
-	members   history.Set // the nodes that divide the limit
-	wanted    history.Set // the members that the operator has asked for
-	optional  history.Set // asked both in and out, or where the request may lose
-	forgotten history.Set // and not started since
+	members      history.Set // the nodes that divide the limit
+	wanted       history.Set // the members that the operator has asked for
+	optional     history.Set // asked both in and out, or where the request may lose
+	forgotten    history.Set // and not started since
+	declaredDead history.Set // forgotten, and has not met a majority since
 	// interrupted is the target of a change of nodes during which a node failed, or empty.
 	interrupted history.Set
 	justFailed  history.Set // since the last check, so the other nodes may not have noticed
@@ -66,6 +67,9 @@ func (m *routineModel) isHalf(group history.Set) bool {
 // communicate applies what follows from the nodes of each group exchanging messages.
 func (m *routineModel) communicate() {
 	for _, group := range m.groups() {
+		if m.isMajority(group) {
+			m.voidRequestsOf(group & m.declaredDead)
+		}
 		for kind := range limitKinds {
 			m.limits[kind].spread(group, m.members)
 		}
@@ -84,6 +88,16 @@ func (m *routineModel) communicate() {
 			m.wanted = group
 		}
 	}
+}
+
+// voidRequestsOf discards what only forgotten nodes were asked for, even if their removal has not finished.
+func (m *routineModel) voidRequestsOf(nodes history.Set) {
+	for machine := range nodes.Each {
+		for kind := range limitKinds {
+			m.limits[kind].received[machine] = 0
+		}
+	}
+	m.declaredDead &^= nodes
 }
 
 func (m *routineModel) stopped(machine int) {
@@ -125,6 +139,7 @@ func (m *routineModel) lostDisk(machine int) {
 
 func (m *routineModel) forgot(nodes history.Set) {
 	m.forgotten |= nodes
+	m.declaredDead |= nodes
 	m.wanted &^= nodes
 	m.optional &^= nodes
 }
@@ -135,6 +150,7 @@ func (m *routineModel) askedForNodes(machine int, listed, meant history.Set) {
 	if m.auto() {
 		return
 	}
+	m.optional |= listed & meant & m.forgotten // an edit lists it again, so it may join once it runs
 	listed &^= m.forgotten
 	if !m.isMajority(m.groupOf(machine)) || !m.accepts(machine) {
 		meant = 0
