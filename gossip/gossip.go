@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,8 +16,6 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/coordinate"
 	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/subak-io/subak/internal/base/seedlist"
 )
 
 // Errors that callers may test for.
@@ -93,7 +92,7 @@ func newGossip(cfg Config, logger *slog.Logger, reg prometheus.Registerer, looku
 		cfg: cfg, log: logger.With("subsystem", "gossip"), metrics: newMetrics(), limit: newLogLimit(), lookup: lookup,
 		peers: newPeerTable(cfg.Fingerprint), coords: coords, rng: rand.New(rand.NewPCG(seed, 0x5ba4)), ctx: ctx, cancel: cancel,
 	}}
-	seedlist.Set(g, cfg.Seeds)
+	g.SetSeeds(cfg.Seeds)
 	g.connect()
 	g.registerGauges()
 	if err := g.metrics.register(reg); err != nil {
@@ -178,7 +177,7 @@ func (g *Gossip) Close() error {
 // sharedState is the state that all components of a Gossip share: memberlist, the peer table, the keys,
 // and the lifetime of the goroutines.
 type sharedState struct {
-	seedList // initially cfg.Seeds
+	seedList atomic.Pointer[[]string] // initially cfg.Seeds
 
 	cfg     Config
 	log     *slog.Logger
@@ -207,10 +206,18 @@ type sharedState struct {
 	pingWG     sync.WaitGroup // waits for pings, which must end before the network is shut down
 }
 
-// seedList keeps the embedded field unexported.
-type seedList = seedlist.List
+// SetSeeds replaces [Config].Seeds by others that [Config.Validate] accepts, and reports whether they differ.
+func (s *sharedState) SetSeeds(seeds []string) (changed bool) {
+	former := s.seedList.Swap(new(slices.Clone(seeds)))
+	return former == nil || !slices.Equal(*former, seeds)
+}
 
-func (s *sharedState) currentSeeds() []string { return seedlist.Get(s) }
+func (s *sharedState) currentSeeds() []string {
+	if seeds := s.seedList.Load(); seeds != nil {
+		return *seeds
+	}
+	return nil
+}
 
 // Addr is the address announced to peers.
 func (s *sharedState) Addr() string { return *s.self.Load() }

@@ -1,11 +1,9 @@
 package node
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/subak-io/subak/gossip"
-	"github.com/subak-io/subak/internal/base/seedlist"
 )
 
 // checkSeeds returns the error with which the next start would reject the seeds.
@@ -16,8 +14,7 @@ func (n *Node) checkSeeds(seeds []string) error {
 
 // setSeeds applies gossip.seeds of a reloaded file.
 func (n *Node) setSeeds(seeds []string) {
-	if !slices.Equal(seeds, seedlist.Get(n.gossip)) {
-		seedlist.Set(n.gossip, seeds)
+	if n.gossip.SetSeeds(seeds) {
 		n.log.Info("reload: seeds are as in the file", "seeds", strings.Join(seeds, ","))
 	}
 }
