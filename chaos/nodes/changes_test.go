@@ -218,7 +218,7 @@ func TestThePlanSaysWhatAnUnreachableNodeDelays(t *testing.T) {
 		warns("", origin+search+export, "their own parts of these new budgets: export")
 		warns("", lowerOrigin+", {name: search, limit: 60/s}", "its part of the old limit of these budgets: origin")
 		warns("", origin+", {name: search, limit: 50/s, allowances: [1000/day]}")
-		warns(strings.Replace(fiveListed, "name: a", "name: a, weight: 2", 1), origin+search+export, "admit nothing: export", "cannot rise to its new size: origin, search", "stays not ready")
+		warns(strings.Replace(fiveListed, "name: a", "name: a, weight: 2", 1), origin+search+export, "their own parts of these new budgets: export", "(node a: weight 1 -> 2) is postponed, and waits for e")
 
 		c.apply(lowerOrigin)
 		time.Sleep(time.Second)
@@ -227,5 +227,19 @@ func TestThePlanSaysWhatAnUnreachableNodeDelays(t *testing.T) {
 		c.check(err)
 		c.expectRate("origin", reachable, 80)
 		c.expectRate("search", reachable, 0)
+	})
+}
+
+func TestThePlanSaysWhatAnInterruptedChangeOfWeightsDelays(t *testing.T) {
+	withOutage(t, fiveListed, origin, func(c outage) {
+		c.crash()
+		c.applyAt(0, api.ChangeRequest{File: strings.Replace(fiveListed, "name: a", "name: a, weight: 2", 1)}, origin)
+	}, func(c outage) {
+		warnings := strings.Join(c.applyAt(0, api.ChangeRequest{DryRun: true}, origin+search).Warnings, "\n")
+		for _, want := range []string{"admit nothing: search", "cannot rise to its new size: origin", "stays not ready"} {
+			if !strings.Contains(warnings, want) {
+				t.Errorf("the warnings lack %q:\n%s", want, warnings)
+			}
+		}
 	})
 }

@@ -43,7 +43,7 @@ func (m *routineModel) judge(o *observation) error {
 			continue
 		}
 		if r := o.reports[firstOf(m.voters(group))]; r.Epoch.Active {
-			m.finished(r.listed)
+			m.finished(group, r.listed)
 			m.communicate()
 		}
 	}
@@ -196,6 +196,9 @@ func (m *routineModel) exceptInterruptedChange(bases history.Set) float64 {
 	total := m.weight(m.members)
 	if m.interrupted != 0 {
 		total = max(total, m.weight(m.interrupted))
+	}
+	if bases&m.unaware != 0 {
+		total = max(total, m.weight(m.formerMembers))
 	}
 	return float64(m.weight(bases)) / float64(total)
 }

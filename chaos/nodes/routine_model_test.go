@@ -26,6 +26,9 @@ type routineModel struct {
 	interrupted history.Set
 	justFailed  history.Set // since the last check, so the other nodes may not have noticed
 
+	// unaware has the nodes that were away when an interrupted change from formerMembers finished.
+	unaware, formerMembers history.Set
+
 	unconfirmed history.Set // started after a long stop, and has not met half of the members since
 	unresumed   history.Set // started during an interrupted change, after a long stop or without a hard part
 	emptyDisk   history.Set // started without state, and has not met all members since
@@ -165,7 +168,11 @@ func (m *routineModel) askedForNodes(machine int, listed, meant history.Set) {
 }
 
 // finished records that a majority has put a list of nodes in force, as far as anybody asked for it.
-func (m *routineModel) finished(listed history.Set) {
+func (m *routineModel) finished(group, listed history.Set) {
+	if m.interrupted != 0 {
+		m.unaware, m.formerMembers = m.members, m.members
+	}
+	m.unaware &^= group
 	changed := (m.members ^ listed) & (m.members ^ m.wanted | m.optional)
 	m.members ^= changed
 	m.emptyDisk &^= changed & m.members

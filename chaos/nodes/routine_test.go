@@ -33,6 +33,7 @@ func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
 		{"a forgotten machine boots", "111111 0%: cut e; quota 1100 e & quota 1200 e & quota 1300 e & quota 1400 e; crash e & heal; forget e; limit 20 a; quota 2000 a; start e"},
 		{"a removal after one that was interrupted", "111111 0%: commit-remove c; crash e & reload a; commit-remove d; reload ab; restart b; start e"},
 		{"the node that interrupted a change returns", "111111 0%: commit-remove a; crash e & reload b; cut b; start e"},
+		{"it returns while the change cannot finish", "111111 0%: commit-remove a; crash e & reload b; cut b & limit 20 d; start e"},
 		{"a change during maintenance", "322211 0%: stop a; quota 2000 b; limit 80 b; start a"},
 		{"a raise and restarts during a takeover", "322211 100%: crash a; limit 80 b; restart bcde"},
 		{"an old emergency limit returns", "111111 0%: cut e; limit 25 a & limit 10 ae; crash e & heal; limit 50 a; start e"},

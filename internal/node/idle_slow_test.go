@@ -46,8 +46,23 @@ func TestEveryViewReportsADeadNodesIdleCapacityAlike(t *testing.T) {
 		a.idleBy("2,000/s out of reach: c is unreachable")
 		eventually(t, "a and b have their parts of the new limit", func() bool { return a.status().Budgets[0].IdleRate() == 2000 })
 		a.change(api.ChangeRequest{Name: "f.yaml", File: "nodes: [{name: a, weight: 2}, {name: b, weight: 1}, {name: c, weight: 1}]\n"})
-		a.idleBy("1,000/s idle: c is delaying a change")
+		eventually(t, "the change is postponed, and costs nothing", func() bool {
+			s := a.status()
+			return strings.HasSuffix(s.Change, "subak forget c") && s.Budgets[0].IdleRate() == 2000
+		})
 		a.change(api.ChangeRequest{Forget: []string{"c"}})
 		eventually(t, "the command has helped", noneIdle)
+	})
+}
+
+func TestANodeThatFailsDuringAChangeOfWeightsIsNamedForTheIdleCapacity(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		nodes := newDeployment(t).nodes
+		wake := make(chan struct{})
+		defer close(wake)
+		nodes[2].node.calls <- func(loop.Turn) { <-wake }
+		nodes[0].change(api.ChangeRequest{Name: "f.yaml", File: "nodes: [{name: a, weight: 2}, {name: b, weight: 1}, {name: c, weight: 1}]\n"})
+		nodes[0].idleBy("500/s idle: c is delaying a change")
 	})
 }
