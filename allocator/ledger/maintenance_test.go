@@ -200,6 +200,28 @@ func TestRuleQuickHardPart_TheFailedNodeReturnsWhileAnotherIsAway(t *testing.T) 
 	v.want(6, 6)
 }
 
+func TestRuleQuickHardPart_NotForANodeThatMayHaveBeenForgotten(t *testing.T) {
+	v := newVoters(t, 3, -1)
+	state := v.stop(c)
+	first, removal := v.epoch, softEpoch(2, v.epoch, -1, a, b)
+	removal.Budgets[0].Base = []allocator.Rate{12 * unit, 24 * unit}
+	removal.Forced = map[NodeID]uint64{c: v.all[a].HighestOf(c)}
+	v.adopt(removal)
+	v.hears = func(from, _ NodeID) bool { return from == a } // only b activates the removal
+	v.run(2 * termAndMargin)
+	ofB := v.share(b)
+	v.stop(b) // so that the check below reports the excess
+	v.hears, v.epoch = nil, first
+	v.start(c, state)
+	rival := softEpoch(3, first, -1, a, b, c)
+	rival.Roster[0].Weight++
+	v.adopt(rival)
+	v.run(2 * termAndMargin)
+	if sum := v.all[a].Ceiling(v.now, 0) + ofB + v.all[c].Ceiling(v.now, 0); sum != 36*unit {
+		t.Errorf(`checker "budget" objects at a peak of %d ppm: the ceilings add up to %d`, sum/36, sum)
+	}
+}
+
 func TestRuleQuickHardPart_NotIfMembersCouldRemoveTheNode(t *testing.T) {
 	v := newVoters(t, 3, -1)
 	first, auto := v.epoch, softEpoch(2, v.epoch, -1, a, b, c)

@@ -112,7 +112,7 @@ func Mutants() []Mutant {
 		{"quick-restart", "every restart counts as a quick one", search("plain", "plots", 1000)},
 		{"quick-restart/unproved", "a quick restart continues an incarnation that had no base", outage(5000)},
 		{"quick-hard-part", "a quick restart during a change of nodes resumes the soft part too", outageWithVotes},
-		{"quick-hard-part/adopted", "every restart keeps its ceilings when it adopts a change of nodes", outage(5000)},
+		{"quick-hard-part/adopted", "every restart keeps its ceilings when it adopts a change of nodes", Adversary{Tests: "allocator/ledger"}},
 		{"quick-hard-part/slow", "every restart during a change of nodes resumes the hard part", outage(2000)},
 		{"raise-last", "a higher base is used as soon as its epoch is adopted", search("all", "", 500)},
 		{"own-fraction", "a node takes its fraction from the newest epoch alone", outage(2000)},
