@@ -3,6 +3,7 @@ package gate
 import (
 	"context"
 	"net/http"
+	"time"
 
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/charging"
@@ -35,7 +36,7 @@ func (a *admitter) admit(w http.ResponseWriter, r *http.Request, c *call) {
 		a.admitOrWait(w, r, c)
 	} else {
 		a.admitOnce(r, c)
-		if c.verdict == http.StatusTooManyRequests && (c.waitsForStatus() || c.keyCheck.ClassWait() > 0) {
+		if c.verdict == http.StatusTooManyRequests && c.Problem == nil && (c.waitsForStatus() || c.keyCheck.ClassWait() > 0) {
 			a.waitAfterRefusal(w, r, c)
 		}
 	}
@@ -64,7 +65,13 @@ func (a *admitter) admitOnce(r *http.Request, c *call) {
 		if source := a.rules.tenantSource(c); source != nil { // concurrency.per_tenant applies without a budget too
 			tenant = a.biller.TenantOf(&c.Parsed, source)
 		}
-		if c.seat, c.Problem = a.proxy.TakeSeat(r.Context(), tenant, class, classes); c.Problem != nil {
+		began := time.Now()
+		c.seat, c.Problem = a.proxy.TakeSeat(r.Context(), tenant, class, classes)
+		if waited := time.Since(began) > time.Millisecond; waited && httpserver.LeftQueue(r.Context()) {
+			c.releaseSeat()
+			c.Problem = errLeftQueue
+		}
+		if c.Problem != nil {
 			return
 		}
 	}

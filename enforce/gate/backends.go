@@ -12,6 +12,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/enforce/internal/incoming"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/enforce/orca"
@@ -133,6 +134,11 @@ func (g *Gate) send(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Ex
 			x.Aim(c.chosen)
 		}
 		c.measurement.Begin(x, r.URL.Path)
+		if !moved && c.wait.took > 0 && httpserver.LeftQueue(r.Context()) { // too recently for the queue to notice
+			c.verdict = 0
+			c.keyCheck.Waive()
+			return nil, errLeftQueue
+		}
 		c.watch = c.bill.Watch(c.watch, x, &c.Parsed, moved)
 		res, problem := x.Send()
 		if c.measurement.RetryWithoutUsageOption(res) {

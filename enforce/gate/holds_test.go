@@ -231,7 +231,7 @@ func banningLimit() policy.Limit {
 }
 
 func TestRequestsWithoutAStatusUseUpTheLimitButStartNoBan(t *testing.T) {
-	for query, status := range map[string]string{"takes=1h": "502", "silent": "504", "grpc-head=4": "200"} {
+	for query, status := range map[string]string{"takes=1h": "499", "silent": "504", "grpc-head=4": "200"} {
 		t.Run(query, func(t *testing.T) {
 			withHoldCluster(t, gate.Config{}, banningLimit(), func(c *holdCluster) {
 				c.expect("status=401", outcomes{"401": 1})

@@ -28,7 +28,7 @@ import (
 // (refuseFor).
 
 var (
-	errLeftQueue = &proxy.Problem{Status: http.StatusBadGateway, Detail: "the client has left the queue", Retry: true}
+	errLeftQueue = &proxy.Problem{Status: httpserver.StatusClientLeft, Detail: "the client has left the queue", Retry: true}
 	errStopping  = &proxy.Problem{Status: http.StatusServiceUnavailable, Detail: "this listener is stopping, and the request was not sent; try again", Retry: true}
 )
 
@@ -59,7 +59,7 @@ func (a *admitter) payOrFetch(ctx context.Context, c *call, proxied *http.Reques
 	if !cold && (forbidden || queues || !c.bill.MayFetch()) {
 		return c.pay(a.biller, proxied)
 	}
-	w := charging.FetchWait{Queue: a.queue, Most: admit.FetchWaitMax, Waiting: &a.counters.waits.current}
+	w := charging.FetchWait{Queue: a.queue, Most: admit.FetchWaitMax, Waiting: &a.counters.waits.current, ForClient: proxied != nil}
 	if proxied == nil {
 		w.Most = c.deadline.fetchWait(c.wait.limit)
 	}
@@ -72,6 +72,8 @@ func (a *admitter) payOrFetch(ctx context.Context, c *call, proxied *http.Reques
 	c.wait.took = w.Took
 	if admitted {
 		w.Ending = waitAdmitted
+	} else if w.ForClient && w.Ending == queue.Canceled {
+		c.Problem = errLeftQueue
 	}
 	if w.Took > 0 {
 		a.counters.waits.ended[w.Ending].Add(1)
@@ -202,7 +204,7 @@ func (c *call) queueEntry() queue.Call {
 // returns true if the request is still refused and the caller must make one last admission attempt.
 func (a *admitter) waitInQueue(w http.ResponseWriter, r *http.Request, c *call, limit time.Duration) (needsFinalAttempt bool) {
 	began := time.Now()
-	// Read the body first, because net/http detects a client's disconnect only after that. Skip
+	// Read the body first, so that the client's upload does not stall during a long wait. Skip
 	// bodies of unknown size, which may be bidirectional streams.
 	if c.wait.limit > 0 && r.ContentLength > 0 && r.ContentLength <= proxy.BodyMax && !c.BufferBody(a.proxy, w, r) {
 		c.verdict = 0
@@ -217,7 +219,9 @@ func (a *admitter) waitInQueue(w http.ResponseWriter, r *http.Request, c *call, 
 	a.proxy.Depart() // a waiting request puts no load on the backends
 	c.keyCheck.ReportQueued()
 	a.counters.waits.current.Add(1)
-	ending, short := a.queue.Wait(r.Context(), in, func(depth queue.Depth) queue.AttemptResult { return a.retryInQueue(r, c, depth, began) })
+	queued, stop := httpserver.WhileQueued(r.Context())
+	defer stop()
+	ending, short := a.queue.Wait(queued, in, func(depth queue.Depth) queue.AttemptResult { return a.retryInQueue(r, c, depth, began) })
 	a.counters.waits.current.Add(-1)
 	c.wait.took = time.Since(began)
 	if !c.wait.inFlight {

@@ -16,6 +16,9 @@ type FetchWait struct {
 	Queue   *queue.Queue
 	Most    time.Duration
 	Waiting *atomic.Int64 // counts the requests in the queue
+	// ForClient is set if nobody serves the request once its connection is closed. That is not so for a
+	// check, which a proxy may admit when it gives up.
+	ForClient bool
 
 	// The outcome. Took is 0 if the request did not wait.
 	Took   time.Duration
@@ -53,6 +56,11 @@ func (bill *Bill) PayOrFetch(ctx context.Context, w *FetchWait, pay func() (admi
 	if !try() {
 		call, began := bill.QueueCall(), time.Now()
 		call.Stop = httpserver.Leaving(ctx)
+		if w.ForClient {
+			var stop func()
+			ctx, stop = httpserver.WhileQueued(ctx)
+			defer stop()
+		}
 		w.Waiting.Add(1)
 		w.Ending = tokenwait.Block(ctx, w.Queue, call, &wait, try)
 		w.Waiting.Add(-1)

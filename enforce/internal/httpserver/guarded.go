@@ -47,7 +47,8 @@ const (
 
 	probeAfter = time.Second // delay before the first check for a disconnected client; most responses begin sooner
 	probeEvery = 250 * time.Millisecond
-	firstByte  = "H" // of "HTTP/1.x"
+	// responsePrefix begins every response, so its bytes can be sent before the status is known.
+	responsePrefix = "HTTP/1."
 
 	// watchAfter is how long a connection that is reused or on the fast path waits before it starts
 	// the background read that detects a disconnect. If the response is faster, the read is saved.
@@ -96,7 +97,8 @@ type guarded struct {
 
 	writing    sync.Mutex
 	responding bool // the final (non-1xx) response has begun; guarded by writing
-	probed     bool // a probe has already sent the first byte of the next write; guarded by writing
+	probed     bool // probe has already sent a byte of the next write; guarded by writing
+	sentEarly  int  // the bytes of the next write that have been sent; guarded by writing
 	silent     int  // probes since the last write; guarded by writing
 }
 
@@ -254,7 +256,13 @@ func (c *guarded) probe() (err error) {
 		return err
 	}
 	c.probed = true
-	_, err = io.WriteString(c.Conn, firstByte)
+	return c.sendEarlyLocked()
+}
+
+// sendEarlyLocked sends the next byte of responsePrefix.
+func (c *guarded) sendEarlyLocked() error {
+	_, err := c.Conn.Write([]byte{responsePrefix[c.sentEarly]})
+	c.sentEarly++
 	return err
 }
 
@@ -281,9 +289,10 @@ func (c *guarded) Write(p []byte) (int, error) {
 		c.responding, text = true, c.opening(p)
 	}
 	sent := 0
-	if c.probed && len(p) > 0 {
+	if len(p) > 0 {
 		c.probed = false
-		sent = len(firstByte)
+		sent = min(c.sentEarly, len(text))
+		c.sentEarly -= sent
 	}
 	n, err := c.Conn.Write(text[sent:])
 	return max(0, sent+n-(len(text)-len(p))), err

@@ -94,11 +94,12 @@ func (q *request) admit(ctx context.Context, kind attempt) *problem {
 	case yields:
 		q.biller.Check(&q.bill)
 	default:
-		paid := q.pay(ctx, kind == onlyAttempt)
+		paid, p := q.pay(ctx, kind == onlyAttempt)
 		if paid && q.limitSums(0) {
 			q.outcome = allowed
 		}
 		q.check.Finish(paid)
+		return p
 	}
 	return nil
 }

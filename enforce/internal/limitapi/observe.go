@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/enforce/internal/shadowlog"
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/base/promseries"
@@ -35,7 +36,7 @@ func outcomeOf(p *problem) outcome {
 	switch p.status {
 	case http.StatusUnauthorized, http.StatusForbidden, http.StatusMisdirectedRequest:
 		return unauthorized
-	case http.StatusServiceUnavailable:
+	case http.StatusServiceUnavailable, httpserver.StatusClientLeft:
 		return notReady
 	}
 	return malformed

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+
+	"github.com/subak-io/subak/enforce/internal/httpserver"
 )
 
 // problem is an error response. Its text names the cause and the fix, and never contains a key.
@@ -22,6 +24,10 @@ func notFound(format string, args ...any) *problem {
 
 func unavailable(why string) *problem {
 	return &problem{http.StatusServiceUnavailable, "nothing was spent, so try another node: " + why}
+}
+
+func callerLeft() *problem {
+	return &problem{httpserver.StatusClientLeft, "nothing was spent: the caller has left the queue"}
 }
 
 func tooLarge() *problem {

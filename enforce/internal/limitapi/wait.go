@@ -15,18 +15,21 @@ import (
 const fetchWait = 500 * time.Millisecond
 
 // pay charges the request to its budgets. If fetches is set, it may wait for tokens from peers.
-func (q *request) pay(ctx context.Context, fetches bool) (paid bool) {
+func (q *request) pay(ctx context.Context, fetches bool) (paid bool, _ *problem) {
 	pay := func() bool {
 		_, admitted := q.biller.Pay(&q.bill, nil)
 		return admitted
 	}
 	if !fetches || !q.bill.MayFetch() {
-		return pay()
+		return pay(), nil
 	}
-	w := charging.FetchWait{Queue: q.deps.Queue, Most: fetchWait, Waiting: &q.waiting}
+	w := charging.FetchWait{Queue: q.deps.Queue, Most: fetchWait, Waiting: &q.waiting, ForClient: true}
 	paid = q.bill.PayOrFetch(ctx, &w, pay)
 	q.waited = w.Took
-	return paid
+	if !paid && w.Ending == queue.Canceled {
+		return false, callerLeft()
+	}
+	return paid, nil
 }
 
 // admitOrWait is admit for a request that may wait. Calls and proxied requests with the same limits
@@ -44,7 +47,9 @@ func (q *request) admitOrWait(ctx context.Context, timeout time.Duration) (p *pr
 	entry.Needs = q.bill.AppendNeeds(q.check.AppendNeeds(nil))
 	q.check.ReportQueued()
 	q.waiting.Add(1)
-	ending, short := q.deps.Queue.Wait(ctx, entry, func(depth queue.Depth) queue.AttemptResult {
+	queued, stop := httpserver.WhileQueued(ctx)
+	defer stop()
+	ending, short := q.deps.Queue.Wait(queued, entry, func(depth queue.Depth) queue.AttemptResult {
 		if p = q.admit(ctx, queuedAttempt); p != nil || q.outcome == allowed {
 			return queue.AttemptResult{Done: true}
 		}
@@ -56,7 +61,7 @@ func (q *request) admitOrWait(ctx context.Context, timeout time.Duration) (p *pr
 	case p != nil || q.outcome == allowed:
 		return p
 	case ending == queue.Canceled:
-		return unavailable("the caller has left the queue")
+		return callerLeft()
 	case ending == queue.Stopped:
 		return unavailable("this node is stopping")
 	case ending == queue.Infeasible && q.refuseFor(short):

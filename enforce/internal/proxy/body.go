@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/subak-io/subak/enforce/internal/httpserver"
 )
 
 const (
@@ -25,7 +27,7 @@ const (
 
 var (
 	// ErrLeft is the Problem for a request whose client has disconnected.
-	ErrLeft         = &Problem{Status: http.StatusBadGateway, Detail: "the client has left"}
+	ErrLeft         = &Problem{Status: httpserver.StatusClientLeft, Detail: "the client has left"}
 	errAboveBodyMax = &Problem{
 		Status: http.StatusRequestEntityTooLarge, Last: true,
 		Detail: fmt.Sprintf("the body is too large: this request is read before it is sent, and may have at most %d MiB", BodyMax>>20),
