@@ -97,6 +97,8 @@ suite_mutants() { ## disable each protocol rule in turn, and check that a test o
 }
 
 suite_explore() { ## every interleaving in small models of the ledger; some minutes for each
+    # A world keeps several gigabytes of states, which GOGC would multiply.
+    export GOMEMLIMIT=${GOMEMLIMIT:-10GiB}
     EXPLORE_WORLD=${EXPLORE_WORLD:-all} go_test -count 1 -v -timeout 0 -run TestExploreLong ./allocator/ledger
 }
 
