@@ -163,6 +163,7 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 	}
 	// A probe does not show whether a class is flooded, and a navigation must not queue for its challenge.
 	c.keyCheck.ProbeOnly = a.yields(c) && !c.keyCheck.Clearable()
+	c.keyCheck.TakesTurns, c.keyCheck.Place = c.wait.takesTurns(), c.wait.place
 	if proxied == nil {
 		ctx = outliveProxy(ctx)
 	}

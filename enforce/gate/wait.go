@@ -34,20 +34,25 @@ var (
 
 // waitState is the state of a request that may wait in the queue.
 type waitState struct {
-	limit      time.Duration // the maximum wait that its rules allow
-	never      bool          // its rules also forbid the wait for fetched tokens
-	mayWait    bool          // a refusal is provisional, because the request may still wait
-	retrying   bool          // an earlier attempt was refused
-	inFlight   bool          // the request, which does not count as in flight while it is queued, counts as in flight again
-	forClass   bool          // it waits for its class of a key limit, without a Wait setting
-	proxyHolds bool          // its proxy sends it again if it stays undecided
-	undecided  bool          // the node has just started, and has no token for it yet
-	behind     int32         // the requests behind it in its lane of the queue
+	limit      time.Duration   // the maximum wait that its rules allow
+	never      bool            // its rules also forbid the wait for fetched tokens
+	mayWait    bool            // a refusal is provisional, because the request may still wait
+	retrying   bool            // an earlier attempt was refused
+	inFlight   bool            // the request, which does not count as in flight while it is queued, counts as in flight again
+	forClass   bool            // it waits for its class of a key limit, without a Wait setting
+	proxyHolds bool            // its proxy sends it again if it stays undecided
+	undecided  bool            // the node has just started, and has no token for it yet
+	behind     int32           // the requests behind it in its lane of the queue
+	place      *keycheck.Place // nil unless it is queued, and takes turns with other nodes
 	took       time.Duration
 }
 
 // set applies the result of waitOf.
 func (s *waitState) set(limit time.Duration) { s.limit, s.never = max(limit, 0), limit < 0 }
+
+// takesTurns reports whether the request is ordered with those that wait for its keys at other nodes. The
+// requests of a page are not, because their node fetches their tokens together.
+func (s *waitState) takesTurns() bool { return s.limit > 0 && s.mayWait && !s.forClass }
 
 // payOrFetch charges the request to its budgets. If they lack tokens that peers may have, it waits
 // for those, unless the request is going to wait in admitOrWait anyway.
@@ -218,12 +223,18 @@ func (a *admitter) waitInQueue(w http.ResponseWriter, r *http.Request, c *call, 
 
 	a.proxy.Depart() // a waiting request puts no load on the backends
 	c.keyCheck.ReportQueued()
+	if c.wait.takesTurns() {
+		var dequeue func()
+		c.wait.place, dequeue = c.keyCheck.Enqueue(in.LaneKey)
+		defer dequeue()
+	}
 	a.counters.waits.current.Add(1)
 	queued, stop := httpserver.WhileQueued(r.Context())
 	defer stop()
 	ending, short := a.queue.Wait(queued, in, func(depth queue.Depth) queue.AttemptResult { return a.retryInQueue(r, c, depth, began) })
 	a.counters.waits.current.Add(-1)
 	c.wait.took = time.Since(began)
+	c.wait.place = nil
 	if !c.wait.inFlight {
 		a.proxy.Return()
 	}

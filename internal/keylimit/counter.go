@@ -128,6 +128,9 @@ func (c *Counter) With(f func(core *replication.Core, now int64)) {
 	c.signalWake()
 }
 
+// PeersMayWait is [replication.Core.PeersMayWait]. It takes no lock.
+func (c *Counter) PeersMayWait() bool { return c.core.PeersMayWait() }
+
 // Activity reports whether this node has decided any request since the last call. lasts is an upper
 // bound on the remaining lifetime of the counts that those requests created.
 func (c *Counter) Activity() (active bool, lasts time.Duration) {

@@ -9,6 +9,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/replication"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
@@ -51,6 +52,10 @@ type Check struct {
 	MayQueue, Queued bool
 	// Behind is the number of requests with the same keys that are queued behind this one.
 	Behind int
+	// TakesTurns is set if the request will wait after a refusal, and must not overtake the requests that
+	// wait at other nodes. Place is from [Check.Enqueue], or nil if the request is not queued yet.
+	TakesTurns bool
+	Place      *replication.Place
 	// Until is the time at which all of Pay's waits for other nodes end, or zero.
 	Until time.Time
 
@@ -236,11 +241,14 @@ func (h *Check) Pay(ctx context.Context) bool {
 		}
 	} else if h.ProbeOnly {
 		h.ok = h.Probe(ctx, h.charges)
+	} else if h.TakesTurns && h.yields(ctx) {
+		h.ok = false
 	} else if h.inClass {
 		h.ok = h.DecideClasses(ctx, h.charges)
 	} else if len(h.charges) > 0 {
 		h.ok = h.Decide(ctx, h.charges)
 	}
+	h.recordAttempt(h.ok)
 	if !h.ok && !h.Provisional {
 		h.reportFinalRefusal()
 	}
@@ -324,6 +332,7 @@ func (h *Check) Finish(admitted bool) {
 		h.report(true)
 	case len(h.charges) > 0:
 		h.Refund(h.charges)
+		h.recordAttempt(false)
 	}
 }
 

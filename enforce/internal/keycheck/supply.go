@@ -85,8 +85,7 @@ const (
 	// refund their estimates.
 	maxPollInterval = time.Second
 	// holdPollInterval is the time between attempts while open holds refuse a request. Any node may
-	// settle them at any time. Only the first request in a key's queue makes attempts. Each node
-	// has its own queue, so there is no order between the requests of different nodes.
+	// settle them at any time. Only the first request in a key's queue makes attempts.
 	holdPollInterval = 20 * time.Millisecond
 )
 

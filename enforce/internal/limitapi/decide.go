@@ -84,6 +84,7 @@ func (q *request) admit(ctx context.Context, kind attempt) *problem {
 		c.HoldFor = q.ttl
 		c.HoldEstimates = true
 		c.WillRetry = retries
+		c.TakesTurns, c.Place = retries, q.place
 		c.ProbeOnly = yields
 		c.Remote = true
 	}

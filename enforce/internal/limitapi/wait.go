@@ -46,6 +46,9 @@ func (q *request) admitOrWait(ctx context.Context, timeout time.Duration) (p *pr
 	entry.Stop = httpserver.Leaving(ctx)
 	entry.Needs = q.bill.AppendNeeds(q.check.AppendNeeds(nil))
 	q.check.ReportQueued()
+	var dequeue func()
+	q.place, dequeue = q.check.Enqueue(entry.LaneKey)
+	defer dequeue()
 	q.waiting.Add(1)
 	queued, stop := httpserver.WhileQueued(ctx)
 	defer stop()
@@ -56,6 +59,7 @@ func (q *request) admitOrWait(ctx context.Context, timeout time.Duration) (p *pr
 		return q.biller.NextAttempt(ctx, &q.bill, q.check, q.refusal(timeout, time.Since(began)), depth)
 	})
 	q.waiting.Add(-1)
+	q.place = nil
 	q.waited = time.Since(began)
 	switch {
 	case p != nil || q.outcome == allowed:

@@ -33,6 +33,8 @@ type Call struct {
 	relayed  bool     // the command came from another node, which does the retrying
 	extended bool     // see extendHolds
 	finished bool
+	// hasFallback is set if Done decides a request without a result itself.
+	hasFallback bool
 }
 
 // attempt is one transmission of a command to one node.
@@ -315,7 +317,7 @@ func (cm *commander) giveUp(call *Call) {
 	}
 	cm.abandon(call)
 	var result *wire.Result
-	if call.Op == wire.Take && !call.relayed {
+	if call.Op == wire.Take && !call.relayed && !call.hasFallback {
 		cm.stats.TimedOut++
 		if !slices.ContainsFunc(call.Parts, func(p wire.Part) bool { return p.TTL > 0 }) {
 			call.Forwarded, call.Span = true, 0 // the local count is too uncertain to ban a key

@@ -57,6 +57,7 @@ type Waiter struct {
 	since int64
 	probe bool  // the request takes no tokens; see probe.go
 	claim Claim // of a request in a class
+	call  *Call // the command in flight, if the key is contended
 }
 
 // Core is the protocol state machine of one node. It combines the node's roles: owner, requester,
@@ -71,6 +72,7 @@ type Core struct {
 	owner      *owner
 	requester  *requester
 	commander  *commander
+	waitlists  *waitlists
 
 	// Buffers for the item that is being decoded. As local variables, they would be heap-allocated
 	// or too large for the stack.
@@ -98,6 +100,7 @@ func New(cfg Config, now int64, members []string) *Core {
 	c.owner = newOwner(c.cluster, c.replicator, c.proposer, c.requester)
 	c.owner.archive = c.archive
 	c.commander = &commander{cluster: c.cluster, requester: c.requester, owner: c.owner, attempts: map[uint64]*attempt{}, tickedAt: now, stalledAt: now - maxWait}
+	c.waitlists = &waitlists{cluster: c.cluster, byID: map[uint64]*waitlist{}, lanes: map[uint64]*lane{}}
 	c.proposer.resumedWithin = c.commander.resumedWithin
 	//mutant:copy-holds drop
 	c.counts.Replicate = c.replicator.copyChange
@@ -157,14 +160,20 @@ func (c *Core) Wait(now int64, r *Request, w *Waiter) {
 	w.since = now
 	w.probe = false
 	w.claim = Claim{}
-	c.requester.wait(r, w)
+	if !c.waitContended(r, w) {
+		c.requester.wait(r, w)
+	}
 }
 
 // Timeout decides a waiting request locally, because its deadline has passed. It does nothing if
 // the request is already decided.
 func (c *Core) Timeout(now int64, id uint64, w *Waiter) {
 	c.cluster.now = now
-	c.requester.timeout(id, w)
+	if w.call != nil {
+		c.commander.giveUp(w.call)
+	} else {
+		c.requester.timeout(id, w)
+	}
 }
 
 // Correct adjusts the cost of an admitted request by r.Cost, which may be negative. tag comes from

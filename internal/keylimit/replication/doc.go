@@ -95,6 +95,8 @@
 //   - core.go, turn.go: the API, packet dispatch, timers and the node's lifecycle
 //   - cluster.go, link.go: heartbeats, failure detection and reliable delivery
 //   - classes.go, class_owner.go, class_states.go: token buckets that classes share
+//   - waitlists.go, places.go: the order of calls that wait for one key at several nodes
+//   - contended.go: a flooded key with a far owner
 //   - forward.go: token requests that reach a node other than the owner
 //   - fastpath.go, probe.go: the common request, and checks that take no tokens
 //   - flood.go, deferred.go: floods of new keys, and requests from peers that are not live yet

@@ -243,7 +243,7 @@ func (l *Link) Send(now int64, emit func(h wire.Header, body []byte)) {
 			p.resendAt = min(p.resendAt, now+max(timeout, maxBackoffWhileHeard))
 		}
 	}
-	for len(l.queue) > 0 && l.nextSeq-l.floor() < window {
+	for len(l.queue) > 0 && l.nextSeq-l.floor() < window && !l.collects(now) {
 		p := l.pop()
 		p.seq = l.nextSeq
 		p.first = now
@@ -255,6 +255,16 @@ func (l *Link) Send(now int64, emit func(h wire.Header, body []byte)) {
 	if l.unacked >= ackEvery || l.unacked > 0 && now >= l.ackDue {
 		emit(l.Header(now, 0), nil)
 	}
+}
+
+// collects reports whether the last queued packet should wait for more items. Once half of the window is
+// in flight, such packets are spread over the round trip. Otherwise a burst of small packets would fill the
+// window, and the next item would wait for most of a round trip.
+func (l *Link) collects(now int64) bool {
+	if len(l.queue) > 1 || len(l.flight) < window/2 {
+		return false
+	}
+	return now-l.flight[len(l.flight)-1].first < l.Distance()/(window/3)
 }
 
 // Busy reports whether Send has something to do, now or later.

@@ -97,6 +97,8 @@ type remoteKey struct {
 
 	overlapUntil int64 // leasing is enabled until this time, because two client requests waited for the owner at once
 
+	contention *contention // nil until a request is refused
+
 	waiters []*Waiter
 	request inflightRequest
 	// The number and the debt of a token request that timed out and was resent. If the original
@@ -173,6 +175,7 @@ func (rk *remoteKey) refuse(now int64, cause wire.Cause) Verdict {
 	case wire.Spent:
 		v.Retry = max(time.Duration(rk.retryAt-now), time.Millisecond)
 		rk.refusedUntil = now + recheckAfter
+		rk.noteContention(now)
 	case wire.Held:
 		v.Retry = HeldRetry
 	}

@@ -51,6 +51,8 @@ type requester struct {
 	reportDue int64
 	returning []pendingReturn
 	awaited   []pendingReturn // see awaitRefund
+
+	contendedCalls int // the commands in flight for contended keys
 }
 
 // take decides a client request without waiting, if possible. It uses leased tokens or a cached
@@ -74,6 +76,7 @@ func (rq *requester) take(r *Request, owner *peer) (v Verdict, decided bool) {
 		rq.balanceCache.put(rk.balance)
 		rq.billStrict(rk.id, &rk.rule, r.Cost)
 		return rk.admit(now), true
+	case rq.contended(rk, owner, r.Cost):
 	case rk.refuses(now, r.Cost):
 		if now-rk.respondedAt > recheckAfter {
 			if !far {
@@ -434,7 +437,7 @@ func (rq *requester) tick(gap int64) {
 	rq.reportLeases()
 	rq.active = slices.DeleteFunc(rq.active, func(rk *remoteKey) bool {
 		rq.watch(rk)
-		if rk.isActive = rk.busy(); !rk.isActive && rk.transient {
+		if rk.isActive = rk.busy() || rk.awaitsCommands(); !rk.isActive && rk.transient {
 			rq.endTransient(rk)
 		}
 		return !rk.isActive

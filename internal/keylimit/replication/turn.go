@@ -107,6 +107,12 @@ func (c *Core) read(from *peer, sentAt int64) {
 			if in.OK() {
 				c.owner.handleRefusals(&r)
 			}
+		case wire.KindWaitlist:
+			var w wire.Waitlist
+			w.Code(in)
+			if in.OK() {
+				c.waitlists.handle(from, &w)
+			}
 		case wire.KindTokenReturn:
 			c.tokenReturn = wire.TokenReturn{}
 			c.tokenReturn.Code(in)
@@ -183,6 +189,7 @@ func (c *Core) Turn(now int64) (next int64) {
 	}
 	c.owner.resumeCommands()
 	c.readOwnItems()
+	c.waitlists.sendChanged()
 	more := c.replicator.send() || len(c.owner.resumed) > 0
 	c.voter.sendTransfers()
 	cl.pending = false
@@ -225,6 +232,7 @@ func (c *Core) tick(gap int64) {
 	c.requester.tick(gap)
 	c.commander.tick()
 	c.owner.tick()
+	c.waitlists.tick()
 	c.cluster.classStates.sweep(c.cluster.now)
 	c.proposer.tick()
 	c.storeTotalsIfDue()

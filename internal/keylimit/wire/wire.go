@@ -3,7 +3,7 @@
 // A packet is a stream of msgpack integers: a header, followed by items, each of which is a kind
 // and its fields. Each item has one Code method, which lists its fields for both encoding and
 // decoding. Times are sent as durations, since the nodes' clocks are unrelated. Decoding is safe
-// for untrusted bytes: it bounds every field, and allocates only the short lists in command.go.
+// for untrusted bytes: it bounds every field, and allocates only short lists.
 package wire
 
 import (
@@ -75,6 +75,7 @@ const (
 	// The next two are only for a peer that has announced AnnouncesClasses.
 	KindClassState
 	KindRefusals
+	KindWaitlist // only for a peer that has announced TakesWaitlists
 	kinds
 )
 
@@ -337,8 +338,9 @@ const (
 	TakesClasses
 	KeepsSpent
 	AnnouncesClasses
+	TakesWaitlists
 
-	AllFeatures = TakesRights | TakesCommands | ArchivesMonths | TakesAdjustments | KeepsTotals | TakesClasses | KeepsSpent | AnnouncesClasses
+	AllFeatures = TakesRights | TakesCommands | ArchivesMonths | TakesAdjustments | KeepsTotals | TakesClasses | KeepsSpent | AnnouncesClasses | TakesWaitlists
 )
 
 // featuresID cannot collide with the ID of a count, since those are odd.
