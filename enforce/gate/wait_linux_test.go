@@ -109,10 +109,21 @@ func TestACallerThatHangsUpInTheQueueIsNotSent(t *testing.T) {
 					socket.Close()
 					p.refill()
 					p.wantDropped(t)
-					if admitted := p.counts(1).Admitted; admitted != 0 && len(rest) < longBody {
-						t.Errorf("%d requests were charged", admitted)
-					}
 				})
+			}
+		}
+	}
+}
+
+func TestACallerThatHangsUpLeavesTheQueueWithoutAToken(t *testing.T) {
+	for _, wait := range []time.Duration{0, time.Minute} {
+		for _, size := range []int{2, longBody} {
+			p := newEmptyProxy(t, wait, false)
+			_, socket := p.queue(t, chunkedBody(size))
+			socket.Close()
+			p.wantDropped(t)
+			if admitted := p.counts(1).Admitted; admitted != 0 {
+				t.Errorf("wait %v, %d bytes: %d requests were charged", wait, size, admitted)
 			}
 		}
 	}

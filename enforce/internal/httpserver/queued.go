@@ -2,7 +2,7 @@ package httpserver
 
 import (
 	"context"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/subak-io/subak/internal/base/socket"
@@ -31,7 +31,7 @@ type queuedContext struct {
 	context.Context
 	cancel context.CancelFunc
 	client *guarded
-	first  sync.Once
+	probed atomic.Bool // probeBacklog has sent a byte; there are too few for each attempt
 }
 
 // WhileQueued returns a context that also ends when the client hangs up, whatever the state of the body.
@@ -59,7 +59,9 @@ func WhileQueued(request context.Context) (_ context.Context, stop func()) {
 
 func (c *queuedContext) Err() error {
 	if c.Context.Err() == nil {
-		c.first.Do(func() { c.client.probeBacklog() })
+		if !c.probed.Load() && c.client.probeBacklog() {
+			c.probed.Store(true)
+		}
 		c.check()
 	}
 	return c.Context.Err()

@@ -16,8 +16,10 @@ import (
 // the key has units again are still refused locally.
 
 const (
-	// contendedAfter is the number of refusals that make a key contended, if no period passes without one.
+	// contendedAfter is the number of refusals that make a key contended. They expire once the key has had
+	// units for contendedFor. Units that last so long reach every node through leases, without a wait.
 	contendedAfter = 8
+	contendedFor   = int64(time.Second)
 	// maxContendedPeriod is the longest period in which a round trip matters for a node's share.
 	maxContendedPeriod = time.Minute
 	// maxContendedCalls bounds the commands in flight for one key. Further client requests share token
@@ -63,7 +65,7 @@ func (rk *remoteKey) noteContention(now int64) {
 		c.refusals = 0
 	}
 	c.refusals = min(c.refusals+1, contendedAfter)
-	c.until = max(now, rk.retryAt) + int64(rk.rule.Period)
+	c.until = max(now, rk.retryAt) + contendedFor
 }
 
 // contended reports whether a request for the key is sent as a command.
@@ -134,7 +136,7 @@ func (rq *requester) finishContended(rk *remoteKey, w *Waiter, result *wire.Resu
 func (rk *remoteKey) goesUnused(now int64, state *wire.PartResult) bool {
 	r := &rk.rule
 	if r.Kind != count.Window {
-		justRefused := rk.contention.until-now > int64(r.Period)/2 // a sliding window may free all units at once
+		justRefused := rk.contention.until-now > contendedFor/2 // a sliding window may free all units at once
 		return !justRefused && state.Remaining > r.Capacity()/2
 	}
 	return r.RefillTime(state.Remaining) > state.Reset+r.Period/4
