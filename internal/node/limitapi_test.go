@@ -75,9 +75,14 @@ func TestCallersCannotLiftAnOperatorsBlockAndNoLogHasTheirKey(t *testing.T) {
 			}
 		}
 		a.callAPI("sk-4f9a", call)
+		batch, err := httpClient(t).Post(a.apiURL("batch"), "application/x-ndjson", strings.NewReader(strings.Replace(call, "own", "batched", 1)+"\nsk-4f9a"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		io.Copy(io.Discard, batch.Body)
 		a.end()
 		text, _ := os.ReadFile(log)
-		for _, want := range []string{`"door":"api"`, `"path":"/v1/reset"`, `"decision":"refused","cause":"blocked"`, `"key_limit":"own"`, `"status":404`} {
+		for _, want := range []string{`"door":"api"`, `"path":"/v1/reset"`, `"decision":"refused","cause":"blocked"`, `"key_limit":"own"`, `"status":404`, `"key_limit":"batched"`, `"status":400`} {
 			mustLog(t, string(text), want)
 		}
 		if strings.Contains(string(text)+a.logged.String(), "sk-4f9a") {

@@ -15,20 +15,25 @@ const limitAPITag = "limit"
 func (s *apiSchema) addLimitAPI(paths object) {
 	maps.Copy(s.schemas, limitCallSchemas())
 	maps.Copy(s.schemas, limitAnswerSchemas())
-	asJSON := func(schema object) object { return object{"application/json": object{"schema": schema}} }
-	add := func(path, id, summary string, body, response object) {
+	const jsonType, linesType = "application/json", "application/x-ndjson"
+	content := func(mediaType string, schema object) object { return object{mediaType: object{"schema": schema}} }
+	failure := s.value(reflect.TypeFor[api.Error]())
+	addWith := func(path, id, summary string, body, response object) {
 		paths[path] = object{"servers": []any{object{"url": "http://127.0.0.1:7900"}}, "post": object{
 			"operationId": id, "summary": summary, "tags": []string{limitAPITag},
 			"security":    []any{object{"limitToken": []any{}}, object{}},
-			"requestBody": object{"required": true, "content": asJSON(body)},
+			"requestBody": object{"required": true, "content": body},
 			"responses": object{
-				"200": object{"description": "The answer, which may be a refusal.", "content": asJSON(response)},
+				"200": object{"description": "The answer, which may be a refusal.", "content": response},
 				"default": object{
 					"description": "An error: 400 for an invalid call, 401 or 403 if it is not allowed, 404 for an unknown name, 503 if another node should be tried.",
-					"content":     asJSON(s.value(reflect.TypeFor[api.Error]())),
+					"content":     content(jsonType, failure),
 				},
 			},
 		}}
+	}
+	add := func(path, id, summary string, body, response object) {
+		addWith(path, id, summary, content(jsonType, body), content(jsonType, response))
 	}
 	key := schemaRef("LimitCall")
 	budget := schemaRef("BudgetCall")
@@ -36,6 +41,9 @@ func (s *apiSchema) addLimitAPI(paths object) {
 	list := object{"type": "array", "minItems": 1, "maxItems": 32, "items": object{"oneOf": []any{key, budget}}}
 	add("/v1/limit", "limit", "Spend from a key limit or a budget, or from all in a list or none",
 		object{"oneOf": []any{key, budget, list}}, object{"oneOf": []any{answer, schemaRef("LimitAnswers")}})
+	addWith("/v1/batch", "limitBatch", "Make up to 256 independent calls to /v1/limit",
+		content(linesType, described("string", "One body for /v1/limit on each line, without a wait. More than 256 lines or 64 KiB get the status 413.")),
+		content(linesType, described("string", "Each line is a JSON list of the answers that have become ready. An answer has index (its call's line, from 0), and the status and body that /v1/limit would return.")))
 	add("/v1/settle", "settleHold", "End a hold", schemaRef("SettleCall"), schemaRef("HoldAnswer"))
 	add("/v1/renew", "renewHold", "Extend a hold", schemaRef("RenewCall"), schemaRef("HoldAnswer"))
 	add("/v1/refund", "refundLimit", "Give units back to a key", schemaRef("RefundCall"), answer)

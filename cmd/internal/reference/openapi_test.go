@@ -114,6 +114,8 @@ func TestARealNodeMatchesTheOpenAPIDescription(t *testing.T) {
 	call("POST", "/v1/limit", `{`+stated+`, "window": "sliding", "cost": 2, "estimate": true, "ttl": "1m", "wait": "1s"}`, 200)
 	call("POST", "/v1/limit", `[{"name": "each", "key": ["alice"], "plan": "pro"}, {"budget": "api", "class": "default", "tenant": "acme"}]`, 200)
 	call("POST", "/v1/limit", `{"name": "none", "key": "alice"}`, 404)
+	openapi3filter.RegisterBodyDecoder("application/x-ndjson", openapi3filter.PlainBodyDecoder)
+	call("POST", "/v1/batch", `{"name": "each", "key": "bob"}`+"\n{}", 200)
 	hold := takeHold(t, limitAPI, `{`+stated+`, "estimate": true}`)
 	call("POST", "/v1/renew", `{"hold": "`+hold+`", "ttl": "1m"}`, 200)
 	call("POST", "/v1/settle", `{"hold": "`+hold+`", "cost": 2}`, 200)

@@ -61,12 +61,33 @@ func Undelivered(request context.Context, w http.ResponseWriter) bool {
 	if !ok {
 		return Abandoned(request) // net/http still has the response in its buffer
 	}
-	if fast.wire.Flush() != nil {
+	return fast.wire.Flush() != nil || fast.conn.client.rejectedWrite()
+}
+
+// SendLine sends a line of a streamed response, and appends the line feed. If late returns true, it
+// reports whether the client was gone before the line was complete. A client that leaves after it has
+// read the line does not count, however long this process is paused in between.
+func SendLine(request context.Context, w http.ResponseWriter, line []byte, late func() bool) (undelivered bool) {
+	c := http1Of(request)
+	if c == nil && late() && Abandoned(request) {
 		return true
 	}
+	response := http.NewResponseController(w)
+	_, _ = w.Write(line) // the last Flush repeats any error
+	if len(line) >= bodyBuffer {
+		// A long line takes several system calls. The line feed must be in the last one, because a reset
+		// shows only that this one came too late.
+		_ = response.Flush()
+	}
+	_, _ = w.Write([]byte{'\n'})
+	err := response.Flush()
+	return late() && (err != nil || c != nil && c.rejectedWrite())
+}
+
+// rejectedWrite reports whether the client had closed the connection before the last write, which succeeded.
+func (c *guarded) rejectedWrite() bool {
 	// On a Unix socket, the write itself fails. On TCP, EPIPE means that the FIN preceded the reset.
 	// Some clients close with a bare reset after they have read the response, which gives ECONNRESET.
-	c := fast.conn.client
 	_, isTCP := c.LocalAddr().(*net.TCPAddr)
 	return isTCP && c.hungUp() && errors.Is(c.awaitWriteError(), syscall.EPIPE)
 }

@@ -10,17 +10,17 @@ import "net/http"
 func withStack(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ProtoMajor == 2 {
-			growStack(r.ProtoMinor)
+			GrowStack(r.ProtoMinor)
 		}
 		h.ServeHTTP(w, r)
 	})
 }
 
-// growStack has a frame that needs a stack of 8 KiB. The variable index keeps the compiler from
+// GrowStack has a frame that needs a stack of 8 KiB. The variable index keeps the compiler from
 // removing that frame.
 //
 //go:noinline
-func growStack(index int) byte {
+func GrowStack(index int) byte {
 	var frame [4 << 10]byte
 	return frame[index]
 }

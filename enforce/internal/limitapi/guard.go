@@ -27,14 +27,14 @@ func (h *Handler) authorize(r *http.Request) *problem {
 // checkForm checks all that can be checked without reading the body.
 func checkForm(r *http.Request, rt *route) *problem {
 	switch mediaType, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";"); {
-	case rt.serve == nil:
-		return &problem{http.StatusNotFound, "no such route; the limit API has /v1/limit, /v1/settle, /v1/renew, /v1/refund, /v1/reset and /v1/block"}
+	case !rt.exists():
+		return &problem{http.StatusNotFound, "no such route; the limit API has /v1/limit, /v1/batch, /v1/settle, /v1/renew, /v1/refund, /v1/reset and /v1/block"}
 	case r.Method != http.MethodPost:
 		return &problem{http.StatusMethodNotAllowed, "use POST, with the call as a JSON body"}
 	case r.URL.RawQuery != "":
 		return invalid("the URL has a query; put all fields into the JSON body")
-	case !strings.EqualFold(strings.TrimSpace(mediaType), "application/json"):
-		return &problem{http.StatusUnsupportedMediaType, "send the header Content-Type: application/json"}
+	case !strings.EqualFold(strings.TrimSpace(mediaType), rt.mediaType()):
+		return &problem{http.StatusUnsupportedMediaType, "send the header Content-Type: " + rt.mediaType()}
 	case r.ContentLength > maxBodyBytes:
 		return tooLarge()
 	}

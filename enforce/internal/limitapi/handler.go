@@ -9,6 +9,7 @@
 //   - call.go, json.go: from a body to calls
 //   - target.go: from a call to its key limit or class
 //   - decide.go, wait.go: /v1/limit
+//   - batch.go: /v1/batch
 //   - adjust.go: the other routes
 //   - answer.go: from counts to a response
 //   - observe.go: metrics and the access log
@@ -77,16 +78,28 @@ type route struct {
 	allowed, required fields
 	maxTTL            time.Duration
 	takesLists        bool
+	takesLines        bool // it is /v1/batch, which streams its response and has no serve
 	// serve appends the response to the request's out, or returns a problem.
 	serve  func(*request, context.Context) *problem
 	counts outcomeCounts
 }
 
+func (rt *route) exists() bool { return rt.serve != nil || rt.takesLines }
+
+func (rt *route) mediaType() string {
+	if rt.takesLines {
+		return linesType
+	}
+	return jsonType[0]
+}
+
+const limitPath = "/v1/limit"
+
 func newRoutes() []*route {
 	const key = fieldName | fieldKey
 	return []*route{
 		{
-			path: "/v1/limit", serve: (*request).limit, takesLists: true, maxTTL: keylimit.MaxHoldTTL,
+			path: limitPath, serve: (*request).limit, takesLists: true, maxTTL: keylimit.MaxHoldTTL,
 			required: key, allowed: keyFields | budgetFields | fieldCost | fieldEstimate | fieldTTL | fieldWait,
 		},
 		{path: "/v1/settle", serve: (*request).settle, required: fieldHold, allowed: fieldHold | fieldCost | fieldStatus},
@@ -94,6 +107,7 @@ func newRoutes() []*route {
 		{path: "/v1/refund", serve: (*request).refund, required: key, allowed: keyFields | fieldCost | fieldID},
 		{path: "/v1/reset", serve: (*request).reset, required: key, allowed: keyFields},
 		{path: "/v1/block", serve: (*request).block, required: key | fieldTTL, allowed: keyFields | fieldTTL | fieldUsed, maxTTL: keylimit.MaxBlock},
+		{path: "/v1/batch", takesLines: true},
 		{path: "other"},
 	}
 }
@@ -107,11 +121,12 @@ func New(deps Deps) *Handler {
 	}
 }
 
-// request is the state of one HTTP request.
+// request is the state of one HTTP request, or of one line of a batch.
 type request struct {
 	*Handler
 	unread  io.LimitedReader
 	body    bytes.Buffer
+	lines   [][]byte // of a batch
 	calls   []call
 	list    bool
 	limits  *keylimit.Limits // nil until a call needs them
@@ -140,17 +155,17 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if h.deps.Access.On() {
 		began = time.Now()
 	}
-	q := h.requests.Get().(*request)
-	rt := h.routeOf(r.URL.Path)
-	status := http.StatusOK
-	q.Handler = h
+	q := h.newRequest()
 	defer q.release()
-	if p := q.serve(w, r, rt); p != nil {
-		status = p.status
-		q.outcome = outcomeOf(p)
-		q.out = p.write(w.Header(), q.out[:0])
+	rt := h.routeOf(r.URL.Path)
+	p := q.serve(w, r, rt)
+	status := q.conclude(rt, p)
+	if p != nil {
+		p.setHeaders(w.Header())
+	} else if rt.takesLines {
+		h.serveBatch(w, r, q.lines, began)
+		return
 	}
-	rt.counts[q.outcome].Add(1)
 	w.Header()["Content-Type"] = jsonType
 	q.out = append(q.out, '\n')
 	w.WriteHeader(status)
@@ -163,6 +178,24 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		q.check.Finish(false) // the caller has given up, and may have sent the call to another node
 	}
 	httpserver.Release(w)
+}
+
+func (h *Handler) newRequest() *request {
+	q := h.requests.Get().(*request)
+	q.Handler = h
+	return q
+}
+
+// conclude counts the request. If there is a problem, that becomes its response.
+func (q *request) conclude(rt *route, p *problem) (status int) {
+	status = http.StatusOK
+	if p != nil {
+		status = p.status
+		q.outcome = outcomeOf(p)
+		q.out = p.appendJSON(q.out[:0])
+	}
+	rt.counts[q.outcome].Add(1)
+	return status
 }
 
 func (h *Handler) routeOf(path string) (rt *route) {
@@ -193,11 +226,19 @@ func (q *request) serve(w http.ResponseWriter, r *http.Request, rt *route) (p *p
 		return tooLarge()
 	}
 	setReadDeadline(w, 2*maxWait)
-	if q.calls, q.list, p = parse(q.calls, q.body.Bytes(), rt); p != nil {
+	if rt.takesLines {
+		q.lines, p = splitBatch(bytes.Clone(q.body.Bytes())) // after a panic, workers outlive the buffer
+	} else {
+		q.calls, q.list, p = parse(q.calls, q.body.Bytes(), rt)
+	}
+	if p != nil {
 		return p
 	}
 	if ok, reason := q.deps.Ready(); !ok {
 		return unavailable("this node is not ready: " + reason)
+	}
+	if rt.takesLines {
+		return nil
 	}
 	return rt.serve(q, r.Context())
 }

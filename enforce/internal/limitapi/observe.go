@@ -49,7 +49,7 @@ type metrics struct{ requests, waiting *promseries.Family }
 func newMetrics() metrics {
 	return metrics{
 		promseries.NewFamily("limit_api_requests_total",
-			"Requests to the limit API, by result: allowed, refused, done (it asked for no admission), invalid, unauthorized or unavailable. A series appears with its first request.", "route", "result"),
+			"Requests to the limit API, by result: allowed, refused, done (it asked for no admission), invalid, unauthorized or unavailable. Each call in a batch also counts as a request to /v1/limit. A series appears with its first request.", "route", "result"),
 		promseries.NewFamily("limit_api_requests_waiting", "Requests to the limit API that are in the wait queue."),
 	}
 }
@@ -90,7 +90,7 @@ func (q *request) log(r *http.Request, rt *route, status int, began time.Time) {
 	if q.bill.Prediction == nil && !q.deps.Access.Records(e.Decision, q.waited) {
 		return
 	}
-	if rt.serve != nil {
+	if rt.exists() {
 		e.Path = rt.path
 	}
 	peer, _ := netip.ParseAddrPort(r.RemoteAddr) // a unix socket has no address

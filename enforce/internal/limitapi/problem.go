@@ -39,8 +39,8 @@ func (p *problem) inCall(i int) *problem {
 	return &problem{p.status, fmt.Sprintf("call %d of the list: %s", i+1, p.text)}
 }
 
-// write sets the headers that the status requires, and appends the body.
-func (p *problem) write(header http.Header, to []byte) []byte {
+// setHeaders sets the headers that the status requires.
+func (p *problem) setHeaders(header http.Header) {
 	switch p.status {
 	case http.StatusUnauthorized:
 		header.Set("WWW-Authenticate", "Bearer")
@@ -49,6 +49,9 @@ func (p *problem) write(header http.Header, to []byte) []byte {
 	case http.StatusServiceUnavailable:
 		header.Set("Connection", "close") // so that a load balancer can choose another node
 	}
+}
+
+func (p *problem) appendJSON(to []byte) []byte {
 	text, _ := json.Marshal(p.text) // a string always has an encoding
 	return append(append(append(to, `{"error":`...), text...), '}')
 }
