@@ -67,8 +67,8 @@ while read -r released <&3; do
     run_suites "clients-$commit" "$work/dist-$commit" "$suites" -skip TestCurrent ./testbed/clients
 
     # Programs that were written for the release must also work with today's clients. While its files
-    # are unchanged, the first run has shown that. The suite "load" belongs to a test that this run leaves out.
-    unused=(-x __pycache__ -x node_modules -x '*.go' -x load.test.mjs -x test_load.py)
+    # are unchanged, the first run has shown that. The suites "load" and "slow" belong to tests that this run leaves out.
+    unused=(-x __pycache__ -x node_modules -x '*.go' -x load.test.mjs -x test_load.py -x slow.test.mjs -x test_slow.py)
     if grep -qv '^Only in testbed/clients' < <(LC_ALL=C diff -rq "${unused[@]}" "$suites" testbed/clients || true); then
         run_suites "programs-$commit" "$work/dist" "$suites" -skip TestCurrent ./testbed/clients
     fi

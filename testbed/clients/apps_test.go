@@ -21,7 +21,7 @@ func TestTwoProcessesOfAnApplicationShareALimit(t *testing.T) {
 	} {
 		t.Run(app.name, func(t *testing.T) {
 			c := startCluster(t)
-			nodes := c.nodes
+			nodes, pauses := c.nodes, c.fleet.WatchPauses()
 			var processes []string
 			for i := range 2 { // each process prefers another node
 				order := "NODES=" + nodes[i].Listener + "," + nodes[2].Listener + "," + nodes[1-i].Listener
@@ -46,7 +46,7 @@ func TestTwoProcessesOfAnApplicationShareALimit(t *testing.T) {
 			start := time.Now()
 			got := send150(processes, "bob", nodes[0].Kill)
 			t.Logf("statuses while a node is killed: %v", got)
-			if got[http.StatusOK]+got[http.StatusTooManyRequests] != 150 || got[http.StatusOK] < 100-inFlight && !c.pauses.Since(start) {
+			if got[http.StatusOK]+got[http.StatusTooManyRequests] != 150 || got[http.StatusOK] < 100-inFlight && !pauses.Since(start) {
 				t.Error("requests failed, or too few were admitted")
 			}
 			admits100()

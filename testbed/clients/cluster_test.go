@@ -29,6 +29,7 @@ key_limits:
   - {name: job, concurrent: 1}
   - {name: login, limit: 5/15min, count_status: [401]}
   - {name: words, limit: 1000/hour}
+  - {name: billed, limit: 1M/month}
 `
 
 func TestMain(m *testing.M) { fleet.Main(m) }
@@ -44,9 +45,9 @@ func installed(t *testing.T, name string) string {
 
 // cluster is three running nodes.
 type cluster struct {
+	fleet     *fleet.Fleet
 	nodes     []*fleet.Node
 	addresses string // of the limit API, separated by commas
-	pauses    *fleet.Pauses
 }
 
 func startCluster(t *testing.T) cluster {
@@ -61,12 +62,16 @@ limit_api: {listen: "$LISTENER"}
 	for _, n := range nodes {
 		addresses = append(addresses, n.Listener)
 	}
-	return cluster{nodes, strings.Join(addresses, ","), f.WatchPauses()}
+	return cluster{f, nodes, strings.Join(addresses, ",")}
+}
+
+func singleNode(fields string) string {
+	return limits + "cluster: {single: true}\nnodes: [{name: a}]\nlimit_api: {" + fields + "}\n"
 }
 
 // startNode starts a single node with these fields in limit_api.
 func startNode(t *testing.T, fields string) *fleet.Node {
-	f := fleet.New(t, limits+"cluster: {single: true}\nnodes: [{name: a}]\nlimit_api: {"+fields+"}\n")
+	f := fleet.New(t, singleNode(fields))
 	n := f.Node("a").Start(fleet.Options{Disk: true, Flags: []string{"--bootstrap"}})
 	f.AwaitReady(n)
 	return n
@@ -100,7 +105,11 @@ func startProcess(t *testing.T, env []string, command ...string) (string, *rig.P
 
 // startRedis returns the URL of a new Redis.
 func startRedis(t *testing.T) string {
-	return "redis://" + startServer(t, nil, "redis-server", "--bind", "127.0.0.1", "--save", "", "--port")
+	return "redis://" + startServer(t, nil, redisCommand()...)
+}
+
+func redisCommand() []string {
+	return []string{"redis-server", "--bind", "127.0.0.1", "--save", "", "--port"}
 }
 
 // run runs a command, and logs its output.

@@ -101,7 +101,8 @@ func TestCurrentApplicationsAdmitTheirLimitOfABurst(t *testing.T) {
 			began := time.Now()
 			got := sendAtOnce(t, connections)
 			// A call that has been queued for three timeouts gives up, and the application responds with 503.
-			if gaveUp := got[http.StatusServiceUnavailable]; gaveUp > 0 && time.Since(began) > 3*loadTimeout() {
+			// Only Flask queues its calls, since the blocking client sends no batches.
+			if gaveUp := got[http.StatusServiceUnavailable]; gaveUp > 0 && app.name == "Flask" && time.Since(began) > 3*loadTimeout() {
 				t.Logf("%d calls gave up in the queue", gaveUp)
 				want[http.StatusServiceUnavailable] = gaveUp
 				want[http.StatusTooManyRequests] -= gaveUp

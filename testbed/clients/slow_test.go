@@ -40,7 +40,8 @@ func dropConnections(t *testing.T, address string) {
 	connect(t, address, 1)
 }
 
-// delayed returns an address at which each call reaches the node late.
+// delayed returns an address at which each call reaches the node late. Like an older node, it takes no
+// batches, so a few hundred calls a second overload a client.
 func delayed(t *testing.T, node string, delay time.Duration) string {
 	transport := &http.Transport{MaxIdleConnsPerHost: 256}
 	t.Cleanup(transport.CloseIdleConnections)
@@ -48,7 +49,9 @@ func delayed(t *testing.T, node string, delay time.Duration) string {
 		time.Sleep(delay)
 		r.SetURL(&url.URL{Scheme: "http", Host: node})
 	}}
-	server := httptest.NewServer(proxy)
+	routes := http.NewServeMux()
+	routes.Handle("/v1/limit", proxy)
+	server := httptest.NewServer(routes)
 	t.Cleanup(server.Close)
 	return server.Listener.Addr().String()
 }

@@ -39,6 +39,7 @@ func TestTheClientsPassTheirSuites(t *testing.T) {
 	secure := startNode(t, fmt.Sprintf(`listen: "$LISTENER", token_file: %q, tls: {cert_file: %q, key_file: %q}`, tokenFile, cert, key))
 	startNode(t, fmt.Sprintf(`listen: "unix:%s"`, socket))
 	c := startCluster(t)
+	c.fleet.WatchPauses() // logs them after a failure
 	env := []string{"NODES=" + c.addresses, "SOCKET=" + socket, "SECURE=" + secure.Listener, "CERT=" + cert, "TOKEN=" + token}
 	// These suites run in turn, because their counts are exact only while no node waits for the CPU.
 	for _, command := range suiteCommands("client") {

@@ -12,7 +12,7 @@ import type {
 } from "./calls.js";
 import { ExhaustedError, RefusedError, UnavailableError } from "./errors.js";
 import { Transport, type TransportOptions } from "./transport.js";
-import { type Answer, decision, decode } from "./wire.js";
+import { type Answer, decision } from "./wire.js";
 
 const defaultTtlMs = 30_000;
 const warningIntervalMs = 10_000;
@@ -153,9 +153,8 @@ export class Subak {
     }
   }
 
-  async #post(route: string, call: object, waitMs = 0): Promise<Answer> {
-    const { status, body } = await this.#transport.post(route, call, waitMs > 0 ? Number(waitMs) : 0);
-    return decode(status, body);
+  #post(route: string, call: object, waitMs = 0): Promise<Answer> {
+    return this.#transport.post(route, call, waitMs > 0 ? Number(waitMs) : 0);
   }
 
   /** Reports an UnavailableError, and throws any other error. */

@@ -14,6 +14,9 @@ import { TimedOut, Timeout } from "./timeout.js";
 const avoidMs = 5000;
 /** How long probing continues after the last call that needed the node. */
 const probeMs = 60_000;
+/** How long a node that has rejected a batch gets single calls. It may be upgraded meanwhile. */
+const unbatchedMs = 60_000;
+const linesType = "application/x-ndjson";
 /** A node rejects this call at once, and counts nothing. */
 const probeRequest: Request = { path: "/v1/limit", body: "{}", waitMs: 0 };
 
@@ -27,11 +30,21 @@ export interface Request {
   path: string;
   body: string;
   waitMs: number;
+  /** Makes the request a batch. */
+  reader?: LineReader;
+}
+
+/** Receives the response to a batch. Its methods throw if the node has failed. */
+export interface LineReader {
+  readLine(line: string): void;
+  checkComplete(): void;
 }
 
 export interface Response {
   status: number;
   body: string;
+  /** The body went to the request's reader. */
+  streamed: boolean;
 }
 
 export class Node {
@@ -46,6 +59,7 @@ export class Node {
   #silent = false;
   #probing = false;
   #probeUntil = 0;
+  #unbatchedUntil = 0;
   /** The connections that wait for the pending DNS lookup. */
   #resolving: Parameters<LookupFunction>[2][] = [];
 
@@ -58,7 +72,11 @@ export class Node {
   }
 
   get avoided(): boolean {
-    return this.#avoidUntil > performance.now();
+    return this.#avoidUntil > 0 && this.#avoidUntil > performance.now();
+  }
+
+  get takesBatches(): boolean {
+    return this.#unbatchedUntil === 0 || this.#unbatchedUntil < performance.now();
   }
 
   get resolving(): boolean {
@@ -75,6 +93,11 @@ export class Node {
       const response = await this.#exchange(request, pool);
       if (response.status >= 500) {
         throw new Error(`${response.status} ${response.body.slice(0, 300).trim()}`);
+      }
+      if (response.streamed) {
+        request.reader?.checkComplete();
+      } else if (request.reader) {
+        this.#unbatchedUntil = performance.now() + unbatchedMs; // an older node, or a proxy that lacks the route
       }
       this.#avoidUntil = 0;
       return response;
@@ -132,16 +155,12 @@ export class Node {
       const { protocol } = this.#options;
       const connection = pool ? { agent: pool.agents[protocol] } : { agent: false, ...this.#tls };
       const options = { ...this.#options, ...connection, path: call.path };
+      if (call.reader) {
+        options.headers = { ...options.headers, "content-type": linesType };
+      }
       let responded = false;
       const request = (protocol === "https:" ? https : http).request(options, (response) => {
-        const chunks: Buffer[] = [];
-        response.on("data", (chunk) => chunks.push(chunk));
-        response.on("end", () => {
-          this.responses++;
-          this.#silent = false;
-          resolve({ status: response.statusCode ?? 0, body: Buffer.concat(chunks).toString() });
-        });
-        response.on("error", reject);
+        this.#read(response, call.reader).then(resolve, reject);
         responded = true;
       });
       const timeout = new Timeout(this, this.#timeoutMs, (error) => request.destroy(error));
@@ -170,6 +189,40 @@ export class Node {
       });
       request.end(call.body);
     });
+  }
+
+  #read(response: http.IncomingMessage, reader?: LineReader): Promise<Response> {
+    const status = response.statusCode ?? 0;
+    const streamed = !!reader && status === 200 && !!response.headers["content-type"]?.startsWith(linesType);
+    let body = "";
+    response.setEncoding("utf8").on("data", (text: string) => {
+      body += text;
+      if (!streamed || !text.includes("\n")) {
+        return;
+      }
+      const lines = body.split("\n");
+      body = lines.pop() ?? "";
+      this.#noteResponse();
+      try {
+        for (const line of lines) {
+          reader.readLine(line);
+        }
+      } catch (error) {
+        response.destroy(error as Error);
+      }
+    });
+    return new Promise((resolve, reject) => {
+      response.on("error", reject);
+      response.on("end", () => {
+        this.#noteResponse();
+        resolve({ status, body, streamed });
+      });
+    });
+  }
+
+  #noteResponse(): void {
+    this.responses++;
+    this.#silent = false;
   }
 
   /** Shares one lookup among new connections, because slow lookups would queue for the thread pool. */

@@ -41,6 +41,10 @@ export class Pool {
     this.#size = size;
   }
 
+  get halfFull(): boolean {
+    return 2 * this.#active >= this.#size;
+  }
+
   /**
    * Waits for a turn, and returns false if none came within `withinMs`, or within that many `timeouts`
    * by the pool's clock. Otherwise, call `leave` afterwards.

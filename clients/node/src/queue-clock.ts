@@ -1,10 +1,16 @@
+import { performance } from "node:perf_hooks";
+
+/** The time that the event loop has spent waiting for events. */
+const idleMs = () => performance.nodeTiming.idleTime;
+
 /**
- * Measures how long calls wait for other calls to end. It advances only when a call ends, and then by
- * at most the timeout, so one pause of this process makes no call give up.
+ * Measures how long calls wait for the nodes to end other calls, so it omits the application's own
+ * work. It advances only when a call ends, and then by at most the timeout, so one pause of this
+ * process makes no call give up.
  */
 export class QueueClock {
   readonly #timeoutMs: number;
-  #advancedAt = performance.now();
+  #advancedAt = idleMs();
   #time = 0;
 
   constructor(timeoutMs: number) {
@@ -22,10 +28,10 @@ export class QueueClock {
 
   advance(): void {
     this.#time += this.#pending();
-    this.#advancedAt = performance.now();
+    this.#advancedAt = idleMs();
   }
 
   #pending(): number {
-    return Math.min(performance.now() - this.#advancedAt, this.#timeoutMs);
+    return Math.min(idleMs() - this.#advancedAt, this.#timeoutMs);
   }
 }

@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
-from typing import Any, NamedTuple, TypeAlias, TypeVar
+from typing import Any, NamedTuple, Protocol, TypeAlias, TypeVar
 
 import h11
 
@@ -34,12 +34,22 @@ _T = TypeVar("_T")
 _ADDRESS = re.compile(r"(?:(https?)://)?((?:\[([\da-fA-F:.]+)\]|([\w.-]+)):(\d+))/?", re.ASCII)
 _MAX_IDLE_SECONDS = 30  # firewalls drop old connections without notice
 _READ_BYTES = 16 << 10
+_LINES_TYPE = b"application/x-ndjson"
+
+
+class LineReader(Protocol):
+    """Receives the response to a batch. Its methods raise OSError if the node has failed."""
+
+    def read_line(self, line: bytes) -> None: ...
+
+    def check_complete(self) -> None: ...
 
 
 class Request(NamedTuple):
     path: str
     body: bytes
     wait: float
+    reader: LineReader | None = None  # makes the request a batch
 
 
 class Connection:
@@ -51,6 +61,7 @@ class Connection:
         self._used = time.monotonic()
         self._status = 0
         self._body = b""
+        self.streamed = False  # the latest response consists of lines
 
     def usable(self) -> bool:
         return time.monotonic() - self._used < _MAX_IDLE_SECONDS and self._http.our_state is h11.IDLE
@@ -59,7 +70,9 @@ class Connection:
         raise NotImplementedError
 
     def _encode(self, request: Request) -> bytes:
-        headers = [*self._headers, ("content-length", str(len(request.body)))]
+        self.streamed = False
+        media_type = _LINES_TYPE.decode() if request.reader else "application/json"
+        headers = [*self._headers, ("content-type", media_type), ("content-length", str(len(request.body)))]
         head = h11.Request(method="POST", target=request.path, headers=headers)
         return b"".join(self._http.send(event) or b"" for event in (head, h11.Data(request.body), h11.EndOfMessage()))
 
@@ -70,6 +83,8 @@ class Connection:
             match event:
                 case h11.Response():
                     self._status, self._body = event.status_code, b""
+                    media_type = dict(event.headers).get(b"content-type", b"")
+                    self.streamed = self._status == 200 and media_type.startswith(_LINES_TYPE)
                 case h11.Data():
                     self._body += event.data
                 case h11.EndOfMessage():
@@ -106,11 +121,24 @@ class AsyncConnection(Connection):
     def usable(self) -> bool:
         return super().usable() and not self._writer.is_closing()
 
-    async def exchange(self, request: Request, on_sent: Callable[[float], None]) -> Response:
+    async def exchange(
+        self, request: Request, on_sent: Callable[[float], None], on_line: Callable[[], None]
+    ) -> Response:
         self._writer.write(self._encode(request))
         on_sent(request.wait)
         while True:
-            if response := self._receive(await self._reader.read(_READ_BYTES)):
+            try:
+                response = self._receive(await self._reader.read(_READ_BYTES))
+            except CLOSED as error:
+                if self.streamed:  # some calls have their answers, so this request must not be repeated
+                    raise OSError(f"the response is incomplete ({error})") from error
+                raise
+            if request.reader and self.streamed:
+                *lines, self._body = self._body.split(b"\n")
+                for line in lines:
+                    on_line()
+                    request.reader.read_line(line)
+            if response:
                 return response
 
     def close(self) -> None:
@@ -134,7 +162,7 @@ class Endpoint:
                 self._fixed = [(family, (self._host, self._port))]
         else:
             raise ValueError(f"{address!r} is not a node's address; write host:port, https://host:port or unix:/path")
-        self._headers = [("host", authority), ("content-type", "application/json")]
+        self._headers = [("host", authority)]
         if token:
             self._headers.append(("authorization", f"Bearer {token}"))
 

@@ -15,6 +15,7 @@ from ._timeout import Timeout
 
 _AVOID_SECONDS = 5  # how long a node that has failed is tried only after the others
 _PROBE_SECONDS = 60  # how long probing continues after the last call that needed the node
+_UNBATCHED_SECONDS = 60  # how long a node that has rejected a batch gets single calls; it may be upgraded meanwhile
 _PROBE = Request("/v1/limit", b"{}", wait=0)  # a node rejects this call at once, and counts nothing
 
 
@@ -30,9 +31,13 @@ class Node:
         self._silent = False  # the last attempt took the whole timeout, and no other call got a response meanwhile
         self._prober: threading.Thread | None = None
         self._probe_until = 0.0
+        self._unbatched_until = 0.0
 
     def avoided(self) -> bool:
         return self._avoid_until > time.monotonic()
+
+    def takes_batches(self) -> bool:
+        return self._unbatched_until <= time.monotonic()
 
     def post(self, request: Request, pool: Pool[SyncConnection]) -> Response:
         """Returns a response with a status below 500, or raises one of FAILURES."""
@@ -56,7 +61,7 @@ class Node:
                     connection = pooled or await self._endpoint.aconnect(timeout)
                     try:
                         async with timeout.enforced():
-                            return self._accept(await connection.exchange(request, timeout.restart))
+                            return await self._aexchange(connection, request, timeout)
                     finally:
                         pool.release(self.address, connection)
 
@@ -97,8 +102,19 @@ class Node:
     def _new_timeout(self) -> Timeout:
         return Timeout(self._timeout, lambda: self._responded_at)
 
-    def _accept(self, response: Response) -> Response:
+    async def _aexchange(self, connection: AsyncConnection, request: Request, silence: Timeout) -> Response:
+        response = self._accept(await connection.exchange(request, silence.restart, self._note_response))
+        if request.reader and connection.streamed:
+            request.reader.check_complete()
+        elif request.reader:  # an older node, or a proxy that lacks the route
+            self._unbatched_until = time.monotonic() + _UNBATCHED_SECONDS
+        return response
+
+    def _note_response(self) -> None:
         self._responded_at, self._silent = time.monotonic(), False
+
+    def _accept(self, response: Response) -> Response:
+        self._note_response()
         status, body = response
         if status >= 500:  # another node may be able to decide
             raise OSError(f"{status} {body[:300].decode(errors='replace').strip()}")

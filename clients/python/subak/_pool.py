@@ -14,6 +14,7 @@ Turn: TypeAlias = threading.Event | asyncio.Event
 """A call's place in a pool. It is set while the call may use a connection, and once it has waited too long."""
 
 _C = TypeVar("_C", bound=Connection)
+_MAX_IDLE = 256  # connections to one address
 _SHORTAGE_RETRY_SECONDS = 0.01
 
 
@@ -41,6 +42,9 @@ class Pool(Generic[_C]):
                 self._start(turn)
             else:
                 self._enqueue(turn, urgent, timeouts)
+
+    def half_full(self) -> bool:
+        return 2 * len(self._active) >= self._size
 
     def started(self, turn: Turn) -> bool:
         with self._lock:
@@ -96,7 +100,7 @@ class Pool(Generic[_C]):
 
     def release(self, address: str, connection: _C) -> None:
         """Keeps the connection, unless its call was interrupted and a response may still arrive."""
-        if connection.usable():
+        if connection.usable() and len(self._idle[address]) < _MAX_IDLE:
             self._idle[address].append(connection)
         else:
             connection.close()

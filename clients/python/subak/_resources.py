@@ -4,6 +4,7 @@ import encodings.idna  # noqa: F401 (socket and ssl import it at their first use
 import errno
 import os
 import socket
+import sys
 from contextlib import suppress
 
 _SHORTAGES = {errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.EADDRNOTAVAIL}
@@ -28,6 +29,11 @@ def _out_of_descriptors() -> bool:
     except OSError as error:
         return is_shortage(error)
     return False
+
+
+def descriptor_limit() -> int:
+    limit = os.sysconf("SC_OPEN_MAX") if hasattr(os, "sysconf") else -1
+    return limit if limit > 0 else sys.maxsize
 
 
 def reserve_descriptors() -> None:

@@ -10,6 +10,7 @@ from ._types import Amount, Decision, Decisions
 
 Fields: TypeAlias = Mapping[str, Any]
 Calls: TypeAlias = Fields | Sequence[Fields]
+Reply: TypeAlias = tuple[int, Fields]  # a status, and the parsed body
 
 MAX_BODY_BYTES = 64 << 10
 
@@ -47,12 +48,22 @@ def wait(calls: Calls) -> float:
     return max(map(wait, calls), default=0)
 
 
-def decode(status: int, body: bytes) -> Fields:
-    """Decodes a response with a status below 500."""
+def lane(calls: Calls) -> str:
+    """Returns a value that is equal for calls that wait for the same limit and key, or budget, class and tenant."""
+    if isinstance(calls, Mapping):
+        return repr([calls.get(name) for name in ("name", "key", "budget", "class", "class_", "tenant")])
+    return "".join(map(lane, calls))
+
+
+def parse(status: int, body: bytes) -> Reply:
     try:
-        answer: Fields = json.loads(body)
+        return status, json.loads(body)
     except ValueError:
-        answer = {}
+        return status, {}
+
+
+def decode(status: int, answer: Fields) -> Fields:
+    """Returns the answer of a reply with a status below 500, unless it is an error."""
     match answer:
         case {"allowed": bool()} | {"open": bool()} if status == 200:
             return answer

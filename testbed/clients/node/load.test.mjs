@@ -13,7 +13,7 @@ import { setImmediate as nextIteration, setTimeout as sleep } from "node:timers/
 import { Redis } from "ioredis";
 import { RedisStore } from "rate-limit-redis";
 import { RateLimiterRedis } from "rate-limiter-flexible";
-import { ExhaustedError, Subak, UnavailableError } from "subak-client";
+import { Subak, UnavailableError } from "subak-client";
 import { SubakStore } from "subak-client/express-rate-limit";
 import { RateLimiterSubak } from "subak-client/rate-limiter-flexible";
 
@@ -35,11 +35,6 @@ async function burst(size, allowed) {
 }
 
 const tenAnHour = (client) => async (key) => (await client.limit("burst", key, { limit: "10/1h" })).allowed;
-
-function unlessExhausted(error) {
-  assert(error instanceof ExhaustedError, error);
-  return false;
-}
 
 /** Opens files until no descriptor is left. */
 function exhaustDescriptors(t) {
@@ -71,7 +66,7 @@ for (const size of BURSTS.split(",").map(Number)) {
       "rate-limiter-flexible, Subak": flexible(RateLimiterSubak, client),
     })) {
       const start = performance.now();
-      assert.equal(await burst(size, (key) => allowed(key).catch(unlessExhausted)), 10, name);
+      assert.equal(await burst(size, allowed), 10, name);
       t.diagnostic(`${name}: ${Math.round(performance.now() - start)} ms`);
     }
   });
@@ -161,6 +156,6 @@ test("a node that hangs gets one probe at a time, and a node that responds with 
     await Promise.all([client.limit("sms", "k"), sleep(10)]);
   }
   calls.length = 0;
-  await burst(100, tenAnHour(client));
+  await burst(100, (key) => client.reset("sms", key)); // each needs a request
   assert(calls.length >= 100);
 });

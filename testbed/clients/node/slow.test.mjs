@@ -47,15 +47,20 @@ test("a call waits in the queue for a bounded time, and then throws", async (t) 
 
 test("calls that give up behind slow failures fail open", async (t) => {
   let received = 0;
-  const server = http.createServer((_, response) => {
+  const server = http.createServer(async (_, response) => {
     received++;
-    setTimeout(() => response.writeHead(503).end(), 100);
+    // The queue counts only the time in which this process is idle.
+    const until = performance.nodeTiming.idleTime + 100;
+    while (performance.nodeTiming.idleTime < until) {
+      await sleep(50);
+    }
+    response.writeHead(503).end();
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.after(() => server.close().closeAllConnections());
   const client = new Subak({ nodes: `127.0.0.1:${server.address().port}`, fail: "open", timeoutMs: 200, onError() {} });
   t.after(() => client.close());
-  const decisions = await many(3000, () => client.limit("sms", "k"));
+  const decisions = await many(3000, () => client.reset("sms", "k")); // each needs a request
   assert(decisions.every((decision) => decision.unavailable));
   assert(received < 3000);
 });
