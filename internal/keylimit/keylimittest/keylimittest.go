@@ -42,7 +42,8 @@ func New(t testing.TB, alone bool, limits ...policy.Limit) *Node {
 		counter.Turn()
 	}
 	var running sync.WaitGroup
-	running.Go(func() { counter.Run(t.Context()) })
+	ctx := t.Context() // a fuzz test may not call this once its target runs
+	running.Go(func() { counter.Run(ctx) })
 	t.Cleanup(running.Wait)
 	began := n.now.Load()
 	wall := func() time.Time { return Start().Add(time.Duration(n.now.Load() - began)) }
