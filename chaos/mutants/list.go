@@ -83,6 +83,7 @@ func Mutants() []Mutant {
 		{"capacity-expires", "only the control loop expires borrowed bucket capacity", sharedBucket},
 		{"grant-expires", "only the control loop checks whether a grant has expired", sharedBucket},
 		{"own-capacity-only", "a donor grants more tokens than it has capacity to withhold", sharedBucket},
+		{"own-capacity-only/claim", "a donor lends a large request more capacity than it has", sharedBucket},
 		{"capacity-settles", "a restarted node uses its capacity at once", sharedBucket},
 		{"capacity-with-rate", "a lender keeps the bucket of a loan to an older node", Adversary{Tests: "chaos/serving"}},
 		{"quota-depth", "a proxy stores a whole burst although its node keeps its bucket", fetching},

@@ -64,12 +64,37 @@ func TestWaitGetsTheTokensThatPeersHaveStored(t *testing.T) {
 
 func TestWaitFailsIfPeersLackTheTokensToo(t *testing.T) {
 	withLibrary(t, func(t *testing.T, class *limit.Class) {
-		for cost, within := range map[int64]time.Duration{1000: 0, 150: 1100 * time.Millisecond} {
+		for cost, within := range map[int64]time.Duration{1000: 0, 91: 0} {
 			began := time.Now()
 			if err := class.WaitN(t.Context(), cost); !errors.Is(err, limit.ErrCost) || time.Since(began) > within {
 				t.Errorf("a cost of %d: %v after %v, want ErrCost within %v", cost, err, time.Since(began), within)
 			}
 		}
+	})
+}
+
+func TestLargeCostsInTwoBudgetsAreServedInTurn(t *testing.T) {
+	t.Parallel()
+	withAPICluster(t, listedRoster, func(c apiCluster) {
+		c.startReady(c.file("budgets: [{name: a, limit: 100/s}, {name: b, limit: 200/s}]\n"))
+		ctx, cancel := context.WithTimeout(c.t.Context(), 20*time.Second)
+		defer cancel()
+		var workers sync.WaitGroup
+		for _, p := range c.processes[:3] {
+			a, err := p.node.Class("a", "default")
+			c.check(err)
+			b, err := p.node.Class("b", "default")
+			c.check(err)
+			workers.Go(func() {
+				for range 6 {
+					_, err := limit.Await(ctx, limit.Call{}, limit.Use{Class: a, Estimate: 60}, limit.Use{Class: b, Estimate: 120})
+					if err != nil {
+						c.t.Error(err)
+					}
+				}
+			})
+		}
+		workers.Wait()
 	})
 }
 

@@ -280,7 +280,7 @@ func TestAScarceBudgetTakesTurnsAtTheLowerRate(t *testing.T) {
 	w.sendInTurn(2, w.each/10, 0, 1, 2)
 	before := len(w.passed)
 	w.sendInTurn(16, w.each/10, 0, 1, 2)
-	if len(w.passed)-before < 7 || len(w.passed)-before > 9 || h.Budget("origin").Pace().Kind != pace.ScarcePooled {
+	if len(w.passed)-before < 7 || len(w.passed)-before > 9 || h.Budget("origin").Pace().Kind != pace.Pooled {
 		t.Errorf("%d requests have passed in the time of 16", len(w.passed)-before)
 	}
 }

@@ -231,7 +231,7 @@ func (a *admitter) waitInQueue(w http.ResponseWriter, r *http.Request, c *call, 
 	a.counters.waits.current.Add(1)
 	queued, stop := httpserver.WhileQueued(r.Context())
 	defer stop()
-	ending, short := a.queue.Wait(queued, in, func(depth queue.Depth) queue.AttemptResult { return a.retryInQueue(r, c, depth, began) })
+	ending, short := c.bill.Await(queued, a.queue, in, func(wait *admit.Wait) queue.AttemptResult { return a.retryInQueue(r, c, wait, began) })
 	a.counters.waits.current.Add(-1)
 	c.wait.took = time.Since(began)
 	c.wait.place = nil
@@ -254,11 +254,11 @@ func (a *admitter) waitInQueue(w http.ResponseWriter, r *http.Request, c *call, 
 }
 
 // retryInQueue makes another admission attempt for a queued request whose turn has come.
-func (a *admitter) retryInQueue(r *http.Request, c *call, depth queue.Depth, began time.Time) queue.AttemptResult {
+func (a *admitter) retryInQueue(r *http.Request, c *call, wait *admit.Wait, began time.Time) queue.AttemptResult {
 	if !a.proxy.TryReturn() {
-		return queue.AttemptResult{Shared: true, RetryAfter: charging.MinPollInterval}
+		return queue.AttemptResult{Shared: true, RetryAfter: admit.FetchPoll}
 	}
-	c.wait.behind = int32(depth.InLane - 1)
+	c.wait.behind = int32(wait.Behind())
 	a.admitOnce(r, c)
 	c.wait.behind = 0
 	if c.verdict != http.StatusTooManyRequests {
@@ -269,7 +269,7 @@ func (a *admitter) retryInQueue(r *http.Request, c *call, depth queue.Depth, beg
 	if c.wait.forClass && c.keyCheck.ClassWait() <= time.Since(began) { // a flood has begun, or another limit refuses
 		return queue.AttemptResult{Done: true}
 	}
-	return a.biller.NextAttempt(r.Context(), &c.bill, c.keyCheck, a.lastRefusal(c, time.Since(began)), depth)
+	return a.biller.NextAttempt(r.Context(), &c.bill, c.keyCheck, a.lastRefusal(c, time.Since(began)), wait)
 }
 
 func (a *admitter) lastRefusal(c *call, waited time.Duration) charging.Refusal {

@@ -17,8 +17,8 @@ type Class struct {
 	front
 	target  atomic.Pointer[target]
 	now     func() int64
-	waited  atomic.Bool // some caller has waited on a Tenant handle of this class
-	waiters waitQueue
+	waited  atomic.Bool  // some caller has waited on a Tenant handle of this class
+	waiters atomic.Int64 // the callers in WaitN
 	set     *Set
 	budget  string
 	name    string
@@ -54,7 +54,7 @@ func (c *Class) Allow() bool { return c.AllowN(1) }
 // AllowN is Allow for work of cost n. It returns false while other callers wait for this
 // class.
 func (c *Class) AllowN(n int64) bool {
-	if c.waiters.busy() {
+	if c.waiters.Load() != 0 {
 		offer(c, n)
 		return false
 	}
@@ -70,21 +70,17 @@ func (c *Class) moved(b *target) bool { return c.target.Load() != b }
 func (c *Class) Wait(ctx context.Context) error { return c.WaitN(ctx, 1) }
 
 // WaitN is Wait for work of cost n. Callers are served in order. While any wait, Allow and
-// Reserve of this class refuse, but Decide and the node's listeners can still take tokens.
+// Reserve of this class refuse. The node obtains tokens and rate from its peers for them.
 //
-// If this node lacks the tokens, it fetches stored tokens from its peers for up to a second, unless
-// the class is beyond its guarantee.
-//
-// Otherwise WaitN fails at once with [ErrDeadline] if the current share cannot supply the tokens
-// before the context's deadline, with [ErrCrowded] if the queue is full, and with [ErrCost],
-// [ErrBlocked], [ErrUnknown] or [ErrClosed] if waiting cannot help. A waiting caller counts as
-// demand once.
-func (c *Class) WaitN(ctx context.Context, n int64) error { return wait(ctx, c, n) }
+// WaitN fails early with [ErrDeadline] if even the whole budget cannot supply the tokens before the context's
+// deadline, with [ErrCrowded] if the queue is full, and with [ErrCost], [ErrBlocked], [ErrUnknown] or
+// [ErrClosed] if waiting cannot help.
+func (c *Class) WaitN(ctx context.Context, n int64) error { return c.waitN(ctx, c, &c.waiters, n) }
 
 // Reserve takes n tokens that [Reservation.Cancel] can give back. Unlike
 // golang.org/x/time/rate, it never reserves future tokens. If too few are available, it
 // takes none, and Delay says when to try again.
-func (c *Class) Reserve(n int64) *Reservation { return reserve(c, n, c.waiters.busy()) }
+func (c *Class) Reserve(n int64) *Reservation { return reserve(c, n, c.waiters.Load() != 0) }
 
 // Call describes one piece of work for [Class.Decide].
 type Call struct {
@@ -202,7 +198,3 @@ func (c *Class) at() (*target, admit.Request) {
 }
 
 func (c *Class) readClock() int64 { return c.now() }
-
-func (c *Class) waiting() *waitQueue { return &c.waiters }
-
-func (c *Class) queue() *waitQueue { return &c.waiters }

@@ -21,7 +21,7 @@ func (c *Class) decideRequest(ctx context.Context, call Call) Decision {
 	c.fill(&t.Request, &call)
 	t.Limiter, t.Request.Class = b.admitter, b.class
 	t.Defers = true
-	ok, now := decideOrWait(ctx, c.now(), []Use{{Class: c}}, tickets[:], tokenwait.BeforeResponse)
+	ok, now := c.decideOrWait(ctx, tickets[:])
 	if !ok && c.target.Load().admitter != t.Limiter && ctx.Err() == nil {
 		return c.Decide(call) // a retired limiter has refused
 	}
@@ -44,30 +44,13 @@ func (c *Class) predict(ctx context.Context, tickets []admit.Ticket) {
 // pool identifies the class in a queue.
 func (c *Class) pool() uint64 { return maphash.Comparable(c.set.seed, [2]string{c.budget, c.name}) }
 
-// decideOrWait decides on a ticket for each use, and returns the time of the decision. If the node lacks
-// tokens that peers may have, it waits for them for at most left(ctx).
-func decideOrWait(ctx context.Context, now int64, uses []Use, tickets []admit.Ticket, left func(context.Context) time.Duration) (admitted bool, at int64) {
-	var wait admit.Wait
-	most := func() time.Duration { return left(ctx) }
-	admitted, done := wait.Decide(now, tickets, most)
-	if done {
-		return admitted, now
+// decideOrWait decides on a server's request, and returns the time of the decision. If the node lacks
+// tokens that peers may have, it waits for them within ctx's deadline.
+func (c *Class) decideOrWait(ctx context.Context, tickets []admit.Ticket) (admitted bool, at int64) {
+	w := waiting{uses: []Use{{Class: c}}, tickets: tickets, Wait: &admit.Wait{}}
+	left := func() time.Duration { return tokenwait.BeforeResponse(ctx) }
+	if !w.try(left) {
+		tokenwait.Block(ctx, &c.set.queue, w.call(), w.Wait, func() bool { return w.try(left) })
 	}
-	set, pool := uses[0].Class.set, uint64(0)
-	for _, u := range uses {
-		pool += u.Class.pool()
-	}
-	tokenwait.Block(ctx, &set.queue, tokenwait.Call(pool, tickets), &wait, func() bool {
-		for i, u := range uses {
-			b := u.Class.target.Load()
-			tickets[i].Limiter, tickets[i].Request.Class = b.admitter, b.class
-			if b.err != nil {
-				wait.GiveUp()
-			}
-		}
-		now = set.cfg.Now()
-		admitted, done = wait.Decide(now, tickets, most)
-		return done
-	})
-	return admitted, now
+	return w.admitted, w.at
 }

@@ -45,32 +45,37 @@ func TestWaitingCallersFetchAndAreDemandOnce(t *testing.T) {
 			callers.Go(func() { class.Wait(ctx) })
 		}
 		for _, step := range []struct {
-			name string
-			do   func()
-			want int64
+			name           string
+			do             func()
+			first, counted int64
 		}{
-			{"all callers fetch", func() { time.Sleep(500 * time.Millisecond) }, 10},
-			{"only the first goes on", func() { time.Sleep(time.Second) }, 1},
-			{"all have left", func() { cancel(); callers.Wait() }, 0},
+			{"the first fetches for all", func() { time.Sleep(1500 * time.Millisecond) }, 1, 0},
+			{"all have left", func() { cancel(); callers.Wait() }, 0, 10},
 		} {
 			step.do()
 			synctest.Wait()
 			l.Counts(after)
-			waiting, _ := l.Savings().Waiting(0)
-			if demand := after[0].Offered - before[0].Offered + waiting - l.Awaited(now(), 0).Offered; waiting != step.want || demand != 10 {
-				t.Errorf("%s: %d units wait and %d are demand, want %d and 10", step.name, waiting, demand, step.want)
+			first, _ := l.Savings().Waiting(0)
+			if counted := after[0].Offered - before[0].Offered; first != step.first || counted != step.counted {
+				t.Errorf("%s: %d units are registered and %d counted, want %d and %d", step.name, first, counted, step.first, step.counted)
+			}
+			if queued := l.Awaited(now(), 0).Units; first > 0 && queued != 10 {
+				t.Errorf("%s: %d units are demand, want 10", step.name, queued)
 			}
 		}
 	})
 }
 
-func TestWaitGivesUpOnItsDeadlineAfterAFetchThatFails(t *testing.T) {
+func TestWaitGivesUpOnItsDeadlineOncePeersHaveNoTokens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		class, _, now := fetching(t)
+		class, l, now := fetching(t)
+		l.Savings().AllowWaiting(0, sharedbucket.WaitLimit{Stored: 5e6})
+		time.AfterFunc(time.Second, func() { l.Savings().AllowWaiting(0, sharedbucket.WaitLimit{}) })
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		if err := class.Wait(ctx); !errors.Is(err, limit.ErrDeadline) || now() != int64(time.Second) {
-			t.Errorf("%v after %v, want ErrDeadline after a second", err, time.Duration(now()))
+		err := class.Wait(ctx)
+		if took := time.Duration(now()); !errors.Is(err, limit.ErrDeadline) || took < time.Second || took > 1100*time.Millisecond {
+			t.Errorf("%v after %v, want ErrDeadline after a second", err, took)
 		}
 	})
 }
@@ -148,12 +153,12 @@ func TestARequestThatFindsATokenAllocatesNothingAndReadsTheClockOnce(t *testing.
 		return readings * int64(time.Second)
 	})
 	allocs := testing.AllocsPerRun(99, func() {
-		if !tokenwait.Decide(t.Context(), class, limit.Call{}).OK {
+		if !tokenwait.Decide(t.Context(), class, limit.Call{}).OK || class.Wait(t.Context()) != nil {
 			t.Fatal("refused")
 		}
 	})
-	if allocs != 0 || readings != 100 {
-		t.Errorf("%v allocations a request, and %d readings for 100 requests", allocs, readings)
+	if allocs != 0 || readings != 200 {
+		t.Errorf("%v allocations a request, and %d readings for 200 requests", allocs, readings)
 	}
 }
 

@@ -126,22 +126,23 @@ func TestWaitersAreServedInTheirOrderAtTheRate(t *testing.T) {
 // never request more capacity from its peers.
 func TestAWaiterCountsAsDemandImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _, _ := steady(1, time.Second)
+		c, o, _ := steady(1, time.Second)
 		ctx, cancel := context.WithCancel(t.Context())
 		for range 50 {
 			go func() { _ = c.Wait(ctx) }()
 		}
 		synctest.Wait()
-		if n := c.counts(); n.Offered != 50 {
-			t.Errorf("offered %d, want 50", n.Offered)
+		time.Sleep(10 * time.Millisecond)
+		if q := o.limiter.Load().Awaited(c.now(), 0); q.Units != 50 {
+			t.Errorf("%d units are demand, want 50", q.Units)
 		}
-		time.Sleep(10 * time.Second)
-		if n := c.counts(); n.Offered != 50 {
-			t.Errorf("offered %d after some were served, want 50 still", n.Offered)
+		time.Sleep(10500 * time.Millisecond)
+		if q, n := o.limiter.Load().Awaited(c.now(), 0), c.counts(); q.Units != 40 || n.Offered != 10 {
+			t.Errorf("%d units wait and %d are counted, want 40 and 10", q.Units, n.Offered)
 		}
 		cancel()
 		synctest.Wait()
-		if c.waiters.length.Load() != 0 {
+		if c.waiters.Load() != 0 {
 			t.Error("a caller stayed in the queue")
 		}
 	})
@@ -282,7 +283,7 @@ func TestAWaiterNoticesARisingShare(t *testing.T) {
 		if err := <-served; err != nil {
 			t.Error(err)
 		}
-		if took := time.Since(start) - 5*time.Second; took > 100*time.Millisecond+pollMax {
+		if took := time.Since(start) - 5*time.Second; took > 200*time.Millisecond {
 			t.Errorf("served %v after the share came, want its 100 ms and a rest at most", took)
 		}
 	})
@@ -307,8 +308,8 @@ func TestNoMixOfCallersAdmitsMoreThanTheBound(t *testing.T) {
 			}
 			all.Wait()
 			took = time.Since(start)
-			if c.waiters.length.Load() != 0 || c.waiters.cost != 0 {
-				rt.Errorf("%d of cost %d stayed in the queue", c.waiters.length.Load(), c.waiters.cost)
+			if c.waiters.Load() != 0 || !c.set.explicit.Empty() {
+				rt.Errorf("%d stayed in the queue", c.waiters.Load())
 			}
 		})
 		bound := float64(perSecond)*took.Seconds() + float64(max(perSecond, 1))
@@ -416,7 +417,7 @@ func TestHandlesFollowASuccessorWhileCallersWait(t *testing.T) {
 		}
 		succeed(100)
 		start := time.Now()
-		if err := <-served; err != nil || time.Since(start) > pollMax {
+		if err := <-served; err != nil || time.Since(start) > 100*time.Millisecond {
 			t.Errorf("%v after %v, want it served at the new rate", err, time.Since(start))
 		}
 		time.Sleep(time.Second)
@@ -596,7 +597,7 @@ func TestCallersOfOneHandleWaitInOneQueue(t *testing.T) {
 			}()
 		}
 		synctest.Wait()
-		if n := held.waiting().length.Load(); n != waiters {
+		if n := held.waiters.Load(); n != waiters {
 			t.Fatalf("%d queued, want %d", n, waiters)
 		}
 		time.Sleep(time.Second)

@@ -32,7 +32,7 @@ type Config struct {
 	// all its frontends, so that a tenant has one bucket. nil means a hash with a random seed.
 	Tenant func(name string) uint64
 	// Waiters is the maximum number of callers that may wait in one queue; see [Class.Wait]. 0
-	// means DefaultWaiters. Each waiting caller occupies its goroutine and about 200 bytes.
+	// means DefaultWaiters. Each waiting caller occupies its goroutine and about a kilobyte.
 	Waiters int
 }
 
@@ -43,6 +43,7 @@ const DefaultWaiters = 10_000
 type Set struct {
 	cfg         Config
 	queue       queue.Queue // of the calls in decideOrWait
+	explicit    queue.Queue // of the calls in await
 	predictions queue.Queue // see tokenwait.Prediction
 	seed        maphash.Seed
 
@@ -58,7 +59,7 @@ func NewSet(cfg Config) *Set {
 		cfg.Tenant = func(name string) uint64 { return max(maphash.String(seed, name), 2) }
 	}
 	cfg.Waiters = cmp.Or(cfg.Waiters, DefaultWaiters)
-	return &Set{cfg: cfg, seed: seed, limits: cfg.Limits, classes: map[[2]string]*Class{}}
+	return &Set{cfg: cfg, seed: seed, explicit: queue.Queue{Unbounded: true}, limits: cfg.Limits, classes: map[[2]string]*Class{}}
 }
 
 // Class returns a class's handle, always the same one. It returns [ErrUnknown] if there is
@@ -73,7 +74,7 @@ func (s *Set) Class(budget, class string) (*Class, error) {
 	}
 	c := s.classes[key]
 	if c == nil {
-		c = &Class{now: s.cfg.Now, set: s, budget: budget, name: class, waiters: waitQueue{limit: s.cfg.Waiters}}
+		c = &Class{now: s.cfg.Now, set: s, budget: budget, name: class}
 		c.front = tokenwait.NewFront(c.decideRequest)
 		c.target.Store(b)
 		s.classes[key] = c

@@ -24,7 +24,7 @@ type Tenant struct {
 // fit in the CPU cache.
 type tenantColdFields struct {
 	name    string
-	waiters atomic.Pointer[waitQueue] // nil until a caller waits
+	waiters atomic.Int64 // the callers in WaitN
 }
 
 // For returns a new handle for a tenant of this class. The name "" is an ordinary tenant.
@@ -57,15 +57,19 @@ func (t *Tenant) decide(b *target, now, n int64) bool {
 }
 
 func (t *Tenant) hasWaiters() bool {
-	return t.class.waited.Load() && t.waiters.Load().busy() || t.class.waiters.busy()
+	return t.class.waited.Load() && t.waiters.Load() != 0 || t.class.waiters.Load() != 0
 }
 
 // Wait is [Class.Wait] for the tenant.
 func (t *Tenant) Wait(ctx context.Context) error { return t.WaitN(ctx, 1) }
 
-// WaitN is [Class.WaitN] for the tenant. Callers of one handle are served in order of arrival.
-// Callers of different handles, and of the class itself, compete for tokens.
-func (t *Tenant) WaitN(ctx context.Context, n int64) error { return wait(ctx, t, n) }
+// WaitN is [Class.WaitN] for the tenant. Its callers are served in order of arrival, and tenants take turns.
+func (t *Tenant) WaitN(ctx context.Context, n int64) error {
+	if !t.class.waited.Load() {
+		t.class.waited.Store(true)
+	}
+	return t.class.waitN(ctx, t, &t.waiters, n)
+}
 
 // Reserve is [Class.Reserve] for the tenant.
 func (t *Tenant) Reserve(n int64) *Reservation { return reserve(t, n, t.hasWaiters()) }
@@ -76,14 +80,3 @@ func (t *Tenant) at() (*target, admit.Request) {
 }
 
 func (t *Tenant) readClock() int64 { return t.class.now() }
-
-func (t *Tenant) waiting() *waitQueue { return t.waiters.Load() }
-
-// queue returns the handle's wait queue, and creates it on first use.
-func (t *Tenant) queue() *waitQueue {
-	t.class.waited.Store(true)
-	if t.waiters.Load() == nil {
-		t.waiters.CompareAndSwap(nil, &waitQueue{limit: t.class.set.cfg.Waiters})
-	}
-	return t.waiters.Load()
-}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/admit"
-	"github.com/subak-io/subak/enforce/internal/tokenwait"
 )
 
 // Use is the expected cost of a piece of work in one class.
@@ -24,7 +23,6 @@ type Work struct {
 	uses  []Use
 	ok    bool
 	delay time.Duration
-	err   error // why waiting cannot help
 
 	mu      sync.Mutex // guards what follows
 	tickets []admit.Ticket
@@ -34,69 +32,60 @@ type Work struct {
 // Try charges all uses or none. The classes must be distinct and belong to one node. call.Cost is
 // ignored. Like [Class.Decide], Try does not queue behind callers of [Class.Wait].
 func Try(call Call, uses ...Use) *Work {
-	return try(call, uses, decideNow)
-}
-
-func decideNow(now int64, tickets []admit.Ticket) (bool, int64) {
-	return admit.DecideAll(now, tickets), now
-}
-
-// try is Try with another way to decide on the tickets, which returns the time of its decision.
-func try(call Call, uses []Use, decide func(now int64, tickets []admit.Ticket) (bool, int64)) *Work {
-	n := len(uses)
-	w := &Work{uses: append([]Use(nil), uses...), tickets: make([]admit.Ticket, n), costs: make([]int64, n)}
-	bounds, now := make([]*target, n), int64(0)
-	for i, u := range uses {
-		bounds[i] = u.Class.target.Load()
-		now = u.Class.now()
-		call.Cost = u.Estimate
-		w.tickets[i].Limiter = bounds[i].admitter
-		r := &w.tickets[i].Request
-		u.Class.fill(r, &call)
-		r.Class = bounds[i].class
-		w.costs[i] = r.Cost
-		if typical := bounds[i].typical; typical > 1 && r.Cost <= enforce.MaxCost {
-			r.Cost = min(r.Cost, typical)
-		}
+	w, now := newWork(call, uses), int64(0)
+	if len(uses) > 0 {
+		now = uses[0].Class.now()
 	}
-	if w.ok, now = decide(now, w.tickets); w.ok {
+	if w.ok = admit.DecideAll(now, w.tickets); w.ok {
 		admit.AdjustAll(now, w.tickets, w.costs)
 		return w
 	}
-	for i, b := range bounds {
-		if uses[i].Class.moved(b) {
+	for i, u := range uses {
+		if u.Class.target.Load().admitter != w.tickets[i].Limiter { // a replaced limiter refuses everything
 			return Try(call, uses...)
-		}
-		if err := b.permanentError(&w.tickets[i]); err != nil {
-			w.err = err
 		}
 		w.delay = max(w.delay, w.tickets[i].StaggeredRetryAfter(now))
 	}
 	return w
 }
 
-// Await calls [Try] until it succeeds, and sleeps for the suggested delay between attempts. Callers
-// are not served in order. Await fails with the context's error, or with [ErrCost], [ErrBlocked],
-// [ErrUnknown] or [ErrClosed] if waiting cannot help. In the first attempt, the node fetches
-// the missing tokens from its peers as for [Class.WaitN].
+// newWork returns work that has not been decided yet.
+func newWork(call Call, uses []Use) *Work {
+	n := len(uses)
+	w := &Work{uses: append([]Use(nil), uses...), tickets: make([]admit.Ticket, n), costs: make([]int64, n)}
+	for i, u := range uses {
+		b := u.Class.target.Load()
+		call.Cost = u.Estimate
+		w.tickets[i].Limiter = b.admitter
+		r := &w.tickets[i].Request
+		u.Class.fill(r, &call)
+		r.Class = b.class
+		w.costs[i] = r.Cost
+		if b.typical > 1 && r.Cost <= enforce.MaxCost {
+			r.Cost = min(r.Cost, b.typical)
+		}
+	}
+	return w
+}
+
+// Await is [Try] that waits, and fails, as [Class.WaitN] does. Callers with the same classes, tenant and key are
+// served in order, and their number is not limited.
 func Await(ctx context.Context, call Call, uses ...Use) (*Work, error) {
-	decide := func(now int64, tickets []admit.Ticket) (bool, int64) {
-		return decideOrWait(ctx, now, uses, tickets, tokenwait.Left)
+	if err := ctx.Err(); err != nil {
+		return nil, err
 	}
-	for ; ctx.Err() == nil; decide = decideNow {
-		w := try(call, uses, decide)
-		if w.ok {
-			return w, nil
-		}
-		if w.err != nil && ctx.Err() == nil && !expiring(ctx) {
-			return nil, w.err
-		}
-		select {
-		case <-time.After(min(max(w.delay, time.Millisecond), enforce.NoToken)):
-		case <-ctx.Done():
-		}
+	if len(uses) == 0 {
+		return Try(call), nil
 	}
-	return nil, ctx.Err()
+	call.Client = 0 // queued work is not an early retry
+	w := newWork(call, uses)
+	err := await(ctx, w.uses, w.tickets, nil)
+	if err != nil {
+		return nil, err
+	}
+	w.ok = true
+	admit.AdjustAll(uses[0].Class.now(), w.tickets, w.costs)
+	return w, nil
 }
 
 // OK reports whether the work may be done.

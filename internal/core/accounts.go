@@ -75,7 +75,7 @@ func newAccounts(cfg *Config, node *local.Node, shares share.Components, chunks 
 	a.node.Attach(ledger.TagTenants, a.tenants.AppendPart)
 	a.node.Attach(ledger.TagTraffic, shares.Traffic.AppendPart)
 	a.node.Attach(ledger.TagTurns, shares.Turns.AppendPart)
-	a.node.Attach(ledger.TagBuckets, shares.Sizing.AppendPart)
+	a.node.Attach(ledger.TagBuckets, shares.Exchange.AppendPart)
 	a.node.Attach(ledger.TagWindows, a.allowances.AppendPart)
 	return a
 }

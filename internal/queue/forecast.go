@@ -35,8 +35,8 @@ type Supply struct {
 // maxForecast caps a forecast wait, far below overflow.
 const maxForecast = int64(20 * 366 * 24 * time.Hour)
 
-// until returns the minimum time in which the limit admits n units.
-func (s *Supply) until(n int64) time.Duration {
+// Until returns the minimum time in which the limit admits n units.
+func (s *Supply) Until(n int64) time.Duration {
 	beyond := n - s.Units - 1
 	switch {
 	case beyond < 0:
@@ -55,9 +55,9 @@ type Shortfall struct {
 	Wait time.Duration
 }
 
-// sweepEach limits how often all calls of a lane are checked against their deadlines. The minimum
-// interval between two checks is sweepEach times the number of calls in the lane.
-const sweepEach = 20 * time.Microsecond
+// SweepEach limits how often all calls of a lane are checked against their deadlines. The minimum
+// interval between two checks is SweepEach times the number of calls in the lane.
+const SweepEach = 20 * time.Microsecond
 
 // forecast holds the upper bounds on future admissions that a lane's first call last reported, and
 // the total units that the lane's calls need.
@@ -89,7 +89,7 @@ func (f *forecast) misses(w *waiter, ahead needs, now time.Time) bool {
 				own += need.Units
 			}
 		}
-		if wait := s.until(ahead[s.Limit]+own) - now.Sub(f.at); own > 0 && wait > worst.Wait {
+		if wait := s.Until(ahead[s.Limit]+own) - now.Sub(f.at); own > 0 && wait > worst.Wait {
 			worst = Shortfall{s.Limit, s.Cause, wait}
 		}
 	}
@@ -124,6 +124,6 @@ func (q *Queue) forecastLocked(l *lane, supplies []Supply) (again time.Duration)
 			ahead.add(w, 1)
 		}
 	}
-	l.sweepDue = now.Add(time.Duration(l.calls.Len()) * sweepEach)
+	l.sweepDue = now.Add(time.Duration(l.calls.Len()) * SweepEach)
 	return 0
 }

@@ -1,4 +1,4 @@
-// Package queue is the wait queue ([Queue]) in which a reverse proxy's requests wait for their
+// Package queue is the wait queue ([Queue]) in which a frontend's requests wait for their
 // limits. It contains no limit logic. It only decides which call may attempt admission next, and
 // which call is evicted when the queue is full.
 //
@@ -42,14 +42,18 @@ const (
 // Queue is the wait queue of a node. The zero value is an empty queue, for which Cold reports
 // false.
 type Queue struct {
+	// Unbounded lifts MaxWaiters, for callers that limit their own number. Set it before the first call.
+	Unbounded bool
+
 	cold    atomic.Bool
 	waiting atomic.Int64
 
-	mu        sync.Mutex // guards the fields below, and all lanes and turns
-	lanes     map[LaneKey]*lane
-	turns     map[LaneKey]*turn
-	short     map[uint64]int // by LaneKey.Pool: the number of calls in lanes that wait for the pool's shared limits
-	occupancy occupancy
+	mu         sync.Mutex // guards the fields below, and all lanes and turns
+	lanes      map[LaneKey]*lane
+	turns      map[LaneKey]*turn
+	short      map[uint64]int // by LaneKey.Pool: the number of calls in lanes that wait for the pool's shared limits
+	occupancy  occupancy
+	contending int // the lanes that hold or await a turn
 }
 
 // LaneKey identifies a FIFO lane by the limits that its calls are charged to.
@@ -231,7 +235,7 @@ func (q *Queue) enter(w *waiter) bool {
 	if l := q.lanes[w.LaneKey]; l != nil && l.forecast.misses(w, l.forecast.needed, time.Now()) {
 		return false
 	}
-	if q.waiting.Load() >= MaxWaiters {
+	if q.waiting.Load() >= MaxWaiters && !q.Unbounded {
 		other := q.occupancy.victim(w)
 		if other == nil {
 			return false
@@ -296,7 +300,8 @@ func (q *Queue) refused(w *waiter, found AttemptResult) time.Duration {
 	default:
 		q.withdrawLocked(l)
 	}
-	return max(found.RetryAfter, retryMin+time.Duration(len(q.lanes))*retryPerLane)
+	polling := len(q.lanes) - max(q.contending-len(q.turns), 0) // a lane that awaits its turn makes no attempt
+	return max(found.RetryAfter, retryMin+time.Duration(polling)*retryPerLane)
 }
 
 func (q *Queue) leave(w *waiter) {

@@ -65,6 +65,7 @@ func (q *Queue) contendLocked(l *lane) {
 		return
 	}
 	l.contends = true
+	q.contending++
 	q.setShortLocked(l, true)
 	if t := l.turn; t.holder == nil {
 		t.holder = l
@@ -85,6 +86,7 @@ func (q *Queue) withdrawLocked(l *lane) {
 	}
 	t, w := l.turn, l.head()
 	l.contends = false
+	q.contending--
 	if t.last[w.Tenant] == l.tag {
 		delete(t.last, w.Tenant)
 	}

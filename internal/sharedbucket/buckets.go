@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // This file defines the interface between a node's token buckets, in package enforce, and the
@@ -75,8 +77,12 @@ type WaitLimit struct {
 	// Earned is the part of both limits whose tokens take a second to earn. A request that
 	// cannot wait that long finds the limits lower.
 	Earned int64
-	Batch  int64   // how many units such a tenant may receive at once and still count as behind
-	Wakeup *Wakeup // is triggered when a request begins to wait; may be nil
+	Batch  int64 // how many units such a tenant may receive at once and still count as behind
+	// Stored is an upper bound on the micro-units that peers could send.
+	Stored int64
+	// Largest is the largest bucket that the node can obtain, in micro-units, or 0 for that of the whole cluster.
+	Largest int64
+	Wakeup  *Wakeup // is triggered when a request begins to wait; may be nil
 }
 
 // Wakeup lets a waiting request wake the control loop of an idle node, which otherwise reads its
@@ -105,18 +111,23 @@ func (a *Wakeup) Triggered() bool { return a.triggered.Load() && a.triggered.Swa
 
 // Arrival is a simulated request. Tenant is the hash of Name, or 0 for no tenant.
 type Arrival struct {
-	Class  int
-	Cost   int64
-	Tenant uint64
-	Name   string
-	Client uint64        // identifies the sender's early retries; 0 for none
-	Wait   time.Duration // how long it may wait for fetched tokens
+	Class    int
+	Cost     int64
+	Tenant   uint64
+	Name     string
+	Client   uint64        // identifies the sender's early retries; 0 for none
+	Wait     time.Duration // how long it may wait
+	Explicit bool          // its caller has asked to wait
 }
 
 // Attempt is a simulated request that may wait for fetched tokens.
 type Attempt interface {
-	// Try decides the request. Call it again a few milliseconds later until done is true.
+	// Try decides the request on arrival, or after GiveUp. Unless it is done, it then waits in a queue.
 	Try(now int64) (admitted, done bool)
+	// Retry decides the request as the first of its queue.
+	Retry(now int64, depth queue.Depth) (admitted bool, next queue.AttemptResult)
+	// GiveUp makes the next attempt the last one.
+	GiveUp()
 }
 
 // Capacity is a node's capacity in a shared bucket: the size of its local buckets.
@@ -127,6 +138,9 @@ type Capacity struct {
 	// Deadlines has the time at which each pending request for tokens expires; see Buckets.Deposit.
 	Deadlines []int64
 	MinSize   int64 // the minimum size of a bucket with a positive rate, if it holds a period
+	// Whole, unless it is 0, is the size of the whole bucket, to which a size within [Rounding] of it is raised. The
+	// peers' buckets are then smaller than one request, and the bound has a term for those.
+	Whole int64
 	// Burst is 0 for a bucket that holds a period. Otherwise the bucket's size also includes
 	// the tokens that the node's current rate earns in the [RateDepth] of this time.
 	Burst time.Duration
@@ -141,7 +155,7 @@ func (r *Capacity) Equal(o *Capacity) bool {
 	if r == nil || o == nil {
 		return r == o
 	}
-	return r.Own == o.Own && r.Burst == o.Burst && r.MinSize == o.MinSize && slices.Equal(r.Parts, o.Parts) &&
+	return r.Own == o.Own && r.Burst == o.Burst && r.MinSize == o.MinSize && r.Whole == o.Whole && slices.Equal(r.Parts, o.Parts) &&
 		slices.Equal(r.Borrowed, o.Borrowed) && slices.Equal(r.Deadlines, o.Deadlines)
 }
 
@@ -150,7 +164,8 @@ func (r *Capacity) Equal(o *Capacity) bool {
 type TokenDemand struct {
 	Short int64 // needed by a request that was just refused
 	// Claim is the amount needed by the largest refused call that is expected to retry. Claims is
-	// the number of such claims so far, so that a new claim can be told from an old one.
+	// the number of such claims so far, so that a new claim can be told from an old one. In a bucket of one
+	// burst, they are Claim and Served of [Need].
 	Claim, Claims int64
 }
 

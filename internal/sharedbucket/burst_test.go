@@ -93,6 +93,17 @@ func TestRuleOwnCapacityOnly_ADonorGrantsOnlyWhatItCanWithhold(t *testing.T) {
 	w.run(time.Second, w.wantAtMostOneBurst)
 }
 
+func TestRuleOwnCapacityOnly_ClaimsGetOnlyWhatTheDonorCanWithhold(t *testing.T) {
+	w := newBurstCluster(t, 0, 4)
+	for _, n := range w.nodes[1:] {
+		n.waiting, n.claim = 3000*unit, 3000*unit
+	}
+	w.run(3*time.Second, w.wantAtMostOneBurst)
+	if _, size := w.level(w.nodes[1]); size < 3000*unit {
+		t.Errorf("the oldest claim has a bucket of %d", size/unit)
+	}
+}
+
 func TestTheNodesNeverAdmitMoreThanOneBucketOfABurstWould(t *testing.T) {
 	moved := false
 	for seed := range *seeds {
@@ -121,6 +132,7 @@ func TestTheNodesNeverAdmitMoreThanOneBucketOfABurstWould(t *testing.T) {
 				w.setRate(n, rate)
 			case 4, 5, 6, 7, 8:
 				n.waiting = r.Int64N(nodes * base)
+				n.claim = n.waiting * r.Int64N(2)
 			}
 			// Spend only now and then, so that fetched tokens stay stored while the donors refill.
 			w.spent = 0

@@ -44,6 +44,7 @@ type node struct {
 	account *sharedbucket.Account
 	own     int64 // the rate that was last configured
 	waiting int64 // in a bucket of one burst: the tokens that requests wait for
+	claim   int64 // the cost of the first of them, if it is large
 }
 
 type packet struct {
@@ -109,7 +110,7 @@ func (w *cluster) turn(n *node) {
 		return
 	}
 	w.configure(n, n.own)
-	n.account.StepBurst(w.now, []sharedbucket.Need{{Waiting: n.waiting}}, w.sender(n))
+	n.account.StepBurst(w.now, uint64(w.now/1e6), []sharedbucket.Need{{Waiting: n.waiting, Claim: min(n.claim, n.waiting), Share: int64(len(w.nodes)) * base}}, w.sender(n))
 }
 
 // run advances the simulation by d. It calls the function each, unless that is nil, after every

@@ -11,7 +11,7 @@
 // loans; this package moves only stored tokens and capacity.
 //
 // Two policies decide what to ask for and what to give. By default the bucket holds one burst, for
-// bursts of small requests such as a web page (burst.go). For calls to a language model it holds
+// bursts of small requests such as a web page (burst.go), or for a large one (claim.go). For calls to a language model it holds
 // about one period ([Depth]), like the provider's own bucket, and one call may need most of it.
 //
 // message.go has the wire format, and buckets.go the interface to package enforce. There, and in

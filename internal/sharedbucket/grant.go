@@ -14,6 +14,8 @@ type loan struct {
 	capacity int64 // bucket capacity that this node does not use while the grant is outstanding
 	until    int64
 	since    uint64 // Message.Since of the request
+	wanted   int64  // the capacity that the peer uses or has asked for, including that for tokens in transit
+	goal     int64  // Message.Goal of the request
 }
 
 func (l *loan) withheld(now int64) int64 {
@@ -61,7 +63,7 @@ func (a *Account) handleRequest(now int64, d *peerState, class int, request *Mes
 	if request.Urgency == Sustained {
 		a.peerShortUntil = now + peerShortFor
 	}
-	d.lent = loan{capacity: request.InUse, until: now + withheldFor, since: request.Since}
+	d.lent = loan{capacity: request.InUse, until: now + withheldFor, since: request.Since, wanted: request.InUse + request.Capacity + request.Tokens, goal: request.Goal}
 	a.resize(now)
 
 	grant := Message{Kind: Grant, Budget: a.Budget, Class: request.Class, ID: request.ID}
@@ -69,7 +71,7 @@ func (a *Account) handleRequest(now int64, d *peerState, class int, request *Mes
 	if a.Burst == 0 {
 		withdrawn, grant.Capacity, withhold = a.grantForCall(now, d.name, class, request)
 	} else {
-		withdrawn, grant.Capacity, withhold = a.grantForBurst(now, class, request)
+		withdrawn, grant.Capacity, withhold = a.grantForBurst(now, d, class, request)
 	}
 	//mutant:grant-exact add #/100
 	grant.Tokens = withdrawn

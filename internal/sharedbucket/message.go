@@ -54,7 +54,7 @@ type Message struct {
 	// The remaining fields are used only in requests.
 	Urgency Urgency
 	InUse   int64  // the bucket capacity, borrowed from the recipient, that the requester still uses
-	Goal    int64  // the tokens that the requester's smallest refused call needs
+	Goal    int64  // the tokens that the requester's smallest refused call, or its claim, needs
 	Since   uint64 // wall clock time in milliseconds since which a call at the requester has needed a larger bucket, or 0
 }
 

@@ -250,5 +250,8 @@ func (a *Account) notePartialGrant(now int64, d *peerState, class int) {
 	if wait := a.Buckets.ShortestWait(class); wait > 0 {
 		d.due = now + min(int64(wait)/fetchesPerWait, pollAfter)
 	}
+	if a.Burst > 0 && a.since != 0 { // the peer has lent capacity, so its bucket soon overflows
+		d.due = min(d.due, now+pollAfter/fetchesPerWait)
+	}
 	d.emptyUntil = now + emptyFor
 }

@@ -34,6 +34,9 @@ func (t *Ticket) wait(now int64, staggered bool) time.Duration {
 	}
 	v := t.Limiter.buckets.At(now)
 	wait := v.RetryAfter(t.Request.Class, t.Request.Cost)
+	if t.Queued && t.Waits { // it leaves no tokens for other waiting requests
+		wait = max(v.TimeUntil(t.Request.Class, t.Request.Cost*bucket.Unit), v.AllowanceWait(t.Request.Cost))
+	}
 	// While traffic to the origin is paused, the buckets' rate is 0, so the wait cannot be computed
 	// from the buckets.
 	if left, paused := t.Limiter.origin.Pause(now); paused {

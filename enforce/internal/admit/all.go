@@ -57,7 +57,8 @@ func (t *Ticket) Probe(now int64, earlier []Ticket) {
 	t.probing = true
 	t.Check(now, earlier)
 	t.probing = false
-	byShare := t.why == cause.NoShare || t.why == cause.TooLarge
+	byShare := t.why == cause.NoShare || t.why == cause.TooLarge ||
+		(t.why == cause.Class || t.why == cause.Budget) && !t.Limiter.HoldsPeriod() && t.Request.Cost*bucket.Unit > t.Limiter.buckets.At(now).Size(t.Request.Class)
 	if t.why = t.Limiter.attributeToOrigin(now, t.why); byShare && t.why != cause.Paused {
 		t.why = cause.None
 	}

@@ -24,7 +24,7 @@
 //   - after.go: Retry-After, quotas, refunds and corrections.
 //   - binding.go: the choice of the limit that is reported to the client.
 //
-// all.go runs the same steps for several tickets. fetch.go and fetchwait.go let a request wait for
+// all.go runs the same steps for several tickets. wait.go and fetch.go let a request wait for
 // tokens from peers, and shared.go connects the limiter to that exchange. period.go replaces check and take for a
 // bucket that holds a period. completed.go charges costs that are reported without a prior admission. fastpath.go is
 // for speed only: it decides the common cases without a ticket, with the same results.
@@ -39,14 +39,10 @@
 //
 // # Where a request waits
 //
-// In the frontend, after count. A refused ticket holds no tokens and has counted as demand once.
-// Its cause shows whether waiting can help, and RetryAfter gives the delay. [Ticket.Again] then
-// takes tokens without counting the demand twice; [Ticket.Offer] counts a request that joins a
-// queue without an attempt. enforce/limit waits in this way. A reverse proxy sets [Ticket.Waits]
-// instead, and reports its queue as demand with [Ticket.ReportWaiting].
-//
-// The wait for tokens from peers is a [Wait], at every frontend and in the simulator. Package tokenwait
-// blocks a goroutine for it. In shadow mode, a copy of the ticket waits in place of the request (shadow.go).
+// In the frontend, after count. A refused ticket holds no tokens, and its cause shows whether waiting can help.
+// [Wait] makes the decisions of a wait, and package tokenwait blocks a goroutine for it. The request is counted once,
+// with its final outcome; until then it is demand as part of its queue (backlog.go). In shadow mode, a copy of the ticket
+// waits in place of the request (shadow.go).
 //
 // # Concurrency
 //

@@ -8,7 +8,7 @@ import (
 )
 
 // A request that finds no token may wait while its node fetches stored tokens from peers. This file has
-// the conditions and the registration, and fetchwait.go the course of the wait.
+// the conditions and the registration, and wait.go the course of the wait.
 //
 // The node's control loop decides which classes may wait, from their demand; see package
 // internal/core/demand. A flooded class may not, so refusing it parks no goroutine and sends no message. A
@@ -36,11 +36,11 @@ func (t *Ticket) LacksTokens() bool { return t.waiters() != nil }
 // would not help.
 func (t *Ticket) waiters() *bucket.Waiters {
 	switch t.why {
-	case cause.Class, cause.Budget, cause.NoShare, cause.TooLarge, cause.FairShare, cause.Origin:
+	case cause.Class, cause.Budget, cause.NoShare, cause.FairShare, cause.Origin:
 		if t.valid() {
 			return t.Limiter.buckets.Waiters(t.Request.Class)
 		}
-	case cause.TenantLimit, cause.TooLargeForTenant:
+	case cause.TenantLimit:
 		return t.tenant.LimitWaiters()
 	}
 	return nil
@@ -48,12 +48,10 @@ func (t *Ticket) waiters() *bucket.Waiters {
 
 // Fetch is the registration of one waiting request. The zero value is no registration.
 type Fetch struct {
-	// Offered means that the request was counted as demand when it arrived, as by [Ticket.Offer].
-	// It must not change during a registration.
-	Offered bool
-
-	waiters *bucket.Waiters
-	units   int64
+	waiters  *bucket.Waiters
+	units    int64
+	explicit bool // see Wait.Explicit
+	claim    *bucket.Claim
 }
 
 // BeginFetch makes the node fetch the tokens that a refused ticket lacks, until f.End is called. f
@@ -62,10 +60,32 @@ func (t *Ticket) BeginFetch(f *Fetch, most time.Duration) {
 	if w := t.waiters(); w != nil && w != f.waiters {
 		f.End()
 		f.waiters, f.units = w, t.Request.Cost
-		if f.Offered {
-			w.AddOffered(f.units)
+		if f.explicit {
+			w.AddExplicit(f.units)
 		}
 		w.Join(f.units, most)
+	}
+}
+
+// large reports whether the ticket's cost may exceed the node's part of a bucket of one burst.
+func (t *Ticket) large() bool {
+	return !t.Limiter.HoldsPeriod() && t.Request.Cost > t.Limiter.buckets.Largest()
+}
+
+func (f *Fetch) placeClaim() {
+	if f.waiters == nil { // a reload has just changed the kind of the budget
+		return
+	}
+	if f.claim == nil {
+		f.claim = &bucket.Claim{Units: f.units}
+	}
+	f.waiters.Place(f.claim)
+}
+
+func (f *Fetch) releaseClaim() {
+	if f.claim != nil {
+		f.waiters.Release(f.claim)
+		f.claim = nil
 	}
 }
 
@@ -73,9 +93,10 @@ func (t *Ticket) BeginFetch(f *Fetch, most time.Duration) {
 func (f *Fetch) End() {
 	if f.waiters != nil {
 		f.waiters.Leave(f.units)
-		if f.Offered {
-			f.waiters.AddOffered(-f.units)
+		if f.explicit {
+			f.waiters.AddExplicit(-f.units)
 		}
+		f.releaseClaim()
 		f.waiters = nil
 	}
 }

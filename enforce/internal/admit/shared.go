@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/internal/queue"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
@@ -45,6 +46,10 @@ func (s *SharedBuckets) Spendable(now int64, class int) int64 {
 
 // Want implements sharedbucket.Buckets.
 func (s *SharedBuckets) Want(now int64, class int) (out sharedbucket.TokenDemand) {
+	if !s.buckets.HoldsPeriod() {
+		out.Claim, out.Claims = s.buckets.Waiters(class).Claimed()
+		return out
+	}
 	w := &s.deficits[class]
 	if now < w.shortUntil.Load() {
 		out.Short = sizeFor(w.short.Load())
@@ -82,8 +87,9 @@ func (s *SharedBuckets) Watch(signal *sharedbucket.Signal) bool { return s.bucke
 // Arrive implements sharedbucket.Buckets.
 func (s *SharedBuckets) Arrive(now int64, a sharedbucket.Arrival) sharedbucket.Attempt {
 	r := Request{Class: a.Class, Cost: a.Cost, Tenant: a.Tenant, Name: a.Name, Client: a.Client}
-	at := &attempt{tickets: [1]Ticket{{Limiter: (*Limiter)(s), Request: r}}, most: a.Wait}
+	at := &attempt{tickets: [1]Ticket{{Limiter: (*Limiter)(s), Request: r}}, most: a.Wait, wait: Wait{Explicit: a.Explicit}}
 	at.tickets[0].UseLatest()
+	at.wait.Follow(now, a.Wait)
 	if a.Wait <= 0 {
 		at.wait.GiveUp()
 	}
@@ -101,6 +107,18 @@ type attempt struct {
 func (a *attempt) Try(now int64) (admitted, done bool) {
 	return a.wait.Decide(now, a.tickets[:], func() time.Duration { return a.most })
 }
+
+// Retry implements sharedbucket.Attempt.
+func (a *attempt) Retry(now int64, depth queue.Depth) (admitted bool, next queue.AttemptResult) {
+	a.wait.Turn(depth)
+	admitted, done := a.Try(now)
+	next = a.wait.Retry()
+	next.Done = done
+	return admitted, next
+}
+
+// GiveUp implements sharedbucket.Attempt.
+func (a *attempt) GiveUp() { a.wait.GiveUp() }
 
 // SetCold implements sharedbucket.Buckets.
 func (s *SharedBuckets) SetCold(cold bool) { s.buckets.SetCold(cold) }

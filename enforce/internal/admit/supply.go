@@ -26,6 +26,28 @@ func (t *Ticket) AppendSupplies(to []queue.Supply, now int64) []queue.Supply {
 	return t.tenant.AppendSupplies(v.AppendAllowanceSupplies(to, cause.Allowance), v)
 }
 
+// Needs returns the costs of a request for the queue's forecast, if all requests of its lane have
+// the same classes in the same order.
+func Needs(ts []Ticket) []queue.Need {
+	needs := make([]queue.Need, len(ts))
+	for i := range ts {
+		needs[i] = queue.Need{Limit: uint64(i), Units: ts[i].Request.Cost}
+	}
+	return needs
+}
+
+// supplies returns the supplies for the limits that [Needs] names.
+func supplies(now int64, ts []Ticket) (all []queue.Supply) {
+	for i := range ts {
+		from := len(all)
+		all = ts[i].AppendSupplies(all, now)
+		for k := from; k < len(all); k++ {
+			all[k].Limit = uint64(i)
+		}
+	}
+	return all
+}
+
 // RefuseAll counts a call as refused by ticket ts[by], regardless of the tokens in the buckets,
 // because those tokens are needed by requests ahead of it in the queue.
 func RefuseAll(now int64, ts []Ticket, by int, why cause.Cause) {

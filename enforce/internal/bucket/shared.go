@@ -94,6 +94,9 @@ func (s *segment) sizeForBurst(r *sharedbucket.Capacity, sh shape, as role, lend
 	if all == 0 && budget.rate == 0 {
 		return
 	}
+	if all >= r.Whole-sharedbucket.Rounding {
+		all = max(all, r.Whole)
+	}
 	var classes uint64
 	for k, part := range r.Parts {
 		ln := &s.lines[1+k]

@@ -47,6 +47,9 @@ func (g *Group) Inherit(r Remains, from []int, steps []Step) {
 	if capacity := r.of.capacity.Load(); capacity != nil { // otherwise g would drop the stored tokens before its capacity is set
 		g.capacity.Store(renumberedCapacity(capacity, from))
 	}
+	if w := r.of.written.Load(); w != nil { // otherwise waiting requests would briefly be judged by this node's share
+		g.written.Store(w.renumbered(from))
+	}
 	g.steps = steps
 	s := g.chain(points, r.At, steps)
 	for b := range g.spent {

@@ -12,13 +12,13 @@ import (
 // This file computes upper bounds on future admissions. The wait queue uses them to refuse requests
 // that cannot be admitted before their deadline.
 
-// AppendRateSupply appends an upper bound on a class's future admissions, if its configured limit
-// is known. The node's share may rise at any time, so the bound uses the cluster-wide rate.
+// AppendRateSupply appends an upper bound on a class's future admissions. The node's share may rise
+// at any time, so the bound uses the cluster-wide rate, if there is a cluster.
 // elsewhere is the micro-units that peers could send.
 func (v View) AppendRateSupply(to []queue.Supply, class int, elsewhere int64, why cause.Cause) []queue.Supply {
 	w := v.g.written.Load()
 	if w == nil {
-		return to
+		w = &Written{Limit: v.Rate(Budget)}
 	}
 	rate, tokens := w.Limit, v.Tokens(Budget)
 	if v.g.borrows == nil || !v.g.borrows[class] {

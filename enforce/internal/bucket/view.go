@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/base/wide"
 )
 
 // Budget stands for the budget's own bucket where a method takes a class k.
@@ -121,6 +122,10 @@ func (g *Group) tokens(s *segment, b int, dt int64) int64 {
 // RetryAfter returns the time until Take could succeed for a valid cost if no other request took
 // the tokens.
 func (v View) RetryAfter(class int, cost int64) time.Duration {
+	if v.Size(class) > 0 && cost*Unit > v.Size(class) && cost*Unit <= v.g.largestBucket(class) {
+		// The request needs a larger part of the budget than the node has, so its own rate says nothing.
+		return max(time.Duration(wide.MulDiv(cost*Unit, int64(time.Second), int64(v.g.written.Load().Limit), int64(waitMax))), v.AllowanceWait(cost))
+	}
 	return max(v.TimeUntil(class, max(cost*Unit, v.owed(class, cost))), v.AllowanceWait(cost))
 }
 

@@ -12,8 +12,11 @@ import (
 // may exceed its limits slightly, which affects only who waits, never how much is admitted.
 type Waiters struct {
 	waiting, total      atomic.Int64 // units that wait now, and that have ever waited
-	offered             atomic.Int64 // the part of waiting that has been counted as demand already
-	all, behind, earned atomic.Int64 // the fields of sharedbucket.WaitLimit
+	explicit            atomic.Int64 // the part of waiting whose callers have asked to wait
+	claim               atomic.Pointer[Claim]
+	servedClaims        atomic.Int64
+	stored, largest     atomic.Int64 // fields of sharedbucket.WaitLimit
+	all, behind, earned atomic.Int64 // its other fields
 	shortest            atomic.Int64 // see ShortestWait
 	cold                atomic.Bool  // see SetCold
 	wakeup              atomic.Pointer[sharedbucket.Wakeup]
@@ -31,6 +34,10 @@ func (w *Waiters) Allow(limit sharedbucket.WaitLimit) {
 		w.wakeup.Store(limit.Wakeup)
 		w.all.Store(limit.All)
 		w.behind.Store(limit.Behind)
+	}
+	if w.stored.Load() != limit.Stored || w.largest.Load() != limit.Largest {
+		w.stored.Store(limit.Stored)
+		w.largest.Store(limit.Largest)
 	}
 }
 
@@ -87,7 +94,7 @@ func (v View) owed(class int, cost int64) int64 {
 }
 
 // Fetchable returns an upper bound on the micro-units that waiting requests can get from peers.
-func (w *Waiters) Fetchable() int64 { return BoundCost(w.all.Load()) * Unit }
+func (w *Waiters) Fetchable() int64 { return w.stored.Load() }
 
 // Join counts a request that begins to wait, for at most the time most.
 func (w *Waiters) Join(cost int64, most time.Duration) {
@@ -111,11 +118,11 @@ func (w *Waiters) ShortestWait() time.Duration {
 // Leave counts a request that has stopped waiting.
 func (w *Waiters) Leave(cost int64) { w.waiting.Add(-cost) }
 
-// AddOffered changes the waiting units that have been counted as demand already.
-func (w *Waiters) AddOffered(units int64) { w.offered.Add(units) }
+// AddExplicit changes the waiting units whose callers have asked to wait.
+func (w *Waiters) AddExplicit(units int64) { w.explicit.Add(units) }
 
-// Offered returns the waiting units that have been counted as demand already.
-func (w *Waiters) Offered() int64 { return w.offered.Load() }
+// Explicit returns the waiting units whose callers have asked to wait.
+func (w *Waiters) Explicit() int64 { return w.explicit.Load() }
 
 // Units returns the units that wait now, and those that have ever waited.
 func (w *Waiters) Units() (now, total int64) { return w.waiting.Load(), w.total.Load() }

@@ -19,6 +19,21 @@ type Written struct {
 	Own, Blocked bool
 }
 
+// renumbered returns a copy of w in which class k continues the class from[k]. A new class may have the whole limit.
+func (w *Written) renumbered(from []int) *Written {
+	next := *w
+	next.Classes, next.Most = nil, nil
+	for _, old := range from {
+		most := w.Limit
+		if old >= 0 && old < len(w.Most) {
+			most = w.Most[old]
+		}
+		next.Classes = append(next.Classes, w.Classes[max(old, 0)])
+		next.Most = append(next.Most, most)
+	}
+	return &next
+}
+
 // SetWritten stores w, which must have an entry for each class and not change afterwards.
 func (g *Group) SetWritten(w *Written) { g.written.Store(w) }
 

@@ -10,7 +10,7 @@ const (
 	None         Cause = iota // not refused
 	Class                     // the class's share is spent, and no other class can lend
 	Budget                    // the node's share is spent
-	TooLarge                  // the cost exceeds the size of the class's or the budget's bucket
+	TooLarge                  // the cost exceeds the largest bucket that the node can obtain for the class
 	NoShare                   // the share is 0
 	UnknownClass              // no such class
 	BadCost                   // the cost is under 1

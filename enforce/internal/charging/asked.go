@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/internal/queue"
 )
@@ -24,12 +25,12 @@ func (b *Biller) PayWhileCold(ctx context.Context, bill *Bill, w *FetchWait, pay
 	call, began := bill.QueueCall(), time.Now()
 	call.Most, call.Stop = w.Most, httpserver.Leaving(ctx)
 	w.Waiting.Add(1)
-	w.Ending, _ = w.Queue.Wait(ctx, call, func(depth queue.Depth) queue.AttemptResult {
+	w.Ending, _ = bill.Await(ctx, w.Queue, call, func(wait *admit.Wait) queue.AttemptResult {
 		admitted = pay()
 		if admitted {
 			return queue.AttemptResult{Done: true}
 		}
-		return b.NextAttempt(ctx, bill, nil, Refusal{Cold: true, Waited: time.Since(began)}, depth)
+		return b.NextAttempt(ctx, bill, nil, Refusal{Cold: true, Waited: time.Since(began)}, wait)
 	})
 	w.Waiting.Add(-1)
 	w.Took = max(time.Since(began), 1)

@@ -2,7 +2,6 @@ package charging
 
 import (
 	"hash/maphash"
-	"time"
 
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/internal/admit"
@@ -14,6 +13,11 @@ import (
 // counted.
 func (bill *Bill) SetWaits(waits bool) {
 	bill.setMode(admit.Mode{Waits: waits, Queued: bill.mode.Queued})
+}
+
+// SetQueued sets whether the request is first in its queue, and so may take the tokens that others must leave.
+func (bill *Bill) SetQueued(queued bool) {
+	bill.setMode(admit.Mode{Waits: bill.mode.Waits, Queued: queued})
 }
 
 func (bill *Bill) setMode(m admit.Mode) {
@@ -31,7 +35,7 @@ func (bill *Bill) NoRepeat() {
 }
 
 // HoldsPeriod reports whether any budget of the bill has a shared bucket that holds a period. The
-// request may then wait for [Forecast].FetchWait, whatever its own setting.
+// request may then wait for [admit.Outlook].FetchWait, whatever its own setting.
 func (bill *Bill) HoldsPeriod() bool {
 	for i := range bill.charges {
 		if bill.charges[i].To.limiter.HoldsPeriod() {
@@ -83,64 +87,8 @@ func (b *Biller) Check(bill *Bill) {
 	}
 }
 
-// Forecast predicts whether and when a refused request could be admitted if it waits.
-type Forecast struct {
-	// Never is set if waiting cannot help. Otherwise the request cannot be admitted before
-	// Earliest, and is likely to be admitted after Expected.
-	Never              bool
-	Earliest, Expected time.Duration
-	// OwnLimit is set if the request is blocked by the limit of its own tenant or key, rather than
-	// by a shared limit.
-	OwnLimit bool
-	// Fair is set if all classes that block the request use fair sharing among tenants.
-	Fair bool
-	// FetchWait is how long the request may wait for tokens from a peer, measured from its arrival.
-	FetchWait time.Duration
-}
-
 // Forecast returns the prospects of a refused bill. Call it after Pay or Check.
-func (bill *Bill) Forecast() (o Forecast) {
-	now := bill.Decided
-	tickets := bill.tickets()
-	fetched := true
-	o.Fair = true
-	for i := range tickets {
-		t := &tickets[i]
-		if !t.Refuses() {
-			continue
-		}
-		latest, class := t.Limiter.Latest(t.Request.Class)
-		coming := t.FetchWait(now)
-		o.Never = o.Never || class < 0 || t.Cause().Final() && coming == 0
-		o.Fair = o.Fair && latest.Fair(class)
-		o.OwnLimit = o.OwnLimit || t.Cause().OfTenant()
-		o.Expected = max(o.Expected, t.RetryAfter(now))
-		o.FetchWait = max(o.FetchWait, coming)
-		fetched = fetched && coming > 0
-		if limit := t.Binding(now); limit.Renews {
-			o.Earliest = max(o.Earliest, limit.Reset)
-		}
-	}
-	if !fetched {
-		o.FetchWait = 0
-	}
-	return o
-}
-
-// ReportWaiting reports the requests that are queued together with a refused bill as demand, until
-// the bill's next admission attempt. Requests that are blocked by their own tenant's limit add no
-// demand to the limits that all tenants share.
-func (bill *Bill) ReportWaiting(o Forecast, rest time.Duration, depth queue.Depth, cold bool) {
-	tickets := bill.tickets()
-	for i := range tickets {
-		if t := &tickets[i]; t.Refuses() && t.Cause().OfTenant() == o.OwnLimit {
-			t.ReportWaiting(bill.Decided, rest, depth.InLane, depth.InPool)
-			if cold {
-				t.ReportWaitingCold(bill.Decided)
-			}
-		}
-	}
-}
+func (bill *Bill) Forecast() admit.Outlook { return admit.OutlookOf(bill.Decided, bill.tickets()) }
 
 // limitID returns an ID for the token buckets that charge i is certain to pay. It returns 0 for a
 // variable cost, which may turn out to be zero, and for a backend's charge, because the request may

@@ -4,20 +4,15 @@ import (
 	"context"
 	"time"
 
+	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/internal/queue"
 )
 
-const (
-	// maxColdWait is how long a request may wait for a newly started node to receive its first
-	// share of the budget. It is longer than the start-up period during which the wait queue
-	// reports Cold.
-	maxColdWait = 4 * time.Second
-	// MinPollInterval is the shortest time between attempts. The node's share can rise without a
-	// notification, so the request at the head of the queue retries at least every maxPollInterval,
-	// and more often early in its wait.
-	MinPollInterval, maxPollInterval = 5 * time.Millisecond, 100 * time.Millisecond
-)
+// maxColdWait is how long a request may wait for a newly started node to receive its first
+// share of the budget. It is longer than the start-up period during which the wait queue
+// reports Cold.
+const maxColdWait = 4 * time.Second
 
 // Refusal describes the last admission attempt of a request that may wait.
 type Refusal struct {
@@ -34,11 +29,11 @@ func (r Refusal) RemainingWait(bill *Bill, keys *keycheck.Check) time.Duration {
 	return r.remaining(r.forecast(bill, keys))
 }
 
-func (r Refusal) forecast(bill *Bill, keys *keycheck.Check) Forecast {
+func (r Refusal) forecast(bill *Bill, keys *keycheck.Check) admit.Outlook {
 	if !r.ByKey {
 		return bill.Forecast()
 	}
-	o := Forecast{OwnLimit: true}
+	o := admit.Outlook{OwnLimit: true}
 	o.Earliest, o.Expected, o.Never = keys.Outlook(r.Waited)
 	if r.BudgetsLonger {
 		budgets := bill.Forecast()
@@ -47,31 +42,49 @@ func (r Refusal) forecast(bill *Bill, keys *keycheck.Check) Forecast {
 	return o
 }
 
-func (r Refusal) remaining(o Forecast) time.Duration {
+func (r Refusal) remaining(o admit.Outlook) time.Duration {
 	limit := max(r.MaxWait, o.FetchWait)
 	if r.Cold && !r.ByKey {
 		limit = max(limit, maxColdWait)
 	}
-	if o.Never || o.Earliest > limit-r.Waited {
+	if !o.Allows(limit - r.Waited) {
 		return 0
 	}
 	return limit - r.Waited
 }
 
+// Await is the explicit wait of a refused bill. It calls try in each of the request's turns, which must return
+// the result of [Biller.NextAttempt] if the request is refused again.
+func (bill *Bill) Await(ctx context.Context, q *queue.Queue, call queue.Call, try func(*admit.Wait) queue.AttemptResult) (queue.EndReason, queue.Shortfall) {
+	wait := admit.Wait{Explicit: true}
+	defer wait.End()
+	defer bill.SetQueued(false)
+	return q.Wait(ctx, call, func(depth queue.Depth) queue.AttemptResult {
+		bill.SetQueued(true)
+		wait.Turn(depth)
+		next := try(&wait)
+		if next.Done {
+			wait.Served()
+		}
+		return next
+	})
+}
+
 // NextAttempt tells the wait queue when a queued request that was refused again should retry. It
 // adds the capacity of the request's limits, from which the queue predicts which requests cannot be
 // admitted in time.
-func (b *Biller) NextAttempt(ctx context.Context, bill *Bill, keys *keycheck.Check, r Refusal, depth queue.Depth) queue.AttemptResult {
+func (b *Biller) NextAttempt(ctx context.Context, bill *Bill, keys *keycheck.Check, r Refusal, wait *admit.Wait) queue.AttemptResult {
 	o := r.forecast(bill, keys)
 	if r.remaining(o) <= 0 {
+		wait.End()
 		return queue.AttemptResult{Done: true}
 	}
 	next := queue.AttemptResult{RetryAfter: o.Expected}
-	if !r.ByKey {
-		next = queue.AttemptResult{Shared: !o.OwnLimit, Fair: o.Fair, RetryAfter: min(o.Expected, max(r.Waited/4, MinPollInterval), maxPollInterval)}
-		if o.FetchWait > r.Waited {
-			next.RetryAfter = min(next.RetryAfter, MinPollInterval)
-		}
+	if r.ByKey {
+		wait.End()
+	} else {
+		o.Cold = r.Cold
+		next = wait.Lead(bill.Decided, bill.tickets(), o, r.Waited)
 	}
 	switch {
 	case r.MaxWait == 0:
@@ -81,9 +94,6 @@ func (b *Biller) NextAttempt(ctx context.Context, bill *Bill, keys *keycheck.Che
 		next.Supplies = keys.AppendSupplies(ctx, nil)
 	default:
 		next.Supplies = b.AppendSupplies(keys.AppendSupplies(ctx, nil), bill)
-	}
-	if !r.ByKey {
-		bill.ReportWaiting(o, next.RetryAfter, depth, r.Cold)
 	}
 	return next
 }

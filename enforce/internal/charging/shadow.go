@@ -93,11 +93,11 @@ func (q *queuedPrediction) wait() {
 	if q.bill.shadowWait.most > 0 {
 		q.call.Needs = q.bill.AppendNeeds(nil)
 	}
-	ending, short := q.biller.predictions.Wait(ctx, q.call, func(depth queue.Depth) queue.AttemptResult {
+	ending, short := q.bill.Await(ctx, &q.biller.predictions, q.call, func(wait *admit.Wait) queue.AttemptResult {
 		if admitted = q.decide(); admitted {
 			return queue.AttemptResult{Done: true}
 		}
-		return q.biller.NextAttempt(ctx, q.bill, nil, q.refusal(), depth)
+		return q.biller.NextAttempt(ctx, q.bill, nil, q.refusal(), wait)
 	})
 	q.bill.SetWaits(false)
 	refusedEarly := ending == queue.Infeasible && q.biller.refuseTickets(q.bill, short)

@@ -77,6 +77,7 @@ func (q *request) admit(ctx context.Context, kind attempt) *problem {
 	yields := kind == firstAttempt && !q.deps.Queue.Empty() && q.deps.Queue.Ahead(q.queueEntry().LaneKey)
 	retries := kind == firstAttempt || kind == queuedAttempt
 	q.bill.SetWaits(retries)
+	q.bill.SetQueued(kind == queuedAttempt)
 	if retries {
 		q.bill.QueuesFor(ctx, q.deps.Queue, q.maxWait())
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/internal/queue"
@@ -52,11 +53,11 @@ func (q *request) admitOrWait(ctx context.Context, timeout time.Duration) (p *pr
 	q.waiting.Add(1)
 	queued, stop := httpserver.WhileQueued(ctx)
 	defer stop()
-	ending, short := q.deps.Queue.Wait(queued, entry, func(depth queue.Depth) queue.AttemptResult {
+	ending, short := q.bill.Await(queued, q.deps.Queue, entry, func(wait *admit.Wait) queue.AttemptResult {
 		if p = q.admit(ctx, queuedAttempt); p != nil || q.outcome == allowed {
 			return queue.AttemptResult{Done: true}
 		}
-		return q.biller.NextAttempt(ctx, &q.bill, q.check, q.refusal(timeout, time.Since(began)), depth)
+		return q.biller.NextAttempt(ctx, &q.bill, q.check, q.refusal(timeout, time.Since(began)), wait)
 	})
 	q.waiting.Add(-1)
 	q.place = nil

@@ -17,7 +17,7 @@ func (t *Tenant) AppendSupplies(to []queue.Supply, v bucket.View) []queue.Supply
 	}
 	own := t.limit.At(v.Now())
 	if t.limit.Own() && !t.limit.HoldsPeriod() {
-		to = own.AppendRateSupply(to, 0, 0, cause.TenantLimit)
+		to = own.AppendRateSupply(to, 0, t.limit.Waiters(0).Fetchable(), cause.TenantLimit)
 	}
 	return own.AppendAllowanceSupplies(to, cause.TenantAllowance)
 }

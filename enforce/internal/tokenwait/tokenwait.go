@@ -1,4 +1,4 @@
-// Package tokenwait blocks a goroutine while its request waits for tokens from peers. [admit.Wait]
+// Package tokenwait blocks a goroutine while its request waits for tokens. [admit.Wait]
 // makes every decision of that wait. This package adds the timers, the order of the requests, and the
 // caller's context.
 package tokenwait
@@ -17,12 +17,15 @@ import (
 func Block(ctx context.Context, q *queue.Queue, call queue.Call, w *admit.Wait, try func() (done bool)) queue.EndReason {
 	defer w.End() // in case try panics
 	call.Most = w.Most()
-	ending, _ := q.Wait(ctx, call, func(queue.Depth) queue.AttemptResult {
-		done := try()
-		return queue.AttemptResult{Done: done, Shared: true, Fair: w.Fair(), RetryAfter: admit.FetchPoll}
+	ending, _ := q.Wait(ctx, call, func(depth queue.Depth) queue.AttemptResult {
+		w.Turn(depth)
+		if try() {
+			return queue.AttemptResult{Done: true}
+		}
+		return w.Retry()
 	})
 	switch {
-	case ending == queue.Canceled:
+	case ending == queue.Canceled, ending == queue.Infeasible: // a last attempt could take the tokens of those ahead
 		w.Abandon()
 	case ending != queue.Done:
 		w.GiveUp()

@@ -53,10 +53,9 @@ func (m *Meter) readClass(now int64, l *enforce.Limiter, k int) (jumped bool) {
 		c.fresh.setPace(m.cfg.Pace)
 	}
 	// A request that waits for tokens from peers is counted only when its wait ends, but it has
-	// arrived already. One that waits in the Go library was counted on arrival.
+	// arrived already.
 	waiting, _ := l.Savings().Waiting(k)
 	awaited, elapsed := l.Awaited(now, k), time.Duration(now-c.readAt)
-	waiting -= awaited.Offered
 	c.arrived = max(is.Offered-was.Offered+waiting-c.uncounted, 0)
 	c.uncounted += c.arrived - (is.Offered - was.Offered)
 	c.arrived += c.withheldFresh.take(awaited.Withheld, elapsed, m.cfg.Limit)
@@ -157,7 +156,7 @@ func (g *gauge) setPace(p pace.Pace) {
 	g.slow = nil
 	g.units = 0
 	g.due = 0
-	if p.Kind.Slow() {
+	if p.Slow() {
 		g.slow = enforce.NewEstimator(enforce.EstimatorConfig{Tick: p.Interval, SmoothTicks: pace.SlowWindow})
 	}
 }

@@ -30,6 +30,8 @@
 //  3. Otherwise it waits, in order of arrival, for at most a second. It is refused if no token has
 //     come by then.
 //
+// A request whose caller has asked to wait skips step 2, and waits until its own deadline.
+//
 // As many requests may wait as could be served in time. That is the sum of two parts:
 //
 //   - Half a second of the rate that the class could get at this node, but at least four requests. In
@@ -69,7 +71,7 @@
 // follows the bucket level.
 //
 // Nothing waits or is fetched on a single node, with a burst of 250 ms or less, at a node where a class
-// has a cap, or if the limit is so low that the nodes take turns to get all of it (pace.ScarcePooled). A
+// has a cap, or if the limit is so low that the nodes take turns to get all of it (pace.Pooled). A
 // budget whose shared bucket holds a period has other rules for both; see package sharedbucket.
 //
 // # Reasons for demand
@@ -113,12 +115,13 @@
 //
 // A budget is slow if its limit is written per minute, hour or day, and an average node earns fewer than
 // five requests a second. Its traffic is averaged over the time in which such a node earns 15 requests.
-// Without turns, its requests wait and fetch by the same rules as any others.
+// Without turns, its requests wait and fetch as any others, but only for the tokens that its peers have stated
+// and that half a second earns.
 //
 // # Files, units and concurrency
 //
 // demand.go has the [Meter], class.go the estimates of one class, and rules.go the rules for demand.
-// burst.go decides who waits and what is fetched, and level.go has the rules for the bucket level.
+// waitlimit.go decides who waits, burst.go what is fetched, and level.go has the rules for the bucket level.
 // withheld.go counts paused connections, and stall.go compensates for a pause of the process. idle.go
 // and sleep.go save work for budgets without traffic.
 //

@@ -50,7 +50,7 @@ func TestEachRuleGivesItsDemandAndItsReason(t *testing.T) {
 }
 
 func TestANodeWithoutABaseDemandsATinyRateForASharedBucket(t *testing.T) {
-	m := New(Config{Classes: 1, Tick: time.Second, Pace: pace.Pace{Kind: pace.FastSharedBucket}}, 1)
+	m := New(Config{Classes: 1, Tick: time.Second, Pace: pace.Pace{Kind: pace.SharedBucket}}, 1)
 	m.followLevel(0, 0)
 	if got, want := m.classes[0].demand, (decision{ledger.DemandGrain, ReasonNoBase}); got != want {
 		t.Errorf("got %v, want %v", got, want)

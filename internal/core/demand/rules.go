@@ -44,6 +44,9 @@ func (m *Meter) decide(alloc *allocator.Allocator, pos int) {
 		if c.level.decides {
 			m.followLevel(k, base)
 		}
+		if c.bursts.yields && c.bursts.need.Claim > 0 {
+			c.demand = decision{0, ReasonBucketFull}
+		}
 		c.addDebt(base)
 	}
 }

@@ -10,38 +10,28 @@ import (
 // Kind selects the rules by which a budget's demand is measured and its rate is divided.
 //
 // A budget is slow if its limit is written per minute, hour or day, and an average node earns only
-// a few requests per second. A slow budget is scarce if its limit is so low that the nodes queue for
-// turns (share/turns.go). In every scarce budget, the turns decide which node gets the tokens for the
-// first request. Only in a [ScarcePooled] budget do they also move the rate.
+// a few requests per second. Beside each kind stands why it is not merged with another. The figures are from
+// slow cases of the scorecard.
 type Kind uint8
 
 const (
 	// Fast is the usual kind. Demand is the rate of requests over the last few ticks.
 	Fast Kind = iota
-	// Slow sees too few requests for that, so its demand is averaged for longer.
+	// Slow sees too few requests for that, so its demand is averaged for longer, and its nodes state their stored
+	// tokens. As Fast, 35 % of its waits would be in vain instead of 5 %.
 	Slow
 	// SlowFair is a slow budget with a class that tenants share fairly. While any node refuses
-	// requests, its demand follows the bucket level.
+	// requests, its demand follows the bucket level. As Slow, the p95 of lost points would be 13 instead of 7.
 	SlowFair
-	// SlowVariableCost is a slow budget whose requests have variable costs. Its demand always
-	// follows the bucket level, with or without fair sharing.
+	// SlowVariableCost is a slow budget whose requests have variable costs. Its demand always follows the bucket level,
+	// so its buckets are always deep. With those, other budgets would exceed the promised 5 % after an idle time.
 	SlowVariableCost
-
-	// ScarcePooled gives the entire rate to the node whose turn it is.
-	ScarcePooled
-	// Scarce is like Slow. It is not pooled, because its burst is too large or its turns too short.
-	Scarce
-	// ScarceFair is like SlowFair.
-	ScarceFair
-	// ScarceVariableCost is like SlowVariableCost.
-	ScarceVariableCost
-
-	// FastSharedBucket has one bucket for all nodes, which holds a period's worth of tokens (package
-	// sharedbucket). Its demand always follows the bucket level.
-	FastSharedBucket
-	// SlowSharedBucket is a slow budget with such a bucket. It is never scarce, because its nodes
-	// can transfer tokens to each other.
-	SlowSharedBucket
+	// Pooled is so slow that the node whose turn it is gets the entire rate (share/turns.go). Otherwise 1/min
+	// would admit nothing for three minutes on three nodes.
+	Pooled
+	// SharedBucket has one bucket for all nodes, which holds a period's worth of tokens, as a model provider's does
+	// (package sharedbucket). Its demand always follows the bucket level.
+	SharedBucket
 )
 
 // slowBelow is the number of requests per second at an average node below which a budget is slow.
@@ -61,63 +51,51 @@ const turnTicks = 25
 
 // kindOf chooses the kind of a budget whose period is longer than a second.
 func kindOf(doc *epoch.Budget, size epoch.Size, tick time.Duration) Kind {
-	spec := &doc.Spec
-	turn := earn(doc, size, 1)
-	each := earn(doc, size, len(spec.Weights))
-	slow := each > time.Second/slowBelow
-	scarce := each >= scarceEach && turn >= turnMin && len(spec.Classes) == 1 && spec.Floors == nil && spec.Caps == nil
-
 	// Demand that follows the bucket level needs larger buckets. Only the documented bound on
 	// admissions for the default burst allows them.
 	defaultBurst := doc.Burst == enforce.DefaultBurst
 	variableCost := defaultBurst && size.Typical > 0
 	fair := defaultBurst && sharesFairly(doc)
 	// Transferred tokens could exceed a class's cap at one node.
-	shared := defaultBurst && size.SharedBucket && spec.Caps == nil
+	shared := defaultBurst && size.SharedBucket && doc.Spec.Caps == nil
 	// While one node has the entire rate, the others' buckets keep only one request, so do not pool
 	// if the burst should be larger.
-	poolable := burstOf(doc, size) <= 2*each && turn >= turnTicks*tick
+	poolable := burstOf(doc, size) <= 2*earn(doc, size, len(doc.Spec.Weights)) && earn(doc, size, 1) >= turnTicks*tick
 
 	switch {
-	case shared && slow:
-		return SlowSharedBucket
 	case shared:
-		return FastSharedBucket
-	case scarce && variableCost:
-		return ScarceVariableCost
-	case scarce && fair:
-		return ScarceFair
-	case scarce && poolable:
-		return ScarcePooled
-	case scarce:
-		return Scarce
-	case slow && variableCost:
+		return SharedBucket
+	case !isSlow(doc, size):
+		return Fast
+	case variableCost:
 		return SlowVariableCost
-	case slow && fair:
+	case fair:
 		return SlowFair
-	case slow:
-		return Slow
+	case poolable && isScarce(doc, size):
+		return Pooled
 	}
-	return Fast
+	return Slow
 }
 
-// Slow reports whether an average node earns only a few requests per second, or fewer.
-func (k Kind) Slow() bool { return k != Fast && k != FastSharedBucket }
+func isSlow(doc *epoch.Budget, size epoch.Size) bool {
+	return earn(doc, size, len(doc.Spec.Weights)) > time.Second/slowBelow
+}
 
-// TakesTurns reports whether the budget is scarce.
-func (k Kind) TakesTurns() bool {
-	return k == ScarcePooled || k == Scarce || k == ScarceFair || k == ScarceVariableCost
+func isScarce(doc *epoch.Budget, size epoch.Size) bool {
+	spec := &doc.Spec
+	return earn(doc, size, len(spec.Weights)) >= scarceEach && earn(doc, size, 1) >= turnMin &&
+		len(spec.Classes) == 1 && spec.Floors == nil && spec.Caps == nil
 }
 
 // HoldsPeriod reports whether the nodes' shared bucket holds a period's worth of tokens instead of
 // one burst.
-func (k Kind) HoldsPeriod() bool { return k == FastSharedBucket || k == SlowSharedBucket }
+func (k Kind) HoldsPeriod() bool { return k == SharedBucket }
 
 // FollowsLevel reports whether demand is always derived from how full the token bucket is.
 func (k Kind) FollowsLevel() bool {
-	return k == SlowVariableCost || k == ScarceVariableCost || k.HoldsPeriod()
+	return k == SlowVariableCost || k.HoldsPeriod()
 }
 
 // FollowsLevelWhileRefusing reports whether demand is derived from how full the token bucket is only
 // while some node refuses requests.
-func (k Kind) FollowsLevelWhileRefusing() bool { return k == SlowFair || k == ScarceFair }
+func (k Kind) FollowsLevelWhileRefusing() bool { return k == SlowFair }

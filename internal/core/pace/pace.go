@@ -50,7 +50,7 @@ func Of(doc *epoch.Budget, size epoch.Size, tick time.Duration) Pace {
 		return Pace{Kind: Fast, Burst: doc.Burst}
 	}
 	p := Pace{Kind: kindOf(doc, size, tick), Burst: burstOf(doc, size), Period: size.Period}
-	if !p.Kind.Slow() {
+	if !isSlow(doc, size) {
 		return p
 	}
 	each := earn(doc, size, len(doc.Spec.Weights))
@@ -58,7 +58,7 @@ func Of(doc *epoch.Budget, size epoch.Size, tick time.Duration) Pace {
 	p.Claim = claimRequests * each
 	p.Recent = earn(doc, size, recentRequests)
 	p.Busy = slowBelow * allocator.Rate(LargestCost(size)) * allocator.Unit
-	if p.Kind.TakesTurns() {
+	if isScarce(doc, size) && !p.Kind.HoldsPeriod() {
 		p.Turn = earn(doc, size, 1)
 	}
 	if doc.Burst != enforce.DefaultBurst {
@@ -71,6 +71,13 @@ func Of(doc *epoch.Budget, size epoch.Size, tick time.Duration) Pace {
 	}
 	return p
 }
+
+// Slow reports whether an average node earns only a few requests per second, or fewer.
+func (p Pace) Slow() bool { return p.Interval > 0 }
+
+// TakesTurns reports whether the nodes queue for the first request of a new budget. In a [Pooled] budget they also
+// queue for the rate.
+func (p Pace) TakesTurns() bool { return p.Turn > 0 }
 
 // LargestCost returns the cost of a request that a budget's buckets and time scales are sized for.
 func LargestCost(size epoch.Size) int64 { return max(size.Largest, size.Typical, 1) }

@@ -42,6 +42,7 @@ func (s *Sampler) Sample(now int64, leaving bool) (r Sampled) {
 	}
 	awake := s.set.Awake()
 	s.sleepers.Skip(now, s.node.Tick) // after Awake, because the woken budgets take this reading themselves
+	s.exchange.readStocks(now)
 	for _, b := range awake {
 		if b.Pace().Kind.HoldsPeriod() {
 			r.Busy = s.exchange.stepShared(now, b) || r.Busy

@@ -13,7 +13,7 @@
 //	Builder   rebuilds the budgets for a new config epoch             (replace.go)
 //	Turns     queues the nodes for very low limits                    (turns.go)
 //	Sizing    decides whether buckets stay when their rate is lent    (sizing.go)
-//	Exchange  sizes the buckets and exchanges their tokens            (shared_bucket.go, burst_bucket.go)
+//	Exchange  sizes the buckets and exchanges their tokens            (shared_bucket.go, burst_bucket.go, stock.go)
 //	Traffic   gossips measured traffic, for display                   (traffic.go)
 //
 // Other files adjust the targets: for tenants (curve.go), for overloaded origins (shed.go), and for

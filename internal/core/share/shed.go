@@ -126,7 +126,7 @@ func (b *Budget) allocateShed(ceilings []allocator.Rate, view *ledger.View, repe
 // shedTurn gives the entire lowered rate of an overloaded origin to one node. It applies to a limit
 // so low that the nodes take turns to use it (turns.go).
 func (b *Budget) shedTurn() {
-	if b.shed.alloc != nil && b.Pace().Kind == pace.ScarcePooled {
+	if b.shed.alloc != nil && b.Pace().Kind == pace.Pooled {
 		for i, target := range b.Target {
 			b.shed.target[i] = max(b.scaledDown(target), min(target, keepAlive))
 		}

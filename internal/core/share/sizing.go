@@ -57,14 +57,6 @@ func (z *Sizing) followClaims(now int64) {
 
 func (z *Sizing) followsRate(now int64) bool { return z.byRate && now >= z.byRateFrom }
 
-// AppendPart appends to a row's extension field whether this node keeps its buckets.
-func (z *Sizing) AppendPart(_ int64, dst []byte) []byte {
-	if z.byRate {
-		return dst
-	}
-	return append(dst, 1)
-}
-
 func (z *Sizing) keepsBucket(id ledger.NodeID) bool {
 	_, part := z.node.PeerPart(id, ledger.TagBuckets)
 	return part != nil

@@ -28,9 +28,12 @@ func (x *Exchange) supply(b *Budget) {
 		ofClass := min(obtainable+used, b.written.Most[k])
 		obtainable += max(used-reserve, 0)
 		stocked, contested := b.stocked(k, pos)
+		most, reach := b.most(k, pos, ofClass)
 		b.Supplies[k] = demand.Supply{
 			Base:        b.shedAlloc().BaseInForce(k, pos),
-			Most:        b.most(k, pos, ofClass),
+			Most:        most,
+			Reach:       reach,
+			Share:       ofClass,
 			Stocked:     stocked,
 			Contested:   contested,
 			AskerFloods: b.askerFloods(k),
@@ -39,6 +42,7 @@ func (x *Exchange) supply(b *Budget) {
 			// A node that keeps granting cannot lend that rate to a peer whose bucket follows its rate.
 			Collects: len(x.sizing.peersByRate) == 0,
 		}
+		b.Supplies[k].Largest = x.largestBucket(b, k)
 		// The rate of an overloaded fair class follows its tenants, and not a node's demand. A tenant that
 		// waits is served at its share, and a tenant that arrives meanwhile may lower that.
 		if len(b.Divisions) > 0 && b.Divisions[k] != nil && b.Divisions[k].Level > 0 {
@@ -47,6 +51,23 @@ func (x *Exchange) supply(b *Budget) {
 			b.Supplies[k].Most = min(b.ShedTargets()[k*n+pos], b.Divisions[k].Level) * 7 / 10
 		}
 	}
+}
+
+// largestBucket returns the rate whose burst is the largest bucket that class k can obtain at this node, or 0 if only
+// the configured limit bounds that. A larger request would block its queue until its deadline.
+func (x *Exchange) largestBucket(b *Budget, k int) allocator.Rate {
+	rate := min(b.written.Most[k], b.scaledDown(b.Doc.Spec.Budget))
+	if caps := b.Doc.Spec.Caps; caps != nil && caps[k] != nil && caps[k][x.node.Pos] >= 0 {
+		rate = min(rate, caps[k][x.node.Pos])
+	}
+	// Such a bucket grows only with its rate, and nodes that compete for the rate do not take turns.
+	if s := &b.Supplies[k]; !s.Fetches && s.Contested {
+		rate = min(rate, s.Most)
+	}
+	if rate == b.written.Most[k] || b.Paused() {
+		return 0
+	}
+	return rate
 }
 
 // covers reports whether a cell gets all that it needs.
@@ -104,10 +125,10 @@ func (b *Budget) usedBy(k int) (used, reserve allocator.Rate) {
 
 // most estimates what class k could get at one node, if the class could get ofClass in the cluster.
 // The node would share what satisfied nodes leave with the other short nodes, and would get at least
-// its part by weight.
-func (b *Budget) most(k, pos int, ofClass allocator.Rate) allocator.Rate {
+// its part by weight. left is all that the satisfied nodes leave.
+func (b *Budget) most(k, pos int, ofClass allocator.Rate) (most, left allocator.Rate) {
 	n := len(b.Total)
-	left := ofClass
+	left = ofClass
 	own := b.View.Ceilings[pos]
 	var short, all allocator.Rate
 	for i, ceiling := range b.View.Ceilings {
@@ -118,7 +139,8 @@ func (b *Budget) most(k, pos int, ofClass allocator.Rate) allocator.Rate {
 			left -= b.View.Demand[k*n+i]
 		}
 	}
-	return max(b.ShedTargets()[k*n+pos], scale(max(left, 0), own, max(short, 1)), scale(ofClass, own, max(all, 1)))
+	left = max(left, 0)
+	return max(b.ShedTargets()[k*n+pos], scale(left, own, max(short, 1)), scale(ofClass, own, max(all, 1))), left
 }
 
 // stocked returns the sum of the bases of class k at the other nodes that probably store tokens, and

@@ -182,3 +182,7 @@ func (b *Budget) SetCredits(credits []allocator.Rate) {
 		b.invalidate()
 	}
 }
+
+// Allocated reports whether the targets reflect all inputs. After a row has arrived, they do so only from the next
+// [Planner.Settle] on.
+func (b *Budget) Allocated() bool { return !b.due }

@@ -107,7 +107,7 @@ func (ts *Turns) step(now int64, leaving bool) (changed bool) {
 	for i := range ts.set.awake {
 		b := ts.set.awake[(start+i)%len(ts.set.awake)]
 		t := &b.turn
-		if !b.Pace().Kind.TakesTurns() || ts.node.Pos < 0 {
+		if !b.Pace().TakesTurns() || ts.node.Pos < 0 {
 			*t = turn{}
 			continue
 		}
@@ -203,7 +203,7 @@ func (b *Budget) passFirstRequest(now int64, term time.Duration) {
 // fraction of a request, which would leave neither node with enough: the initial tokens could not be
 // handed over any more, and a pooled turn would take longer.
 func (b *Budget) keepsTokensForTurns() bool {
-	return b.turn.first.mine || b.Pace().Kind == pace.ScarcePooled
+	return b.turn.first.mine || b.Pace().Kind == pace.Pooled
 }
 
 // endTicket gives up this node's ticket, which is its position in the queue for a turn at the
@@ -248,7 +248,7 @@ func (ts *Turns) joinQueue(now int64, t *turn) {
 // so low that the nodes take turns.
 func (b *Budget) poolForTurn() {
 	b.InTurn = -1
-	if b.Pace().Kind != pace.ScarcePooled {
+	if b.Pace().Kind != pace.Pooled {
 		return
 	}
 	// If no node is waiting for a turn, the targets stay almost unchanged: the node with the
@@ -274,7 +274,7 @@ func (b *Budget) poolForTurn() {
 // waitForTurn returns the expected wait until the node can admit its next request, or 0 if that
 // follows from its rate.
 func (b *Budget) waitForTurn() time.Duration {
-	if b.Pace().Kind != pace.ScarcePooled {
+	if b.Pace().Kind != pace.Pooled {
 		return 0
 	}
 	return b.Pace().Turn * time.Duration(1+b.turn.queue.ahead)

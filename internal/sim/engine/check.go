@@ -55,7 +55,7 @@ func newBudget(s *Setup, b *epoch.Budget) *Budget {
 	st.bound, err = bound.New(bound.Config{
 		// A fast clock fills its buckets up to RhoPPM faster.
 		Limit: spec.Budget + spec.Budget/1_000_000*allocator.Rate(s.RhoPPM+1), Burst: s.Burst,
-		Slots: int64(s.Nodes*s.Classes + s.MaxStaleDecisions), Cost: s.MaxCost, Grain: time.Millisecond,
+		Slots: int64(s.Nodes*s.Classes+s.MaxStaleDecisions) + s.ExtraBurst, Cost: s.MaxCost, Grain: time.Millisecond,
 	})
 	if err != nil {
 		panic(err)
@@ -192,10 +192,10 @@ func (w *World) checkLoan(lender, borrower *Host, s ledger.Standing, lenderNow, 
 }
 
 // checkAgreement checks that nodes with the same view of the cluster compute the same target
-// shares.
+// shares. A peer's row changes the tenants' curves at once, but the targets only in the turn that follows.
 func (w *World) checkAgreement(h *Host, i int) {
 	b := h.Budget(w.Budgets[i].Name)
-	if b == nil {
+	if b == nil || !b.Allocated() && h.received {
 		return
 	}
 	e := h.Core.Epoch().ID

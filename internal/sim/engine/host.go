@@ -42,6 +42,7 @@ type Host struct {
 	ids         []ledger.NodeID // by host index: that host's ID in dir, or -1 while unknown
 	wakeGen     uint32          // incremented to cancel all wake-ups that are already scheduled
 	hasInput    bool            // a packet has been received since the core's last Turn
+	received    bool            // like hasInput, but set before the packet is read
 	pendingLoad [][]int64       // nano-units of load not yet offered
 	fedAt       int64
 	lanes       []*lane        // requests that wait for fetched tokens
@@ -197,6 +198,7 @@ func (h *Host) accepts(p Packet) bool {
 
 // Receive passes a packet to the core with the given clock reading, which may be stale.
 func (h *Host) Receive(p Packet, reading int64) {
+	h.received = true
 	if p.State {
 		h.Core.ReceiveState(reading, p.From.Name, p.Data)
 		return
@@ -234,7 +236,7 @@ func (h *Host) scheduleTurn() {
 // schedules the next wake-up.
 func (h *Host) Turn(reading int64, hasInput bool) {
 	w := h.w
-	h.hasInput = false
+	h.hasInput, h.received = false, false
 	h.wakeGen++
 	h.Feed() // bring the counted demand up to date
 	next := h.Core.Turn(reading, h.WallMillis(), hasInput)

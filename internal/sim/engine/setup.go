@@ -43,6 +43,7 @@ type Setup struct {
 	RequestInterval   time.Duration // between two groups of requests
 	SingleRequest     bool          // offer each group as one large request; faster, but the window bound is not checked
 	MaxCost           int64         // largest cost of a request
+	ExtraBurst        int64         // the requests that the documented bound adds, as for a limit per minute
 	MaxStaleDecisions int           // maximum number of requests per run that may be decided with a stale clock reading
 
 	// CountTokens checks every transfer of stored tokens, and compares the nodes' buckets with one
