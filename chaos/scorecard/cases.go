@@ -15,10 +15,17 @@ type testCase struct {
 	seed     uint64
 	weights  []int // by node
 	far      bool  // the nodes are in distant cities instead of one data centre
-	limit    int64 // units per second
+	limit    int64 // units per burst, which is a second unless period is set
 	reserves []int // percent, by class
 	fair     bool  // every class is fair
 	flows    []flow
+
+	period time.Duration // in which the limit is written; 0 for a second
+	// deadline is how long the callers ask to wait. With 0, they have a frontend's default wait.
+	deadline time.Duration
+	// largeCosts is the highest cost in every flow, which no configuration states; 0 for none.
+	largeCosts int64
+	fault      fault
 }
 
 // generate draws a case with one to three flows.
@@ -28,6 +35,12 @@ func generate(seed uint64) testCase {
 		name: fmt.Sprint(seed), seed: seed, weights: equal(pick(r, 1, 2, 3, 3, 5, 5, 7, 7, 12, 22)), far: r.IntN(3) > 0,
 		limit: pick[int64](r, 10, 30, 100, 200, 200, 500, 1000, 1000, 5000, 20_000), fair: r.IntN(4) == 0,
 	}
+	c.draw(r)
+	return c
+}
+
+// draw completes a case whose nodes and limit are set.
+func (c *testCase) draw(r *rand.Rand) {
 	if r.IntN(3) == 0 {
 		for i := range c.weights {
 			c.weights[i] = 1 + r.IntN(5)
@@ -43,7 +56,6 @@ func generate(seed uint64) testCase {
 	for range pick(r, 1, 2, 2, 3, 3) {
 		c.flows = append(c.flows, c.drawFlow(r))
 	}
-	return c
 }
 
 func (c *testCase) drawFlow(r *rand.Rand) flow {
@@ -108,9 +120,20 @@ func named() []testCase {
 	}
 }
 
-// largest returns the largest cost of a request: at most 10, and a tenth of the smallest reserve.
+// burst returns the budget's default burst. All times of the traffic are in this unit, instead of seconds.
+func (c *testCase) burst() time.Duration { return max(c.period/20, time.Second) }
+
+// written returns the limit as the configuration states it.
+func (c *testCase) written() string {
+	if c.period == 0 {
+		return fmt.Sprintf("%d/s", c.limit)
+	}
+	return fmt.Sprintf("%d/%.0fs", c.limit*int64(c.period/c.burst()), c.period.Seconds())
+}
+
+// largest returns the largest cost in the configuration: at most 10, and a tenth of the smallest reserve.
 func (c *testCase) largest() int64 {
-	if !slices.ContainsFunc(c.flows, func(f flow) bool { return f.shape == costs }) {
+	if c.largeCosts > 0 || !slices.ContainsFunc(c.flows, func(f flow) bool { return f.shape == costs }) {
 		return 1
 	}
 	return min(max(c.limit*int64(slices.Min(c.reserves))/1000, 1), 10)
@@ -127,7 +150,11 @@ func (c *testCase) file() string {
 	for i, weight := range c.weights {
 		fmt.Fprintf(&b, "  - {name: n%02d, weight: %d}\n", i, weight)
 	}
-	fmt.Fprintf(&b, "budgets:\n  - name: b0\n    limit: %d/s\n    classes:\n", c.limit)
+	fmt.Fprintf(&b, "budgets:\n  - name: b0\n    limit: %s\n", c.written())
+	if c.fault != "" { // a node that stops hands over its base, and one that fails does not
+		b.WriteString("    takeover: 0%\n")
+	}
+	b.WriteString("    classes:\n")
 	for k, percent := range c.reserves {
 		fmt.Fprintf(&b, "      - name: c%d\n        reserve: %d%%\n", k, percent)
 		if c.fair {
@@ -138,7 +165,8 @@ func (c *testCase) file() string {
 }
 
 func (c *testCase) String() string {
-	return fmt.Sprintf("case %s: %d/s, reserves %v, weights %v, far %v, fair %v", c.name, c.limit, c.reserves, c.weights, c.far, c.fair)
+	return fmt.Sprintf("case %s: %s, reserves %v, weights %v, far %v, fair %v, deadline %s, costs to %d",
+		c.name, c.written(), c.reserves, c.weights, c.far, c.fair, c.deadline, max(c.largeCosts, c.largest()))
 }
 
 // account identifies who is due something: a class, or a tenant of a fair class.

@@ -6,18 +6,22 @@
 //	go run ./chaos/scorecard -first 1 -cases 200  the cases on which to develop
 //	go run ./chaos/scorecard -first 42 -cases 1 -v
 //	go run ./chaos/scorecard -named -v
+//	go run ./chaos/scorecard -family all          a line for each family of cases
 //
-// cases.go generates clusters and flows, and traffic.go turns flows into requests. run.go sends
-// those to the nodes and to package central, and score.go compares the results.
+// cases.go and families.go generate clusters and flows, and traffic.go turns flows into requests. run.go sends
+// those to the nodes and reference.go to package central, and score.go compares the results.
 package main
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
 	"log"
 	"os"
 	"runtime"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,36 +35,69 @@ const publishedFrom = 100_001
 
 func main() {
 	first := flag.Uint64("first", publishedFrom, "the seed of the first case")
-	count := flag.Uint64("cases", 500, "the number of cases")
+	count := flag.Uint64("cases", 0, "the number of cases; by default, the published number")
+	chosen := flag.String("family", "", "run these families, separated by commas, or all")
 	useNamed := flag.Bool("named", false, "run the named cases instead of generated ones")
 	wait := flag.Duration("wait", -1, "how long callers wait, up to 1s; by default, each case runs with 1s and with 0s")
 	verbose := flag.Bool("v", false, "print the result of each case")
 	flag.Parse()
-	cases, waits := generated(*first, *count), []time.Duration{time.Second, 0}
-	if *useNamed {
-		cases = named()
-	}
+	waits := []time.Duration{time.Second, 0}
 	if *wait >= 0 {
 		waits = []time.Duration{*wait}
 	}
+	if *chosen != "" {
+		printFamilies(*chosen, *first, *count, waits[0], *verbose)
+		return
+	}
+	cases := generated(*first, cmp.Or(*count, 500))
+	if *useNamed {
+		cases = named()
+	}
 	for _, wait := range waits {
-		scores, err := scoreAll(cases, wait, func(done int) {
-			if done%50 == 0 {
-				fmt.Fprintf(os.Stderr, "scorecard: %d of %d cases\n", done, len(cases))
-			}
-		})
-		if err != nil {
-			log.Fatal("scorecard: ", err)
-		}
-		for i := 0; *verbose && i < len(scores); i++ {
-			fmt.Print(scores[i].details)
-		}
-		sum := total(scores)
+		sum := run(cases, wait, *verbose)
 		fmt.Printf("\n**%d cases, callers that wait for up to %s**\n\n%s", len(cases), wait, sum.table())
 		if wait == time.Second {
 			fmt.Printf("\n%s", sum.goals())
 		}
 	}
+}
+
+func printFamilies(chosen string, first, count uint64, wait time.Duration, verbose bool) {
+	var names []string
+	for _, f := range families() {
+		names = append(names, f.name)
+	}
+	if chosen == "all" {
+		chosen = strings.Join(names, ",")
+	}
+	t := newFamilyTable()
+	for name := range strings.SplitSeq(chosen, ",") {
+		i := slices.Index(names, name)
+		if i < 0 {
+			log.Fatalf("scorecard: there is no family %q; choose from %s", name, strings.Join(names, ", "))
+		}
+		f := families()[i]
+		fmt.Fprintln(os.Stderr, "scorecard:", f.name)
+		cases := f.generate(first, cmp.Or(count, f.cases))
+		t.Add(f.row(cases, run(cases, wait, verbose))...)
+	}
+	fmt.Print(t.Markdown())
+}
+
+// run scores the cases with a progress report, and exits if a check fails.
+func run(cases []testCase, wait time.Duration, verbose bool) *score {
+	scores, err := scoreAll(cases, wait, func(done int) {
+		if done%50 == 0 {
+			fmt.Fprintf(os.Stderr, "scorecard: %d of %d cases\n", done, len(cases))
+		}
+	})
+	if err != nil {
+		log.Fatal("scorecard: ", err)
+	}
+	for i := 0; verbose && i < len(scores); i++ {
+		fmt.Print(scores[i].details)
+	}
+	return total(scores)
 }
 
 func generated(first, count uint64) (cases []testCase) {

@@ -8,14 +8,13 @@ import (
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/epoch"
-	"github.com/subak-io/subak/internal/sim/central"
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
 const (
 	// startup is the time in which new nodes obtain their bases and fill their buckets.
 	startup = 5 * time.Second
-	// tail is the time after the last request in which waiting requests end.
+	// tail is the time after the last request in which requests with the default wait end.
 	tail = 1100 * time.Millisecond
 )
 
@@ -25,14 +24,16 @@ type tally struct {
 	unsent          int64 // what workers wanted, but did not send because they were waiting or pausing
 	waited, failed  int64 // the requests that waited, and those of them that were then refused
 
-	waits [1 + tail/time.Millisecond]int64 // the served requests, by their wait in milliseconds
+	waits []int64 // the served requests, by their wait in milliseconds
 }
 
 func (t *tally) add(cost int64, served bool, wait time.Duration) {
 	t.offered += cost
 	if served {
 		t.served += cost
-		t.waits[min(wait, tail)/time.Millisecond]++
+		millis := int(wait / time.Millisecond)
+		t.waits = append(t.waits, make([]int64, max(millis+1-len(t.waits), 0))...)
+		t.waits[millis]++
 	}
 	if wait > 0 {
 		t.waited++
@@ -72,7 +73,8 @@ func (c *testCase) send(to limiter) tallies {
 			all[a] = &tally{}
 		}
 		s := sender{
-			flow: c.flows[i], to: to, index: i, rate: c.flows[i].size * float64(c.limit), largest: c.largest(),
+			flow: c.flows[i], to: to, index: i, rate: c.flows[i].size * float64(c.limit), stretch: c.burst() / time.Second,
+			largest: max(c.largest(), c.largeCosts), allCosts: c.largeCosts > 0,
 			random: rand.New(rand.NewPCG(c.seed, uint64(1+i))), tally: all[a],
 		}
 		s.start()
@@ -84,47 +86,35 @@ func (c *testCase) send(to limiter) tallies {
 type clock struct {
 	world *engine.World
 	zero  int64
+	// stretch is the number of the world's seconds in one second of the traffic.
+	stretch time.Duration
 }
 
-func (c clock) now() time.Duration { return time.Duration(c.world.Now - c.zero) }
+func (c *testCase) newClock(w *engine.World) clock { return clock{w, w.Now, c.burst() / time.Second} }
 
-func (c clock) at(t time.Duration, do func()) { c.world.At(c.zero+int64(t), engine.Custom, do) }
+func (c clock) now() time.Duration { return time.Duration(c.world.Now-c.zero) / c.stretch }
 
-type reference struct {
-	clock
-	limiter  *central.Limiter
-	accounts []account // by flow
+func (c clock) at(t time.Duration, do func()) {
+	c.world.At(max(c.zero+int64(t*c.stretch), c.world.Now), engine.Custom, do)
 }
 
-func (c reference) serve(i, _ int, cost int64, done func(bool, time.Duration)) {
-	done(c.limiter.Admit(c.now(), c.accounts[i].class, c.accounts[i].tenant, float64(cost)), 0)
-}
-
-// runCentral sends the case's traffic to the reference.
-func (c *testCase) runCentral() tallies {
-	var reserves []float64
-	for _, percent := range c.reserves {
-		reserves = append(reserves, float64(c.limit)*float64(percent)/100)
-	}
-	tenants := equal(len(reserves))
-	for _, a := range c.accounts() {
-		tenants[a.class] = a.tenant + 1
-	}
-	w := &engine.World{} // without hosts, it is only a queue of events
-	budget := central.Config{Reserves: reserves, Burst: time.Second, Tenants: tenants, Largest: float64(c.largest())}
-	got := c.send(reference{clock{world: w}, central.New(budget), c.accounts()})
-	w.Run(lead + span)
-	return got
+// duration returns the world's time from the first request until the last wait has ended.
+func (c *testCase) duration() time.Duration {
+	return (lead+span)*(c.burst()/time.Second) + c.deadline + tail
 }
 
 type cluster struct {
 	clock
-	requests []engine.Request // by flow
+	requests  []engine.Request // by flow
+	lastIsOut bool             // the load balancer sends the last node's requests to the first
 }
 
-func (c cluster) serve(i, node int, cost int64, done func(bool, time.Duration)) {
+func (c *cluster) serve(i, node int, cost int64, done func(bool, time.Duration)) {
 	r := c.requests[i]
 	r.Cost = cost
+	if c.lastIsOut && node == len(c.world.Hosts)-1 {
+		node = 0
+	}
 	c.world.Hosts[node].Serve(r, done)
 }
 
@@ -136,17 +126,21 @@ func (c *testCase) runCluster(wait time.Duration) (tallies, error) {
 		return nil, err
 	}
 	w.Start()
-	w.Run(startup)
-	to := cluster{clock: clock{w, w.Now}}
+	w.Run(startup + 2*(c.burst()-time.Second))
+	to := &cluster{clock: c.newClock(w)}
 	for _, a := range c.accounts() {
 		r := engine.Request{Class: a.class, Wait: wait, NoWait: wait == 0}
+		if c.deadline > 0 {
+			r = engine.Request{Class: a.class, Wait: c.deadline, Explicit: true}
+		}
 		if c.fair {
 			r.Tenant = fmt.Sprint("tenant", a.tenant)
 		}
 		to.requests = append(to.requests, r)
 	}
+	c.fault.inject(to)
 	got := c.send(to)
-	w.Run(lead + span + tail)
+	w.Run(c.duration())
 	w.CheckAdmissions()
 	return got, w.Err()
 }
@@ -163,6 +157,11 @@ func (c *testCase) newWorld() (*engine.World, error) {
 	s := engine.DefaultSetup(c.seed, c.limit, delay)
 	s.Classes = len(c.reserves)
 	s.MaxCost = c.largest()
+	s.Burst = c.burst()
+	if c.period > 0 {
+		s.ExtraBurst = 8 * int64(len(c.weights))
+	}
+	s.CountTokens = c.largeCosts > 0
 	s.RequestInterval = time.Second // the hosts have no steady load to offer
 	s.Amend = func(d *epoch.Document) { *d = *cfg.Document() }
 	file := epoch.FileOf(cfg.Document())

@@ -54,8 +54,13 @@ func scoreOf(c *testCase, want tallies, wait time.Duration) (s score, err error)
 	if err != nil {
 		return s, fmt.Errorf("%s: %w", c, err)
 	}
+	return c.compare(got, want), nil
+}
+
+func (c *testCase) compare(got, want tallies) (s score) {
+	bursts := span.Seconds() + c.deadline.Seconds()/c.burst().Seconds() // in which the scored requests can be served
 	add := func(m measure, value float64) { s.samples[m] = append(s.samples[m], sample{max(value, 0), c.name}) }
-	ofLimit := func(units int64) float64 { return 100 * float64(units) / float64(c.limit) / span.Seconds() }
+	ofLimit := func(units int64) float64 { return 100 * float64(units) / float64(c.limit) / bursts }
 	var details strings.Builder
 	var unused int64
 	refused := false
@@ -83,7 +88,7 @@ func scoreOf(c *testCase, want tallies, wait time.Duration) (s score, err error)
 		add(idle, ofLimit(unused))
 	}
 	s.details = fmt.Sprintf("%s: %.1f points idle\n%s", c, ofLimit(unused), &details)
-	return s, nil
+	return s
 }
 
 func (s *score) add(o *score) {

@@ -59,12 +59,14 @@ type limiter interface {
 // their clients react to the responses.
 type sender struct {
 	flow
-	to      limiter
-	index   int
-	rate    float64 // units per second
-	largest int64
-	random  *rand.Rand
-	tally   *tally
+	to       limiter
+	index    int
+	rate     float64 // units per second
+	largest  int64
+	stretch  time.Duration // see clock
+	allCosts bool          // every shape has unequal costs
+	random   *rand.Rand
+	tally    *tally
 }
 
 func (s *sender) start() {
@@ -97,7 +99,7 @@ func (s *sender) anyNode() int { return s.nodes[s.random.IntN(len(s.nodes))] }
 
 func (s *sender) scheduleArrival() {
 	cost, meanCost := int64(1), 1.0
-	if s.shape == costs {
+	if s.shape == costs || s.allCosts {
 		cost, meanCost = 1+s.random.Int64N(s.largest), float64(1+s.largest)/2
 	}
 	// Round to microseconds, so that the last bits of a logarithm cannot change a run.
@@ -124,7 +126,7 @@ func (s *sender) sendBatches() {
 	for begin := lead + time.Second; begin < lead+span-batchSpan; begin += s.period {
 		node := s.anyNode()
 		for i := range n {
-			s.to.at(begin+batchSpan*i/n, func() { s.request(node, 1, nil) })
+			s.to.at(begin+batchSpan*i/n/s.stretch, func() { s.request(node, 1, nil) })
 		}
 	}
 }
@@ -138,8 +140,8 @@ func (s *sender) sendPages() {
 
 // sendPage schedules a visit's requests one by one, which keeps the queue of events short.
 func (s *sender) sendPage(v visitors.Visit, i int) {
-	if i < len(v.Page) && v.At+v.Page[i] < lead+span {
-		s.to.at(v.At+v.Page[i], func() {
+	if i < len(v.Page) && v.At+v.Page[i]/s.stretch < lead+span {
+		s.to.at(v.At+v.Page[i]/s.stretch, func() {
 			s.request(s.nodes[v.Node], 1, nil)
 			s.sendPage(v, i+1)
 		})

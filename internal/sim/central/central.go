@@ -29,6 +29,7 @@ type Config struct {
 type Limiter struct {
 	classes []classBuckets
 	at      time.Duration
+	largest float64
 }
 
 type classBuckets struct {
@@ -39,16 +40,29 @@ type classBuckets struct {
 
 // New returns a limiter with full buckets.
 func New(cfg Config) *Limiter {
-	l := &Limiter{}
+	l := &Limiter{largest: max(cfg.Largest, 1)}
 	for k, reserve := range cfg.Reserves {
 		tenants := 1
 		if cfg.Tenants != nil {
 			tenants = max(cfg.Tenants[k], 1)
 		}
-		size := max(reserve*cfg.Burst.Seconds()/float64(tenants), cfg.Largest, 1)
+		size := max(reserve*cfg.Burst.Seconds()/float64(tenants), l.largest)
 		l.classes = append(l.classes, classBuckets{reserve: reserve, size: size, tokens: slices.Repeat([]float64{size}, tenants)})
 	}
 	return l
+}
+
+// Part returns a new limiter with the given part of l's rates, sizes and tokens.
+func (l *Limiter) Part(part float64) *Limiter {
+	out := &Limiter{at: l.at, largest: l.largest}
+	for _, c := range l.classes {
+		scaled := classBuckets{reserve: c.reserve * part, size: max(c.size*part, l.largest)}
+		for _, tokens := range c.tokens {
+			scaled.tokens = append(scaled.tokens, tokens*part)
+		}
+		out.classes = append(out.classes, scaled)
+	}
+	return out
 }
 
 // Admit decides one request. now must not decrease.
