@@ -120,6 +120,16 @@ func TestALongerDeadlineServesABurstNoWorse(t *testing.T) {
 	}
 }
 
+// The buckets hold two or three requests, and the flood's node keeps asking its peers for tokens.
+func TestAFloodThatWaitsLeavesAnotherClassItsReserve(t *testing.T) {
+	t.Parallel()
+	c := testCase{
+		seed: 67, weights: []int{3, 5, 3, 2, 1}, far: true, limit: 10, reserves: []int{30, 10, 60}, deadline: 2 * time.Second,
+		flows: []flow{{shape: costs, class: 2, size: 0.49, nodes: []int{3, 2, 4, 0, 1}}, {shape: workers, size: 2.94, nodes: []int{3}, workers: 1}},
+	}
+	atMost(t, "points of service lost", mustScore(t, time.Second, c).mean(lostWithin), 10) // 45 if grants may spend the lender's half
+}
+
 func TestASliceOfEachFamilyLosesLittle(t *testing.T) {
 	t.Parallel()
 	for _, f := range families() {

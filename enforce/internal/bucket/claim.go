@@ -52,7 +52,7 @@ func (g *Group) largestBucket(k int) int64 {
 func (v View) Gather(class int, cost int64) {
 	goal := min(cost*Unit, v.Size(class))
 	v.lender(class, func(k int, kept int64) bool {
-		n := min(goal-v.Tokens(class), v.Tokens(k)-kept)
+		n := min(goal-v.Tokens(class), min(v.Tokens(k), v.Tokens(Budget))-kept)
 		if n > 0 && take(&v.g.spent[1+k].used, &v.s.lines[1+k], v.dt(), uint64(n), uint64(kept)) {
 			v.g.untake(1+class, uint64(n))
 		}

@@ -154,6 +154,12 @@ func (v View) Spendable(class int) int64 {
 // comes from the classes that may lend to it.
 func (v View) Withdraw(class int, maximum, floor int64) (taken int64) {
 	draw := func(k int, kept int64) bool {
+		// A class can have more tokens than the budget, which loses some when it lends capacity. So a lender's half
+		// is safe only if the budget keeps it too.
+		floor := floor
+		if k != class && !v.g.HoldsPeriod() {
+			floor = max(floor, kept)
+		}
 		if n := min(maximum-taken, v.Tokens(k)-kept, v.Tokens(Budget)-floor); n > 0 && v.draw(k, n, kept, floor) {
 			taken += n
 		}
