@@ -36,7 +36,7 @@ func (y YAML) admin() bool                   { return true }
 
 // Config configures a node that has no listeners. Fields have the same syntax ("20000/s",
 // "60%"), defaults and limits as in a file. For other settings use [File] or [YAML]. All
-// nodes of a cluster need the same Cluster, Nodes (or Auto) and Budgets.
+// nodes of a cluster need the same Cluster, Nodes (or Auto), Budgets and KeyLimits, except during a rollout.
 type Config struct {
 	// Cluster is the cluster's name; peers with a different one are refused. Required.
 	Cluster string
@@ -61,6 +61,7 @@ type Config struct {
 	CoarseClock bool
 	Nodes       []Member
 	Budgets     []Budget
+	KeyLimits   []KeyLimit
 	// Auto replaces Nodes: any node with the cluster's name and key joins when it calls Open and
 	// leaves when it calls Close. It is "nodes: auto" in a file.
 	Auto *Auto
@@ -72,7 +73,7 @@ type Config struct {
 }
 
 // Auto configures automatic membership, for autoscaled replicas. A node that is cut off from the
-// majority admits nothing, so run at least three. A node that joins takes the budgets, MaxNodes,
+// majority admits nothing, so run at least three. A node that joins takes MaxNodes,
 // JoinsPerSecond and RemoveAfter from the cluster.
 type Auto struct {
 	// Founder is the one node that starts a new cluster, if it also has Config.Bootstrap.
@@ -153,6 +154,21 @@ type BudgetClass struct {
 	Tenant string
 }
 
+// KeyLimit limits each user, client or other key separately, over all nodes. See [Node.Keys].
+type KeyLimit struct {
+	Name  string
+	Limit string // what each key may use, such as 100/min, 95/5s or 10000/month
+	// Per lists the parts of a request from which the middleware forms the key: "tenant" (the Tenant that
+	// Classify returns), "client" (the IP address), "host", "path", "header:NAME", "query:NAME" or
+	// "cookie:NAME". Without any, only calls that name the limit and a key use it.
+	Per []string
+	// Path restricts the middleware to a URL path or a full gRPC method name, in which * matches any text.
+	// "" means all requests.
+	Path string
+	// Sliding enforces the limit over every interval. Otherwise a window starts with a key's first request.
+	Sliding bool
+}
+
 func (c Config) admin() bool { return c.Admin != "" }
 
 // load goes through YAML, so that a Config is checked by the same code as a file.
@@ -212,6 +228,13 @@ func (c Config) file() map[string]any {
 	}
 	node := map[string]any{"coarse_clock": c.CoarseClock}
 	file := map[string]any{"cluster": cluster, "node": node, "gossip": gossip, "nodes": nodes, "budgets": budgets}
+	var keyLimits []map[string]any
+	for _, l := range c.KeyLimits {
+		keyLimits = append(keyLimits, l.file())
+	}
+	if keyLimits != nil {
+		file["key_limits"] = keyLimits
+	}
 	if c.Admin != "" {
 		file["admin"] = map[string]any{"listen": c.Admin}
 	}
@@ -275,6 +298,30 @@ func (b Budget) tenants(each string) map[string]any {
 		tenants["fair"], tenants["named"] = true, named
 	}
 	return tenants
+}
+
+func (l KeyLimit) file() map[string]any {
+	f := map[string]any{"name": l.Name}
+	set(f, "limit", l.Limit)
+	var per []map[string]any
+	for _, part := range l.Per {
+		source, name, named := strings.Cut(part, ":")
+		if named || slices.Contains([]string{"header", "query", "cookie"}, source) {
+			per = append(per, map[string]any{source: strings.TrimSpace(name)})
+		} else {
+			per = append(per, map[string]any{source: true})
+		}
+	}
+	if per != nil {
+		f["per"] = per
+	}
+	if l.Path != "" {
+		f["match"] = map[string]any{"path": l.Path}
+	}
+	if l.Sliding {
+		f["window"] = "sliding"
+	}
+	return f
 }
 
 // set stores value in m unless it is the zero value.

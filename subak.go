@@ -14,9 +14,13 @@
 // A handle ([limit.Class]) has Allow, Wait, Reserve and For (one tenant). Package
 // [github.com/subak-io/subak/enforce/limit/httplimit] wraps it as net/http middleware, and
 // [github.com/subak-io/subak/enforce/limit/grpclimit] as gRPC interceptors. Both also take
-// [Node.Keys], for limits such as 100 a minute for every API key.
+// [Node.Keys], for limits such as 100 a minute for every API key. Unit tests use [OpenForTest].
 //
 // # Changes
+//
+// A budget, class or key limit that a release of the program adds works from the first replica that has it.
+// Changes and removals apply once all members run with the same limits, also in a rollback. A restart with
+// unchanged limits changes nothing.
 //
 // The node is a full member of its cluster, like one that runs the binary, so "subak apply" on any
 // node can change its budgets and membership. Handles follow such changes and keep their tokens. If
@@ -109,17 +113,24 @@ func Open(ctx context.Context, src Source, o Options) (*Node, error) {
 	for _, w := range cfg.Warnings() {
 		o.Log.Warn(w)
 	}
-	runCtx, leave := context.WithCancel(context.WithoutCancel(ctx))
-	n := &Node{stop: leave, done: make(chan struct{}), reload: make(chan os.Signal, 1)}
-	up := make(chan *node.Node, 1)
 	opts := node.Options{
-		Log: o.Log, Version: cmp.Or(o.Version, buildinfo.Read().Version), DrainMax: o.Drain,
-		NoAdmin: !src.admin(), Load: load, Reload: n.reload, BootstrapFile: o.BootstrapFile,
-		Started: func(inner *node.Node) { up <- inner },
+		Log: o.Log, Version: o.Version, DrainMax: o.Drain, NoAdmin: !src.admin(), Load: load, BootstrapFile: o.BootstrapFile,
 	}
 	if file, ok := src.(File); ok {
 		opts.Files = []string{string(file)}
 	}
+	return start(ctx, cfg, opts)
+}
+
+// start runs a node, and returns when it listens.
+func start(ctx context.Context, cfg *config.Config, opts node.Options) (*Node, error) {
+	runCtx, leave := context.WithCancel(context.WithoutCancel(ctx))
+	n := &Node{stop: leave, done: make(chan struct{}), reload: make(chan os.Signal, 1)}
+	up := make(chan *node.Node, 1)
+	opts.Embedded = true
+	opts.Version = cmp.Or(opts.Version, buildinfo.Read().Version)
+	opts.Reload = n.reload
+	opts.Started = func(inner *node.Node) { up <- inner }
 	go func() {
 		defer close(n.done)
 		n.err = node.Run(runCtx, cfg, opts)
@@ -157,12 +168,12 @@ func identify(cfg *config.Config, name string) error {
 }
 
 // Class returns the handle of a class; keep and reuse it. The error is [limit.ErrUnknown]
-// if the budgets in force have no such class.
+// if the budgets in force have no such class, and this release of the program does not add it.
 func (n *Node) Class(budget, class string) (*limit.Class, error) {
 	return n.node.Class(budget, class)
 }
 
-// Keys returns the handle of the key limits, which a [File] or [YAML] lists under key_limits.
+// Keys returns the handle of the key limits: [Config].KeyLimits, or key_limits in a [File] or [YAML].
 func (n *Node) Keys() *keylimit.Limits { return n.keys }
 
 // Ready reports whether the node is enforcing its share of the budgets, and why or why not. It
@@ -210,7 +221,8 @@ func (n *Node) Reload() {
 // give this to other nodes as a seed.
 func (n *Node) GossipAddr() string { return n.node.GossipAddr() }
 
-// Metrics returns the node's metrics, so that the program can serve them itself.
+// Metrics returns the node's metrics, so that the program can serve them with its own, as in
+// prometheus.Gatherers{prometheus.DefaultGatherer, node.Metrics()}. They omit go_* and process_*.
 func (n *Node) Metrics() prometheus.Gatherer { return n.node.Metrics() }
 
 // Done is closed when the node has stopped: after Close, or because one of its components failed.

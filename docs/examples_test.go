@@ -59,11 +59,8 @@ func follow(t *testing.T, page string) {
 			t.Errorf("no test runs this block:\n%s", text)
 		}
 	}
-	// The program in the Go guide opens its file from code, so no command mentions the file.
 	for _, name := range unused {
-		if !strings.Contains(page, `subak.File("`+name+`")`) {
-			t.Errorf("no command uses %s", name)
-		}
+		t.Errorf("no command uses %s", name)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/binding"
 	"github.com/subak-io/subak/enforce/internal/tokenwait"
 	"github.com/subak-io/subak/enforce/keyed"
 )
@@ -113,7 +114,10 @@ type Decision struct {
 	request  admit.Request
 	now      int64
 	why      enforce.Cause
+	keySlot
 }
+
+type keySlot = binding.KeySlot
 
 // fill copies a call into an empty request, except for the class. That is faster than returning a
 // request by value.
@@ -172,23 +176,45 @@ func (c *Class) Probe(call Call) (d Decision) {
 // tokens. It returns enforce.NoToken if the node's current share can never admit the call. In a
 // fair class, the refused calls of a tenant get successive times.
 func (d Decision) RetryAfter() time.Duration {
+	if key := binding.KeyRefusalIn(d.keySlot); key != nil {
+		return key.Limit.Reset
+	}
 	return (&admit.Ticket{Limiter: d.admitter, Request: d.request}).StaggeredRetryAfter(d.now)
 }
 
 // Cause returns which limit refused the call, or would have in shadow mode.
-func (d Decision) Cause() enforce.Cause { return d.why }
+func (d Decision) Cause() enforce.Cause {
+	if key := binding.KeyRefusalIn(d.keySlot); key != nil {
+		return key.Limit.Cause
+	}
+	return d.why
+}
+
+// KeyLimit returns the name of the key limit that refused a request in middleware, or "".
+func (d Decision) KeyLimit() string {
+	if key := binding.KeyRefusalIn(d.keySlot); key != nil {
+		return key.Name
+	}
+	return ""
+}
 
 // Binding returns the limit to report to the caller: the limit that refused the call and the retry
 // time, or else the limit that the caller will reach first and its remaining quota.
 func (d Decision) Binding() enforce.Binding {
+	if key := binding.KeyRefusalIn(d.keySlot); key != nil {
+		return key.Limit
+	}
 	t := admit.Ticket{Limiter: d.admitter, Request: d.request}
 	t.Restore(d.why, int(d.From))
 	return t.Binding(d.now)
 }
 
 // Quota returns the state of the class's bucket on this node just after the decision, without
-// regard to the call's tenant.
+// regard to the call's tenant. It is zero if a key limit refused the call.
 func (d Decision) Quota() enforce.Quota {
+	if d.admitter == nil {
+		return enforce.Quota{}
+	}
 	return enforce.Quota(d.admitter.Quota(d.now, d.request.Class))
 }
 

@@ -22,7 +22,7 @@ func (k *checker) warn() {
 	k.warnCalendar()
 	k.lint((*linter).node, (*linter).budgets, (*linter).adapting, (*linter).listeners, (*linter).envoys, (*linter).tenantWiring, (*linter).keyLimits, (*linter).keyLimitsAtFrontends, (*linter).clearances)
 	c.warnings = append(c.warnings, k.Warnings()...)
-	if c.Node.Name == "" {
+	if c.standalone && c.Node.Name == "" {
 		warnf("node.name is not set: give it by --node or SUBAK_NODE when running")
 	}
 	if keyless := len(c.Gossip.Keys) == 0 && c.Gossip.KeyFile == ""; keyless && c.Nodes.Auto() {
@@ -53,7 +53,7 @@ func (k *checker) warn() {
 		warnf("%d nodes: above 100, gossip becomes costly, because each node sends its row to all others each tick; a cluster is made for at most about 300 nodes", len(c.Nodes))
 	}
 	c.warnSize(warnf)
-	if len(c.Listeners)+len(c.Envoy) == 0 && c.LimitAPI == nil {
+	if c.standalone && len(c.Listeners)+len(c.Envoy) == 0 && c.LimitAPI == nil {
 		warnf("there are no listeners and no Envoy services: this node decides nothing and lends all it has")
 	}
 	sizes := c.Sizes()

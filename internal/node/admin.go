@@ -38,7 +38,7 @@ func (n *Node) facts(t loop.Turn) status.Facts {
 		domains = domains.With(r.Domains())
 	}
 	return status.Facts{
-		Turn: t, Config: n.cfg, File: n.loadedConfig, Gossip: n.gossip, Replica: n.opts.Replica != nil, Leaving: n.leaving.Load(), Unready: cmp.Or(n.frontends.Unready(), n.durable.Unready(), n.checkpointer.Waiting(), n.opts.Replica.unready(n.keys)), Lineage: n.joining.Status(t.Now), Change: n.changes.Summary(t),
+		Turn: t, Config: n.cfg, File: n.loadedConfig, Gossip: n.gossip, Replica: n.opts.Replica != nil, Leaving: n.leaving.Load(), Unready: cmp.Or(n.frontends.Unready(), n.durable.Unready(), n.checkpointer.Waiting(), n.rollout.Unready(t), n.opts.Replica.unready(n.keys)), Lineage: n.joining.Status(t.Now), Change: n.changes.Summary(t),
 		Alarms:  slices.Concat(n.accounts.Alarms(t), n.bills.Alarms(), n.joining.Alarms(t.Now), n.checkpointAlarms(), lossAlarms, n.incidents.Alarms(t.Now), t.Core.Steering().Alarms(t.Now), n.frontends.Alarms(), n.digests.alarms(), n.clocks.Alarms(), n.frontends.KeyEntryAlarms(), n.keyFiles.Alarms(), keyAlarms, n.opts.Replica.alarms()),
 		Awaited: awaited,
 		Prefilled: api.Status{

@@ -58,7 +58,7 @@ func (n *Node) installed([]*core.Budget) {
 
 // renewFrontends switches the frontends and the Go library's handles to the current limiters.
 func (n *Node) renewFrontends() {
-	n.handles.Renew(n.inForce.Load().budgets)
+	n.handles.Renew(n.handleLimits())
 	n.frontends.Renew()
 }
 

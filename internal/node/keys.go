@@ -28,8 +28,9 @@ type keysSource struct {
 	bootstrapped    bool
 	unconfirmed     bool
 	tags, clearance bool
-	starting        bool // no epoch has been in force at this node since it started, or joined this lineage
-	trial           bool // this node is the canary of the adopted epoch
+	starting        bool            // no epoch has been in force at this node since it started, or joined this lineage
+	trial           bool            // this node is the canary of the adopted epoch
+	expected        *epoch.Document // see changes.Rollout.Expected
 }
 
 // limits returns a Setting with the key limits and the calendar that currently apply.
@@ -84,7 +85,7 @@ func (n *Node) followKeys(t loop.Turn) {
 	from := keysSource{t.Core.Document(), nil, t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.loadedConfig.HasRateLimit(), n.loadedConfig.LimitAPI != nil,
 		replication.Tuning{MaxShards: n.loadedConfig.Node.KeyTable, Wait: n.loadedConfig.Node.KeyWait},
 		t.Core.Epoch().Root, n.joining.Regroups(), n.joining.Merges(), n.bootstrapped, !n.resumed && !t.Core.Ledger().Standing().Proved,
-		n.tagsObjects, n.hasClearance, false, !t.Core.Epoch().Scales}
+		n.tagsObjects, n.hasClearance, false, !t.Core.Epoch().Scales, n.rollout.Expected(t)}
 	if from.active != from.adopted {
 		from.parent = t.Core.Record(t.Core.Epoch().Parent)
 	}
@@ -99,6 +100,9 @@ func (n *Node) followKeys(t loop.Turn) {
 	}
 	n.keysFrom = from
 	s := from.limits(n.keys.InForce)
+	if from.expected != nil && !from.trial { // a program that serves before it is ready must not lack its new key limits
+		s.Limits = from.expected.KeyLimits
+	}
 	s.Sums = from.sums
 	s.Stated = from.stated
 	s.Members = n.keys.Members()

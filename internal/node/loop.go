@@ -75,6 +75,9 @@ func (n *Node) runDueWork(at *schedule, hasInput bool) time.Duration {
 		next = min(next, n.core.Turn(n.clock.Now(), loop.WallMillis(), hasInput))
 	}
 	t := n.turn()
+	if !n.leaving.Load() {
+		n.rollout.Turn(t)
+	}
 	n.followKeys(t)
 	n.checkMergedSettings(t)
 	n.epochs.observe(t.Core)

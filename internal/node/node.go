@@ -18,6 +18,7 @@
 //	durable.go  lists the kinds of durable state
 //	admin.go    implements the admin interface; status_cache.go caches the status
 //	replica.go  the mode used by `subak ratelimit`
+//	embedded.go serves a program that embeds the node
 //	leave.go    graceful shutdown
 //
 // # Components
@@ -26,7 +27,7 @@
 // needs:
 //
 //	./joining              joins, founds or leaves a cluster
-//	./changes              configuration changes, canary trials and reloads
+//	./changes              configuration changes, canary trials, reloads and rollouts
 //	./accounts             tenants' usage, allowance counts and bills
 //	./keylimits            the counter for key limits
 //	./keyfiles             loads and watches the key limits' files of keys
@@ -109,13 +110,16 @@ type Options struct {
 	Level *slog.LevelVar
 	// NoAdmin disables the admin interface, regardless of the configuration.
 	NoAdmin bool
+	// Embedded is set if the node runs inside another program. It then applies that program's limits as
+	// [changes.Rollout] describes, and [Node.Metrics] omits the metrics of the process.
+	Embedded bool
 	// Baseline selects an alternative algorithm for comparison with Subak's; see core.Config. It is
 	// "" in normal use.
 	Baseline string
 	// Replica, if set, runs the node as one of several independent replicas that share only key
 	// counts.
 	Replica *Replica
-	// Host is the zero value except in fault injection tests.
+	// Host is the zero value except in tests.
 	Host Host
 	// Started, if set, is called once all listeners accept connections.
 	Started func(*Node)
@@ -151,6 +155,7 @@ type Node struct {
 	joining      *joining.Manager
 	changes      *changes.Manager
 	reloader     *changes.Reloader
+	rollout      *changes.Rollout // nil unless the node is embedded
 	bills        *accounts.Bills
 	digests      fileDigests
 	clocks       *clocks.Comparer
@@ -278,7 +283,7 @@ func (n *Node) GossipAddr() string { return n.gossip.Addr() }
 // GossipMembers returns the other nodes in the gossip membership list.
 func (n *Node) GossipMembers() []gossip.Member { return n.gossip.Members() }
 
-// Metrics returns the source of the admin interface's /metrics.
+// Metrics returns the node's metrics.
 func (n *Node) Metrics() prometheus.Gatherer { return n.reg }
 
 // RequestedCost returns the total cost of all requests since startup, admitted or refused. Besides

@@ -83,6 +83,9 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 		Changes: n.changes, ReloadTLS: n.frontends.ReloadTLS, LoadKeysFiles: n.keyFiles.Load, SetSecrets: n.setSecrets, Swap: n.swapFile, Done: n.refreshStatus,
 		CheckSeeds: n.checkSeeds, SetSeeds: n.setSeeds,
 	})
+	if opts.Embedded {
+		n.rollout = changes.NewRollout(changes.RolloutDeps{Log: n.log, Changes: n.changes, Code: n.reloader.Document, Tick: cfg.Gossip.Tick, Term: cfg.Gossip.Term})
+	}
 	n.joining = joining.New(joining.Deps{
 		Config: cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Drops: &n.drops, Gaps: n.durable, BootstrapFile: opts.BootstrapFile, Witness: opts.Host.Witness,
 		File: n.reloader.Document, Core: func() *core.Core { return n.core }, Leaving: n.leaving.Load,
@@ -103,7 +106,7 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	if err := n.openCore(); err != nil {
 		return err
 	}
-	n.handles = limit.NewSet(limit.Config{Limits: n.inForce.Load().budgets, Now: n.clock.Relaxed, Tenant: tenant})
+	n.handles = limit.NewSet(limit.Config{Limits: n.handleLimits(), Now: n.clock.Relaxed, Tenant: tenant})
 	if err := n.openGossip(secrets.Keys); err != nil {
 		return err
 	}
@@ -114,10 +117,14 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	n.backups = n.newBackups()
 	n.checkpointer = n.newCheckpointer()
 	n.refreshStatus(n.turn()) // provides the status until the main loop runs
+	metrics, err := n.withProcessMetrics()
+	if err != nil {
+		return err
+	}
 	if !n.opts.NoAdmin {
 		server, err := web.New(web.Config{
 			Listen: n.cfg.Admin.Listen.String(), Tokens: adminTokens(secrets), Insecure: n.cfg.Admin.Insecure, Hosts: n.cfg.Admin.Hosts, Open: n.opts.Host.Listen,
-			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.cachedStatus, Keys: n.keyAdmin.Manager, Overload: n.overload.Collect, Usage: n.usage, Losses: losses{n}, Snapshots: n.backups,
+			Gatherer: metrics, Registerer: n.reg, Log: n.log, Brief: n.cachedStatus, Keys: n.keyAdmin.Manager, Overload: n.overload.Collect, Usage: n.usage, Losses: losses{n}, Snapshots: n.backups,
 		}, admin{n, n.changes, n.accounts})
 		if err != nil {
 			return config.ListenError("admin.listen", err)
@@ -127,8 +134,7 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	if err := n.setSecrets(secrets); err != nil {
 		return err
 	}
-	for _, c := range append(n.frontends.Collectors(), status.NewCollector(n.scrape), n.accounts.Collector(), n.keys.Collector(),
-		buildinfo.Collector(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})) {
+	for _, c := range append(n.frontends.Collectors(), status.NewCollector(n.scrape), n.accounts.Collector(), n.keys.Collector(), buildinfo.Collector()) {
 		if err := n.reg.Register(c); err != nil {
 			return err
 		}
@@ -137,6 +143,17 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	// unsupported.
 	n.rpc.Connect(n.gossip)
 	return nil
+}
+
+// withProcessMetrics registers the metrics of the process, and returns the source of the admin interface's
+// /metrics. An embedded node keeps them out of its own registry, because its program already exports them.
+func (n *Node) withProcessMetrics() (all prometheus.Gatherer, err error) {
+	all, process := n.reg, n.reg
+	if n.opts.Embedded {
+		process = prometheus.NewRegistry()
+		all = prometheus.Gatherers{n.reg, process}
+	}
+	return all, errors.Join(process.Register(collectors.NewGoCollector()), process.Register(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})))
 }
 
 // openGossip starts the gossip transport. A node that has not joined a cluster announces 0 as its

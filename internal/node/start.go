@@ -143,7 +143,9 @@ func (n *Node) begin(s lineage.Start, provisional bool) error {
 	c.Steering().Configure(n.clock.Now(), n.frontends.Steered())
 	n.putInForce()
 	n.changes.LogEpoch(n.turn())
-	n.reloader.WarnIfDiffers(n.turn())
+	if !n.rollout.UnderWay(n.turn()) {
+		n.reloader.WarnIfDiffers(n.turn())
+	}
 	if n.handles != nil { // else the node is still opening
 		n.renewFrontends()
 	}

@@ -46,7 +46,7 @@ import (
 // Config selects the limits that calls are charged to.
 type Config struct {
 	// Class is charged if Classify is nil or returns no class. A call without any class is refused
-	// with PERMISSION_DENIED.
+	// with PERMISSION_DENIED, except at a server with Keys, where only the key limits apply to it.
 	Class *limit.Class
 	// Classify returns an RPC's class, cost and tenant, given its context and full method
 	// name ("/package.Service/Method"). nil charges Class with a cost of 1. The call's Address
@@ -153,8 +153,8 @@ func (c Config) StreamClient() grpc.StreamClientInterceptor {
 }
 
 // find returns the class to charge for an RPC, and the Call that describes the RPC's cost and
-// tenant.
-func (c *Config) find(ctx context.Context, method string) (*limit.Class, limit.Call, error) {
+// tenant. The class may be nil.
+func (c *Config) find(ctx context.Context, method string) (*limit.Class, limit.Call) {
 	class, call := c.Class, limit.Call{}
 	if c.Classify != nil {
 		var other *limit.Class
@@ -162,14 +162,13 @@ func (c *Config) find(ctx context.Context, method string) (*limit.Class, limit.C
 			class = other
 		}
 	}
-	if class == nil {
-		return nil, call, status.Error(codes.PermissionDenied, "subak: no class is configured for this call")
-	}
-	if class.Fair() && call.Address == 0 {
+	if class != nil && class.Fair() && call.Address == 0 {
 		call.Address = class.Address(addressOf(ctx))
 	}
-	return class, call, nil
+	return class, call
 }
+
+var errNoClass = status.Error(codes.PermissionDenied, "subak: no class is configured for this call")
 
 // addressOf returns the address of the client whose RPC is being served, if there is one.
 func addressOf(ctx context.Context) netip.Addr {
@@ -184,10 +183,9 @@ func addressOf(ctx context.Context) netip.Addr {
 // admit admits or refuses a server's RPC. A refusal also sets the grpc-retry-pushback-ms trailer,
 // because gRPC retry policies ignore RetryInfo.
 func (c *Config) admit(ctx context.Context, method string, to *charged) (err error) {
-	if c.Class != nil || c.Classify != nil || c.Keys == nil {
-		if to.class, to.call, err = c.find(ctx, method); err != nil {
-			return err
-		}
+	to.class, to.call = c.find(ctx, method)
+	if to.class == nil && c.Keys == nil {
+		return errNoClass
 	}
 	if c.Keys != nil {
 		if keys := c.Keys.Open(); keys != nil {
@@ -225,8 +223,9 @@ func permanent(class *limit.Class, d limit.Decision) bool {
 
 // spend charges a client's RPC. It waits for the tokens unless Config.Refuse is set.
 func (c *Config) spend(ctx context.Context, method string) (to charged, err error) {
-	if to.class, to.call, err = c.find(ctx, method); err != nil {
-		return to, err
+	to.class, to.call = c.find(ctx, method)
+	if to.class == nil {
+		return to, errNoClass
 	}
 	return to, c.await(ctx, to.class, to.call)
 }

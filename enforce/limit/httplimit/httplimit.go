@@ -15,10 +15,13 @@
 // proxy: for up to a second, and for at most two thirds of the time until its context's deadline. A
 // request of a flooded class is refused at once.
 //
+// [Transport] limits the requests that a program sends.
+//
 // Everything is safe for concurrent use.
 package httplimit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,7 +31,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/internal/binding"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/enforce/internal/tokenwait"
 	"github.com/subak-io/subak/enforce/limit"
@@ -39,8 +44,9 @@ type Config struct {
 	// Class is charged if Classify is nil or returns no class.
 	Class *limit.Class
 	// Classify returns a request's class, cost and tenant. It must not read the body. If it
-	// returns a nil class, Class is used; if that is nil too, the request gets 403. A nil
-	// Classify charges Class with a cost of 1. The call's Address defaults to the connection's.
+	// returns a nil class, Class is used. If that is nil too, only Keys limits the request, and
+	// without Keys it gets 403. A nil Classify charges Class with a cost of 1.
+	// The call's Address defaults to the connection's.
 	Classify func(*http.Request) (*limit.Class, limit.Call)
 	// Keys, if set, applies the node's key limits too: it is Keys() of a subak.Node. With Keys,
 	// neither Class nor Classify is needed.
@@ -56,8 +62,8 @@ type Config struct {
 	// RetryJitter is the maximum random delay that is added to Retry-After, so that refused clients
 	// do not all retry at once. It is rounded down to whole seconds.
 	RetryJitter time.Duration
-	// Refused, if set, is called with each request that its class refuses, before the response is
-	// written. Use it for logging or counting.
+	// Refused, if set, is called with each request that its class or a key limit refuses, before the
+	// response is written. Use it for logging or counting. [limit.Decision.KeyLimit] names the key limit.
 	Refused func(*http.Request, limit.Decision)
 }
 
@@ -101,15 +107,9 @@ type handler struct {
 
 // ServeHTTP admits or refuses one request.
 func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	class, call := h.cfg.Class, limit.Call{}
-	if h.cfg.Classify != nil {
-		var other *limit.Class
-		if other, call = h.cfg.Classify(r); other != nil {
-			class = other
-		}
-	}
-	if class == nil && h.cfg.Classify != nil {
-		answer.ProblemTo(w, r, http.StatusForbidden, "no class is configured for this request")
+	class, call := classify(r, h.cfg.Class, h.cfg.Classify)
+	if class == nil && h.cfg.Keys == nil {
+		answer.ProblemTo(w, r, http.StatusForbidden, noClass)
 		return
 	}
 	var keys keyapi.Check
@@ -126,6 +126,17 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		h.serveAdmitted(w, r, class, call)
 	}
+}
+
+const noClass = "no class is configured for this request"
+
+// classify returns the class and the call of a request. fallback, choose and the returned class may be nil.
+func classify(r *http.Request, fallback *limit.Class, choose func(*http.Request) (*limit.Class, limit.Call)) (*limit.Class, limit.Call) {
+	if choose == nil {
+		return fallback, limit.Call{}
+	}
+	class, call := choose(r)
+	return cmp.Or(class, fallback), call
 }
 
 // settler passes a handler's status to the request's holds.
@@ -165,6 +176,7 @@ func (m *middleware) admit(w http.ResponseWriter, r *http.Request, keys keyapi.C
 			request.Budget = class.Budget()
 		}
 		if result, ok = keys.PayFor(r.Context(), request); !ok {
+			m.reportKeyRefusal(r, &result)
 			m.preferLonger(&result, class, call)
 			m.refuse(w, r, &result, false)
 			return nil, false
@@ -194,6 +206,16 @@ func (m *middleware) admit(w http.ResponseWriter, r *http.Request, keys keyapi.C
 		result.Answers.Tell(w.Header(), m.cfg.Fields, result.Limit)
 	}
 	return holds, ok
+}
+
+// reportKeyRefusal calls Config.Refused, unless the request is malformed.
+func (m *middleware) reportKeyRefusal(r *http.Request, key *keyapi.Result) {
+	if m.cfg.Refused == nil || key.Problem != "" {
+		return
+	}
+	d := limit.Decision{Verdict: enforce.Verdict{Reason: enforce.Reason(key.Limit.Cause.Reason()), From: -1}}
+	binding.SetKeyRefusal(&d, binding.KeyRefusal{Name: key.Name, Limit: key.Limit})
+	m.cfg.Refused(r, d)
 }
 
 // preferLonger replaces the refusal by a key limit with a refusal by the class, if the class

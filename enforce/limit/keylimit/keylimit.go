@@ -8,6 +8,8 @@
 //	if err == nil && !d.OK { /* retry after d.Reset */ }
 //	defer d.Done()
 //
+// [Limits.Wait] blocks until the key has capacity.
+//
 // Unlike a decision for a class of a budget, a decision for a key may need one round trip to the
 // node that owns the key.
 package keylimit
@@ -25,6 +27,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // ErrUnknown means that the current configuration has no key limit with that name.
@@ -35,12 +38,13 @@ var ErrUnknown = errors.New("keylimit: no such key limit")
 type Limits struct {
 	checker *keycheck.Checker
 	done    <-chan struct{}
+	queue   *queue.Queue // of the callers of Wait
 }
 
 // New is for use by the node, which closes done when it shuts down. Programs call Keys on their
 // subak.Node instead.
 func New(service *keylimit.Service, done <-chan struct{}) *Limits {
-	return &Limits{keycheck.New(service, answer.Plain), done}
+	return &Limits{keycheck.New(service, answer.Plain), done, new(queue.Queue)}
 }
 
 // Open starts the key limit checks of one request. It is for use by httplimit and grpclimit.
@@ -83,35 +87,50 @@ type Decision struct {
 //
 // The error is [ErrUnknown], [limit.ErrClosed], or describes an invalid call.
 func (l *Limits) Decide(ctx context.Context, call Call, key ...string) (d Decision, err error) {
+	check, err := l.open(call, key)
+	if err != nil {
+		return d, err
+	}
+	return conclude(check, call, check.Pay(ctx)), nil
+}
+
+// open returns the unpaid check of a call.
+func (l *Limits) open(call Call, key []string) (*keycheck.Check, error) {
 	select {
 	case <-l.done:
-		return d, limit.ErrClosed
+		return nil, limit.ErrClosed
 	default:
 	}
 	if call.Cost < 0 {
-		return d, fmt.Errorf("keylimit: the cost %d is negative", call.Cost)
+		return nil, fmt.Errorf("keylimit: the cost %d is negative", call.Cost)
 	}
 	check := l.checker.Open()
-	err = check.AddCall(keycheck.Call{Limit: call.Limit, Plan: call.Plan, Cost: cmp.Or(call.Cost, 1), Estimate: call.Estimate}, key)
-	switch {
-	case err == nil:
+	err := check.AddCall(keycheck.Call{Limit: call.Limit, Plan: call.Plan, Cost: cmp.Or(call.Cost, 1), Estimate: call.Estimate}, key)
+	if err == nil {
 		check.HoldFor = keycheck.RenewedTTL
-		if d.OK = check.Pay(ctx); d.OK {
-			check.Finish(true)
-			d.holds = newHolds(check.Start())
-		}
-		d.Binding = check.Result().Limit
-	case errors.Is(err, keycheck.ErrUnknown):
-		err = fmt.Errorf("%w: %s", ErrUnknown, call.Limit)
-	default:
-		err = fmt.Errorf("keylimit: %w", err)
+		return check, nil
 	}
-	if d.OK && call.Estimate {
+	check.Close()
+	if errors.Is(err, keycheck.ErrUnknown) {
+		return nil, fmt.Errorf("%w: %s", ErrUnknown, call.Limit)
+	}
+	return nil, fmt.Errorf("keylimit: %w", err)
+}
+
+// conclude returns the decision of a check after its last Pay. The caller must not use the check again.
+func conclude(check *keycheck.Check, call Call, admitted bool) Decision {
+	d := Decision{OK: admitted}
+	if admitted {
+		check.Finish(true)
+		d.holds = newHolds(check.Start())
+	}
+	d.Binding = check.Result().Limit
+	if admitted && call.Estimate {
 		d.check = check
 	} else {
 		check.Close()
 	}
-	return d, err
+	return d
 }
 
 // SetCost replaces an admitted estimate by the actual cost. The difference is refunded, or becomes

@@ -53,6 +53,7 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 		p.Differences = append(p.Differences, droppedAccepted)
 		same = false
 	}
+	same = same && maps.Equal(doc.Notes.Deployed, c.Document().Notes.Deployed)
 	if same && len(dead) == 0 && (c.onTrial() == nil || !ch.Replace) {
 		if !c.hasContent(top, doc, content) { // the newest epoch is on trial at another node
 			p.Parent = c.node.Epoch.ID
@@ -111,6 +112,10 @@ func (c *Tracker) requested(now int64, ch *Change, dead map[string]uint64, p *Pl
 	doc.Notes.Dropped = c.Document().Notes.Dropped
 	if ch.AcceptDropped {
 		doc.Notes.Dropped = nil
+	}
+	doc.Notes.Deployed = c.Document().Notes.Deployed
+	if ch.Deployed != nil {
+		doc.Notes.Deployed = ch.Deployed
 	}
 	return doc
 }

@@ -37,6 +37,8 @@ type Change struct {
 	File uint64
 	// Adds lists the nodes that the operator has just added to the file. They join even if they were forgotten earlier.
 	Adds []string
+	// Deployed, unless it is nil, replaces [epoch.Notes].Deployed. That alone counts as a change.
+	Deployed epoch.Digests
 	// Forget declares nodes dead up to an incarnation (rule "force-one-incarnation"); 0 means the highest
 	// incarnation known here. The nodes lose their base and are removed from the roster. They must
 	// be fewer than half of the roster, and must not have sent a row recently.

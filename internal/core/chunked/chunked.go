@@ -32,6 +32,8 @@ const (
 	BillResponses
 	SharedBucket
 	FileDigests
+	CodeRequests
+	CodeResponses
 )
 
 const (

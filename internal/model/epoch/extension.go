@@ -43,6 +43,8 @@ type Notes struct {
 	Overridden []LimitValue `json:"overridden,omitempty"`
 	// Files has the content hashes of reloaded files that resulted in another content, newest first.
 	Files []uint64 `json:"files,omitempty"`
+	// Deployed has the limits in the code of the programs that embed the nodes (see deployed.go).
+	Deployed Digests `json:"deployed,omitempty"`
 }
 
 // seal encodes the record's extension and appends its hash to the history. It returns nil if no

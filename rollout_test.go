@@ -1,0 +1,329 @@
+//go:build slow
+
+package subak
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/goccy/go-yaml"
+
+	"github.com/subak-io/subak/enforce/limit/keylimit"
+	"github.com/subak-io/subak/internal/base/clock"
+	"github.com/subak-io/subak/internal/base/memnet"
+	"github.com/subak-io/subak/internal/base/tier"
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/node"
+)
+
+// release returns the limits of a program, such as "api=300/s login=5/min". Those per minute are key limits.
+func release(limits string) (c Config) {
+	for field := range strings.FieldsSeq(limits) {
+		name, value, _ := strings.Cut(field, "=")
+		if strings.HasSuffix(value, "/min") {
+			c.KeyLimits = append(c.KeyLimits, KeyLimit{Name: name, Limit: value})
+		} else {
+			c.Budgets = append(c.Budgets, Budget{Name: name, Limit: value})
+		}
+	}
+	return c
+}
+
+// service is three replicas of a program in virtual time.
+type service struct {
+	*testing.T
+	auto     bool
+	disks    string // "" if each replica starts without its data
+	network  *memnet.Network
+	clock    *clock.Boot
+	replicas map[int]*Node
+	starts   int
+}
+
+// The kinds of cluster, by their membership and by what a restart does to a replica's disk.
+const (
+	keptDisks  = "listed-kept auto-kept"
+	usualKinds = "listed-kept auto-lost"
+	allKinds   = keptDisks + " listed-lost auto-lost"
+)
+
+// forEachService runs a test on each kind of cluster, after a first start with the given limits.
+func forEachService(t *testing.T, kinds, limits string, test func(*service)) {
+	for kind := range strings.FieldsSeq(kinds) {
+		t.Run(kind, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := &service{T: t, auto: strings.Contains(kind, "auto"), network: memnet.New(1), clock: clock.NewVirtual(time.Hour), replicas: map[int]*Node{}}
+				s.network.SetLinks(func(_, _ string) memnet.Link { return memnet.Link{Delay: 5 * time.Millisecond, InstantStreams: true} })
+				if strings.Contains(kind, "kept") {
+					s.disks = t.TempDir()
+				}
+				defer s.close()
+				first := release(limits)
+				first.Bootstrap = true
+				for i := range 3 {
+					s.start(i, first)
+				}
+				s.awaitReady()
+				s.expect("the first start", limits)
+				test(s)
+			})
+		})
+	}
+}
+
+func (s *service) start(i int, c Config) *Node {
+	name, addresses := fmt.Sprint("n", i), []string{"127.0.0.1:7000", "127.0.0.1:7001", "127.0.0.1:7002"}
+	c.Cluster, c.Admin = "shop", fmt.Sprint("127.0.0.1:", 8000+i)
+	c.Gossip = Gossip{Listen: addresses[i], Seeds: addresses, Profile: "lan"}
+	c.Nodes = []Member{{Name: "n0"}, {Name: "n1"}, {Name: "n2"}}
+	if s.auto {
+		c.Nodes, c.Auto = nil, &Auto{Founder: "n0"}
+	}
+	if s.disks != "" {
+		c.DataDir = filepath.Join(s.disks, name)
+	} else if s.auto {
+		name = fmt.Sprint("n", s.starts)
+	}
+	s.starts++
+	cfg, err := c.load()
+	s.must(err)
+	s.must(identify(cfg, name))
+	endpoint := s.network.Attach(addresses[i])
+	host := node.Host{Clock: s.clock, BootID: "boot", Gossip: endpoint, Listen: endpoint.Listen}
+	n, err := start(s.Context(), cfg, node.Options{Log: slog.New(slog.NewTextHandler(s.Output(), nil)).With("at", name), Host: host})
+	s.must(err)
+	s.replicas[i] = n
+	return n
+}
+
+func (s *service) stop(i int) {
+	s.must(s.replicas[i].Close(context.Background()))
+	delete(s.replicas, i)
+}
+
+func (s *service) close() {
+	for _, i := range slices.Sorted(maps.Keys(s.replicas)) {
+		s.stop(i)
+	}
+	time.Sleep(time.Minute) // memberlist's probes outlive their node
+}
+
+func (s *service) must(err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatal(err)
+	}
+}
+
+func (s *service) awaitReady() {
+	s.Helper()
+	ctx, cancel := context.WithTimeout(s.Context(), time.Minute)
+	defer cancel()
+	for _, n := range s.replicas {
+		s.must(n.WaitReady(ctx))
+	}
+}
+
+// deploy replaces the given replicas, each as soon as the one before it is ready.
+func (s *service) deploy(c Config, replicas ...int) {
+	s.Helper()
+	for _, i := range replicas {
+		s.stop(i)
+		s.start(i, c)
+		s.awaitReady()
+	}
+}
+
+// expect checks the limits in force at all replicas, after a few seconds.
+func (s *service) expect(after, want string) {
+	s.Helper()
+	time.Sleep(4 * time.Second)
+	for i, n := range s.replicas {
+		var limits []string
+		status := n.node.Status()
+		for _, b := range status.Budgets {
+			limits = append(limits, fmt.Sprintf("%s=%v/s", b.Name, b.Limit))
+		}
+		if keys := n.node.Keys().Limits(); keys != nil {
+			for _, e := range keys.Entries {
+				limits = append(limits, e.Name+"="+e.Default.Format(""))
+			}
+		}
+		if got := strings.Join(limits, " "); got != want {
+			s.Fatalf("after %s, replica %d has %s, want %s", after, i, got, want)
+		}
+		if slices.ContainsFunc(status.Alarms, func(a api.Alarm) bool { return a.Kind == api.AlarmDropped }) {
+			s.Fatalf("after %s, replica %d has the alarms %v", after, i, status.Alarms)
+		}
+	}
+}
+
+// operate makes an operator's change at the first replica.
+func (s *service) operate(r api.ChangeRequest) {
+	s.Helper()
+	body, _ := json.Marshal(r)
+	client := http.Client{Transport: &http.Transport{DialContext: s.network.Dial, DisableKeepAlives: true}}
+	response, err := client.Post("http://127.0.0.1:8000/v1/apply", "application/json", bytes.NewReader(body))
+	s.must(err)
+	defer response.Body.Close()
+	if text, _ := io.ReadAll(response.Body); response.StatusCode >= 300 {
+		s.Fatalf("%s: %s", response.Status, text)
+	}
+}
+
+func (s *service) logins(n *Node, user string) (admitted int) {
+	s.Helper()
+	for range 20 {
+		d, err := n.Keys().Decide(s.Context(), keylimit.Call{Limit: "login"}, user)
+		s.must(err)
+		if d.OK {
+			admitted++
+		}
+	}
+	return admitted
+}
+
+// expectServed checks that a class admits 20 calls within two seconds.
+func (s *service) expectServed(n *Node, budget, name string) {
+	s.Helper()
+	class, err := n.Class(budget, name)
+	s.must(err)
+	ctx, cancel := context.WithTimeout(s.Context(), 2*time.Second)
+	defer cancel()
+	for range 20 {
+		s.must(class.Wait(ctx))
+	}
+}
+
+func TestARolloutAndItsRollbackApplyTheLimitsInTheCode(t *testing.T) {
+	const old, next = "api=300/s legacy=30/s", "api=600/s mail=90/s login=5/min"
+	forEachService(t, allKinds, old, func(s *service) {
+		s.stop(0)
+		first := s.start(0, release(next))
+		mail, err := first.Class("mail", "default")
+		s.must(err)
+		waited := make(chan error, 1)
+		go func() { waited <- mail.Wait(s.Context()) }()
+		if got := s.logins(first, "early"); got > 5 {
+			s.Errorf("%d logins passed before the replica was ready, want at most 5", got)
+		}
+		s.awaitReady()
+		if mail.Quota().Rate == 0 {
+			s.Error("the replica is ready without a share of its new budget")
+		}
+		s.expectServed(first, "mail", "default")
+		s.must(<-waited)
+		if got := s.logins(first, "ann"); got != 5 {
+			s.Errorf("%d logins passed at the first new replica, want 5", got)
+		}
+		s.deploy(release(old), 1)
+		s.expect("the restart of an old replica", "api=300/s legacy=30/s mail=90/s login=5/min")
+		s.deploy(release(next), 1, 2)
+		s.expect("the rollout", next)
+		s.deploy(release(old), 2)
+		s.expectServed(s.replicas[2], "legacy", "default")
+		s.expect("the start of the rollback", "api=600/s legacy=30/s mail=90/s login=5/min")
+		s.deploy(release(old), 1, 0)
+		s.expect("the rollback", old)
+	})
+}
+
+func TestARolloutLeavesAnOperatorsChangesToOtherLimits(t *testing.T) {
+	const code = "api=300/s gone=30/s mail=90/s login=5/min"
+	forEachService(t, tier.Pick(usualKinds, usualKinds, allKinds), code, func(s *service) {
+		file, _ := yaml.Marshal(map[string]any{"budgets": release("api=300/s extra=3/s mail=60/s").file()["budgets"]})
+		s.operate(api.ChangeRequest{Name: "file", File: string(file)})
+		s.operate(api.ChangeRequest{Limit: &api.LimitChange{Name: "api", Amounts: []string{"17/s"}}})
+		s.deploy(release(code), 0, 1, 2)
+		s.expect("a restart", "api=17/s extra=3/s mail=60/s login=5/min")
+
+		next := release("api=300/s gone=30/s mail=90/s login=9/min")
+		next.Budgets[0].Burst = 2 * time.Second
+		s.deploy(next, 0, 1, 2)
+		s.expect("a rollout of other settings", "api=17/s extra=3/s mail=60/s login=9/min")
+		s.deploy(release("api=400/s mail=120/s"), 0, 1, 2)
+		s.expect("a rollout of other values", "api=400/s extra=3/s mail=120/s")
+	})
+}
+
+func TestAClassWorksAtTheFirstReplicaAndGoesWithIt(t *testing.T) {
+	forEachService(t, tier.Pick(usualKinds, usualKinds, allKinds), "api=300/s", func(s *service) {
+		next := release("api=300/s")
+		next.Budgets[0].Classes = []BudgetClass{{Name: "paid", Reserve: "70%"}, {Name: "free", Reserve: "30%"}}
+		s.deploy(next, 0)
+		s.expectServed(s.replicas[0], "api", "paid")
+		s.expectServed(s.replicas[1], "api", "default")
+		s.deploy(release("api=300/s"), 0)
+		s.expect("the rollback", "api=300/s")
+		if _, err := s.replicas[1].Class("api", "paid"); err == nil {
+			s.Error("the class outlasts the rollback")
+		}
+	})
+}
+
+func TestReplicasThatStartTogetherApplyTheirLimits(t *testing.T) {
+	const next = "api=600/s mail=90/s login=5/min"
+	forEachService(t, keptDisks, "api=300/s", func(s *service) {
+		s.close()
+		for i := range 3 {
+			s.start(i, release(next))
+		}
+		s.awaitReady()
+		s.expect("the rollout", next)
+	})
+}
+
+func TestALimitIsAddedWhileAReplicaIsDown(t *testing.T) {
+	forEachService(t, keptDisks, "api=300/s", func(s *service) {
+		s.stop(2)
+		s.deploy(release("api=300/s mail=90/s"), 0)
+		s.expectServed(s.replicas[0], "mail", "default")
+		s.start(2, release("api=300/s"))
+		s.awaitReady()
+		s.expect("the return of the old replica", "api=300/s mail=90/s")
+	})
+}
+
+func TestReplicasTakeTurnsWhenTheyWaitForOneKey(t *testing.T) {
+	forEachService(t, "listed-lost", "crm=30/min", func(s *service) {
+		ctx, cancel := context.WithCancel(s.Context())
+		var served [3]atomic.Int64
+		var workers sync.WaitGroup
+		for i := range 30 {
+			workers.Go(func() {
+				for {
+					if _, err := s.replicas[i%3].Keys().Wait(ctx, keylimit.Call{Limit: "crm"}, "shop"); err != nil {
+						return
+					}
+					served[i%3].Add(1)
+				}
+			})
+		}
+		time.Sleep(30 * time.Second)
+		for i := range served {
+			served[i].Store(0) // nobody had to wait for the first window
+		}
+		time.Sleep(time.Minute)
+		cancel()
+		workers.Wait()
+		for i := range served {
+			if got := served[i].Load(); got < 8 || got > 12 {
+				s.Errorf("replica %d got %d of 30 calls", i, got)
+			}
+		}
+	})
+}
