@@ -180,7 +180,8 @@ func (s *service) operate(r api.ChangeRequest) {
 	response, err := client.Post("http://127.0.0.1:8000/v1/apply", "application/json", bytes.NewReader(body))
 	s.must(err)
 	defer response.Body.Close()
-	if text, _ := io.ReadAll(response.Body); response.StatusCode >= 300 {
+	text, _ := io.ReadAll(response.Body)
+	if response.StatusCode >= 300 {
 		s.Fatalf("%s: %s", response.Status, text)
 	}
 }

@@ -61,7 +61,8 @@ func (t *Transport) base() http.RoundTripper {
 }
 
 func waitToSend(r *http.Request, class *limit.Class, call limit.Call) error {
-	switch cost := cmp.Or(call.Cost, 1); {
+	cost := cmp.Or(call.Cost, 1)
+	switch {
 	case class == nil:
 		return errors.New(noClass)
 	case call.Tenant != "":
