@@ -3,7 +3,6 @@ package gate
 import (
 	"context"
 	"net/http"
-	"time"
 
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/charging"
@@ -65,9 +64,8 @@ func (a *admitter) admitOnce(r *http.Request, c *call) {
 		if source := a.rules.tenantSource(c); source != nil { // concurrency.per_tenant applies without a budget too
 			tenant = a.biller.TenantOf(&c.Parsed, source)
 		}
-		began := time.Now()
 		c.seat, c.Problem = a.proxy.TakeSeat(r.Context(), tenant, class, classes)
-		if waited := time.Since(began) > time.Millisecond; waited && httpserver.LeftQueue(r.Context()) {
+		if c.Problem == nil && c.seat.Waited() && httpserver.LeftQueue(r.Context()) {
 			c.releaseSeat()
 			c.Problem = errLeftQueue
 		}

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -28,14 +29,22 @@ type emptyProxy struct {
 	roots       *x509.CertPool // nil without TLS
 	readLog     func() string
 	sent, ended atomic.Int64
+	paused      sync.Mutex // the backend does not respond while a test holds it
 }
 
 func newEmptyProxy(t *testing.T, wait time.Duration, secure bool) *emptyProxy {
+	return newEmptyProxyWith(t, gate.Config{Wait: wait}, secure)
+}
+
+func newEmptyProxyWith(t *testing.T, cfg gate.Config, secure bool) *emptyProxy {
 	p := &emptyProxy{fixture: newFixture(t, 0, 0)}
 	p.lim.Savings().AllowWaiting(1, sharedbucket.WaitLimit{All: 15})
-	cfg := gate.Config{Name: "edge", Wait: wait, Default: gate.Target{Budget: "origin", Class: "low"}}
+	cfg.Name = "edge"
+	cfg.Default = gate.Target{Budget: "origin", Class: "low"}
 	cfg.Backends = to(serve(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		p.sent.Add(1)
+		p.paused.Lock()
+		defer p.paused.Unlock()
 		io.Copy(io.Discard, r.Body)
 	})))
 	if secure {
@@ -126,6 +135,25 @@ func TestACallerThatHangsUpLeavesTheQueueWithoutAToken(t *testing.T) {
 				t.Errorf("wait %v, %d bytes: %d requests were charged", wait, size, admitted)
 			}
 		}
+	}
+}
+
+func TestACallerThatHangsUpWhileItWaitsForASlotIsNotSent(t *testing.T) {
+	p := newEmptyProxyWith(t, gate.Config{Concurrency: gate.Concurrency{PerBackend: 1, Queue: 1, QueueTimeout: time.Minute}}, false)
+	p.refill()
+	const head = "POST / HTTP/1.1\r\nHost: a\r\n"
+	p.paused.Lock()
+	resume := sync.OnceFunc(p.paused.Unlock)
+	defer resume()
+	rawBytes(t, p.front, head+chunkedBody(2))
+	eventually(t, "the slot is taken", func() bool { return p.sent.Load() == 1 })
+	queued, _ := rawBytes(t, p.front, head+chunkedBody(2))
+	eventually(t, "a request is queued", func() bool { return metric(t, collector(p.proxy), "budget_gate_requests_queued") == 1 })
+	queued.Close()
+	resume()
+	eventually(t, "both requests end", func() bool { return p.ended.Load() == 2 })
+	if log := p.readLog(); p.sent.Load() != 1 || !strings.Contains(log, `"status":499`) {
+		t.Errorf("%d requests were sent, want only the first; the log is %q", p.sent.Load(), log)
 	}
 }
 

@@ -129,7 +129,7 @@ func (c *Counter) With(f func(core *replication.Core, now int64)) {
 }
 
 // PeersMayWait is [replication.Core.PeersMayWait]. It takes no lock.
-func (c *Counter) PeersMayWait() bool { return c.core.PeersMayWait() }
+func (c *Counter) PeersMayWait(id uint64) bool { return c.core.PeersMayWait(id) }
 
 // Activity reports whether this node has decided any request since the last call. lasts is an upper
 // bound on the remaining lifetime of the counts that those requests created.

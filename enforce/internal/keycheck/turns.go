@@ -3,6 +3,7 @@ package keycheck
 import (
 	"context"
 	"hash/maphash"
+	"math"
 	"slices"
 	"time"
 
@@ -114,7 +115,7 @@ func verdictsOf(charges []keylimit.Charge) []replication.Verdict {
 
 // yields reports whether the request must leave its keys' units to others. If so, it sets the verdicts.
 func (h *Check) yields(ctx context.Context) (yields bool) {
-	if !h.PeersMayWait() || h.isKnownToBeInTurn() {
+	if !h.mayHaveWaitlist() || h.isKnownToBeInTurn() {
 		return false
 	}
 	states := h.readCounts(ctx)
@@ -132,6 +133,16 @@ func (h *Check) yields(ctx context.Context) (yields bool) {
 	return yields
 }
 
+// mayHaveWaitlist takes no lock, so that the calls which wait for one key do not slow those of other keys.
+func (h *Check) mayHaveWaitlist() bool {
+	for _, id := range h.listedCharges {
+		if h.PeersMayWait(id) {
+			return true
+		}
+	}
+	return false
+}
+
 // isKnownToBeInTurn saves the round trip of readCounts if no request is older, or the lane's previous
 // request has just left enough units.
 func (h *Check) isKnownToBeInTurn() bool {
@@ -139,7 +150,7 @@ func (h *Check) isKnownToBeInTurn() bool {
 	h.Counter.With(func(core *replication.Core, now int64) {
 		states := core.JustAdmitted(now, h.Place)
 		for k, id := range h.listedCharges {
-			var state replication.Verdict // no units
+			state := replication.Verdict{Reset: math.MaxInt64} // the worst case: no units, and time for every peer
 			if len(states) == len(h.charges) {
 				state = states[k]
 			}
@@ -181,8 +192,9 @@ func horizonOf(c *keylimit.Charge, state *replication.Verdict) time.Duration {
 	switch {
 	case c.IsSlot():
 		return holdPollInterval
-	case c.Rule.Kind == count.Sliding: // any delay is a loss, so accept a small one
-		return c.Rule.Period / 4
+	case c.Rule.Kind == count.Sliding, c.Rule.Kind != count.Bucket && state.Remaining == c.Rule.Capacity():
+		// Any delay is a loss, also for a window that begins with its first call. Accept a small one.
+		return c.Rule.Period / 10
 	}
 	return state.Reset
 }

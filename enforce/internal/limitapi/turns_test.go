@@ -1,6 +1,7 @@
 package limitapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -124,6 +125,28 @@ func TestWorkersOnSeveralContinentsAreServedAsByOneQueue(t *testing.T) {
 	}
 }
 
+func TestTurnsBetweenContinentsWasteLittleAndStarveNoNode(t *testing.T) {
+	// Even without turns, the round trips keep these at 89, 55 and 60 %.
+	lower := map[string]int{"concurrent": 75, "strict": 48, "strict sliding": 55}
+	for name, limit := range tenASecond() {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorkers(t, distant, limit)
+				for node := range 3 {
+					w.start(t.Context(), node, 10, waitCall)
+				}
+				time.Sleep(3500 * time.Millisecond)
+				served := w.measure(30 * time.Second)
+				percent, want := (served[0]+served[1]+served[2])/3, cmp.Or(lower[name], 90)
+				t.Logf("%v calls were served, which is %d %% of the limit", served, percent)
+				if percent < want || slices.Min(served[:]) < 8 {
+					t.Errorf("want %d %%, and eight calls at each node", want)
+				}
+			})
+		})
+	}
+}
+
 func TestWorkersThatCannotUseTheirTurnBlockNoOthers(t *testing.T) {
 	const alsoOnEmptyBudget = `[` + waitCall + `, {"budget": "origin", "class": "low"}]`
 	for _, reason := range []string{"crash", "hang-up", "empty budget"} {
@@ -160,7 +183,7 @@ func TestABacklogAtADistantNodeLeavesNoUnitsUnused(t *testing.T) {
 		for node := range 3 {
 			w.start(t.Context(), node, 100, waitCall)
 		}
-		time.Sleep(3 * time.Second)
+		time.Sleep(3500 * time.Millisecond) // not at the start of a window, whose calls would race with measure
 		if served := w.measure(5 * time.Second); served[0]+served[1]+served[2] < 450 || slices.Min(served[:]) < 10 {
 			t.Errorf("%v calls were served, want 500 in all, and some at each node", served)
 		}

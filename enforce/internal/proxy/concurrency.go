@@ -149,6 +149,7 @@ type Seat struct {
 	concurrency *concurrency
 	tenant      uint64
 	backend     *backend
+	waited      bool
 }
 
 // TakeSeat acquires a concurrency slot or returns a Problem, and may wait in the queue. For load
@@ -158,9 +159,9 @@ func (p *Proxy) TakeSeat(ctx context.Context, tenant uint64, class, classes int)
 	p.applyLimits()
 	event, problem := Overloaded, errOverloaded
 	if p.cfg.Shed == (shed.Load{}) || !p.concurrency.shedder.Drops(p.pool.Now(), class, classes) {
-		switch err := p.concurrency.seats.Enter(ctx, tenant); {
+		switch waited, err := p.concurrency.enter(ctx, tenant); {
 		case err == nil:
-			return &Seat{concurrency: p.concurrency, tenant: tenant}, nil
+			return &Seat{concurrency: p.concurrency, tenant: tenant, waited: waited}, nil
 		case errors.Is(err, seats.ErrTenant):
 			event, problem = TenantFull, errTenantFull
 		default:
@@ -173,6 +174,23 @@ func (p *Proxy) TakeSeat(ctx context.Context, tenant uint64, class, classes int)
 	p.counts[event].Add(1)
 	return nil, problem
 }
+
+// noWait is a context that has ended, with which Enter takes only a seat that is free.
+var noWait = func() context.Context { //nolint:gochecknoglobals // never changes
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
+}()
+
+func (c *concurrency) enter(ctx context.Context, tenant uint64) (waited bool, _ error) {
+	if c.seats.Enter(noWait, tenant) == nil {
+		return false, nil
+	}
+	return true, c.seats.Enter(ctx, tenant)
+}
+
+// Waited reports whether the request was queued for the slot.
+func (s *Seat) Waited() bool { return s.waited }
 
 // Leave releases the concurrency slot.
 func (s *Seat) Leave() {

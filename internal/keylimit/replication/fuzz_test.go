@@ -10,6 +10,9 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
+// queuedKey is the key for which calls wait at both nodes of a pair.
+const queuedKey = 7
+
 // pair is two connected nodes, and the packet bodies that they exchanged.
 type pair struct {
 	cores  [2]*Core
@@ -36,6 +39,9 @@ func newPair() *pair {
 			part := wire.Part{ID: r.ID, Rule: r.Rule, Concurrent: step%3 == 0, Cost: 1, TTL: time.Minute}
 			command := wire.Command{Op: wire.Op(step) % (wire.Block + 1), Key: r.ID ^ 4, Span: time.Millisecond, Parts: []wire.Part{part}}
 			c.Submit(p.now, &Call{Command: command, Done: func(*wire.Result) {}})
+			if step >= 30 { // the nodes have exchanged their features
+				c.Enqueue(p.now, 1, []Want{{ID: queuedKey, Cost: 1}}, queuedKey)
+			}
 			for _, packet := range inbox[i] {
 				c.Receive(p.now, names[1-i], packet)
 				var h wire.Header
@@ -54,6 +60,9 @@ func newPair() *pair {
 // A peer is authenticated by the gossip key, but may run another version or be faulty.
 func FuzzPeerItemsCrashNoNode(f *testing.F) {
 	p := newPair()
+	if calls, _ := p.cores[0].Ahead(p.now, queuedKey, nil, time.Hour); calls == 0 {
+		f.Fatal("the seeds include no waitlist")
+	}
 	for _, body := range p.bodies {
 		f.Add(body)
 	}
@@ -71,6 +80,11 @@ func FuzzPeerItemsCrashNoNode(f *testing.F) {
 			}
 		}
 		a.Turn(p.now)
+		for _, horizon := range []time.Duration{0, time.Hour} {
+			if calls, units := a.Ahead(p.now, queuedKey, nil, horizon); calls < 0 || units < 0 {
+				t.Errorf("%d calls with %d units are ahead", calls, units)
+			}
+		}
 		if s := a.Stats(); s.Shards > 100 || s.StrictShards > 100 {
 			t.Errorf("the tables have grown to %d and %d", s.Shards, s.StrictShards)
 		}

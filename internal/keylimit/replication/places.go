@@ -14,6 +14,7 @@ const admissionValidity = int64(20 * time.Millisecond)
 // Place is a queued call's entry in the waitlists of its keys.
 type Place struct {
 	lane    *lane
+	inLane  *list.Element
 	since   int64
 	entries []placeEntry
 }
@@ -38,11 +39,16 @@ type Want struct {
 // lane is the state of calls with the same limits, of which only the first makes attempts.
 type lane struct {
 	id        uint64
-	places    int
+	places    list.List // of *Place, oldest first
 	refusedBy uint64    // the waitlist of the key that last refused a call, or 0 for another limit
 	admitted  []Verdict // of the last attempt, if the keys admitted it
 	triedAt   int64
 }
+
+// since returns when the lane's oldest call was listed. That need not be the call that makes attempts,
+// because calls can enter the node's queue in another order. If it used its own age, it and a peer's call
+// could wait for each other.
+func (l *lane) since() int64 { return l.places.Front().Value.(*Place).since }
 
 func (l *lane) waitsFor(now int64, id uint64) bool {
 	return l.refusedBy == id && now-l.triedAt < waitlistTTL
@@ -56,8 +62,8 @@ func (c *Core) Enqueue(now int64, laneID uint64, wants []Want, refusedBy uint64)
 		l = &lane{id: laneID, refusedBy: refusedBy, triedAt: now}
 		ws.lanes[laneID] = l
 	}
-	l.places++
 	p := &Place{lane: l, since: now}
+	p.inLane = l.places.PushBack(p)
 	for _, want := range wants {
 		if w := ws.open(want.ID); w != nil {
 			w.strict = want.Strict
@@ -74,8 +80,8 @@ func (c *Core) Dequeue(p *Place) {
 	for _, e := range p.entries {
 		e.in.own.Remove(e.element)
 	}
-	p.lane.places--
-	if p.lane.places == 0 {
+	p.lane.places.Remove(p.inLane)
+	if p.lane.places.Len() == 0 {
 		delete(ws.lanes, p.lane.id)
 	}
 	ws.markChanged(ws.byID[p.lane.refusedBy])
@@ -97,6 +103,9 @@ func (c *Core) Refused(now int64, p *Place, by uint64) {
 // Admitted records the verdicts with which the keys have admitted a queued call. It keeps the slice.
 func (c *Core) Admitted(now int64, p *Place, verdicts []Verdict) {
 	p.lane.admitted, p.lane.triedAt = verdicts, now
+	for _, e := range p.entries {
+		e.in.servedAt = now
+	}
 }
 
 // JustAdmitted returns the verdicts on the previous call of a lane, or nil unless that has just been

@@ -31,6 +31,11 @@ const (
 	maxListedCalls = 1 << 10
 	// minPace is the time that a node needs to admit a queued call, apart from round trips.
 	minPace = 200 * time.Microsecond
+	// A turn for a distant node leaves the limit unused for about that node's pace. Such turns are
+	// turnSpacing paces apart, so that they cost about a tenth of the limit at most.
+	turnSpacing = 8
+	// maxUnserved bounds wire.Waitlist.Unserved.
+	maxUnserved = time.Hour
 )
 
 // waitlists is this node's role for queued calls.
@@ -40,7 +45,7 @@ type waitlists struct {
 	all     []*waitlist // in a deterministic order
 	changed []*waitlist
 	lanes   map[uint64]*lane
-	size    atomic.Int64 // len(all), for readers without the lock
+	filter  [maxWaitlists]atomic.Int32 // counts the waitlists by a hash of their ID, for readers without the lock
 }
 
 // waitlist holds the queued calls of one key.
@@ -52,6 +57,7 @@ type waitlist struct {
 	isChanged bool  // it is in waitlists.changed
 	sendUntil int64 // until this time, peers may have a copy with calls in it
 	refreshAt int64
+	servedAt  int64 // when this node last admitted one of the calls
 }
 
 type peerWaitlist struct {
@@ -65,19 +71,20 @@ func (p *peerWaitlist) valid(now int64) bool {
 	return p.session == p.from.session && now-p.received < waitlistTTL
 }
 
-// PeersMayWait is false if Ahead would find no call for any key. It may be called concurrently.
-func (c *Core) PeersMayWait() bool { return c.waitlists.size.Load() > 0 }
+// PeersMayWait returns false only if Ahead would find no call for the key. It may be called concurrently.
+func (c *Core) PeersMayWait(id uint64) bool { return c.waitlists.filterOf(id).Load() > 0 }
+
+func (ws *waitlists) filterOf(id uint64) *atomic.Int32 { return &ws.filter[mix(id)%maxWaitlists] }
 
 // Ahead returns the calls that other nodes have queued for a key before p, and their cost. p is nil for a
-// call that is not queued yet. Beyond each node's first call, it counts only those that the node can admit
-// within the horizon, so that no units expire while they are left for a distant node.
+// call that is not queued yet. The horizon is the time for which units can stay unused without a loss.
 func (c *Core) Ahead(now int64, id uint64, p *Place, horizon time.Duration) (calls, units int64) {
 	w, since := c.waitlists.byID[id], now
 	if w == nil {
 		return 0, 0
 	}
 	if p != nil {
-		since = p.since
+		since = p.lane.since()
 	}
 	for i := range w.peers {
 		other := &w.peers[i]
@@ -85,12 +92,27 @@ func (c *Core) Ahead(now int64, id uint64, p *Place, horizon time.Duration) (cal
 			continue
 		}
 		if older := other.before(since); older.Calls > 0 {
-			n := min(older.Calls, 1+int64(horizon/max(other.Pace, minPace)))
+			n := min(older.Calls, other.turns(now, horizon, len(w.peers)))
 			calls += n
 			units += wide.MulDiv(older.Units, n, older.Calls, count.MaxLimit)
 		}
 	}
 	return calls, units
+}
+
+// turns returns the number of the peer's calls for which units are left: those that it can admit within the
+// horizon. So that a peer which is too distant for that does not starve, it gets a single turn at intervals.
+// These grow with the number of peers that wait, which keeps the total loss constant.
+func (p *peerWaitlist) turns(now int64, horizon time.Duration, peers int) int64 {
+	pace := max(p.Pace, minPace)
+	if pace <= horizon {
+		return int64(horizon / pace)
+	}
+	unserved := p.Unserved + time.Duration(now-p.received)
+	if int64(unserved/pace) >= turnSpacing*int64(peers) {
+		return 1
+	}
+	return 0
 }
 
 // before returns the last mark whose calls were all queued before the given time.
@@ -107,10 +129,10 @@ func (p *peerWaitlist) before(since int64) (last wire.WaitMark) {
 func (ws *waitlists) open(id uint64) *waitlist {
 	w := ws.byID[id]
 	if w == nil && len(ws.all) < maxWaitlists {
-		w = &waitlist{id: id}
+		w = &waitlist{id: id, servedAt: ws.now - int64(maxUnserved)}
 		ws.byID[id] = w
 		ws.all = append(ws.all, w)
-		ws.size.Add(1)
+		ws.filterOf(id).Add(1)
 	}
 	return w
 }
@@ -170,7 +192,8 @@ func (ws *waitlists) send(w *waitlist) {
 			recipients = append(recipients, p)
 		}
 	}
-	item := wire.Waitlist{ID: w.id, Number: ws.number(), Pace: ws.pace(w), Marks: marks}
+	unserved := min(time.Duration(ws.now-w.servedAt), maxUnserved)
+	item := wire.Waitlist{ID: w.id, Number: ws.number(), Pace: ws.pace(w), Unserved: unserved, Marks: marks}
 	item.Code(ws.begin(wire.KindWaitlist))
 	ws.enqueue(recipients...)
 }
@@ -224,8 +247,8 @@ func (ws *waitlists) tick() {
 		unused := !published && w.own.Len() == 0 && len(w.peers) == 0
 		if unused {
 			delete(ws.byID, w.id)
+			ws.filterOf(w.id).Add(-1)
 		}
 		return unused
 	})
-	ws.size.Store(int64(len(ws.all)))
 }
