@@ -114,3 +114,33 @@ key_limits: [{name: job, limit: 2/h, concurrent: 1, keys: {eve: blocked}}]`))
 		expect(t.Context(), job, "ann", limit.ErrClosed)
 	})
 }
+
+// Programs deny requests by returning no class.
+func TestARequestWithoutAClassPassesOnlyIfTheProgramMeansThat(t *testing.T) {
+	for _, optional := range []bool{false, true} {
+		node, err := subak.OpenForTest(subak.Config{
+			Budgets: []subak.Budget{{Name: "api", Limit: "10/s"}}, KeyLimits: []subak.KeyLimit{{Name: "user", Limit: "2/min", Per: []string{"tenant"}}},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = node.Close(context.Background()) })
+		wrap, err := httplimit.New(httplimit.Config{
+			Keys: node.Keys(), ClassOptional: optional,
+			Classify: func(*http.Request) (*limit.Class, limit.Call) { return nil, limit.Call{Tenant: "ann"} },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		w := httptest.NewRecorder()
+		wrap(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+		rpc := grpclimit.Config{
+			Keys: node.Keys(), ClassOptional: optional,
+			Classify: func(context.Context, string) (*limit.Class, limit.Call) { return nil, limit.Call{Tenant: "ann"} },
+		}
+		_, err = rpc.UnaryServer()(t.Context(), nil, &grpc.UnaryServerInfo{FullMethod: "/shop.Cart/Add"}, func(context.Context, any) (any, error) { return nil, nil })
+		if (w.Code == http.StatusOK) != optional || (err == nil) != optional {
+			t.Errorf("ClassOptional %v: status %d, and %v over gRPC", optional, w.Code, err)
+		}
+	}
+}

@@ -137,6 +137,7 @@ func start(ctx context.Context, cfg *config.Config, opts node.Options) (*Node, e
 	}()
 	select {
 	case n.node = <-up:
+		n.node.Keys().WithoutBudgets = len(cfg.Budgets) == 0
 		n.keys = keylimit.New(n.node.Keys(), n.done)
 		return n, nil
 	case <-n.done:

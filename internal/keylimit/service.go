@@ -18,6 +18,9 @@ import (
 // Service gives frontends access to the current key limits. It exists for the lifetime of the node.
 // The zero value has no limits.
 type Service struct {
+	// WithoutBudgets means that a program which embeds the node has only key limits. Its handle reads this once.
+	WithoutBudgets bool
+
 	limits atomic.Pointer[Limits]
 	sums   atomic.Pointer[Sums]
 	stated atomic.Pointer[Stated]

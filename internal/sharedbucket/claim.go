@@ -160,7 +160,8 @@ func (a *Account) grantForClaim(now int64, d *peerState, class int, request *Mes
 	// Requests that fit into this node's bucket keep its tokens. A newer claim could not use them yet.
 	need := a.classes[class].need
 	keep := need.Expected
-	switch _, size := a.Buckets.Level(now, -1); {
+	_, size := a.Buckets.Level(now, -1)
+	switch {
 	case left == 0:
 		return 0, 0, 0
 	case a.since != 0 && need.Claim > 0:

@@ -21,6 +21,17 @@ type Keys interface {
 	Open() Check
 }
 
+// WithoutBudgets is embedded in the implementation of Keys, so as not to add to the public API.
+type WithoutBudgets bool
+
+func (w WithoutBudgets) hasNoBudgets() bool { return bool(w) }
+
+// Suffice reports whether keys, which may be nil, belong to a program without budgets. None of its requests can have a class.
+func Suffice(keys Keys) bool {
+	k, ok := keys.(interface{ hasNoBudgets() bool })
+	return ok && k.hasNoBudgets()
+}
+
 // Check tracks the charges of one request to its key limits, so that they can be refunded.
 type Check interface {
 	// PayFor charges either all keys of the request or none. It waits a few seconds if only earlier

@@ -27,7 +27,8 @@ func ExampleConfig_UnaryServer() {
 	defer node.Close(context.Background())
 
 	limits := grpclimit.Config{
-		Keys: node.Keys(),
+		Keys:          node.Keys(),
+		ClassOptional: true, // these requests use no budget
 		Classify: func(ctx context.Context, _ string) (*limit.Class, limit.Call) {
 			user := strings.Join(metadata.ValueFromIncomingContext(ctx, "user"), ",") // use the result of your authentication
 			return nil, limit.Call{Tenant: user}

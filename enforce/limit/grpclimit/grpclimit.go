@@ -46,12 +46,15 @@ import (
 // Config selects the limits that calls are charged to.
 type Config struct {
 	// Class is charged if Classify is nil or returns no class. A call without any class is refused
-	// with PERMISSION_DENIED, except at a server with Keys, where only the key limits apply to it.
+	// with PERMISSION_DENIED, unless ClassOptional is set.
 	Class *limit.Class
 	// Classify returns an RPC's class, cost and tenant, given its context and full method
 	// name ("/package.Service/Method"). nil charges Class with a cost of 1. The call's Address
 	// defaults to the connection's.
 	Classify func(ctx context.Context, method string) (*limit.Class, limit.Call)
+	// ClassOptional makes a server admit a call without a class, which only Keys then limits. That is always so
+	// if the program has Keys and no budget.
+	ClassOptional bool
 	// Keys, if set, applies the node's key limits to a server's calls: it is Keys() of a
 	// subak.Node. A call is a POST to its full method name, and its metadata are the headers. With
 	// Keys, neither Class nor Classify is needed.
@@ -168,6 +171,10 @@ func (c *Config) find(ctx context.Context, method string) (*limit.Class, limit.C
 	return class, call
 }
 
+func (c *Config) admitsWithoutClass() bool {
+	return c.ClassOptional || c.Keys != nil && c.Classify == nil || keyapi.Suffice(c.Keys)
+}
+
 var errNoClass = status.Error(codes.PermissionDenied, "subak: no class is configured for this call")
 
 // addressOf returns the address of the client whose RPC is being served, if there is one.
@@ -184,7 +191,7 @@ func addressOf(ctx context.Context) netip.Addr {
 // because gRPC retry policies ignore RetryInfo.
 func (c *Config) admit(ctx context.Context, method string, to *charged) (err error) {
 	to.class, to.call = c.find(ctx, method)
-	if to.class == nil && c.Keys == nil {
+	if to.class == nil && !c.admitsWithoutClass() {
 		return errNoClass
 	}
 	if c.Keys != nil {

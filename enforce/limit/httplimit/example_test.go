@@ -25,7 +25,8 @@ func ExampleNew() {
 	defer node.Close(context.Background())
 
 	limited, err := httplimit.New(httplimit.Config{
-		Keys: node.Keys(),
+		Keys:          node.Keys(),
+		ClassOptional: true, // these requests use no budget
 		Classify: func(r *http.Request) (*limit.Class, limit.Call) {
 			return nil, limit.Call{Tenant: r.Header.Get("X-User")} // use the result of your authentication
 		},

@@ -44,10 +44,13 @@ type Config struct {
 	// Class is charged if Classify is nil or returns no class.
 	Class *limit.Class
 	// Classify returns a request's class, cost and tenant. It must not read the body. If it
-	// returns a nil class, Class is used. If that is nil too, only Keys limits the request, and
-	// without Keys it gets 403. A nil Classify charges Class with a cost of 1.
+	// returns a nil class, Class is used. If that is nil too, the request gets 403, unless
+	// ClassOptional is set. A nil Classify charges Class with a cost of 1.
 	// The call's Address defaults to the connection's.
 	Classify func(*http.Request) (*limit.Class, limit.Call)
+	// ClassOptional admits a request without a class, which only Keys then limits. That is always so
+	// if the program has Keys and no budget.
+	ClassOptional bool
 	// Keys, if set, applies the node's key limits too: it is Keys() of a subak.Node. With Keys,
 	// neither Class nor Classify is needed.
 	Keys keyapi.Keys
@@ -90,6 +93,7 @@ func New(cfg Config) (wrap func(next http.Handler) http.Handler, err error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+	cfg.ClassOptional = cfg.ClassOptional || cfg.Classify == nil || keyapi.Suffice(cfg.Keys)
 	m := &middleware{cfg: cfg}
 	return func(next http.Handler) http.Handler { return handler{m, next} }, nil
 }
@@ -108,7 +112,7 @@ type handler struct {
 // ServeHTTP admits or refuses one request.
 func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	class, call := classify(r, h.cfg.Class, h.cfg.Classify)
-	if class == nil && h.cfg.Keys == nil {
+	if class == nil && !h.cfg.ClassOptional {
 		answer.ProblemTo(w, r, http.StatusForbidden, noClass)
 		return
 	}

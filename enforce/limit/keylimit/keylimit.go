@@ -36,15 +36,18 @@ var ErrUnknown = errors.New("keylimit: no such key limit")
 // Limits is the handle of a node's key limits. It stays valid when the configured limits change,
 // and is safe for concurrent use.
 type Limits struct {
+	withoutBudgets
 	checker *keycheck.Checker
 	done    <-chan struct{}
 	queue   *queue.Queue // of the callers of Wait
 }
 
+type withoutBudgets = keyapi.WithoutBudgets
+
 // New is for use by the node, which closes done when it shuts down. Programs call Keys on their
 // subak.Node instead.
 func New(service *keylimit.Service, done <-chan struct{}) *Limits {
-	return &Limits{keycheck.New(service, answer.Plain), done, new(queue.Queue)}
+	return &Limits{withoutBudgets(service != nil && service.WithoutBudgets), keycheck.New(service, answer.Plain), done, new(queue.Queue)}
 }
 
 // Open starts the key limit checks of one request. It is for use by httplimit and grpclimit.
