@@ -15,7 +15,7 @@ const besideProxyPort = 8081
 
 // The last fields of a listener, which say how its requests arrive.
 const (
-	withBackend = "\n    backends: [{url: {{.backend}}}]"
+	withBackend = "{{if .thirdParty}}" + thirdPartyBackend + "{{else}}\n    backends: [{url: {{.backend}}}]{{end}}"
 	withQuotas  = "\n    quota: {enabled: true}"
 	withChecks  = "\n    check: {enabled: true, refusal_status: 429}\n    trusted_hops: 1"
 )

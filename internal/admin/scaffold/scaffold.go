@@ -282,6 +282,11 @@ func (p *plan) fill(text, frontend string) string {
 		v[q.Name] = scalar(p.answers.get(q.Name))
 	}
 	v[Backend], v[Listen] = scalar(backendURL(p.answers.get(Backend))), frontend
+	v["thirdParty"] = ""
+	// The origin of an edge serves many domains, so it needs the client's Host.
+	if p.job.Name != "edge" && isThirdParty(backendURL(p.answers.get(Backend))) {
+		v["thirdParty"] = "yes"
+	}
 	v["url"] = shellQuote("http://" + dial(p.nodes[0].frontend) + "/")
 	v["sample"] = singleQuote(p.answers.get(KeyHeader) + ": test")
 	v["apiURL"], v["apiToken"] = shellQuote("http://"+dial(p.nodes[0].frontend)+"/v1/limit"), ""
