@@ -77,6 +77,19 @@ func TestQueuesAreKeptShortAndTheBaselineDoesNotCreep(t *testing.T) {
 	})
 }
 
+func TestACapForEachWindowIsUsed(t *testing.T) {
+	t.Parallel()
+	for _, s := range Windows() {
+		for _, nodes := range []int{1, 3} {
+			for seed := range max(*seeds, 1) {
+				if r := Run(s, Subak, nodes, seed+1); r.Used < 0.85 || r.Refused > 0.3 {
+					t.Errorf("%s, %d nodes, seed %d: %s", s.Name, nodes, seed+1, r.describe())
+				}
+			}
+		}
+	}
+}
+
 func TestAQuotaForEachCallerLowersNothing(t *testing.T) {
 	t.Parallel()
 	for _, s := range PerCaller() {

@@ -35,6 +35,8 @@ type Origin struct {
 	// Headers adds rate limit headers to responses, and RetryAfter adds a Retry-After header to
 	// refusals.
 	Headers, RetryAfter bool
+	// Round turns the exact wait into the value of Retry-After. If it is nil, the wait is rounded up.
+	Round func(seconds float64) float64
 	// Reports adds the workers' utilization to responses.
 	Reports bool
 	// Refuses selects requests that get a 429 regardless of the request rate.
@@ -85,14 +87,17 @@ func (l *limiter) take(o *Origin, now, cost float64) (ok bool, q adapt.Quota, re
 	}
 	reset, wait := (size-l.left)/o.Accepts, (cost-l.left)/o.Accepts
 	if o.Fixed {
-		reset = math.Ceil(o.Depth - math.Mod(now, o.Depth))
-		wait = reset
+		wait = o.Depth - math.Mod(now, o.Depth)
+		reset = math.Ceil(wait)
 	}
 	if o.Headers {
 		q = adapt.Quota{Known: true, Limit: int64(size), Remaining: int64(l.left), Reset: seconds(reset), Fixed: o.Fixed}
 	}
 	if !ok && o.RetryAfter {
 		retry = seconds(math.Ceil(wait))
+		if o.Round != nil {
+			retry = seconds(o.Round(wait))
+		}
 	}
 	return ok, q, retry
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -114,6 +115,30 @@ func Stating() []Scenario {
 		}),
 		model("a model with headers at 600 calls a minute", 10, true),
 		model("a model with headers at 60 calls a minute", 1, true),
+	}
+}
+
+// Windows returns scenarios in which the origin has a cap for each fixed window, and reveals it only
+// by refusals with Retry-After.
+func Windows() []Scenario {
+	window := func(calls, length, excess float64) Scenario {
+		o := Origin{Service: 0.05, Network: 0.02, Accepts: calls / length, Depth: length, Fixed: true, RetryAfter: true}
+		name := fmt.Sprintf("a cap of %g in %g s, limit x%g", calls, length, excess)
+		return steady(name, excess*o.Accepts, max(120, 6*length), o)
+	}
+	variant := func(name string, change func(*Scenario, *Origin)) Scenario {
+		s := window(100, 10, 2)
+		s.Name += ", " + name
+		change(&s, &s.During)
+		return s
+	}
+	return []Scenario{
+		window(100, 10, 2), window(100, 10, 1.1), window(100, 10, 10), window(20, 10, 2), window(2000, 10, 2),
+		window(100, 2, 2), window(100, 3, 2), window(100, 5, 2), window(60, 60, 2), window(600, 60, 5), window(1500, 300, 2),
+		variant("a date", func(_ *Scenario, o *Origin) { o.Round = func(exact float64) float64 { return exact } }),
+		variant("rounded down", func(_ *Scenario, o *Origin) { o.Round = math.Floor }),
+		variant("ten tenants", func(s *Scenario, _ *Origin) { s.Tenants = 10 }),
+		variant("slow responses", func(_ *Scenario, o *Origin) { o.Service = 1 }),
 	}
 }
 
@@ -233,5 +258,5 @@ func PerCaller() []Scenario {
 
 // All returns every scenario.
 func All() []Scenario {
-	return slices.Concat(Compared(), Throttling(), Stating(), Queueing(), Healthy(), PerCaller())
+	return slices.Concat(Compared(), Throttling(), Stating(), Windows(), Queueing(), Healthy(), PerCaller())
 }

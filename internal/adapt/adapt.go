@@ -12,7 +12,8 @@
 // [Estimator] evaluates the [Sums] of all nodes' responses. Each rule may propose a rate, and the
 // lowest proposal wins. Without a proposal the rate grows, slowly at first and then faster.
 //
-//	throttle.go  the origin rejects requests (429, 503), or asks for a pause with Retry-After
+//	throttle.go  the origin rejects requests (429, 503)
+//	pause.go     the origin rejects all requests until a Retry-After (closure.go)
 //	headroom.go  the origin rejects the bursts of a class that has priority over the busiest one
 //	queue.go     latency rises because requests queue at the origin
 //	stated.go    rate limit headers (headers.go) or load reports show little capacity left
@@ -55,7 +56,7 @@ const (
 	// DefaultMin is the minimum factor, unless [Settings] specifies another.
 	DefaultMin = 5 * percent
 	// MaxPause is the longest pause for a Retry-After. After a pause, further Retry-After headers
-	// are ignored for as long as the pause lasted.
+	// are ignored for as long as the pause lasted, or until the origin serves requests again.
 	MaxPause = time.Minute
 
 	percent = One / 100

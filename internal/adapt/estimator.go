@@ -19,8 +19,8 @@ const (
 
 // Estimator estimates the rate that an origin can serve. The zero value starts at the full limit.
 //
-// In each step, every rule may propose a rate: see throttle.go, queue.go and stated.go. The lowest
-// proposal wins. If there is none, the rate grows.
+// In each step, every rule may propose a rate: see throttle.go, pause.go, queue.go and stated.go.
+// The lowest proposal wins. If there is none, the rate grows.
 //
 // All fields are non-negative integers, because they are sent in reports. Durations are in
 // microseconds.
@@ -34,6 +34,7 @@ type Estimator struct {
 	cost    int64 // average cost of a request, in millionths of a unit
 
 	throttleState
+	pauseState
 	queueState
 	headerState
 	headroomState

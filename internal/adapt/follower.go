@@ -35,6 +35,9 @@ type Follower struct {
 	opened       int64 // when this node began counting for the next step
 	minLatencies [2]time.Duration
 	turned       int64 // when the window of minLatencies[0] began
+
+	closure closure
+	closed bool // the origin was closed at some tick of this step
 }
 
 // source holds two reports of one node: the newest (to), and the one at the start of the current
@@ -45,6 +48,10 @@ type source struct {
 	// in for from until a newer report arrives.
 	before     Report
 	receivedAt int64
+	// tracked holds the counts at the last tick, and refused whether the node's latest responses were
+	// all refusals with Retry-After.
+	tracked counts
+	refused bool
 }
 
 // NewFollower returns a follower at factor One. incarnation must differ between nodes, and between
@@ -54,6 +61,7 @@ func NewFollower(now int64, incarnation uint64, o *Observer) *Follower {
 	f.self.to.incarnation = int64(incarnation%math.MaxInt32) + 1
 	o.read(now, &f.self.to)
 	f.self.from, f.self.before = f.self.to, f.self.to
+	f.self.tracked = f.self.to.counts
 	return f
 }
 
@@ -61,7 +69,7 @@ func NewFollower(now int64, incarnation uint64, o *Observer) *Follower {
 func (f *Follower) Receive(now int64, peer uint64, r Report) {
 	switch s := f.peers[peer]; {
 	case s == nil || s.to.incarnation != r.incarnation:
-		f.peers[peer] = &source{from: r, to: r, before: r, receivedAt: now}
+		f.peers[peer] = &source{from: r, to: r, before: r, receivedAt: now, tracked: r.counts}
 	case r.clock > s.to.clock:
 		s.to, s.receivedAt = r, now
 	default:
@@ -75,14 +83,14 @@ func (f *Follower) Receive(now int64, peer uint64, r Report) {
 	}
 }
 
-// take computes the estimator's next step. If that step lowers the rate to drain the origin's
+// take computes the estimator's next step. If that step begins to pause or to drain the origin's
 // queue, the step number advances by four instead of one. Nodes adopt the decision with the highest
 // step number, so this one overrides the steps that they compute before they receive it.
 func (d *decision) take(sums *Sums, set Settings, author int64) {
 	e, steps := &d.estimator, int64(1)
-	wasCalm := e.phase == calm
+	wasCalm, pausing := e.phase == calm, e.mayPause(sums.closedFor)
 	e.Step(sums, set)
-	if wasCalm && e.phase == draining {
+	if pausing || wasCalm && e.phase == draining {
 		steps = 4
 	}
 	d.step = (d.step + steps) & stepMask
@@ -106,6 +114,10 @@ func (d *decision) supersedes(old *decision) bool {
 // several times a second, after Receive.
 func (f *Follower) Tick(now int64, set Settings) State {
 	f.observe(now, set)
+	f.trackClosure(now)
+	closedFor := f.closedFor(now)
+	f.closed = f.closed || closedFor > 0
+	pausing := f.decision.estimator.mayPause(closedFor)
 	wait := time.Duration(0)
 	switch {
 	case f.decision.author == f.self.to.incarnation:
@@ -114,9 +126,10 @@ func (f *Follower) Tick(now int64, set Settings) State {
 	default:
 		wait = authorGrace
 	}
-	if age := time.Duration(now - f.opened); age >= shortestStep+wait || set.hurry {
+	if age := time.Duration(now - f.opened); age >= shortestStep+wait || set.hurry || pausing {
 		sums := f.sums(now)
-		if e := &f.decision.estimator; e.Due(&sums, wait) || set.hurry && sums.counts[served] >= hurryResponses {
+		sums.closed, sums.closedFor = f.closed, closedFor
+		if e := &f.decision.estimator; pausing || e.Due(&sums, wait) || set.hurry && sums.counts[served] >= hurryResponses {
 			f.decision.take(&sums, set, f.self.to.incarnation)
 			f.decided = now
 			f.open(now)
@@ -141,7 +154,7 @@ func (f *Follower) Report() Report { return f.self.to }
 
 // Busy reports whether peers need this node's report every tick.
 func (f *Follower) Busy() bool {
-	return f.self.to.counts != f.self.before.counts || f.decision.estimator.cut > 0
+	return f.self.to.counts != f.self.before.counts || f.decision.estimator.cut > 0 || f.decision.estimator.pause > 0
 }
 
 func (f *Follower) observe(now int64, set Settings) {
@@ -159,6 +172,16 @@ func (f *Follower) observe(now int64, set Settings) {
 			r.minLatency = level(d)
 		}
 	}
+}
+
+// sources yields the reports of this node and of its peers.
+func (f *Follower) sources(yield func(*source) bool) {
+	for _, s := range f.peers {
+		if !yield(s) {
+			return
+		}
+	}
+	yield(&f.self)
 }
 
 func (f *Follower) sums(now int64) Sums {
@@ -179,6 +202,7 @@ func (f *Follower) sums(now int64) Sums {
 // open starts a new step: later sums include only the responses from this time on.
 func (f *Follower) open(now int64) {
 	f.opened = now
+	f.closed = false
 	f.observer.fade()
 	f.self.before, f.self.from = f.self.from, f.self.to
 	for id, s := range f.peers {

@@ -270,6 +270,13 @@ func (o *Observer) read(now int64, r *Report) (minLatency time.Duration) {
 	return minLatency
 }
 
+// maySpareSome reports whether there is any sign that the origin's 429s spare some requests.
+func (o *Observer) maySpareSome() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.refusals.maySpareSome()
+}
+
 // fade decays the per-caller counters. It is called once per step.
 func (o *Observer) fade() {
 	o.mu.Lock()

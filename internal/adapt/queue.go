@@ -86,6 +86,10 @@ func (e *Estimator) overdue(set Settings) time.Duration {
 }
 
 func (e *Estimator) queueRule(s *step) (p proposal) {
+	// After a window has closed, only its slowest responses still arrive, which resembles a queue.
+	if e.pause > 0 || e.windowRate() > 0 && s.counts[throttled] > s.counts[served] {
+		return p
+	}
 	if s.counts[served] == 0 {
 		if e.phase != calm && s.inFlight > 0 && s.counts[throttled] == 0 {
 			return proposal{s.rate, Queueing}

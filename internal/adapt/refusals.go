@@ -124,6 +124,17 @@ func (r *Refusals) undecided(now int64) bool {
 	return false
 }
 
+// maySpareSome reports whether, for some attribute, requests with values that were never rejected
+// have mostly been served. That is far weaker evidence than [attribute.sparesOthers] requires.
+func (r *Refusals) maySpareSome() bool {
+	for i := 0; r.episode != nil && i < attributes; i++ {
+		if spared := r.episode.attributes[i].spared; spared.served > 0 && spared.served >= spared.throttled {
+			return true
+		}
+	}
+	return false
+}
+
 func (r *Refusals) note(now int64, s *Scope) {
 	if r.episode != nil && time.Duration(now-r.episode.last) > refusedLasts {
 		r.episode = nil

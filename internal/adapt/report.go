@@ -51,7 +51,9 @@ func (r *Report) fields(counts *[counters]int64, dst []*int64) []*int64 {
 		dst = append(dst, &r.callers[i].served, &r.callers[i].throttled)
 	}
 	dst = append(d.estimator.fields(dst), &r.partial)
-	return append(dst, &r.preferred.responses, &r.preferred.throttled, &d.estimator.headroomFor, &d.estimator.burstsFor)
+	e := &d.estimator
+	dst = append(dst, &r.preferred.responses, &r.preferred.throttled, &e.headroomFor, &e.burstsFor)
+	return append(dst, &e.windowFor, &e.cycleLength, &e.cycleRate, &e.refusingSteps)
 }
 
 // Append encodes the report. The first byte is the number of fields. Each group of seven fields

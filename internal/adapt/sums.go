@@ -14,17 +14,26 @@ type Sums struct {
 	callers                           callers
 	partial                           bool // set if any node's report has it set
 	preferred                         preferredCounts
+	// closed means that the origin refused all requests for a part of the step, and closedFor is how
+	// long it will continue to; see closure.go.
+	closed bool
+	closedFor time.Duration
 }
 
-// add adds the difference between two reports of one node.
-func (s *Sums) add(from, to *Report) {
-	var d [counters]int64
+// addCounts adds the difference between two readings of one node's counters, and returns it.
+func (s *Sums) addCounts(from, to *counts) (d [counters]int64) {
 	for i := range d {
-		if n := (to.counts[i] - from.counts[i]) & countMask; n <= countMask/2 {
+		if n := (to[i] - from[i]) & countMask; n <= countMask/2 {
 			d[i] = int64(n)
 		}
 		s.counts[i] = min(s.counts[i]+d[i], maxValue)
 	}
+	return d
+}
+
+// add adds the difference between two reports of one node.
+func (s *Sums) add(from, to *Report) {
+	d := s.addCounts(&from.counts, &to.counts)
 	// Use at least half of the step's length, because a node that has just joined has too little
 	// history for a rate.
 	length := max(millis(to.clock-from.clock), s.length/2)

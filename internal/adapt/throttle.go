@@ -1,7 +1,5 @@
 package adapt
 
-import "time"
-
 const (
 	// The first reduction of the rate requires minThrottles throttled requests, which must be more
 	// than the fraction throttleAbove of all requests.
@@ -17,9 +15,6 @@ const (
 	// Rejections that persist at a lower rate are ignored as background, up to the fraction
 	// maxBackground of all requests.
 	maxBackground = 25 * percent
-	// A Retry-After pauses all traffic only if at least the fraction pauseAbove of all requests is
-	// throttled.
-	pauseAbove = 90 * percent
 )
 
 type throttleState struct {
@@ -31,9 +26,6 @@ type throttleState struct {
 	// that the origin has accepted. runFalls counts how often the origin still rejected requests
 	// well below runAccepted. runThrottled is the mean throttled fraction.
 	background, runAccepted, runFalls, runThrottled int64
-
-	pause, resume int64 // the remaining microseconds of a Retry-After pause, and the factor to resume with
-	unpaused      int64 // the time until the next pause may begin
 }
 
 func (e *Estimator) throttlingRule(s *step) proposal {
@@ -41,9 +33,11 @@ func (e *Estimator) throttlingRule(s *step) proposal {
 	before := e.acceptedBefore(all)
 	e.throttled = ratio(s.counts[throttled], all)
 	e.noteBursts(s)
+	e.extendCycle(s)
 	if p, ok := e.pauseRule(s); ok {
 		return p
 	}
+	s.accepted = max(s.accepted, e.windowRate())
 	n := e.beyondBackground(s.counts[throttled], all)
 	if s.callers.someSpared(e.cut == 0) {
 		n = 0
@@ -71,7 +65,7 @@ func (e *Estimator) throttlingRule(s *step) proposal {
 		return proposal{}
 	}
 	if first && !s.used() { // the traffic may have begun late in the step, so its mean is too low
-		return proposal{Scale(s.rate, One-e.throttled), Throttling}
+		return proposal{max(Scale(s.rate, One-e.throttled), e.windowRate()), Throttling}
 	}
 	if !s.used() {
 		// The traffic may have come in one burst, in which case its mean rate does not show what
@@ -163,27 +157,4 @@ func (e *Estimator) isBackground(s *step) bool {
 		return true
 	}
 	return false
-}
-
-// pauseRule stops all traffic for the duration of a Retry-After.
-func (e *Estimator) pauseRule(s *step) (proposal, bool) {
-	if e.pause > 0 {
-		if e.pause = max(0, e.pause-s.length.Microseconds()); e.pause > 0 {
-			return proposal{0, Paused}, true
-		}
-		e.accepted = 0
-		return proposal{Scale(s.Limit, min(e.resume, One)), Throttling}, true
-	}
-	if e.unpaused = max(0, e.unpaused-s.length.Microseconds()); e.unpaused > 0 {
-		return proposal{}, false
-	}
-	wait := min(millis(s.mean(pauseMillis, pauses)), MaxPause) - s.length/2
-	if e.throttled < pauseAbove || s.counts[throttled] < minThrottles || 2*s.counts[pauses] < s.counts[throttled] ||
-		wait < time.Second || s.callers.someSpared(true) {
-		return proposal{}, false
-	}
-	e.pause = wait.Microseconds()
-	e.unpaused = wait.Microseconds()
-	e.resume = e.factor(s.Settings) / 2
-	return proposal{0, Paused}, true
 }
