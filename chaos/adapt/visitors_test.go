@@ -34,6 +34,7 @@ type site struct {
 	visitorClass int
 	floodClass   int
 	floodsAll    bool
+	floodsFirst  bool // the first visitor arrives after the origin's rate was found
 }
 
 func usualSite(nodes int) site {
@@ -50,17 +51,24 @@ type siteRun struct {
 	served  int
 }
 
+// startAdapting returns a running cluster whose budget has adapt.
+func startAdapting(setup engine.Setup) *engine.World {
+	setup.RequestInterval = time.Minute
+	sizes := epoch.Sizes{"b0": {Adapt: epoch.Adapt{MinPPM: adapt.DefaultMin}}}
+	w := engine.New(setup)
+	for _, h := range w.Hosts {
+		h.Configure = func(c *core.Config) { c.File.Sizes = sizes }
+	}
+	w.Start()
+	w.Run(time.Duration(setup.LeaseWait()) + 2*time.Second)
+	return w
+}
+
 func (s site) start(seed uint64) *siteRun {
 	seed = recorded.Seed(seed)
 	setup := engine.DefaultSetup(seed, siteLimit, engine.CityDelays(s.nodes))
-	setup.Classes, setup.RequestInterval = s.classes, time.Minute
-	sizes := epoch.Sizes{"b0": {Adapt: epoch.Adapt{MinPPM: adapt.DefaultMin}}}
-	r := &siteRun{World: engine.New(setup), site: s, rate: siteOriginRate}
-	for _, h := range r.Hosts {
-		h.Configure = func(c *core.Config) { c.File.Sizes = sizes }
-	}
-	r.Start()
-	r.Run(time.Duration(setup.LeaseWait()) + 2*time.Second)
+	setup.Classes = s.classes
+	r := &siteRun{World: startAdapting(setup), site: s, rate: siteOriginRate}
 	flooded := r.Hosts[s.nodes/2:][:1]
 	if s.floodsAll {
 		flooded = r.Hosts
@@ -133,7 +141,11 @@ func (s site) measure(t *testing.T) (pages visitors.Tally, usedPercent float64) 
 	}
 	for seed := range runs {
 		r := s.start(seed + 1)
-		r.visit(seed+1000, finding, &visitors.Tally{})
+		if s.floodsFirst {
+			r.Run(finding)
+		} else {
+			r.visit(seed+1000, finding, &visitors.Tally{})
+		}
 		usedPercent += r.visit(seed+1, 2*time.Minute, &pages) / float64(runs)
 		r.CheckAdmissions()
 		if r.Err() != nil {
@@ -154,6 +166,7 @@ func TestPagesArriveWholeBesideAFloodAtAThrottlingOrigin(t *testing.T) {
 		{"usual", []int{1, 5}, func(*site) {}},
 		{"a bucket of 1 s", []int{1}, func(s *site) { s.depth = time.Second }},
 		{"a bucket of 5 s", []int{1}, func(s *site) { s.depth = 5 * time.Second }},
+		{"the flood comes first", []int{1}, func(s *site) { s.depth, s.floodsFirst = time.Second, true }},
 		{"all nodes flooded", []int{5}, func(s *site) { s.floodsAll = true }},
 		{"first of three classes", []int{1}, func(s *site) { s.classes, s.floodClass = 3, 2 }},
 		{"second of three classes", []int{1}, func(s *site) {

@@ -23,8 +23,8 @@ func TestAPauseBeginsAndEndsWithinTicks(t *testing.T) {
 
 func TestTheRefusalsOfSomeRequestsPauseNoOthers(t *testing.T) {
 	for name, test := range map[string]struct{ refusedRoutes, servedAt int }{
-		"one route":             {1, 0},
-		"two routes":            {2, 0},
+		"one route":              {1, 0},
+		"two routes":             {2, 0},
 		"all routes at one node": {1, 1},
 	} {
 		c := newFleet(2)

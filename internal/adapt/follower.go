@@ -37,7 +37,7 @@ type Follower struct {
 	turned       int64 // when the window of minLatencies[0] began
 
 	closure closure
-	closed bool // the origin was closed at some tick of this step
+	closed  bool // the origin was closed at some tick of this step
 }
 
 // source holds two reports of one node: the newest (to), and the one at the start of the current

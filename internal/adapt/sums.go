@@ -16,7 +16,7 @@ type Sums struct {
 	preferred                         preferredCounts
 	// closed means that the origin refused all requests for a part of the step, and closedFor is how
 	// long it will continue to; see closure.go.
-	closed bool
+	closed    bool
 	closedFor time.Duration
 }
 

@@ -28,9 +28,7 @@ listeners:
   - name: gateway
     listen: {{.listen}}
     auth: {key_file: ` + TeamFile + `, isolate: true}
-    backends:
-      - url: {{.backend}}
-        set_headers: { {{- .credential -}} , ` + withoutCaller + `}
+    backends: [{url: {{.backend}}, set_headers: { {{- .credential -}} , ` + withoutCaller + `}}]
     budget: calls
     charges: [{budget: tokens, measure: llm-tokens}]`,
 		purpose: "Make a call with a team's key. An SDK needs only that key and this address",

@@ -5,7 +5,7 @@ import "testing"
 func TestAThirdPartyGetsItsOwnNameAndNoCallersAddress(t *testing.T) {
 	for _, c := range []struct {
 		job, backend string
-		want bool
+		want         bool
 	}{
 		{limitJob, "https://api.example.com", true},
 		{"fair", "https://API.example.com:8443/v2", true},
