@@ -29,12 +29,11 @@ import (
 	"github.com/subak-io/subak/internal/sim/report"
 )
 
-// publishedFrom is the first seed of the published cases. Develop on lower seeds, so that no rule is
-// fitted to these.
-const publishedFrom = 100_001
+// The first seeds of the published cases and families. Develop on lower seeds, so that no rule is fitted to these.
+const publishedFrom, familiesFrom = 100_001, 200_001
 
 func main() {
-	first := flag.Uint64("first", publishedFrom, "the seed of the first case")
+	first := flag.Uint64("first", 0, "the seed of the first case; by default, that of the published ones")
 	count := flag.Uint64("cases", 0, "the number of cases; by default, the published number")
 	chosen := flag.String("family", "", "run these families, separated by commas, or all")
 	useNamed := flag.Bool("named", false, "run the named cases instead of generated ones")
@@ -46,10 +45,10 @@ func main() {
 		waits = []time.Duration{*wait}
 	}
 	if *chosen != "" {
-		printFamilies(*chosen, *first, *count, waits[0], *verbose)
+		printFamilies(*chosen, cmp.Or(*first, familiesFrom), *count, waits[0], *verbose)
 		return
 	}
-	cases := generated(*first, cmp.Or(*count, 500))
+	cases := generated(cmp.Or(*first, publishedFrom), cmp.Or(*count, 500))
 	if *useNamed {
 		cases = named()
 	}

@@ -33,6 +33,8 @@ type Buckets interface {
 	Level(now int64, class int) (tokens, size int64)
 	// Spendable returns the tokens that a class could spend now, including those of other classes.
 	Spendable(now int64, class int) int64
+	// Grantable returns the most that Withdraw could remove for a class.
+	Grantable(now int64, class int) int64
 	// Rate returns the micro-units that a class earns per second.
 	Rate(now int64, class int) int64
 	// Withdraw removes up to maximum tokens for a class, leaves at least floor, and returns the

@@ -44,6 +44,11 @@ func (s *SharedBuckets) Spendable(now int64, class int) int64 {
 	return s.buckets.At(now).Spendable(class)
 }
 
+// Grantable implements sharedbucket.Buckets.
+func (s *SharedBuckets) Grantable(now int64, class int) int64 {
+	return s.buckets.At(now).Grantable(class)
+}
+
 // Want implements sharedbucket.Buckets.
 func (s *SharedBuckets) Want(now int64, class int) (out sharedbucket.TokenDemand) {
 	if !s.buckets.HoldsPeriod() {

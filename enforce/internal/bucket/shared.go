@@ -150,6 +150,17 @@ func (v View) Spendable(class int) int64 {
 	return min(tokens, v.Tokens(Budget))
 }
 
+// Grantable implements Grantable of sharedbucket.Buckets, for a bucket that holds one burst.
+func (v View) Grantable(class int) int64 {
+	budget := v.Tokens(Budget)
+	tokens := max(min(v.Tokens(class), budget), 0)
+	v.lender(class, func(k int, kept int64) bool {
+		tokens += max(min(v.Tokens(k), budget-tokens)-kept, 0)
+		return false
+	})
+	return tokens
+}
+
 // Withdraw implements Withdraw of sharedbucket.Buckets. If the class has too few tokens, the rest
 // comes from the classes that may lend to it.
 func (v View) Withdraw(class int, maximum, floor int64) (taken int64) {

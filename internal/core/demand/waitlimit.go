@@ -57,7 +57,8 @@ func (m *Meter) limitByEstimate(limit *sharedbucket.WaitLimit, l *enforce.Limite
 func (m *Meter) limitByStock(limit *sharedbucket.WaitLimit, now int64, l *enforce.Limiter, k int) {
 	c := m.classes[k]
 	// The node's own tokens for whole requests will be gone before any request waits.
-	stored := m.Stored[k] + max(l.Savings().Spendable(now, k), 0)%micro(l.LargestCost())
+	own, _ := l.Savings().Level(now, k)
+	stored := m.Stored[k] + max(own, 0)%micro(l.LargestCost())
 	all := (stored + int64(m.Supplies[k].Most)/2) / unit
 	limit.All = c.bursts.lacking.queue(all, 0)
 	limit.Behind = c.bursts.queuing.queue(all, 0)

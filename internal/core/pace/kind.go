@@ -58,9 +58,9 @@ func kindOf(doc *epoch.Budget, size epoch.Size, tick time.Duration) Kind {
 	fair := defaultBurst && sharesFairly(doc)
 	// Transferred tokens could exceed a class's cap at one node.
 	shared := defaultBurst && size.SharedBucket && doc.Spec.Caps == nil
-	// While one node has the entire rate, the others' buckets keep only one request, so do not pool
-	// if the burst should be larger.
-	poolable := burstOf(doc, size) <= 2*earn(doc, size, len(doc.Spec.Weights)) && earn(doc, size, 1) >= turnTicks*tick
+	// While one node has the entire rate, the others' buckets keep only one request, and no node fetches
+	// tokens. So do not pool if the burst has a request for each node.
+	poolable := burstOf(doc, size) < earn(doc, size, len(doc.Spec.Weights)) && earn(doc, size, 1) >= turnTicks*tick
 
 	switch {
 	case shared:

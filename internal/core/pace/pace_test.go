@@ -26,6 +26,7 @@ func TestKindOfBudgetOnThreeNodes(t *testing.T) {
 		"low limit, explicit burst":  {perMinute: 60, burst: time.Minute, fair: true, typical: 1, shared: true, want: Slow},
 		"very low limit":             {perMinute: 1, want: Pooled, turns: true},
 		"very low, large burst":      {perMinute: 6, burst: 2 * time.Minute, want: Slow, turns: true},
+		"a request for each node":    {perMinute: 6, burst: 30 * time.Second, want: Slow, turns: true},
 		"very low, short turns":      {perMinute: 6, tick: time.Second, want: Slow, turns: true},
 		"very low, fair":             {perMinute: 1, fair: true, want: SlowFair, turns: true},
 		"very low, variable cost":    {perMinute: 10, typical: 10, want: SlowVariableCost, turns: true},

@@ -50,7 +50,7 @@ func (x *Exchange) AppendPart(now int64, dst []byte) []byte {
 		}
 		dst = binary.AppendUvarint(dst, uint64(b.Index))
 		for k := range b.Classes() {
-			spare := b.Limiter.Savings().Spendable(now, k) - b.Need(k).Waiting
+			spare := b.Limiter.Savings().Grantable(now, k) - b.Need(k).Waiting
 			dst = binary.AppendUvarint(dst, uint64(min(max(spare/b.stockUnit(), 0), stockMax)))
 		}
 	}
