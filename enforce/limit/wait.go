@@ -55,6 +55,10 @@ func (c *Class) waitN(ctx context.Context, t handle, waiters *atomic.Int64, n in
 	}
 	var tickets [1]admit.Ticket
 	ticketOf(&tickets[0], t, n)
+	tickets[0].Waits = true
+	if c.set.explicit.Empty() && tickets[0].Decide(c.now()) { // for speed only
+		return nil
+	}
 	return await(ctx, []Use{{Class: c}}, tickets[:], waiters)
 }
 
