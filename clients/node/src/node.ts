@@ -83,7 +83,7 @@ export class Node {
     return this.#resolving.length > 0;
   }
 
-  /** Returns a response with a status below 500, or throws. */
+  /** Throws if the node fails. A 5xx to a batch is no failure, because a proxy may send it for an unknown route. */
   async post(request: Request, pool: Pool): Promise<Response> {
     const start = performance.now();
     if (this.#avoidUntil > 0) {
@@ -91,13 +91,13 @@ export class Node {
     }
     try {
       const response = await this.#exchange(request, pool);
-      if (response.status >= 500) {
-        throw new Error(`${response.status} ${response.body.slice(0, 300).trim()}`);
-      }
       if (response.streamed) {
         request.reader?.checkComplete();
       } else if (request.reader) {
         this.#unbatchedUntil = performance.now() + unbatchedMs; // an older node, or a proxy that lacks the route
+      } else if (response.status >= 500) {
+        this.#unbatchedUntil = 0; // a rejected batch may have been part of this outage
+        throw new Error(`${response.status} ${response.body.slice(0, 300).trim()}`);
       }
       this.#avoidUntil = 0;
       return response;

@@ -1,16 +1,21 @@
 import { performance } from "node:perf_hooks";
 
-/** The time that the event loop has spent waiting for events. */
-const idleMs = () => performance.nodeTiming.idleTime;
+/** How much the application's own work counts. At 0, a process that is never idle would have an unbounded queue. */
+const workWeight = 0.1;
+
+function weightedMs(): number {
+  const idleMs = performance.nodeTiming.idleTime;
+  return idleMs + workWeight * (performance.now() - idleMs);
+}
 
 /**
- * Measures how long calls wait for the nodes to end other calls, so it omits the application's own
+ * Measures how long calls wait for the nodes to end other calls, so it discounts the application's own
  * work. It advances only when a call ends, and then by at most the timeout, so one pause of this
  * process makes no call give up.
  */
 export class QueueClock {
   readonly #timeoutMs: number;
-  #advancedAt = idleMs();
+  #advancedAt = weightedMs();
   #time = 0;
 
   constructor(timeoutMs: number) {
@@ -28,10 +33,10 @@ export class QueueClock {
 
   advance(): void {
     this.#time += this.#pending();
-    this.#advancedAt = idleMs();
+    this.#advancedAt = weightedMs();
   }
 
   #pending(): number {
-    return Math.min(idleMs() - this.#advancedAt, this.#timeoutMs);
+    return Math.min(weightedMs() - this.#advancedAt, this.#timeoutMs);
   }
 }

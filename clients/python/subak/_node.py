@@ -103,10 +103,13 @@ class Node:
         return Timeout(self._timeout, lambda: self._responded_at)
 
     async def _aexchange(self, connection: AsyncConnection, request: Request, silence: Timeout) -> Response:
-        response = self._accept(await connection.exchange(request, silence.restart, self._note_response))
-        if request.reader and connection.streamed:
+        response = await connection.exchange(request, silence.restart, self._note_response)
+        if not request.reader:
+            return self._accept(response)
+        self._note_response()
+        if connection.streamed:
             request.reader.check_complete()
-        elif request.reader:  # an older node, or a proxy that lacks the route
+        else:  # an older node, or a proxy that lacks the route, which it may report with a 5xx
             self._unbatched_until = time.monotonic() + _UNBATCHED_SECONDS
         return response
 
@@ -117,6 +120,7 @@ class Node:
         self._note_response()
         status, body = response
         if status >= 500:  # another node may be able to decide
+            self._unbatched_until = 0  # a rejected batch may have been part of this outage
             raise OSError(f"{status} {body[:300].decode(errors='replace').strip()}")
         return response
 

@@ -24,14 +24,14 @@ class Pool(Generic[_C]):
     A pool belongs to the threads of one process, or to one event loop.
     """
 
-    def __init__(self, size: int, timeout: float) -> None:
+    def __init__(self, size: int, timeout: float, work_weight: float = 1) -> None:
         self.outage: str | None = None  # why the last call found no node
         self._size = size
         self._idle: defaultdict[str, deque[_C]] = defaultdict(deque)  # by address
         self._lock = threading.RLock()  # guards the next three; a finalizer may settle a hold at any time
         self._active: set[Turn] = set()
         self._waiting: OrderedDict[Turn, float] = OrderedDict()  # with their deadlines
-        self._clock = QueueClock(timeout)
+        self._clock = QueueClock(timeout, work_weight)
         self._starved_since: float | None = None  # since when the pool has been unable to open its only connection
 
     def enter(self, turn: Turn, *, urgent: bool = False, timeouts: float = math.inf) -> None:

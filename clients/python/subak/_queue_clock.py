@@ -1,20 +1,18 @@
 import time
 
 
-def _idle_time() -> float:
-    return time.monotonic() - time.process_time()
-
-
 class QueueClock:
-    """Measures how long calls wait for the nodes to end other calls, so it omits the application's own work.
+    """Measures how long calls wait for the nodes to end other calls. Time spent computing is scaled by work_weight.
 
     It advances only when a call ends, and then by at most the timeout, so one pause of this process makes no call give
     up.
     """
 
-    def __init__(self, timeout: float) -> None:
+    def __init__(self, timeout: float, work_weight: float) -> None:
         self._timeout = timeout
-        self._advanced_at = _idle_time()
+        self._work_weight = work_weight
+        self._advanced_at = time.monotonic()
+        self._cpu_time = time.process_time()
         self._time = 0.0
 
     def deadline(self, timeouts: float) -> float:
@@ -26,8 +24,10 @@ class QueueClock:
 
     def advance(self) -> None:
         self._time += self._pending()
-        self._advanced_at = _idle_time()
+        self._advanced_at = time.monotonic()
+        self._cpu_time = time.process_time()
 
     def _pending(self) -> float:
-        idle = max(0, _idle_time() - self._advanced_at)  # several threads can use more CPU time than passes
-        return min(idle, self._timeout)
+        elapsed = time.monotonic() - self._advanced_at
+        work = min(time.process_time() - self._cpu_time, elapsed)  # several threads can use more CPU time than passes
+        return min(elapsed - work + self._work_weight * work, self._timeout)

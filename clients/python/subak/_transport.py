@@ -28,6 +28,9 @@ _MAX_WAITING_CALLS = 4096  # as many as a node's wait queue holds
 _MAX_WAITING_IN_LANE = 256
 _MIN_LANES = 8  # that it takes to fill the pool of a process with few descriptors
 _MAX_QUEUE_TIMEOUTS = 3  # as long as a busy node may take to respond
+# An event loop reads no response while the application computes, so that time counts less in its queue. At 0, a process
+# that is never idle would have an unbounded queue.
+_LOOP_WORK_WEIGHT = 0.1
 # While half of the connections are busy, a batch collects calls for this long. The other half then lasts for the 500 ms
 # that calls may wait for tokens from peers, so those keep out no other call.
 _COLLECT_SECONDS = 0.016
@@ -36,9 +39,9 @@ _COLLECT_SECONDS = 0.016
 class _Pools:
     """Calls with a wait have their own pool, or they would keep out the calls that free their slots."""
 
-    def __init__(self, timeout: float) -> None:
+    def __init__(self, timeout: float, work_weight: float) -> None:
         waiting_calls = min(_MAX_WAITING_CALLS, descriptor_limit() // 2)
-        self.plain = Pool[Any](_MAX_REQUESTS, timeout)
+        self.plain = Pool[Any](_MAX_REQUESTS, timeout, work_weight)
         self.waiting = Pool[Any](waiting_calls, timeout)
         self.batch: Batch | None = None  # the latest
         self.tasks: set[asyncio.Task[None]] = set()  # an event loop has only weak references to them
@@ -174,7 +177,7 @@ class Transport:
         for other_pid, other_loop in self._pools.copy():
             if other_loop and other_loop.is_closed():
                 self._pools.pop((other_pid, other_loop), None)
-        return self._pools.setdefault((pid, loop), _Pools(self.timeout))
+        return self._pools.setdefault((pid, loop), _Pools(self.timeout, _LOOP_WORK_WEIGHT if loop else 1))
 
 
 @contextmanager

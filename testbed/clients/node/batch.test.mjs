@@ -7,7 +7,7 @@ import http from "node:http";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { Subak } from "subak-client";
+import { ExhaustedError, Subak } from "subak-client";
 
 const { NODES, OLD } = process.env;
 const connect = (nodes, options) => new Subak({ nodes, fail: "closed", timeoutMs: 30_000, ...options });
@@ -44,6 +44,20 @@ test("a burst shares requests, until its node is rolled back", async (t) => {
   await checkBurst(client, 20, "é".repeat(2000));
   assert.deepEqual(paths.splice(0), ["/v1/limit", ...Array(4).fill("/v1/batch")]);
   node = OLD;
+  await checkBurst(client, 3);
+  await checkBurst(client, 3);
+  assert.deepEqual(paths, ["/v1/batch", ...Array(6).fill("/v1/limit")]);
+});
+
+test("a 503 ends batching only if single calls work", async (t) => {
+  let routes = [];
+  const { address, paths } = await serve(t, (request, response) =>
+    routes.includes(request.url) ? forward(NODES, request, response) : response.writeHead(503).end(),
+  );
+  const client = connect(address);
+  await many(3, () => assert.rejects(client.limit("sms", "k"), /503/));
+  paths.length = 0;
+  routes = ["/v1/limit"];
   await checkBurst(client, 3);
   await checkBurst(client, 3);
   assert.deepEqual(paths, ["/v1/batch", ...Array(6).fill("/v1/limit")]);
@@ -101,6 +115,17 @@ test("the application's own work makes no queued call give up", async (t) => {
     await client.reset("sms", "k");
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 4);
   });
+});
+
+test("the queue is bounded in a process that is never idle", async (t) => {
+  const [client, now] = [connect(NODES), performance.now.bind(performance)];
+  let workedMs = 0;
+  t.mock.method(performance, "now", () => now() + workedMs);
+  const work = () => {
+    workedMs += 10_000;
+  };
+  const errors = await many(300, () => client.reset("sms", "k").then(work, (error) => error));
+  assert(errors.at(-1) instanceof ExhaustedError);
 });
 
 test("a backlog delays no waiting call on another key", async () => {

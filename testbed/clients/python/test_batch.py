@@ -13,7 +13,7 @@ from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from unittest import mock
 
-from subak import AsyncSubak, CallError, Subak
+from subak import AsyncSubak, CallError, ExhaustedError, Subak, UnavailableError
 
 NODES, OLD = os.environ["NODES"], os.environ["OLD"]
 UNAVAILABLE = b"HTTP/1.1 503 X\r\ncontent-length: 0\r\n\r\n"
@@ -31,6 +31,18 @@ def forward(node, request):
         body, media_type = response.read(), response.headers["content-type"]
     head = f"HTTP/1.1 {response.status} X\r\ncontent-type: {media_type}\r\ncontent-length: {len(body)}\r\n\r\n"
     request.wfile.write(head.encode() + body)
+
+
+class Clocks:
+    """Replaces the time module, and adds seconds in which the process has computed."""
+
+    worked = 0
+
+    def monotonic(self):
+        return time.monotonic() + self.worked
+
+    def process_time(self):
+        return time.process_time() + self.worked
 
 
 class BothClients:
@@ -121,17 +133,38 @@ class Asyncio(BothClients, unittest.IsolatedAsyncioTestCase):
         self.assertEqual(self.paths, ["/v1/batch"] + 6 * ["/v1/limit"])
 
     async def test_the_applications_own_work_makes_no_queued_call_give_up(self):
-        client, worked, monotonic, process_time = self.connect(NODES), 0, time.monotonic, time.process_time
+        self.assertEqual(await self.errors_while_working(100), set())
+
+    async def test_the_queue_is_bounded_in_a_process_that_is_never_idle(self):
+        self.assertEqual(await self.errors_while_working(300), {ExhaustedError})
+
+    async def errors_while_working(self, calls):
+        """Returns the types of the errors of simultaneous calls, each of which is followed by 10 s of computing."""
+        client = self.connect(NODES)
 
         async def work():
-            nonlocal worked
             await client.reset("sms", self.key)
-            worked += 10  # seconds, which add up to more than three timeouts
+            clocks.worked += 10
 
-        clocks = mock.Mock(monotonic=lambda: monotonic() + worked, process_time=lambda: process_time() + worked)
-        with mock.patch("subak._queue_clock.time", clocks):
-            await asyncio.gather(*(work() for _ in range(100)))
-        self.assertEqual(worked, 1000)
+        with mock.patch("subak._queue_clock.time", Clocks()) as clocks:
+            errors = await asyncio.gather(*(work() for _ in range(calls)), return_exceptions=True)
+        return {type(error) for error in errors if error}
+
+    async def test_a_503_ends_batching_only_if_single_calls_work(self):
+        def respond(request):
+            if request.path in routes:
+                forward(NODES, request)
+            else:
+                request.wfile.write(UNAVAILABLE)
+
+        client, routes = self.connect(self.serve(respond)), []
+        for error in await asyncio.gather(*(client.limit("sms", "k") for _ in range(3)), return_exceptions=True):
+            self.assertIsInstance(error, UnavailableError)
+        self.paths.clear()
+        routes.append("/v1/limit")
+        await self.check_burst(client, 3)
+        await self.check_burst(client, 3)
+        self.assertEqual(self.paths, ["/v1/batch"] + 6 * ["/v1/limit"])
 
     async def test_a_mistake_or_a_cancellation_ends_only_its_own_call(self):
         client = self.connect(NODES)

@@ -71,6 +71,10 @@ class BothClients:
 class Blocking(BothClients, unittest.IsolatedAsyncioTestCase):
     client_class = Subak
 
+    def setUp(self) -> None:
+        # As if another thread were always computing, which must not extend the time in the queue.
+        self.enterContext(mock.patch("time.process_time", time.monotonic))
+
     async def call(self, method: Callable[[], Any], span: list[float]) -> Any:
         # Timed in the thread, because starting threads delays the event loop.
         return await asyncio.get_running_loop().run_in_executor(self.threads, recording(span)(method))
