@@ -48,7 +48,8 @@ func (f *Follower) closedFor(now int64) time.Duration {
 		return 0
 	}
 	var all callers
-	doubtful := f.observer.maySpareSome()
+	// Only a node that got the refusals knows their routes.
+	doubtful := !f.self.refused || f.observer.maySpareSome()
 	for s := range f.sources {
 		all.merge(&s.to.callers)
 		doubtful = doubtful || !s.refused && s.to.counts[served] != s.before.counts[served]

@@ -1,7 +1,6 @@
 package adapt
 
 import (
-	"strconv"
 	"testing"
 	"time"
 )
@@ -22,15 +21,16 @@ func TestAPauseBeginsAndEndsWithinTicks(t *testing.T) {
 }
 
 func TestTheRefusalsOfSomeRequestsPauseNoOthers(t *testing.T) {
-	for name, test := range map[string]struct{ refusedRoutes, servedAt int }{
-		"one route":              {1, 0},
-		"two routes":             {2, 0},
-		"all routes at one node": {1, 1},
+	for name, test := range map[string]struct{ refusedRoutes, servedAt, status int }{
+		"one route":              {1, 0, 429},
+		"two routes":             {2, 0, 429},
+		"all routes at one node": {1, 1, 429},
+		"one overloaded route":   {1, 0, 503},
 	} {
 		c := newFleet(2)
 		c.respond = func(nth int) Outcome {
-			scope := (&Request{Path: "/search/" + strconv.Itoa(nth%test.refusedRoutes)}).Scope()
-			return Outcome{Verdict: Throttled, OverQuota: true, Scope: scope, Signals: Signals{RetryAfter: time.Minute}}
+			scope := (&Request{Path: []string{"/search", "/export"}[nth%test.refusedRoutes]}).Scope()
+			return Outcome{Verdict: Throttled, OverQuota: test.status == 429, Scope: scope, Signals: Signals{RetryAfter: time.Minute}}
 		}
 		c.demand = 0
 		for range 30 {

@@ -49,6 +49,8 @@ type Observer struct {
 	busiestClass int
 	// refusedCost is the usual cost of a throttled request.
 	refusedCost int64
+	// overloaded means that the last request that counted as throttled got no 429.
+	overloaded bool
 	// fullest and longest are estimates of the quota's limit and window, for origins that do not
 	// report them.
 	fullest int64
@@ -205,6 +207,10 @@ func (o *Observer) throttle(out *Outcome, cost int64) {
 		o.coverage.refusedSome(o.now)
 		return
 	}
+	o.overloaded = !out.OverQuota
+	if o.overloaded {
+		o.refusals.note(o.now, &out.Scope)
+	}
 	o.counts[throttled]++
 	o.countPreferred(out)
 	if d := out.Signals.RetryAfter; d > 0 {
@@ -270,11 +276,12 @@ func (o *Observer) read(now int64, r *Report) (minLatency time.Duration) {
 	return minLatency
 }
 
-// maySpareSome reports whether there is any sign that the origin's 429s spare some requests.
+// maySpareSome reports whether there is any sign that the origin's refusals spare some requests. Only
+// 429s are tracked by scope, so other refusals may do so whenever the requests differ.
 func (o *Observer) maySpareSome() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.refusals.maySpareSome()
+	return o.refusals.maySpareSome() || o.overloaded && !o.refusals.alike()
 }
 
 // fade decays the per-caller counters. It is called once per step.
