@@ -26,6 +26,7 @@ const (
 // tests may pass the production configuration, and run in parallel. A [Config] needs only its limits.
 //
 // Inside a bubble of testing/synctest, the node follows virtual time. Call [Node.Close] before the test ends.
+// It waits for the node to stop even if its context has ended, as in t.Cleanup.
 func OpenForTest(src Source) (*Node, error) {
 	cfg, err := loadAlone(src)
 	if err != nil {
@@ -38,6 +39,7 @@ func OpenForTest(src Source) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	n.forTest = true
 	if err := errors.Join(n.WaitReady(ctx), n.node.FillBuckets()); err != nil {
 		return nil, errors.Join(err, n.Close(ctx))
 	}

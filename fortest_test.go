@@ -2,7 +2,6 @@ package subak_test
 
 import (
 	"bytes"
-	"context"
 	"log/slog"
 	"strings"
 	"testing"
@@ -22,7 +21,7 @@ func openForTest(t *testing.T, src subak.Source) *subak.Node {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := n.Close(context.Background()); err != nil {
+		if err := n.Close(t.Context()); err != nil { // that context has ended by now
 			t.Error(err)
 		}
 	})

@@ -26,6 +26,7 @@ import (
 	"github.com/subak-io/subak/internal/base/clock"
 	"github.com/subak-io/subak/internal/base/memnet"
 	"github.com/subak-io/subak/internal/base/tier"
+	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/node"
 )
@@ -52,6 +53,7 @@ type service struct {
 	clock    *clock.Boot
 	replicas map[int]*Node
 	starts   int
+	edited   atomic.Pointer[Config] // has the limits that a reload finds
 }
 
 // The kinds of cluster, by their membership and by what a restart does to a replica's disk.
@@ -104,7 +106,15 @@ func (s *service) start(i int, c Config) *Node {
 	s.must(identify(cfg, name))
 	endpoint := s.network.Attach(addresses[i])
 	host := node.Host{Clock: s.clock, BootID: "boot", Gossip: endpoint, Listen: endpoint.Listen}
-	n, err := start(s.Context(), cfg, node.Options{Log: slog.New(slog.NewTextHandler(s.Output(), nil)).With("at", name), Host: host})
+	reload := func() (*config.Config, error) {
+		c.Budgets, c.KeyLimits = s.edited.Load().Budgets, s.edited.Load().KeyLimits
+		next, err := c.load()
+		if err != nil {
+			return nil, err
+		}
+		return next, identify(next, name)
+	}
+	n, err := start(s.Context(), cfg, node.Options{Load: reload, Log: slog.New(slog.NewTextHandler(s.Output(), nil)).With("at", name), Host: host})
 	s.must(err)
 	s.replicas[i] = n
 	return n
@@ -172,12 +182,31 @@ func (s *service) expect(after, want string) {
 	}
 }
 
+// applying returns the request of `subak apply` for a file with these budgets.
+func applying(budgets string) api.ChangeRequest {
+	file, _ := yaml.Marshal(map[string]any{"budgets": release(budgets).file()["budgets"]})
+	return api.ChangeRequest{Name: "file", File: string(file)}
+}
+
+func (s *service) reload(limits string) {
+	s.edited.Store(new(release(limits)))
+	for _, n := range s.replicas {
+		n.Reload()
+	}
+	time.Sleep(2 * time.Second)
+}
+
 // operate makes an operator's change at the first replica.
 func (s *service) operate(r api.ChangeRequest) {
 	s.Helper()
 	body, _ := json.Marshal(r)
+	s.post("/v1/apply", body)
+}
+
+func (s *service) post(path string, body []byte) {
+	s.Helper()
 	client := http.Client{Transport: &http.Transport{DialContext: s.network.Dial, DisableKeepAlives: true}}
-	response, err := client.Post("http://127.0.0.1:8000/v1/apply", "application/json", bytes.NewReader(body))
+	response, err := client.Post("http://127.0.0.1:8000"+path, "application/json", bytes.NewReader(body))
 	s.must(err)
 	defer response.Body.Close()
 	text, _ := io.ReadAll(response.Body)
@@ -246,8 +275,7 @@ func TestARolloutAndItsRollbackApplyTheLimitsInTheCode(t *testing.T) {
 func TestARolloutLeavesAnOperatorsChangesToOtherLimits(t *testing.T) {
 	const code = "api=300/s gone=30/s mail=90/s login=5/min"
 	forEachService(t, tier.Pick(usualKinds, usualKinds, allKinds), code, func(s *service) {
-		file, _ := yaml.Marshal(map[string]any{"budgets": release("api=300/s extra=3/s mail=60/s").file()["budgets"]})
-		s.operate(api.ChangeRequest{Name: "file", File: string(file)})
+		s.operate(applying("api=300/s extra=3/s mail=60/s"))
 		s.operate(api.ChangeRequest{Limit: &api.LimitChange{Name: "api", Amounts: []string{"17/s"}}})
 		s.deploy(release(code), 0, 1, 2)
 		s.expect("a restart", "api=17/s extra=3/s mail=60/s login=5/min")
@@ -273,6 +301,42 @@ func TestAClassWorksAtTheFirstReplicaAndGoesWithIt(t *testing.T) {
 		if _, err := s.replicas[1].Class("api", "paid"); err == nil {
 			s.Error("the class outlasts the rollback")
 		}
+	})
+}
+
+func TestAReloadCountsAsDeployedOnlyOnceItIsInForce(t *testing.T) {
+	const old, tried = "api=300/s", "api=300/s mail=90/s"
+	forEachService(t, "listed-kept", old, func(s *service) {
+		for _, file := range []string{"api=300/s login=5/min", tried} {
+			trial := applying(tried)
+			trial.Canary, trial.CanarySeconds, trial.Revert = "n0", 60, true
+			s.operate(trial)
+			time.Sleep(time.Second)
+			s.reload(file)
+			for i, n := range s.replicas {
+				if ok, reason := n.Ready(); !ok {
+					s.Errorf("replica %d is not ready: %s", i, reason)
+				}
+			}
+			s.post("/v1/abandon", nil)
+			s.expect("the abandoned trial", old)
+		}
+		s.reload("api=500/s")
+		s.expect("an accepted reload", "api=500/s")
+		s.deploy(release(old), 0, 1, 2)
+		s.expect("a rollout of the first file", old)
+	})
+}
+
+func TestARemovedLimitReturnsWhenAReplicaStartsWithAnotherVersion(t *testing.T) {
+	forEachService(t, "listed-kept", "api=300/s mail=90/s", func(s *service) {
+		s.operate(applying("api=300/s"))
+		s.expect("the removal", "api=300/s")
+		s.deploy(release("api=300/s mail=120/s"), 0)
+		s.expectServed(s.replicas[0], "mail", "default")
+		s.expect("the first new replica", "api=300/s mail=120/s")
+		s.operate(applying("api=200/s"))
+		s.expect("a removal during the rollout", "api=200/s")
 	})
 }
 

@@ -82,12 +82,13 @@ type Options struct {
 
 // Node is a running node.
 type Node struct {
-	node   *node.Node
-	keys   *keylimit.Limits
-	stop   context.CancelFunc
-	done   chan struct{} // closed when everything has stopped
-	err    error         // set before done is closed
-	reload chan os.Signal
+	node    *node.Node
+	keys    *keylimit.Limits
+	stop    context.CancelFunc
+	done    chan struct{} // closed when everything has stopped
+	err     error         // set before done is closed
+	reload  chan os.Signal
+	forTest bool
 }
 
 // Open starts a node and returns when it listens. An invalid configuration gives one error
@@ -239,6 +240,9 @@ func (n *Node) Done() <-chan struct{} { return n.done }
 // that exits before then counts as crashed.
 func (n *Node) Close(ctx context.Context) error {
 	n.stop()
+	if n.forTest { // a test's context ends before its cleanup, and synctest panics if goroutines remain
+		ctx = context.WithoutCancel(ctx)
+	}
 	select {
 	case <-n.done:
 		return n.err

@@ -90,3 +90,39 @@ func TestARolloutWithoutARecordUndoesNoChange(t *testing.T) {
 		}
 	}
 }
+
+func TestAnOperatorsChangeOutlastsOtherCode(t *testing.T) {
+	const (
+		api     = "budgets: [{name: api, limit: 10/s}]"
+		lowered = "budgets: [{name: api, limit: 5/s, cells: [{node: a, class: default, cap: 4/s}]}]"
+		split   = "budgets: [{name: api, limit: 8/s, classes: [{name: default, reserve: 75%}, {name: low, reserve: 25%}]}]"
+		classes = "budgets: [{name: api, limit: 10/s, tenants: {fair: true}, classes: [{name: top, reserve: 25%}, {name: default, reserve: 75%}]}]"
+		login   = api + "\nkey_limits: [{name: login, limit: 5/min}]"
+		login2  = api + "\nkey_limits: [{name: login, limit: 2/min}]"
+		mail    = "budgets: [{name: api, limit: 10/s}, {name: mail, limit: 9/s}]"
+		mail2   = "budgets: [{name: api, limit: 10/s}, {name: mail, limit: 2/s}]"
+	)
+	// One replica runs the other code for a while. An operator applies a file before or during that time.
+	for name, c := range map[string]struct{ before, other, during string }{
+		"another program's budget":    {api, mail, mail2},
+		"another program's key limit": {api, login, login2},
+		"a limit before a new class":  {lowered, classes, ""},
+		"reserves before a new class": {split, classes, ""},
+		"a limit after a new class":   {api, classes, lowered},
+		"the same addition":           {login, login, ""},
+		"a different addition":        {login2, login, ""},
+	} {
+		code, want := codeWith(t, api), codeWith(t, c.before)
+		want.Notes.Deployed = code.Digests()
+		doc, _ := want.WithAdditions(codeWith(t, c.other))
+		if c.during != "" {
+			want = codeWith(t, c.during)
+			want.Notes.Deployed = doc.Notes.Deployed
+			doc = want
+		}
+		doc = doc.AfterRollout(code, code.Digests())
+		if wrong, err := epoch.Diff(want, doc), doc.Validate(); len(wrong) > 0 || err != nil {
+			t.Errorf("%s: %v, %v", name, wrong, err)
+		}
+	}
+}

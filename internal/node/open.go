@@ -84,7 +84,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 		CheckSeeds: n.checkSeeds, SetSeeds: n.setSeeds,
 	})
 	if opts.Embedded {
-		n.rollout = changes.NewRollout(changes.RolloutDeps{Log: n.log, Changes: n.changes, Code: n.reloader.Document, Tick: cfg.Gossip.Tick, Term: cfg.Gossip.Term})
+		n.rollout = changes.NewRollout(changes.RolloutDeps{Log: n.log, Changes: n.changes, Code: n.reloader.Accepted, Tick: cfg.Gossip.Tick, Term: cfg.Gossip.Term})
 	}
 	n.joining = joining.New(joining.Deps{
 		Config: cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Drops: &n.drops, Gaps: n.durable, BootstrapFile: opts.BootstrapFile, Witness: opts.Host.Witness,

@@ -19,10 +19,28 @@ import (
 // Digests has a hash of each budget and key limit, by the subject of a [Difference], and a zero for each class.
 // A budget includes its tenants' limits. Epochs store the hashes, so their input must not change between
 // releases. It is never modified in place.
+//
+// During a rollout, the entry of a new class has the hash of the budget that resulted from adding it, unless an
+// operator had changed that budget.
 type Digests map[string]uint64
 
 // Sum returns a hash of all entries.
 func (s Digests) Sum() uint64 { return digestOf(s) }
+
+func (s Digests) has(subject string) bool {
+	_, ok := s[subject]
+	return ok
+}
+
+// produced reports whether rollouts alone have given a budget or key limit the digest that it has in the cluster.
+func (s Digests) produced(limit string, inCluster Digests) bool {
+	for subject, digest := range s {
+		if digest == inCluster[limit] && (subject == limit || strings.HasPrefix(subject, limit+"/")) {
+			return true
+		}
+	}
+	return false
+}
 
 func digestOf(values ...any) uint64 {
 	plain, _ := json.Marshal(values) // cannot fail: epochs encode the same types
@@ -74,11 +92,21 @@ func (r *Record) AssumeDeployed(code *Document) Digests {
 	if !slices.ContainsFunc(r.History, func(earlier uint64) bool { return earlier != r.Content }) {
 		return inCluster
 	}
-	maps.DeleteFunc(inCode, func(subject string, _ uint64) bool {
-		_, exists := inCluster[subject]
-		return !exists
-	})
+	maps.DeleteFunc(inCode, func(subject string, _ uint64) bool { return !inCluster.has(subject) })
 	return inCode
+}
+
+// DeployedToKeep returns Notes.Deployed without what an operator has removed and the code has changed since, so
+// that it counts as an addition again. A class changes with its budget.
+func (d *Document) DeployedToKeep(inCode Digests) Digests {
+	inCluster, out := d.Digests(), maps.Clone(d.Notes.Deployed)
+	for subject := range inCode {
+		limit, _, _ := strings.Cut(subject, "/")
+		if !inCluster.has(subject) && d.Notes.Deployed[limit] != inCode[limit] {
+			delete(out, subject)
+		}
+	}
+	return out
 }
 
 // WithAdditions returns a copy of d with the budgets, classes and key limits that are new in code, and reports
@@ -86,34 +114,28 @@ func (r *Record) AssumeDeployed(code *Document) Digests {
 func (d *Document) WithAdditions(code *Document) (out *Document, added bool) {
 	inCluster, deployed := d.Digests(), Digests{}
 	maps.Copy(deployed, d.Notes.Deployed)
-	missing := map[string]bool{}
-	for subject, digest := range code.Digests() {
-		if _, known := deployed[subject]; known {
-			continue
-		}
-		budget, _, isClass := strings.Cut(subject, "/")
-		_, budgetWasDeployed := d.Notes.Deployed[budget]
-		if present, exists := inCluster[subject]; exists {
-			digest = present // an operator was first, and that version stays until the rollout ends
-		} else {
-			missing[subject] = true
-		}
-		if _, budgetExists := inCluster[budget]; isClass && budgetWasDeployed && !budgetExists {
-			missing[budget] = true // an operator has removed the budget to which the code adds a class
-		}
-		deployed[subject] = digest
-	}
-	out = d.taking(code, func(subject string) bool { return missing[subject] })
+	isNew := func(subject string) bool { return !d.Notes.Deployed.has(subject) && !inCluster.has(subject) }
+	out = d.taking(code, isNew)
 	for _, b := range code.Budgets {
 		for _, c := range b.Spec.Classes {
-			if b.Tenant == nil && missing[b.classSubject(c.Name)] && !missing[b.subject()] {
+			if b.Tenant == nil && inCluster.has(b.subject()) && isNew(b.classSubject(c.Name)) {
 				out.budget(b.Name).addClass(c, &b)
-				deployed[b.subject()] = 0 // no code has this budget, so a rollback replaces it too
 			}
 		}
 	}
+	extended := out.Digests()
+	for subject, digest := range code.Digests() {
+		if !isNew(subject) || !extended.has(subject) { // what an operator added first must outlast a rollback
+			continue
+		}
+		budget, _, _ := strings.Cut(subject, "/")
+		if inCluster.has(budget) && d.Notes.Deployed.produced(budget, inCluster) {
+			digest = extended[budget]
+		}
+		deployed[subject], added = digest, true
+	}
 	out.Notes.Deployed = deployed
-	return out, len(missing) > 0
+	return out, added
 }
 
 // addClass appends the class c of the budget from. All reserves shrink in proportion to make room for c's part of
@@ -141,6 +163,28 @@ func (b *Budget) addClass(c allocator.ClassSpec, from *Budget) {
 	}
 }
 
+// removeClass undoes addClass, apart from rounding. It keeps a class that has the entire reserve.
+func (b *Budget) removeClass(k int) {
+	var weights []int64
+	for _, reserve := range slices.Delete(b.Reserves(), k, k+1) {
+		weights = append(weights, int64(reserve))
+	}
+	reserves, err := allocator.LargestRemainder(b.Spec.Budget, weights)
+	if err != nil {
+		return
+	}
+	b.Tenants = slices.DeleteFunc(b.Tenants, func(t Tenants) bool { return t.Class == b.Spec.Classes[k].Name })
+	b.Spec.Classes = slices.Delete(b.Spec.Classes, k, k+1)
+	for i, reserve := range reserves {
+		b.Spec.Classes[i].Reservation = reserve
+	}
+	for _, isCap := range []bool{false, true} {
+		if table, _ := b.cellTable(isCap); *table != nil {
+			*table = slices.Delete(*table, k, k+1)
+		}
+	}
+}
+
 // partOf returns a reserve in parts per million of b's limit.
 func (b *Budget) partOf(reserve allocator.Rate) int64 {
 	return wide.MulDiv(int64(reserve), allocator.Whole, int64(b.Spec.Budget), allocator.Whole)
@@ -148,12 +192,27 @@ func (b *Budget) partOf(reserve allocator.Rate) int64 {
 
 // AfterRollout returns a copy of d in which the limits that the code has changed or removed are as in asked.
 // asked is the code's document with the overrides that stay, and inCode has the digests without them.
+// It removes no limit that an operator has changed, since that may belong to another program that is restarting.
 func (d *Document) AfterRollout(asked *Document, inCode Digests) *Document {
-	out := d.taking(asked, func(subject string) bool {
-		before, was := d.Notes.Deployed[subject]
-		after, is := inCode[subject]
-		return was != is || before != after
+	deployed, inCluster := d.Notes.Deployed, d.Digests()
+	out := d.taking(asked, func(limit string) bool {
+		changed := inCode.has(limit) && inCode[limit] != deployed[limit]
+		differs := inCluster.has(limit) && inCluster[limit] != inCode[limit]
+		return changed || differs && deployed.produced(limit, inCluster)
 	})
+	// An operator's version of a budget still has the classes of an aborted rollout.
+	for i := range out.Budgets {
+		b := &out.Budgets[i]
+		if b.Tenant != nil || inCode[b.subject()] != deployed[b.subject()] {
+			continue
+		}
+		for k, c := range slices.Backward(b.Spec.Classes) {
+			if class := b.classSubject(c.Name); deployed.has(class) && !inCode.has(class) {
+				b.removeClass(k)
+			}
+		}
+	}
+	out.Canonical()
 	out.Notes.Deployed = inCode
 	return out
 }

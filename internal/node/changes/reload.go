@@ -59,10 +59,11 @@ type ReloadDeps struct {
 //
 // Run reads the files outside the main loop. All other methods must be called on the main loop.
 type Reloader struct {
-	deps    ReloadDeps
-	reader  *configReader
-	file    *loadedFile
-	outcome api.Reload // without Problems, which Status derives from the errors below
+	deps     ReloadDeps
+	reader   *configReader
+	file     *loadedFile
+	accepted *epoch.Document // see Accepted
+	outcome  api.Reload      // without Problems, which Status derives from the errors below
 	// Each of these errors says why one part of the file was not applied. In order, they cover the
 	// entire file, its gossip keys and admin tokens, its listeners, and its cluster-wide nodes and
 	// budgets.
@@ -91,6 +92,7 @@ var errAtStart = errors.New("the cluster had a different configuration when this
 // NewReloader returns a reloader that holds the configuration from startup.
 func NewReloader(deps ReloadDeps) *Reloader {
 	r := &Reloader{deps: deps, reader: newConfigReader(deps), file: newLoadedFile(deps.Config)}
+	r.accepted = r.file.doc
 	if r.watching() { // with node.watch, operators expect the file to be in force, so report any difference
 		r.sharedErr = errAtStart
 	}
@@ -99,6 +101,14 @@ func NewReloader(deps ReloadDeps) *Reloader {
 
 // Document returns the nodes and budgets in the file. The caller must not modify the result.
 func (r *Reloader) Document() *epoch.Document { return r.file.doc }
+
+// Accepted is like Document, but skips reloaded files until the cluster has adopted them outside of a trial.
+func (r *Reloader) Accepted(t loop.Turn) *epoch.Document {
+	if r.accepted != r.file.doc && r.compare(t).current && t.Core.Record(t.Core.Epoch().ID).Canary == "" {
+		r.accepted = r.file.doc
+	}
+	return r.accepted
+}
 
 // Run reloads the configuration on each signal, and whenever a watched file changes, until ctx
 // ends.

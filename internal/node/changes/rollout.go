@@ -20,7 +20,7 @@ import (
 type RolloutDeps struct {
 	Log        *slog.Logger
 	Changes    *Manager
-	Code       func() *epoch.Document // the program's configuration, as loaded last
+	Code       func(loop.Turn) *epoch.Document // the program's configuration, from its start or its last accepted reload
 	Tick, Term time.Duration
 }
 
@@ -32,55 +32,24 @@ type RolloutDeps struct {
 type Rollout struct {
 	deps RolloutDeps
 	plan rolloutPlan
-	// deployed is the last Notes.Deployed that this node has seen. An epoch from an older release drops it.
-	deployed epoch.Digests
 
 	core         *core.Core // to which the fields below belong
 	poll         *codePoll
 	started, due int64
 	lastMissing  int64 // when the cluster last lacked an addition; 0 once the additions are in force
+	lastChange   int64 // when an epoch was last new or pending
+	epochID      ledger.EpochID
 	err          error // why the last change was rejected
-}
-
-// rolloutPlan compares the code with one configuration of the cluster.
-type rolloutPlan struct {
-	present, code *epoch.Document
-	inCode        epoch.Digests
-	sum           uint64          // of inCode
-	next          *epoch.Document // present, with the code's additions
-	missing       bool            // present lacks some of the additions
-	early         bool            // next must be applied before the rollout ends
-	finished      bool
 }
 
 // NewRollout returns the Rollout of a node that has no core yet.
 func NewRollout(deps RolloutDeps) *Rollout { return &Rollout{deps: deps} }
 
 func (r *Rollout) planFor(t loop.Turn) *rolloutPlan {
-	present, code := t.Core.Wanted(), r.deps.Code()
-	if r.plan.present == present && r.plan.code == code {
-		return &r.plan
+	present, code := t.Core.Wanted(), r.deps.Code(t)
+	if r.plan.present != present || r.plan.code != code {
+		r.plan.update(t.Core.Record(t.Core.Epoch().ID), present, code)
 	}
-	recorded := present.Notes.Deployed
-	if recorded != nil {
-		r.deployed = recorded
-	}
-	base := present.Clone()
-	if base.Sizes == nil { // each node still uses those of its own code
-		base = base.WithSizes(code.Sizes)
-	}
-	base.Notes.Deployed = r.deployed
-	if r.deployed == nil {
-		base.Notes.Deployed = t.Core.Record(t.Core.Epoch().ID).AssumeDeployed(code)
-	}
-	p := rolloutPlan{present: present, code: code, inCode: code.Digests()}
-	p.sum = p.inCode.Sum()
-	p.next, p.missing = base.WithAdditions(code)
-	p.finished = maps.Equal(recorded, p.inCode)
-	// A new cluster must keep its first epoch until all of its nodes have bootstrapped.
-	isNew := r.deployed == nil && maps.Equal(base.Digests(), p.inCode)
-	p.early = !isNew && !maps.Equal(recorded, p.next.Notes.Deployed)
-	r.plan = p
 	return &r.plan
 }
 
@@ -97,11 +66,11 @@ func (r *Rollout) UnderWay(t loop.Turn) bool {
 	return r != nil && !t.Provisional && !r.planFor(t).finished
 }
 
-// Unready returns why the code's additions are not in force, or "".
+// Unready returns why the additions of a starting replica are not in force, or "".
 func (r *Rollout) Unready(t loop.Turn) string {
 	const reason = "the cluster does not have this program's new limits yet"
 	switch {
-	case r == nil, r.Expected(t) == nil && r.lastMissing == 0:
+	case r == nil, r.plan.serving, r.Expected(t) == nil && r.lastMissing == 0:
 		return ""
 	case r.err != nil:
 		return fmt.Sprintf("%s: %v", reason, r.err)
@@ -124,6 +93,15 @@ func (r *Rollout) Turn(t loop.Turn) {
 		r.lastMissing = t.Now
 	case t.Core.Active() == t.Core.Epoch().ID, t.Now-r.lastMissing > int64(r.deps.Term): // an unreachable node keeps a change pending
 		r.lastMissing = 0
+	}
+	if r.lastMissing == 0 && t.Now-r.started > int64(r.deps.Term) {
+		p.serving = true
+	}
+	if id := t.Core.Epoch().ID; id != r.epochID || id != t.Core.Active() {
+		r.epochID, r.lastChange = id, t.Now
+	}
+	if p.guessed && t.Now-r.lastChange <= int64(r.deps.Term) {
+		return // a replica that has seen the record restores it meanwhile
 	}
 	if p.finished || t.Now < r.due || !r.knowsCluster(t) {
 		return
