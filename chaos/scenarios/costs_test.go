@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -19,7 +18,7 @@ func TestAMoreExpensiveRuleIsServedOnceItsCostIsTold(t *testing.T) {
 	h := w.hosts[0]
 	name, cost := h.Core.Budgets()[0].Name, 4*int64(h.base())/1_000_000
 	before := h.Core.Budgets()[0].Limiter
-	pays := func() bool { return h.Core.Budgets()[0].Limiter.RetryAfter(w.Now, 1, cost) != enforce.NoToken }
+	pays := func() bool { return h.Core.Budgets()[0].Limiter.Quota(w.Now, 1).Cap >= cost }
 	if pays() {
 		t.Fatal("the bucket holds the cost already, so the test's precondition does not hold")
 	}
