@@ -103,6 +103,8 @@ type Queue struct {
 	ByTenant, Cold bool
 	// Registered is the total cost of those requests that are first in their queues; see [Wait.Lead].
 	Registered int64
+	// Offered is always 0. Programs can name it through enforce.Limiter.Awaited.
+	Offered int64
 	// Withheld and WithheldRepeats are the units per second that paused connections would request.
 	Withheld, WithheldRepeats int64
 }
