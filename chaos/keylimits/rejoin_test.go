@@ -31,3 +31,33 @@ func TestRuleOutvoteConflict_AVoterThatRejoinsDuringARoundWastesNoUnit(t *testin
 		}
 	}
 }
+
+// A restarted node sends its counts to its peers while it serves, and packets overtake each other.
+func TestRuleOutvoteConflict_AnOwnersTransferDoesNotRepeatItsOwnProposal(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(10) {
+		w := NewWorld(seed, 3)
+		w.Slots = 64
+		w.Delay = func(_, _ *Node) time.Duration {
+			return []time.Duration{300 * time.Microsecond, 3 * time.Millisecond}[w.Rand.IntN(2)]
+		}
+		w.startAll()
+		keys := w.clients(12, strictly(perHour(1000)))
+		w.Nodes[2].Kill()
+		w.Run(2 * second)
+		w.Nodes[2].Start()
+		w.Run(second + second/4)
+		const each = 80
+		for i := range each * len(keys) {
+			keys[i%len(keys)].call(w.Nodes[2])
+			w.Run(500 * time.Microsecond)
+		}
+		w.Run(second)
+		for _, c := range keys {
+			c.want(t, each, 0)
+			if used := c.used(w.Nodes[0]); used != each {
+				failChecker(t, used, each, "seed %d: %d requests were counted %d times", seed, each, used)
+			}
+		}
+	}
+}

@@ -184,6 +184,9 @@ func (pr *proposer) propose(d *strictKey, k *count.Key, n int64, validFor time.D
 	d.ends = pr.now + roundTimeout
 	d.tally = tally{}
 	d.disputed = false
+	for _, v := range voters {
+		v.transfer.noteProposal(d.number, v.accepts())
+	}
 	p := wire.Proposal{Round: d.number, Roster: pr.roster}
 	p.Shard, _ = k.Copy(d.taken.Tag)
 	p.Code(pr.begin(wire.KindProposal))

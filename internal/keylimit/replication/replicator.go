@@ -56,13 +56,16 @@ type cursor struct {
 }
 
 // streamSlot sends a slot's shards to a peer, starting at the cursor, until the link is full. It
-// reports whether the slot is complete.
-func (c *cluster) streamSlot(p *peer, kind wire.Kind, from *count.Counts, at *cursor) bool {
+// reports whether the slot is complete. It omits the shards that skip selects, if that is not nil.
+func (c *cluster) streamSlot(p *peer, kind wire.Kind, from *count.Counts, at *cursor, skip func(*peer, count.Copy) bool) bool {
 	for p.link.HasBulkCapacity() {
 		shards := from.Next(at.slot, max(at.id, table.First(at.slot)))
 		for i := range shards {
-			if shards[i].End() > c.now {
-				shard := count.CopyOf(c.now, &shards[i])
+			if shards[i].End() <= c.now {
+				continue
+			}
+			shard := count.CopyOf(c.now, &shards[i])
+			if skip == nil || !skip(p, shard) {
 				c.begin(kind).Copy(&shard)
 				c.enqueue(p)
 			}
@@ -178,7 +181,7 @@ func (r *replicator) handOver(p *peer) {
 		}
 		//mutant:transfer-shards set false
 		if r.counts.LenOf(at.slot) > 0 {
-			if !r.streamSlot(p, wire.KindCopy, r.counts, at) {
+			if !r.streamSlot(p, wire.KindCopy, r.counts, at, nil) {
 				return
 			}
 			h.mark = p.link.Mark()

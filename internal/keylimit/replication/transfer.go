@@ -3,6 +3,7 @@ package replication
 import (
 	"slices"
 
+	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
@@ -21,6 +22,31 @@ type transfer struct {
 	cursor             cursor
 	mark               uint64
 	doneAt             int64 // when a hello first announced completion, or 0
+	// firstRound is the voting round from which on the peer's link has every proposal of this node, or 0.
+	firstRound uint64
+}
+
+// noteProposal records whether the peer's link takes the proposal of a round.
+func (t *transfer) noteProposal(round uint64, queued bool) {
+	switch {
+	case !queued:
+		t.firstRound = 0
+	case t.firstRound == 0:
+		t.firstRound = round
+	}
+}
+
+// repeatsProposal reports whether an unsolicited transfer should omit a shard, because the proposal of
+// a round in progress already carries it to the peer. If the copy overtook the proposal at the other voters,
+// the round would fail, and its requests would count twice (rule "outvote-conflict"). A requested transfer
+// omits nothing, since the peer's right to vote depends on it.
+func (pr *proposer) repeatsProposal(p *peer, shard count.Copy) bool {
+	t, d := &p.transfer, pr.keys[shard.ID]
+	if t.roster != 0 || t.firstRound == 0 || d == nil || d.number < t.firstRound {
+		return false
+	}
+	//mutant:outvote-conflict/own set false
+	return shard.Tag == d.taken.Tag && shard.Used == d.taken.Used
 }
 
 // wantsTransfer reports whether this node requests its peers' strict counts, which it needs before
@@ -41,7 +67,7 @@ func (vt *voter) requestsTransfer(p *peer) bool {
 // A member that has just started sends only requested transfers (rule "outvote-conflict"). A transfer
 // includes the claims of rounds in progress, and can reach a voter before the proposal does. The
 // round then needs this node's vote instead, which does not count until this node has caught up.
-func (vt *voter) sendTransfers() {
+func (vt *voter) sendTransfers(skip func(*peer, count.Copy) bool) {
 	//mutant:outvote-conflict/start set false
 	starting := vt.self.member && vt.now-vt.began < roundTimeout
 	for _, p := range vt.peers {
@@ -58,7 +84,7 @@ func (vt *voter) sendTransfers() {
 			if vt.counts.LenOf(at.slot) == 0 {
 				continue
 			}
-			if !vt.streamSlot(p, wire.KindStrictCopy, vt.counts, at) {
+			if !vt.streamSlot(p, wire.KindStrictCopy, vt.counts, at, skip) {
 				break
 			}
 			t.mark = p.link.Mark()

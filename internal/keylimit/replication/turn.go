@@ -191,7 +191,7 @@ func (c *Core) Turn(now int64) (next int64) {
 	c.readOwnItems()
 	c.waitlists.sendChanged()
 	more := c.replicator.send() || len(c.owner.resumed) > 0
-	c.voter.sendTransfers()
+	c.voter.sendTransfers(c.proposer.repeatsProposal)
 	cl.pending = false
 	busy := len(c.requester.active)+len(c.commander.calls) > 0
 	for _, p := range cl.peers {
