@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/model/api"
 )
 
@@ -79,5 +80,23 @@ func TestANodeRejoinsUnderTheClustersEpochWhateverItsFileAndState(t *testing.T) 
 			awaitClusterEpoch(t, nodes[2], nodes[0], tc.share)
 			eventually(t, "its listener admits", func() bool { return check(t, nodes[2]).StatusCode == http.StatusOK })
 		}
+	})
+}
+
+func TestANodeWhoseAdditionIsPostponedNamesTheMemberThatDelaysIt(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		nodes := cluster(t)
+		a := nodes[0]
+		wake := make(chan struct{})
+		defer close(wake)
+		nodes[2].node.calls <- func(loop.Turn) { <-wake }
+		a.idleBy("1,000/s out of reach: c is unreachable")
+		a.change(api.ChangeRequest{Name: "f.yaml", File: "nodes: [{name: a}, {name: b}, {name: c}, {name: d}]\n"})
+		d := begin(t, setup{name: "d", existing: true, seed: a.node.gossip.Addr(), dir: t.TempDir(), roster: []string{"a", "b", "c", "d"}})
+		eventually(t, "d says what its addition waits for", func() bool {
+			reason := d.status().Reason
+			return strings.HasPrefix(reason, "not a member yet") && strings.Contains(reason, "is postponed, and waits for c;")
+		})
 	})
 }

@@ -1,7 +1,9 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/subak-io/subak/allocator/ledger"
@@ -92,6 +94,9 @@ func (v *view) unprovedWords() string {
 func (v *view) outsideWords() string {
 	const prefix = "not a member yet: "
 	if !v.Automatic() {
+		if slices.Contains(v.Core.Wanted().NodeNames(), v.Config.Node.Name) {
+			return prefix + cmp.Or(v.blockingDiskWords(), v.Change.Words) // the change that adds it is postponed
+		}
 		return prefix + "the cluster's configuration does not list this node, so it admits nothing; add it to nodes, then run on a member: subak apply -f FILE (with --revert if it was a member before)"
 	}
 	nodes, state := len(v.Core.Epoch().Roster), v.Core.Membership(v.Now)
