@@ -135,7 +135,7 @@ figures: ## measure reaction time, utilization and recovery of simulated nodes i
 scorecard: ## compare simulated clusters with one central limiter on 500 generated cases; about ten minutes; ARGS='-named -v' for others
 	@GOGC=400 $(GO) run ./chaos/scorecard $(ARGS)
 
-scale: ## measure traffic and reaction time of 22, 100 and 330 simulated nodes; over 20 minutes
+scale: ## measure traffic and reaction time of 22, 100 and 330 simulated nodes; about 15 minutes, and over 10 GB
 	@$(GO) run ./chaos/figures scale
 
 bin/testbed: $(shell git ls-files '*.go' '*.yaml' go.mod go.sum 2>/dev/null)
