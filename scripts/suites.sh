@@ -115,7 +115,8 @@ suite_adapt-claims() { ## all expectations of adapt at 1, 5 and 50 simulated nod
 }
 
 suite_tables() { ## compare the manual's simulated tables with their commands' output; FLAGS=-update rewrites them
-    GOGC=400 tagged -timeout 0
+    # 330 simulated nodes keep several gigabytes, which GOGC would multiply.
+    GOGC=400 GOMEMLIMIT=${GOMEMLIMIT:-10GiB} tagged -timeout 0
 }
 
 # Releases and packages
