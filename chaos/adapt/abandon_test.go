@@ -31,7 +31,6 @@ func TestAnOriginThatOnlyWorksOffAbandonedRequestsIsRelieved(t *testing.T) {
 
 func TestClientsThatHangUpOnAHealthyOriginLowerNothing(t *testing.T) {
 	t.Parallel()
-	halfArePolls := func(r *rand.Rand) float64 { return [...]float64{1, 600}[r.IntN(2)] }
 	for name, c := range map[string]struct {
 		origin   Origin
 		patience [2]float64 // of two tenants, of which the first sends 95 % of the requests
@@ -47,3 +46,17 @@ func TestClientsThatHangUpOnAHealthyOriginLowerNothing(t *testing.T) {
 		expectation{lowered: 1e-9}.check(t, s)
 	}
 }
+
+// Each node gets a request every two seconds, so often only its peers see that later requests are served.
+func TestAbandonedLongPollsAtQuietNodesLowerNothing(t *testing.T) {
+	t.Parallel()
+	s := steady("long polls", 10, 60, Origin{Service: 0.1, Spread: halfArePolls})
+	s.Patience = func(int) float64 { return 5 }
+	for seed := range uint64(5) {
+		if r := Run(s, Subak, 20, seed+1); r.Lowered > 0 {
+			t.Errorf("seed %d: %s", seed+1, r.describe())
+		}
+	}
+}
+
+func halfArePolls(r *rand.Rand) float64 { return [...]float64{1, 600}[r.IntN(2)] }

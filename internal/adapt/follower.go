@@ -71,6 +71,9 @@ func (f *Follower) Receive(now int64, peer uint64, r Report) {
 	case s == nil || s.to.incarnation != r.incarnation:
 		f.peers[peer] = &source{from: r, to: r, before: r, receivedAt: now, tracked: r.counts}
 	case r.clock > s.to.clock:
+		if r.counts[served] != s.to.counts[served] && r.minLatency > 0 { // a response came after the previous report
+			f.observer.peerServed(s.receivedAt - int64(latencyAt(r.minLatency)))
+		}
 		s.to, s.receivedAt = r, now
 	default:
 		return

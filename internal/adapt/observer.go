@@ -1,6 +1,7 @@
 package adapt
 
 import (
+	"math"
 	"sync"
 	"time"
 )
@@ -60,6 +61,8 @@ type Observer struct {
 	// usual latency is unknown. newestServed is the highest number of a served request.
 	overdue      time.Duration
 	newestServed uint64
+	// newestAtPeers estimates when the newest request began that the origin has served for a peer.
+	newestAtPeers int64
 
 	now       int64 // time of the last tick
 	responses Mark
@@ -68,7 +71,9 @@ type Observer struct {
 }
 
 // NewObserver returns an observer for a budget in requests, or in a model's tokens.
-func NewObserver(tokens bool) *Observer { return &Observer{tokens: tokens} }
+func NewObserver(tokens bool) *Observer {
+	return &Observer{tokens: tokens, newestAtPeers: math.MinInt64}
+}
 
 // Begin counts a request that goes to the origin. One call of End must follow, with the result
 // as [Outcome.Began].
@@ -132,9 +137,19 @@ func (o *Observer) End(out Outcome) {
 //
 // The request must have waited far longer than usual, so that a client cannot lower the limit by
 // hanging up early. And no later request may have been served meanwhile, so that it cannot do so by
-// abandoning a request that is slow by nature: a queue would delay the later request too.
+// abandoning a request that is slow by nature: a queue would delay the later request too. The peers'
+// requests count as well, because a node with little traffic may have sent no later one. They must
+// have begun in the second half of the wait, since the delay of gossip makes them seem newer.
 func (o *Observer) timedOut(out *Outcome) bool {
-	return o.overdue > 0 && out.Latency >= o.overdue && o.newestServed < out.Began.request
+	laterServed := o.newestServed >= out.Began.request || o.newestAtPeers > o.now-int64(out.Latency/2)
+	return o.overdue > 0 && out.Latency >= o.overdue && !laterServed
+}
+
+// peerServed records that the origin has served a peer's request that began at about the given time.
+func (o *Observer) peerServed(began int64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.newestAtPeers = max(o.newestAtPeers, began)
 }
 
 // setOverdue sets the wait after which an abandoned request may count as a timeout.
