@@ -65,6 +65,13 @@ func cutFirstFromSecond(c *cluster) {
 	})
 }
 
+// directArrivals grows when a packet with the given key arrives from its sender. A relayed copy that
+// arrives at the same instant may be handled first, and the direct one then counts as a duplicate.
+func (n *node) directArrivals(key string) int {
+	arrivals := n.count(key, Direct) + n.count(key, Greeting)
+	return arrivals + int(counter(n.metrics.duplicates.WithLabelValues(Direct.String())))
+}
+
 func TestLongPacketsArriveThroughTheSmallestMTU(t *testing.T) {
 	inTunnels(t, func(t *testing.T, c *cluster) {
 		a, b := c.nodes[0], c.nodes[1]
@@ -78,8 +85,9 @@ func TestLongPacketsArriveThroughTheSmallestMTU(t *testing.T) {
 				"Greet":       func(p []byte) { a.Greet(b.cfg.Name, p) },
 			} {
 				key := fmt.Sprint(how, size)
+				before := b.directArrivals(key)
 				send(rowOfSize(key, size))
-				c.within(time.Second, key+" arrives", func() bool { return b.count(key, Direct)+b.count(key, Greeting) > 0 })
+				c.within(time.Second, key+" arrives", func() bool { return b.directArrivals(key) > before })
 			}
 		}
 	})
