@@ -113,9 +113,14 @@ func (a *admitter) decide(ctx context.Context, c *call, proxied *http.Request) (
 		a.biller.Check(&c.bill)
 		return http.StatusTooManyRequests
 	}
+	if c.keyCheck != nil && proxied != nil && !a.takeDomainSlots(c, proxied) {
+		c.keyCheck.Finish(false)
+		return http.StatusServiceUnavailable
+	}
 	admitted := a.payOrFetch(ctx, c, proxied)
 	c.keyCheck.Finish(admitted)
 	if !admitted {
+		c.slots.Release()
 		return http.StatusTooManyRequests
 	}
 	if !c.model.Background {
@@ -173,10 +178,6 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 			c.Parsed.Problem = "the client closed the connection before the request was decided"
 			return http.StatusBadRequest
 		}
-		if proxied != nil && !a.domainHasRoom(c) { // others may have taken it while Pay waited for the owner
-			c.keyCheck.Finish(false)
-			return http.StatusServiceUnavailable
-		}
 		return http.StatusOK
 	}
 	if c.Parsed.Clearance != 0 && a.payUncleared(ctx, c, proxied) {
@@ -194,7 +195,7 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 }
 
 // domainHasRoom sets c.Problem if the request's domain has its share of the slots. The keys must have
-// been added.
+// been added. It spares such a request the payment of its keys; takeDomainSlots enforces the share.
 func (a *admitter) domainHasRoom(c *call) bool {
 	domain, name := c.keyCheck.Domain()
 	if domain == 0 || c.failingOver {
@@ -203,8 +204,27 @@ func (a *admitter) domainHasRoom(c *call) bool {
 	if _, class, _ := c.bill.Rank(); c.Backends.Proxy.DomainHasRoom(class, domain) {
 		return true
 	}
-	c.Problem = c.Backends.Proxy.RefuseDomain(name, c.Parsed.Trusted && len(a.rules.cfg.proxies()) > 0)
+	a.refuseDomain(c, name)
 	return false
+}
+
+// takeDomainSlots takes the slots of a request that has a domain, or sets c.Problem. It comes before the
+// budgets, which cannot be refunded.
+func (a *admitter) takeDomainSlots(c *call, r *http.Request) bool {
+	domain, name := c.keyCheck.Domain()
+	if domain == 0 || c.failingOver {
+		return true
+	}
+	_, class, _ := c.bill.Rank()
+	c.slots = c.Backends.Proxy.TakeDomainSlots(r, class, domain)
+	if !c.slots.Held() {
+		a.refuseDomain(c, name)
+	}
+	return c.slots.Held()
+}
+
+func (a *admitter) refuseDomain(c *call, name []byte) {
+	c.Problem = c.Backends.Proxy.RefuseDomain(name, c.Parsed.Trusted && len(a.rules.cfg.proxies()) > 0)
 }
 
 // billHasOutcome reports whether the response headers may describe the request's budgets. They may

@@ -119,10 +119,7 @@ func (c *call) pay(biller *charging.Biller, proxied *http.Request) (admitted boo
 }
 
 func (c *call) options() proxy.Call {
-	o := proxy.Call{Seat: c.seat, Body: c.Body, Placement: c.Placement, Failover: c.paysBackend(), Cuttable: c.measurement != nil || c.paysBackend()}
-	_, o.Class, _ = c.bill.Rank()
-	o.Domain, _ = c.keyCheck.Domain()
-	return o
+	return proxy.Call{Seat: c.seat, Body: c.Body, Placement: c.Placement, Failover: c.paysBackend(), Cuttable: c.measurement != nil || c.paysBackend()}
 }
 
 // send forwards the request, and returns the first successful response or else the last failure. If

@@ -35,6 +35,7 @@ type call struct {
 	// The admitter sets these.
 	verdict           int                   // the result of decide; 0 if the request did not get that far
 	seat              *proxy.Seat           // nil unless the listener limits concurrency
+	slots             proxy.Slots           // a request without a domain gets them only when it is forwarded
 	keyCheck          *keycheck.Check       // nil without key limits
 	keyRefused        bool                  // a key limit refused the request, so its budgets were not charged
 	budgetWaitsLonger bool                  // with keyRefused: a budget would refuse the request for even longer
@@ -145,6 +146,10 @@ func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 
 // forward sends an admitted request to a backend and relays the response to the client.
 func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
+	if !c.slots.Held() {
+		_, class, _ := c.bill.Rank()
+		c.slots = c.Backends.Proxy.TakeSlots(r, class)
+	}
 	holds := proxiedHolds{open: c.keyCheck.Start()}
 	defer holds.end()
 	options := c.options()
@@ -212,8 +217,9 @@ func (g *Gate) settle(c *call, x *proxy.Exchange) {
 	}
 }
 
-// release frees the concurrency slot and the buffered body of a proxied request.
+// release frees the slots and the buffered body of a proxied request.
 func (c *call) release() {
+	c.slots.Release()
 	c.releaseSeat()
 	c.Body.Free()
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -27,6 +28,7 @@ type stalledNode struct {
 	clients  sync.WaitGroup
 	waiting  context.Context
 	leave    context.CancelFunc
+	wait     time.Duration
 	keys     *keylimit.Service          // nil without key limits
 	refusal  *httptest.ResponseRecorder // the 503 that ended the last fill
 }
@@ -47,7 +49,7 @@ func (n *stalledNode) listener(limits gate.Limits) *gate.Gate {
 	deps.Slots = n.slots
 	deps.Keys = n.keys
 	g, err := gate.New(gate.Config{
-		Name: "edge", Backends: n.backends, Limits: limits, Default: gate.Target{Budget: "origin", Class: "low"}, ResponseTimeout: -1,
+		Name: "edge", Backends: n.backends, Limits: limits, Default: gate.Target{Budget: "origin", Class: "low"}, ResponseTimeout: -1, Wait: n.wait,
 		Rules: []gate.Rule{{Match: gate.Match{Path: "/high"}, Target: gate.Target{Budget: "origin", Class: "high"}}},
 	}, deps)
 	if err != nil {
@@ -139,6 +141,21 @@ func TestAStalledDomainLeavesRoomForOtherDomains(t *testing.T) {
 	}
 }
 
+func TestARequestThatItsBudgetRefusesKeepsNoSlotOfItsDomain(t *testing.T) {
+	n := newStalledNode(t)
+	n.fixture = newFixture(t, 0, 0)
+	n.wait = time.Millisecond // so that each request makes several attempts
+	n.keys = &keylimittest.New(t, true, keylimittest.Limit(1000, policy.Source{From: policy.Host})).Service
+	g := n.listener(gate.Limits{})
+	for i := range 100 {
+		w := httptest.NewRecorder()
+		g.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://a.example/high", nil))
+		if w.Code != http.StatusTooManyRequests || n.slots.Taken() != 0 {
+			t.Fatalf("request %d: status %d, and %d slots are taken", i, w.Code, n.slots.Taken())
+		}
+	}
+}
+
 // stalledTransport never responds.
 type stalledTransport struct{}
 
@@ -151,13 +168,18 @@ func TestABurstThatWaitsForItsOwnerKeepsToItsDomainsSlots(t *testing.T) {
 	site := keylimittest.Limit(1000, policy.Source{From: policy.Host})
 	site.Strict = true // so that every request waits for another node
 	synctest.Test(t, func(t *testing.T) {
-		deps := newFixture(t, 2, 100).deps()
+		f := newFixture(t, 1000, 1000)
+		f.clock = func() int64 {
+			runtime.Gosched() // other requests then run between the steps of a decision, as on a busy machine
+			return f.now.Load()
+		}
+		deps := f.deps()
 		for _, m := range keylimittest.Three(t, 100*time.Millisecond) {
 			m.Set(keylimit.NewLimits([]policy.Limit{site}, keylimit.Environment{Counter: m.Counter, Wall: time.Now}))
 			deps.Keys = &m.Service
 		}
 		deps.Slots, deps.Transport = capacity.NewPool(900), stalledTransport{}
-		g, err := gate.New(gate.Config{Name: "edge", Backends: to(&url.URL{Scheme: "http", Host: "origin.invalid"}), OnUnknown: gate.UnknownAllow}, deps)
+		g, err := gate.New(gate.Config{Name: "edge", Backends: to(&url.URL{Scheme: "http", Host: "origin.invalid"}), Default: gate.Target{Budget: "origin", Class: "high"}}, deps)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -170,8 +192,8 @@ func TestABurstThatWaitsForItsOwnerKeepsToItsDomainsSlots(t *testing.T) {
 			})
 		}
 		time.Sleep(5 * time.Second)
-		if taken := deps.Slots.Taken(); taken < 400 || taken > 450 { // those that run at the same instant can exceed the bound
-			t.Errorf("the domain holds %d slots, want about 400", taken)
+		if taken := deps.Slots.Taken(); taken != 400 {
+			t.Errorf("the domain holds %d slots, want 400", taken)
 		}
 	})
 }

@@ -34,7 +34,6 @@ type Exchange struct {
 	cancel   context.CancelCauseFunc // cancels the last attempt; set only if it may use HTTP/2
 	surplus  surplusGuard
 	plain    *httpclient.Plain // the last response, or nil unless it is plain
-	slots    heldSlots
 
 	shared        bool // another goroutine may have seen the request
 	connected     bool // see Connected
@@ -48,13 +47,11 @@ type Exchange struct {
 // Call has the options of an exchange.
 type Call struct {
 	Seat       *Seat // nil unless the listener limits concurrency
-	Class      int   // as for CheckSlots
 	Body       *Body // nil if the body is sent as it arrives
 	Failover   bool  // allows a retry at another backend; see failover.go
 	Repeatable bool  // with Failover: it does no harm if two backends process the request
 	Cuttable   bool  // Exchange.Cut may be called
 
-	Domain    uint64 // as for DomainHasRoom; 0 if the request has none
 	Placement Placement
 	// Context, if set, cancels the backend request in place of the client's context.
 	Context context.Context
@@ -66,7 +63,6 @@ func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request
 	x := exchanges.Get().(*Exchange)
 	x.proxy = p
 	x.request = requestOf(r, f, c.Placement)
-	x.slots = p.pool.takeSlots(r, c.Class, c.Domain)
 	x.picker = picker{outbound: &x.outbound, seat: c.Seat}
 	x.Response = Response{attempt: &x.last, w: w}
 	x.last = attempt{outbound: &x.outbound}
@@ -112,9 +108,8 @@ func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request
 	return x
 }
 
-// End releases the slots, the client's body and the timers.
+// End releases the client's body and the timers.
 func (x *Exchange) End() {
-	x.proxy.pool.releaseSlots(x.slots)
 	x.endAttempt()
 	x.replay.end()
 	x.body.end()

@@ -216,7 +216,7 @@ func (p *Proxy) renewGroups(next *Proxy, log *slog.Logger) {
 	}
 }
 
-// Group returns the proxy for one of Config.Groups. Use it for Order, the checks of slots and Prepare only.
+// Group returns the proxy for one of Config.Groups. Use it for Order, slots and Prepare only.
 func (p *Proxy) Group(i int) *Proxy { return p.groups[i] }
 
 // pools yields the pool of the listener, and those of its groups.

@@ -58,12 +58,18 @@ func (p *Proxy) CheckSlots(class int) *Problem {
 // DomainHasRoom reports whether a domain may start another request to p's backends. The request must
 // have arrived, and have passed CheckSlots.
 func (p *Proxy) DomainHasRoom(class int, domain uint64) bool {
+	share := p.domainShare(class)
+	// The first test spares a flood the lock of its domain.
+	return int64(p.pool.Slots.Taken()) < share || p.pool.groups.domains.Held(domain) < share
+}
+
+// domainShare returns the number of slots from which a domain gets no more.
+func (p *Proxy) domainShare(class int) int64 {
 	room := p.pool.Slots.Room(p.pool.groups.of(class), shareOf(class))
 	if p.cfg.InFlight > 0 {
 		room = int64(p.cfg.InFlight) - p.InFlight() + 1 // the request itself has been counted
 	}
-	// The first test spares a flood the lock of its domain.
-	return int64(p.pool.Slots.Taken()) < room || p.pool.groups.domains.Held(domain) < max(room, 1)
+	return max(room, 1)
 }
 
 // fullDomain is a domain that has recently found no slot.
@@ -72,7 +78,7 @@ type fullDomain struct {
 	until int64 // when Faults stops reporting it
 }
 
-// RefuseDomain counts a request for which DomainHasRoom was false. name is empty if the client has chosen
+// RefuseDomain counts a request whose domain has no room. name is empty if the client has chosen
 // it. The Problem closes the connection, because the domain's visitors would otherwise accumulate until
 // they have all of the listener's connections. That does not apply to one that a proxy shares among domains.
 func (p *Proxy) RefuseDomain(name []byte, viaProxy bool) *Problem {
@@ -118,29 +124,49 @@ func (p *Proxy) slotFaults() (faults []string) {
 	return faults
 }
 
-// heldSlots are the slots of one exchange.
-type heldSlots struct {
+// Slots are the slots of one request. The zero value holds none.
+type Slots struct {
+	pool     *pool
 	domain   uint64
 	class, n uint16
 }
 
-func (p *pool) takeSlots(r *http.Request, class int, domain uint64) heldSlots {
+// TakeSlots takes the slots of a request that has no domain, and has passed CheckSlots.
+func (p *Proxy) TakeSlots(r *http.Request, class int) Slots {
 	n := 1
-	if p.Slots.Taken() > p.Slots.Size()/weighAbove {
+	if p.pool.Slots.Taken() > p.pool.Slots.Size()/weighAbove {
 		n = min(n+HeadBytes(r)/headBytesPerSlot, math.MaxUint16)
 	}
-	p.Slots.Take(p.groups.of(class), n)
-	if domain != 0 {
-		p.groups.domains.Add(domain, int64(n))
-	}
-	return heldSlots{domain, uint16(min(class, rankedGroups-1)), uint16(n)}
+	p.pool.Slots.Take(p.pool.groups.of(class), n)
+	return Slots{pool: p.pool, class: uint16(min(class, rankedGroups-1)), n: uint16(n)}
 }
 
-func (p *pool) releaseSlots(held heldSlots) {
-	p.Slots.Release(p.groups.of(int(held.class)), int(held.n))
-	if held.domain != 0 {
-		p.groups.domains.Add(held.domain, -int64(held.n))
+// TakeDomainSlots takes the slots of a request if its domain has room, and otherwise none. It does both
+// under the domain's lock, because a whole burst could pass a separate check before any of it is counted.
+func (p *Proxy) TakeDomainSlots(r *http.Request, class int, domain uint64) (s Slots) {
+	p.pool.groups.domains.Update(domain, func(held int64) int64 {
+		if held < p.domainShare(class) {
+			s = p.TakeSlots(r, class)
+			s.domain = domain
+		}
+		return held + int64(s.n)
+	})
+	return s
+}
+
+// Held reports whether s holds any slots.
+func (s *Slots) Held() bool { return s.pool != nil }
+
+// Release frees the slots, if s holds any.
+func (s *Slots) Release() {
+	if !s.Held() {
+		return
 	}
+	s.pool.Slots.Release(s.pool.groups.of(int(s.class)), int(s.n))
+	if s.domain != 0 {
+		s.pool.groups.domains.Update(s.domain, func(held int64) int64 { return held - int64(s.n) })
+	}
+	*s = Slots{}
 }
 
 // HeadBytes returns the size of a request's head, with the overhead for each field that HTTP/2

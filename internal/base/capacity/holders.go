@@ -21,15 +21,16 @@ func (h *Holders) Held(id uint64) int64 {
 	return s.held[id]
 }
 
-// Add gives a holder n slots, or releases some if n is negative.
-func (h *Holders) Add(id uint64, n int64) {
+// Update replaces the number of a holder's slots with the result of change, which runs under a lock.
+func (h *Holders) Update(id uint64, change func(held int64) int64) {
 	s := &h.shards[id%holderShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.held == nil {
 		s.held = map[uint64]int64{}
 	}
-	if held := s.held[id] + n; held != 0 {
+	held := change(s.held[id])
+	if held != 0 {
 		s.held[id] = held
 	} else {
 		delete(s.held, id)
