@@ -156,7 +156,11 @@ func (p *proxyFiles) nginxWithQuotas() { p.nginxWithModule(p.snippet("nginx", "-
 func (p *proxyFiles) nginxWithModule(module string) {
 	const modules = "load_module /usr/lib/nginx/modules/ndk_http_module.so; load_module /usr/lib/nginx/modules/ngx_http_lua_module.so;"
 	text := p.snippet("nginx", "--fallback=refuse", "--module", p.write("nginx.lua", module))
-	p.runNginx(modules, "", text, p.instructed(text)+"location /")
+	server := "location / {\n" + p.instructed(text) + "}\nlocation @origin"
+	if !strings.Contains(module, "function M.pass(") { // of an earlier release
+		server = "server_rewrite_by_lua_block { package.loaded.subak.limit() }\nlocation /"
+	}
+	p.runNginx(modules, "", text, server)
 }
 
 const proxyHAProxyListens = `bind $PLAIN

@@ -11,6 +11,7 @@
 //	make frontends-test                                    # everything
 //	make frontends-test RUN=Promises/near/nginx-1/pages    # one cell
 //	make frontends-test RUN='Promises//haproxy/(batch|flood)'
+//	make frontends-test RUN=RealSite                       # a site with a cache, files and access rules
 //	make frontends-test RUN=Released                       # the proxies' files of each release
 //	make frontends-test RUN=Deadline                       # strict keys on four continents
 //	make frontends-test RUN=Init                           # what subak init prints, on one machine

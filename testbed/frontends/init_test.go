@@ -180,12 +180,9 @@ func TestInitAdvisesHowAProxyOverwritesTheClass(t *testing.T) {
 	t.Cleanup(rig.RaisePriority())
 	type edit struct{ file, old, with string }
 	for name, edits := range map[string][]edit{
-		"nginx-1":   {{"site.conf", "\n    server_rewrite_by_lua_block {", "\n" + `server_rewrite_by_lua_block { ngx.req.set_header("X-Class", "free")`}},
+		"nginx-1":   {{"site.conf", "\ncontent_by_lua_block {", "\n" + `content_by_lua_block { ngx.req.set_header("X-Class", "free")`}},
 		"haproxy-1": {{"haproxy.cfg", "frontend web\n", "frontend web\n    http-request set-header X-Class free\n"}},
-		"caddy": {
-			{"Caddyfile", "import /", "{\norder request_header before forward_auth\n}\nimport /"},
-			{"Caddyfile", "reverse_proxy", "request_header X-Class free\nreverse_proxy"},
-		},
+		"caddy":     {{"Caddyfile", "reverse_proxy", "request_header X-Class free\nreverse_proxy"}},
 		"traefik": {
 			{"dynamic/site.yaml", "[subak@file]", "[free, subak@file]"},
 			{"dynamic/site.yaml", "  routers:", "  middlewares: {free: {headers: {customRequestHeaders: {X-Class: free}}}}\n  routers:"},

@@ -7,11 +7,15 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/bound"
 )
+
+// requestHeader has a request's own path, which tells it from others that go to the same URL.
+const requestHeader = "X-Request"
 
 // origin is the service that a cluster protects. It records when each request arrives. The zero value
 // is ready, and is safe for concurrent use.
@@ -30,13 +34,17 @@ func (o *origin) expect(from caller) *request {
 	return &request{caller: from, path: fmt.Sprint("/item/", o.expected)}
 }
 
-func (o *origin) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
+func (o *origin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if strings.HasPrefix(r.URL.Path, "/pictures/") {
+		w.Header().Set("Cache-Control", "max-age=3600")
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.arrivals == nil {
 		o.arrivals = map[string][]time.Time{}
 	}
-	o.arrivals[r.URL.Path] = append(o.arrivals[r.URL.Path], time.Now())
+	path := cmp.Or(r.Header.Get(requestHeader), r.URL.Path)
+	o.arrivals[path] = append(o.arrivals[path], time.Now())
 }
 
 func (o *origin) arrivalsOf(r *request) []time.Time {

@@ -39,13 +39,14 @@ const nginxSite = `
 server {
     listen ` + siteAddress + ` reuseport;
     %s
-    location / { proxy_pass http://` + originAddress + `; }
 }
 `
 
+const nginxPass = "proxy_pass http://" + originAddress + ";"
+
 func (n nginx) install(t *testing.T, m *machine) []string {
 	snippet := m.snippet(t, "nginx", "--module", m.writeModule(t, "nginx"))
-	return n.command(t, m, operator.NginxLua(""), snippet+fmt.Sprintf(nginxSite, operator.LinesToAdd(snippet)))
+	return n.command(t, m, operator.NginxLua(""), snippet+fmt.Sprintf(nginxSite, operator.NginxLimited(operator.LinesToAdd(snippet), "", nginxPass)))
 }
 
 func (n nginx) command(t *testing.T, m *machine, modules, site string) []string {
@@ -78,6 +79,7 @@ defaults
     bind ` + siteAddress + `
     default_backend site
 backend site
+    %s
     server origin ` + originAddress + `
 `
 
@@ -87,12 +89,21 @@ func (h haproxy) install(t *testing.T, m *machine) []string {
 	added := operator.LinesToAdd(snippet)
 	command := []string{operator.Program(t, "haproxy"), "-W", "-db"}
 	if strings.HasPrefix(added, "frontend") { // a release without --into
-		site := m.write(t, "haproxy.cfg", fmt.Sprintf(haproxySite, h.threads, added))
+		site := m.write(t, "haproxy.cfg", fmt.Sprintf(haproxySite, h.threads, added, ""))
 		return append(command, "-f", m.write(t, "subak.cfg", snippet), "-f", site)
 	}
-	site := m.write(t, "haproxy.cfg", fmt.Sprintf(haproxySite, h.threads, "frontend web\n    "+added))
+	inFrontend, inBackend := haproxyMarkers(snippet)
+	site := m.write(t, "haproxy.cfg", fmt.Sprintf(haproxySite, h.threads, "frontend web\n    "+inFrontend, inBackend))
 	m.snippet(t, "haproxy", "--module", module, "--into", site)
 	return append(command, "-f", site)
+}
+
+// haproxyMarkers returns the lines that a snippet's comment wants in the frontend, and in the backend.
+func haproxyMarkers(snippet string) (inFrontend, inBackend string) {
+	if strings.Contains(snippet, "# backend that is to be limited") {
+		return "", operator.LinesToAdd(snippet)
+	}
+	return operator.LinesToAdd(snippet), ""
 }
 
 func (haproxy) reload(t *testing.T, m *machine) { must(t, m.proxy.Signal(syscall.SIGUSR2)) }

@@ -17,6 +17,8 @@ type caller struct {
 	machine       int
 	class, tenant string
 	key           string // "" gives each request a key of its own
+	address       string // as a load balancer would report it, or ""
+	url           string // "" gives each request a URL of its own
 }
 
 // request is one request of a run, and its outcome.
@@ -32,9 +34,12 @@ type request struct {
 }
 
 func (r *request) header() http.Header {
-	header := http.Header{keyHeader: {r.key}}
+	header := http.Header{keyHeader: {r.key}, requestHeader: {r.path}}
 	if r.class != "" {
 		header.Set(classHeader, r.class)
+	}
+	if r.address != "" {
+		header.Set("X-Forwarded-For", r.address)
 	}
 	if r.tenant != "" {
 		header.Set(tenantHeader, r.tenant)

@@ -68,6 +68,10 @@ func caddyIntegrations() (all []integration) {
 			text, added := g.snippet("caddy")
 			return "import " + g.writeCaddySnippet(text), added + "reverse_proxy ORIGIN"
 		})
+		add("snippet at the entrance", integration{node: newStage, only: open}, func(g *guardedStage) (string, string) {
+			text, _ := g.snippet("caddy")
+			return "import " + g.writeCaddySnippet(text), "import subak_limit\nreverse_proxy ORIGIN"
+		})
 		add("snippet with the import line of v0.3.0", integration{node: newStage, only: open}, func(g *guardedStage) (string, string) {
 			text, _ := g.snippet("caddy")
 			return "import " + g.writeCaddySnippet(text), "import subak ORIGIN"

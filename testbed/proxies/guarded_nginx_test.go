@@ -5,10 +5,12 @@ package proxies
 import (
 	"fmt"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/internal/operator"
 )
 
 // nginxShared holds the directives in the http block that all test sites share.
@@ -78,7 +80,8 @@ func nginxSites() []guardedSite {
 func nginxIntegrations() (all []integration) {
 	for _, current := range []bool{false, true} {
 		// add registers one way to integrate Subak. form returns the directives for the http block,
-		// and a server block with the placeholders OUTER and INNER.
+		// and a server block with the placeholders OUTER and INNER. In place of INNER, it can have its two
+		// parts: RULES, and PASS for the directives that concern the origin.
 		add := func(name string, in integration, form func(g *guardedStage) (shared, server string)) {
 			in.name = withRelease("nginx", current) + "/" + name
 			in.start = func(g *guardedStage) (*rig.Process, []guardedSite) {
@@ -101,12 +104,24 @@ func nginxIntegrations() (all []integration) {
 			server, _ := g.snippet("nginx", "--door=nginx", "--server")
 			return text, "OUTER\n" + server + "location @site {\nINNER\n}"
 		})
+		withModule := func(g *guardedStage) (text, added string) {
+			return g.snippet("nginx", g.fallbackFlag(), "--module", g.module("nginx"))
+		}
 		quotas := func(g *guardedStage) (string, string) {
-			text, added := g.snippet("nginx", g.fallbackFlag(), "--module", g.module("nginx"))
-			return text, added + plain
+			text, added := withModule(g)
+			return text, "OUTER\n" + operator.NginxLimited(added, "RULES", "PASS")
 		}
 		add("quotas", integration{node: quotaNodeWith("")}, quotas)
-		add("quotas and key limits", integration{node: quotaNodeWith(everyKey)}, quotas)
+		add("quotas and key limits", integration{node: quotaNodeWith(everyKey), only: closed}, quotas)
+		add("quotas and key limits at the entrance", integration{node: quotaNodeWith(everyKey)}, func(g *guardedStage) (string, string) {
+			text, _ := withModule(g)
+			return text, atEntrance + plain
+		})
+		add("quotas behind a cache", integration{node: quotaNodeWith(""), only: open}, func(g *guardedStage) (string, string) {
+			text, _ := withModule(g)
+			server, location := g.behindCache("proxy_pass http://" + g.origin.addr + ";")
+			return text + server, "OUTER\nlocation / {\nRULES\n" + location + "}"
+		})
 	}
 	return all
 }
@@ -114,8 +129,15 @@ func nginxIntegrations() (all []integration) {
 func (g *guardedStage) startNginxSites(shared, server string) *rig.Process {
 	g.write("passwords", passwordSHA+"\n")
 	text := g.names.Replace(nginxShared) + shared
+	forOrigin := regexp.MustCompile(`proxy_[^;]*;`)
 	for _, s := range nginxSites() {
-		body := strings.NewReplacer("OUTER", g.names.Replace(s.outer), "INNER", g.names.Replace(s.inner)).Replace(server)
+		inner := g.names.Replace(s.inner)
+		pass := strings.Join(forOrigin.FindAllString(inner, -1), "\n")
+		rules := forOrigin.ReplaceAllString(inner, "")
+		if strings.Contains(server, "subak_origin") { // the second server has the address, and the site the rest
+			rules = regexp.MustCompile(`proxy_pass [^;]*;`).ReplaceAllString(inner, "")
+		}
+		body := strings.NewReplacer("OUTER", g.names.Replace(s.outer), "INNER", inner, "RULES", rules, "PASS", pass).Replace(server)
 		text += fmt.Sprintf("\nserver {\nlisten %s;\nserver_name %s;\n%s\n}\n", g.site, s.host, body)
 	}
 	// This server lets the test use up the limit_req zone "narrow" for the next ten minutes.
@@ -137,7 +159,7 @@ func TestNginxRefusesASnippetThatWouldReplaceTheSitesLua(t *testing.T) {
 		r.current = current
 		r.write("subak.yaml", fmt.Sprintf(quotaNode, r.dir+"/data", r.listeners[nginxListener], r.dir+"/admin.sock", "[]", r.listeners[proxyListener])+everyKey)
 		snippet, added := r.snippet("nginx", "--module", r.module("nginx"))
-		modules, text := r.withNginxLua("server_rewrite_by_lua_block { ngx.exit(403) }\n" + snippet + fmt.Sprintf(nginxSite, r.site, added, r.origin.addr))
+		modules, text := r.withNginxLua("server_rewrite_by_lua_block { ngx.exit(403) }\n" + snippet + r.nginxServer(r.site, added))
 		said, err := exec.CommandContext(t.Context(), r.program("nginx"), "-t", "-e", "stderr", "-p", r.dir, "-c", nginxMain(r, modules, 1, text)).CombinedOutput()
 		if err == nil || !strings.Contains(string(said), "is duplicate") {
 			t.Errorf("%s: want the file refused, got %v:\n%s", withRelease("nginx", current), err, said)

@@ -115,7 +115,7 @@ func TestServerBlocksOfAReleaseRaiseTheAlarmUntilTheLastIsReplaced(t *testing.T)
 	const released = `set_by_lua_block $subak { return package.loaded.subak.decide("text/plain") } if ($subak = 429) { return 429 "no"; }`
 	old := freePorts(t, 1)[0]
 	d := r.quotaProxy("nginx")
-	d.startNginx(2, text+fmt.Sprintf(nginxSite, old, released, r.origin.addr))
+	d.startNginx(2, text+r.nginxServer(old, released))
 	d.checkWith(r, false)
 	status := func(site, tenant string) int {
 		return send(t, "GET", "http://"+site+"/plain", "", "X-Tenant: "+tenant).StatusCode
@@ -131,7 +131,7 @@ func TestServerBlocksOfAReleaseRaiseTheAlarmUntilTheLastIsReplaced(t *testing.T)
 
 	var seen admissions
 	defer seen.load(t, "http://"+old+"/plain", 50)()
-	r.write("site.conf", text+fmt.Sprintf(nginxSite, old, current, r.origin.addr))
+	r.write("site.conf", text+r.nginxServer(old, current))
 	d.reload()
 	d.pollSlowly("the end of the alarm", func() bool { return !r.wantsNewSnippet() })
 }

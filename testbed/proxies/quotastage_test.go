@@ -98,12 +98,22 @@ const nginxSite = `
 server {
     listen %s reuseport;
     %s
-    location / { proxy_pass http://%s; }
-    location /plain { return 200 $pid; }
     location /rewritten { rewrite ^ /plain last; }
     location /redirected { try_files /none /plain; }
 }
 `
+
+// atEntrance is the line that limits every request of a server, also those that nginx answers itself.
+const atEntrance = "server_rewrite_by_lua_block { package.loaded.subak.limit() }\n"
+
+// nginxServer returns nginxSite at an address, limited by the lines that a snippet names.
+func (r *stage) nginxServer(address, added string) string {
+	plain := "location /plain { return 200 $pid; }"
+	if strings.Contains(added, "@origin") {
+		plain = "location /plain {" + strings.Replace(added, "@origin", "@plain", 1) + "}\nlocation @plain { return 200 $pid; }"
+	}
+	return fmt.Sprintf(nginxSite, address, operator.NginxLimited(added, "", "proxy_pass http://"+r.origin.addr+";")+plain)
+}
 
 const haproxySite = `
 global
@@ -153,7 +163,7 @@ func (r *stage) quotaProxy(name string) *quotaProxy {
 }
 
 func (d *quotaProxy) startNginx(workers int, snippet string) {
-	modules, text := d.withNginxLua(snippet + fmt.Sprintf(nginxSite, d.site, operator.LinesToAdd(snippet), d.origin.addr))
+	modules, text := d.withNginxLua(snippet + d.nginxServer(d.site, operator.LinesToAdd(snippet)))
 	d.process = runNginx(d.stage, modules, workers, text)
 }
 

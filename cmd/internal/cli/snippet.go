@@ -27,9 +27,10 @@ budgets and classes in the node's file. The output's first lines explain how to 
 nginx and HAProxy decide locally, from quotas that the node assigns. This requires
 quota: {enabled: true} on the node's listener, and a new snippet whenever the rules change.
 Caddy and Traefik query the node for each request. So does nginx, without Lua, for a listener
-that has clearance or refusal_page but no quotas. Envoy does either, depending on
+that has check but no quotas. Envoy does either, depending on
 quota.enabled in the node's "envoy" section.`,
 		Example: `  subak snippet nginx /etc/subak/subak.yaml > /etc/nginx/conf.d/subak.conf
+  subak snippet nginx /etc/subak/subak.yaml --behind-cache > /etc/nginx/snippets/subak.conf
   subak snippet haproxy subak.yaml --into /etc/haproxy/haproxy.cfg
   subak snippet nginx subak.yaml --fallback 20/s --fallback origin/confirmed=pass
   subak snippet nginx --lua > nginx.lua`,
@@ -84,8 +85,9 @@ quota.enabled in the node's "envoy" section.`,
 	f.StringVar(&o.Address, "address", "", "`IP:PORT` at which the proxy reaches the node (default: the listen address)")
 	f.StringArrayVar(&o.Fallback, "fallback", nil, "`POLICY` while the node is unreachable: refuse or pass; for nginx and HAProxy also a rate, or BUDGET/CLASS=POLICY (default: refuse with quotas, otherwise pass)")
 	f.StringVar(&o.Module, "module", "", "`PATH` from which the proxy loads the Lua module (default: the installed one)")
-	f.StringVar(&o.Into.Path, "into", "", "HAProxy's own `FILE`: write the snippet into it, for each frontend that has the line \"# subak\"")
+	f.StringVar(&o.Into.Path, "into", "", "HAProxy's own `FILE`: write the snippet into it, for each backend or frontend that has the line \"# subak\"")
 	f.BoolVar(&o.Server, "server", false, "print the second file of nginx with forward-auth, which belongs in each server block")
+	f.BoolVar(&o.BehindCache, "behind-cache", false, "print the settings of a second server in nginx, which limits only the requests that miss the site's cache")
 	f.BoolVar(&lua, "lua", false, "print the Lua module of nginx or HAProxy instead")
 	p.withFields(cmd)
 	return p.withJSON(cmd)

@@ -32,9 +32,9 @@ type externalProxy struct {
 
 func externalProxies() []externalProxy {
 	return []externalProxy{
-		{"nginx", "subak.conf", withQuotas, `begin server_rewrite_by_lua_block with ngx.req.set_header("HEADER", VALUE); proxy_set_header is too late`},
+		{"nginx", "subak.conf", withQuotas, `begin content_by_lua_block with ngx.req.set_header("HEADER", VALUE). In a location with a cache, use proxy_set_header`},
 		{"haproxy", "subak.cfg", withQuotas, `put "http-request set-header HEADER VALUE" above the line "# subak"`},
-		{"caddy", "subak.caddy", withChecks, `add "request_header HEADER VALUE" to the site, and "order request_header before forward_auth" to the global options`},
+		{"caddy", "subak.caddy", withChecks, `add "request_header HEADER VALUE" to the site`},
 		{"traefik", "traefik-subak.yaml", withChecks, "list a middleware with headers.customRequestHeaders.HEADER before subak@file"},
 		{"envoy", "envoy-subak.yaml", "", "set HEADER in a filter before the rate limit filter, such as ext_authz or header_mutation"},
 	}

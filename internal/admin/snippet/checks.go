@@ -37,6 +37,7 @@ type checkPlan struct {
 	Timeout      string // for the node's response
 	BodyBytesMax int    // of the node's response
 	OwnPort      uint16 // see [OwnPort]
+	BehindCache  bool   // the checks come from nginx's second server
 }
 
 // hasPages reports whether the listener may send browsers a page in place of a refusal.
@@ -72,7 +73,7 @@ func (w *writer) checks(l *config.Listener, at netip.AddrPort) (p *checkPlan, er
 	}
 	p = &checkPlan{
 		Name: l.Name, Path: l.Check.Path, Address: at, Clearance: l.Clearance != nil,
-		Timeout: checkTimeout, BodyBytesMax: 1024, OwnPort: OwnPort(w.proxy),
+		Timeout: checkTimeout, BodyBytesMax: 1024, OwnPort: OwnPort(w.proxy), BehindCache: w.BehindCache,
 	}
 	if at.Port() == p.OwnPort {
 		p.OwnPort++

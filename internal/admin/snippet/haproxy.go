@@ -105,14 +105,14 @@ func haproxyQuoteAll[T any](prefix string, list []T) (quoted []string) {
 	return quoted
 }
 
-// HAProxyFrontend returns the lines to add to an HAProxy frontend section that is to be rate
-// limited.
+// HAProxyFrontend returns the lines to add to a backend or frontend section that is to be rate limited.
 func (p *plan) HAProxyFrontend() ([]string, error) {
 	f := &frontend{plan: p}
-	f.comment("HAProxy ignores your own rules with " + p.trackActions() + " in this frontend and its backends. Use another counter there.")
+	f.comment("HAProxy ignores your own rules with " + p.trackActions() + " for these requests, in a frontend or a backend. Use another counter.")
 	f.declareOverridden()
 	f.classify()
 	f.delegateToNode()
+	f.exemptCacheHits()
 	f.decide()
 	f.countTenants()
 	for _, line := range f.lines {
@@ -202,6 +202,19 @@ func (f *frontend) classify() {
 		} else if anyTenant {
 			f.do("unset-var(txn.subak_tenant)", condition)
 		}
+	}
+}
+
+// exemptCacheHits emits the rules that take a request out of all limits if HAProxy's cache will serve it.
+// cache-use does not end the rules, but only chooses the request's server. The fetch res.cache_hit is
+// unavailable in a request's rules, so this reads the name of that server as a log format does.
+func (f *frontend) exemptCacheHits() {
+	f.comment("A request that an earlier cache-use has found does not reach the origin.")
+	f.do("set-var-fmt(txn.subak_server) %s", "")
+	const hit = " { var(txn.subak_server) -m str <CACHE> }"
+	f.do("set-var(txn.subak) int(0)", hit+" { var(txn.subak) -m int gt 0 }")
+	if f.Asks() {
+		f.do("unset-var(txn.subak_ask)", hit)
 	}
 }
 

@@ -77,34 +77,60 @@ func freeCounters(lines []string, tenants bool) (counters, error) {
 	return counters{tenant: free[len(free)-need], bucket: free[len(free)-1]}, nil
 }
 
-// firstLimited returns the index of the line before which Subak's sections are inserted. That line
-// starts the first frontend that contains the marker "# subak", or the comment directly above that
-// frontend.
-func firstLimited(lines []string) (at int, err error) {
-	sections := strings.Fields("global defaults frontend listen backend peers resolvers userlist mailers cache program ring http-errors fcgi-app log-forward crt-store")
-	at = -1
-	section := 0
-	kind := ""
+// section is a part of the user's file that begins with a keyword such as frontend.
+type section struct {
+	header []string // the words of its first line
+	start  int      // the index of that line
+	lines  []string // the lines after it
+}
+
+func (s section) kind() string { return s.header[0] }
+
+func isMarker(line string) bool { return strings.TrimSpace(line) == marker }
+
+func (s section) isMarked() bool { return slices.ContainsFunc(s.lines, isMarker) }
+
+// sectionsOf divides a file's lines. Those above the first keyword form a section of the kind "".
+func sectionsOf(lines []string) []section {
+	kinds := strings.Fields("global defaults frontend listen backend peers resolvers userlist mailers cache program ring http-errors fcgi-app log-forward crt-store")
+	sections := []section{{header: []string{""}}}
 	for i, line := range lines {
-		if k := keywords(line); len(k) > 0 && slices.Contains(sections, k[0]) {
-			section, kind = i, k[0]
-			if len(k) == 4 && k[2] == "from" && k[3] == "subak" {
-				return 0, fmt.Errorf("%s %s takes the rules from a separate snippet; remove \"from subak\", and stop loading that file", kind, k[1])
-			}
-			if kind == "global" && at >= 0 {
-				return 0, errors.New("a global section follows a frontend that is to be limited; move it up, because Lua must be loaded after it")
-			}
+		if k := keywords(line); len(k) > 0 && slices.Contains(kinds, k[0]) {
+			sections = append(sections, section{header: k, start: i})
+			continue
 		}
-		switch {
-		case strings.TrimSpace(line) != marker:
-		case kind != "frontend" && kind != "listen":
-			return 0, fmt.Errorf("the line %q is outside a frontend or listen section; move it into one", marker)
+		last := &sections[len(sections)-1]
+		last.lines = append(last.lines, line)
+	}
+	return sections
+}
+
+// firstLimited returns the index of the line before which Subak's sections are inserted. That line
+// starts the first section that contains the marker "# subak", or the comment directly above that
+// section.
+func firstLimited(lines []string) (at int, err error) {
+	at = -1
+	marked := map[string]bool{}
+	for _, s := range sectionsOf(lines) {
+		switch k := s.header; {
+		case len(k) == 4 && k[2] == "from" && k[3] == "subak":
+			return 0, fmt.Errorf("%s %s takes the rules from a separate snippet; remove \"from subak\", and stop loading that file", k[0], k[1])
+		case s.kind() == "global" && at >= 0:
+			return 0, errors.New("a global section follows a section that is to be limited; move it up, because Lua must be loaded after it")
+		case !s.isMarked():
+			continue
+		case !slices.Contains([]string{"backend", "frontend", "listen"}, s.kind()):
+			return 0, fmt.Errorf("the line %q is outside a frontend, backend or listen section; move it into one", marker)
 		case at < 0:
-			at = section
+			at = s.start
 		}
+		marked[s.kind()] = true
 	}
 	if at < 0 {
-		return 0, fmt.Errorf("no frontend is marked; add the line %q to each one that is to be limited, where its limits are to apply", marker)
+		return 0, fmt.Errorf("no backend is marked; add the line %q to each one that is to be limited, below its own http-request rules", marker)
+	}
+	if marked["frontend"] && marked["backend"] {
+		return 0, fmt.Errorf("a frontend and a backend both have the line %q, so a request could count twice; keep it only in backends", marker)
 	}
 	for at > 0 && strings.HasPrefix(lines[at-1], "#") {
 		at--
@@ -112,8 +138,44 @@ func firstLimited(lines []string) (at int, err error) {
 	return at, nil
 }
 
+// answersItself reports whether a line is a rule by which HAProxy refuses a request or responds to it.
+func answersItself(line string) bool {
+	k := keywords(line)
+	actions := []string{"auth", "cache-use", "deny", "redirect", "reject", "return", "silent-drop", "tarpit", "use-service"}
+	return len(k) > 1 && k[0] == "http-request" && slices.Contains(actions, k[1])
+}
+
+// ruleAfterLimit returns one of the user's rules that answers requests which Subak has counted already, or "".
+func ruleAfterLimit(lines []string) string {
+	sections := sectionsOf(lines)
+	var later []string
+	for _, s := range sections {
+		if !s.isMarked() {
+			continue
+		}
+		later = append(later, s.lines[slices.IndexFunc(s.lines, isMarker):]...)
+		for _, backend := range sections {
+			if s.routesTo(backend) {
+				later = append(later, backend.lines...)
+			}
+		}
+	}
+	if at := slices.IndexFunc(later, answersItself); at >= 0 {
+		return strings.Join(keywords(later[at]), " ")
+	}
+	return ""
+}
+
+func (s section) routesTo(backend section) bool {
+	return backend.kind() == "backend" && len(backend.header) > 1 && slices.ContainsFunc(s.lines, func(line string) bool {
+		k := keywords(line)
+		return len(k) > 1 && (k[0] == "use_backend" || k[0] == "default_backend") && k[1] == backend.header[1]
+	})
+}
+
 // insert returns the user's file with the snippet in it.
-func (p *plan) insert(t *template.Template, f File) (string, error) {
+func (w *writer) insert(p *plan, t *template.Template) (string, error) {
+	f := w.Into
 	lines, err := usersLines(f)
 	if err != nil {
 		return "", err
@@ -122,6 +184,9 @@ func (p *plan) insert(t *template.Template, f File) (string, error) {
 	p.counters, err = freeCounters(lines, p.CountsTenants())
 	if err := errors.Join(errAt, err); err != nil {
 		return "", fmt.Errorf("%s: %w", f.Path, err)
+	}
+	if rule := ruleAfterLimit(lines); rule != "" {
+		w.warn("the requests that %q answers count against the limit, although they do not reach the origin; move %q into the backend, below such rules", rule, marker)
 	}
 	var out strings.Builder
 	block := func(indent, name string) {
@@ -134,7 +199,7 @@ func (p *plan) insert(t *template.Template, f File) (string, error) {
 			block("", "sections")
 		}
 		out.WriteString(line + "\n")
-		if strings.TrimSpace(line) == marker {
+		if isMarker(line) {
 			block("    ", "rules")
 		}
 	}

@@ -2,6 +2,7 @@ package snippet
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -102,6 +103,39 @@ func nginxVariable(header string) string {
 	}
 	return "http_" + strings.ReplaceAll(strings.ToLower(header), "-", "_")
 }
+
+// NginxHeaderNames returns the entries of a Lua table with the name of each header that the rules read,
+// by its variable. The variable alone does not tell - from _.
+func (p *plan) NginxHeaderNames() (entries []string) {
+	for _, r := range p.allRoutes() {
+		for _, name := range append(slices.Collect(maps.Keys(r.match.Header)), r.tenant) {
+			if name != "" && name != byClient {
+				entries = append(entries, fmt.Sprintf("[%q] = %q,", nginxVariable(name), strings.ToLower(name)))
+			}
+		}
+	}
+	slices.Sort(entries)
+	return slices.Compact(entries)
+}
+
+// secondServer is the template data of the server that stands between a site's cache and its origin.
+type secondServer struct {
+	Name      string
+	Clearance bool
+	Checks    *checkPlan // nil with quotas
+	Zone      string     // begins the names of the zones that count nothing
+}
+
+func secondServerFor(data any) secondServer {
+	if p, quotas := data.(*plan); quotas {
+		return secondServer{Name: p.Name, Clearance: p.Asks() && p.Clearance != nil, Zone: "subak_none"}
+	}
+	p, _ := data.(*checkPlan)
+	return secondServer{Name: p.Name, Clearance: p.Clearance, Checks: p, Zone: "subak_no"}
+}
+
+// Protocols returns the prefixes of the directives with which that server can pass requests on.
+func (secondServer) Protocols() []string { return []string{"proxy", "fastcgi", "uwsgi"} }
 
 func luaString(text string) string {
 	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`, "\n", `\n`, "\r", `\r`, "\x00", `\000`).Replace(text) + "'"

@@ -5,7 +5,7 @@
 // translated into their configuration (quotas.go, nginx.go, haproxy.go), and they load a Lua module
 // from the lua directory. Envoy gets a filter that sends the descriptors which the frontend's rules
 // need (envoy.go). Caddy and Traefik query the node for each request (checks.go), and so does nginx
-// for a listener that has clearances or a refusal page but no quotas. The text of each snippet is in
+// for a listener without quotas. The text of each snippet is in
 // the templates directory.
 package snippet
 
@@ -31,13 +31,15 @@ func Proxies() []string { return []string{"nginx", "haproxy", "caddy", "traefik"
 // Options are the settings that the node's configuration does not contain. Empty fields have
 // defaults.
 type Options struct {
-	Frontend string   // name of the listener or Envoy frontend
-	Domain   string   // rate limit domain, for Envoy only
-	Address  string   // IP:PORT at which the proxy reaches the frontend
-	Module   string   // path of the Lua module; required for quotas
-	Server   bool     // print the part for nginx's server block, which only forward-auth has
-	Fallback []string // each [BUDGET/CLASS=]refuse|pass|RATE
-	Into     File     // the user's HAProxy configuration file, if the snippet is to be inserted into it
+	Frontend string // name of the listener or Envoy frontend
+	Domain   string // rate limit domain, for Envoy only
+	Address  string // IP:PORT at which the proxy reaches the frontend
+	Module   string // path of the Lua module; required for quotas
+	Server   bool   // print the part for nginx's server block, which only forward-auth has
+	// BehindCache prints the settings of a second server of nginx, which limits what the site passes to it.
+	BehindCache bool
+	Fallback    []string // each [BUDGET/CLASS=]refuse|pass|RATE
+	Into        File     // the user's HAProxy configuration file, if the snippet is to be inserted into it
 }
 
 // Snippet is a proxy's configuration, with warnings about settings of the node that the proxy does
@@ -51,7 +53,11 @@ type Snippet struct {
 // Module returns the Lua module of a proxy, or "" if it needs none.
 func Module(proxy string) string {
 	var parts []string
-	for _, name := range []string{"common", "ask", "fields", proxy} {
+	names := []string{"common", "ask", "fields", proxy}
+	if proxy == "nginx" {
+		names = slices.Insert(names, len(names)-1, "nginx_request")
+	}
+	for _, name := range names {
 		text, err := files.ReadFile("lua/" + name + ".lua")
 		if err != nil {
 			return ""
@@ -79,6 +85,8 @@ func Write(proxy string, cfg *config.Config, o Options) (Snippet, error) {
 	case err != nil:
 	case o.Into.Path != "" && proxy != "haproxy":
 		err = errors.New("--into applies only to haproxy; other proxies can include a file")
+	case o.BehindCache && (proxy != "nginx" || o.Server):
+		err = errors.New("--behind-cache applies only to nginx, and replaces --server")
 	case proxy == "envoy":
 		data, err = w.envoy()
 	case o.Domain != "":
@@ -98,19 +106,22 @@ func (w *writer) render(data any) (Snippet, error) {
 	p, quotas := data.(*plan)
 	name := w.proxy + ".tmpl"
 	switch nginxChecks := w.proxy == "nginx" && !quotas; {
+	case w.BehindCache:
+		name = "nginx_behind_cache.tmpl"
+		data = secondServerFor(data)
 	case nginxChecks && w.Server:
 		name = "nginx_server.tmpl"
 	case nginxChecks:
 		name = "nginx_checks.tmpl"
 	case w.Server:
-		return Snippet{}, errors.New("--server applies only to nginx, for a listener with check and with clearance or refusal_page")
+		return Snippet{}, errors.New("--server applies only to nginx, for a listener with check and without quota")
 	}
-	t, err := template.New(name).Delims("<<", ">>").ParseFS(files, "templates/"+name, "templates/nginx_clearance.tmpl")
+	t, err := template.New(name).Delims("<<", ">>").ParseFS(files, "templates/"+name, "templates/nginx_shared.tmpl", "templates/nginx_server.tmpl")
 	if err != nil {
 		return Snippet{}, err
 	}
 	if quotas && w.Into.Path != "" {
-		text, err := p.insert(t, w.Into)
+		text, err := w.insert(p, t)
 		return Snippet{text, w.warnings, quotas}, err
 	}
 	var text strings.Builder
@@ -120,13 +131,15 @@ func (w *writer) render(data any) (Snippet, error) {
 
 // quotasOrChecks returns the data of the templates for nginx and HAProxy.
 func (w *writer) quotasOrChecks() (any, error) {
+	// A listener with quotas is nginx's first choice. One with only check is usually meant for another proxy.
+	prefersQuotas := w.Frontend == "" && slices.ContainsFunc(w.cfg.Listeners, func(l config.Listener) bool { return l.Quota.Enabled || hasPages(&l) })
 	l, at, err := w.listener(func(l *config.Listener) string {
 		switch {
 		case len(l.Backends) > 0:
 			return "quota: {enabled: true} instead of backends"
 		case l.Quota.Enabled:
 			return ""
-		case !hasPages(l):
+		case !hasPages(l) && (prefersQuotas || lacksForChecks(l, http.StatusForbidden) != ""):
 			return "quota: {enabled: true}"
 		case w.proxy == "nginx":
 			return lacksForChecks(l, http.StatusForbidden)

@@ -99,6 +99,25 @@ func LinesToAdd(snippet string) string {
 	return lines.String()
 }
 
+// NginxLimited returns the part of a server in which "location /" has the given access rules and passes
+// requests on with pass. It is limited by added, the lines of [LinesToAdd]. Those of earlier releases belong
+// in the server.
+func NginxLimited(added, rules, pass string) string {
+	if strings.Contains(added, "@origin") {
+		return fmt.Sprintf("location / {\n%s\n%s}\nlocation @origin {\n%s\n}\n", rules, added, pass)
+	}
+	return fmt.Sprintf("%slocation / {\n%s\n%s\n}\n", added, rules, pass)
+}
+
+// NginxBehindCache follows the instructions of subak snippet nginx --behind-cache. The argument file is where its
+// output text is saved, and dir is a directory for the socket. It returns the second server, which passes
+// requests on with pass, and the lines for the site's location.
+func NginxBehindCache(text, file, dir, pass string) (server, location string) {
+	lines := strings.NewReplacer("snippets/subak.conf", file, "/run/", dir+"/", "proxy_pass http://127.0.0.1:9000;", pass).Replace(LinesToAdd(text))
+	server, location, _ = strings.Cut(lines, "\n}\n")
+	return server + "\n}\n", location
+}
+
 // NginxLua returns the lines that load nginx's Lua module from the Debian packages under root.
 func NginxLua(root string) string {
 	return fmt.Sprintf("load_module %[1]s/ndk_http_module.so;\nload_module %[1]s/ngx_http_lua_module.so;\n", root+"/usr/lib/nginx/modules")

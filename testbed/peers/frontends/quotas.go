@@ -43,7 +43,7 @@ server {
     location /api/ { limit_req zone=api burst=10000000 nodelay; ` + nginxForward + ` }
     location / { limit_req zone=rest burst=10000000 nodelay; ` + nginxForward + ` }
 }`
-	nginxSite = "server { listen SITE;\n%s location / { " + nginxForward + " } }"
+	nginxSite = "server { listen SITE;\nlocation / { %s }\nlocation @origin { " + nginxForward + " } }"
 
 	haproxyMain = "global\n nbthread 1\n maxconn 500\n%s"
 	haproxySite = `defaults

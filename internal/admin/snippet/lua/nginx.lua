@@ -6,10 +6,10 @@
 -- positive while the bucket is left out of the polls. The first refill for a request negates it,
 -- and adds the bucket to the list "used", from which worker 0 returns it to the polls.
 --
--- A server block calls limit. Those of earlier releases call decide or check, in a phase that cannot wait for
--- the node. The key "alone" in shared memory then makes worker 0 poll for quotas that suffice without asking.
+-- A location calls pass, or a server calls limit. The servers of earlier releases call decide or check, in a phase that
+-- cannot wait for the node. The key "alone" in shared memory then makes worker 0 poll for quotas that suffice
+-- without asking.
 
-local ffi = require "ffi"
 assert(ffi.os == "Linux", "subak: quotas need Linux; use forward-auth elsewhere")
 ffi.cdef 'int subak_clock_gettime(int clock, long *time) asm("clock_gettime");'
 
@@ -22,7 +22,6 @@ local CLOCK_BOOTTIME = 7
 local State = ffi.typeof "struct { double tokens, at, rate, burst, till, due, offered, admitted, refused, limited; }"
 local STATE_SIZE = ffi.sizeof(State)
 
-local ngx, var, find, is_internal, C = ngx, ngx.var, ngx.re.find, ngx.req.is_internal, ffi.C
 local shared, tenant_clocks, usage = ngx.shared.subak, ngx.shared.subak_tenants, ngx.shared.subak_usage
 local timespec, state = ffi.new "long[2]", State()
 local settings, classify, names_max
@@ -79,21 +78,6 @@ local function take(bucket)
 	end
 	shared:incr(bucket.left, 1)
 	return false
-end
-
-local function client_address()
-	local bytes = var.binary_remote_addr
-	return #bytes == 16 and bytes:match "^%z%z%z%z%z%z%z%z%z%z\255\255(....)" or bytes
-end
-
--- Since 1.23, nginx joins the values of a repeated header. Before, it showed only the first.
-local JOINS = ngx.config.nginx_version >= 1023000
-
--- header returns the value of a variable such as http_x_team, or a list if there are several.
-local function header(variable)
-	local value = var[variable]
-	if not value or variable == "host" or JOINS and not find(value, "[,;]", "jo") then return value end
-	return ngx.req.get_headers(0)[variable:sub(#"http_" + 1)] or value
 end
 
 local function hex(byte) return ("%02X"):format(byte:byte()) end
@@ -203,30 +187,51 @@ function own.with_socket(use)
 	return result
 end
 
-function own.describe()
-	local request = { client = var.remote_addr, method = var.request_method, target = var.request_uri, host = var.host, scheme = var.scheme, headers = {} }
-	for name, values in pairs(ngx.req.get_headers(0)) do
-		request.headers[name] = type(values) == "table" and values or { values }
-	end
-	return request
+own.describe = describe
+
+-- is_decided reports whether limit or check has seen the request, which nginx has since redirected, or whose
+-- subrequest this is. Not every redirect follows a decision: error_page also redirects a request that nginx has
+-- rejected while reading it. Only the snippets of earlier releases have no variable for the mark.
+local function is_decided()
+	if not is_internal() then return false end
+	return not settings.has_variables or var.subak_decided ~= "" or ngx.is_subrequest
+end
+
+local function mark_decided()
+	if settings.has_variables then var.subak_decided = "1" end
+end
+
+-- remember_fields keeps the quota fields of an admission for tell. Unlike ngx.ctx, a variable survives
+-- an internal redirect.
+local function remember_fields(lines)
+	if settings.has_variables then var.subak_fields = lines else ngx.ctx.subak_fields = lines end
 end
 
 -- respond ends the request. It bypasses error_page, which would handle a request that has passed no access check.
 local function respond(status, body)
 	ngx.req.discard_body()
+	if is_behind_cache() then ngx.header.x_accel_expires = 0 end -- for a cache that ignores Cache-Control
 	ngx.status, ngx.header.content_length = status, #body
 	ngx.print(body)
 	return ngx.exit(ngx.HTTP_OK) -- keeps the status set above
 end
 
+local function admit(decision)
+	if decision.cookie then var.subak_cookie = decision.cookie end
+	-- A cache would show this client's remaining quota to others.
+	if is_behind_cache() and (var.request_method == "GET" or var.request_method == "HEAD") then return end
+	local lines = {}
+	for name, value in pairs(decision.headers) do
+		ngx.header[name] = value
+		if name:lower():find "ratelimit" then lines[#lines + 1] = name:lower() .. ":" .. value .. "\n" end
+	end
+	remember_fields(table.concat(lines))
+end
+
 local function obey(decision, page)
 	if decision == PASS then return end
+	if decision.status == 200 then return admit(decision) end
 	for name, value in pairs(decision.headers) do ngx.header[name] = value end
-	if decision.status == 200 then
-		ngx.ctx.subak_headers = decision.headers
-		if decision.cookie then var.subak_cookie = decision.cookie end -- unlike ngx.ctx, it survives an internal redirect
-		return
-	end
 	local is_page = (decision.headers["Content-Type"] or ""):find "^text/html"
 	if is_page or not page then return respond(decision.status, decision.body) end
 	ngx.header.content_type = nil
@@ -235,11 +240,11 @@ end
 
 -- ask applies the key limits for a server block that then calls decide.
 function M.ask()
-	if not settings.keys or is_internal() then return end
-	local asks, strict, despite_exemption = settings.asks(var, M)
+	if not settings.keys or is_decided() then return end
+	local asks, strict, despite_exemption = settings.asks(as_sent, M)
 	if not asks then return end
 	ngx.ctx.subak_asked = false
-	if not despite_exemption and select(2, classify(var, M)) == "exempt" then return end
+	if not despite_exemption and select(2, classify(as_sent, M)) == "exempt" then return end
 	local decision = key_decision(strict, false, own)
 	if not decision then return end
 	ngx.ctx.subak_asked = true
@@ -250,9 +255,7 @@ end
 -- those of the node, and tell keeps the tighter ones.
 function M.tell()
 	local ours, theirs = {}, {}
-	for name, value in pairs(ngx.ctx.subak_headers or {}) do
-		if name:lower():find "ratelimit" then ours[name:lower()] = { value } end
-	end
+	for name, value in (var.subak_fields or ngx.ctx.subak_fields or ""):gmatch "([^:]+):([^\n]*)\n" do ours[name] = { value } end
 	if not next(ours) then return end
 	for name, values in pairs(ngx.resp.get_headers(0)) do
 		values = type(values) == "table" and values or { values }
@@ -265,10 +268,10 @@ function M.tell()
 	for name, value in pairs(ours) do ngx.header[name] = replaced and value or theirs[name] end
 end
 
--- decided reports whether the node has decided the request. It logs an error if the server
+-- decided_by_node reports whether ask has got a decision. It logs an error if the server
 -- block lacks the call to ask.
-local function decided()
-	if not settings.keys or not settings.asks(var, M) then return false end
+local function decided_by_node()
+	if not settings.keys or not settings.asks(as_sent, M) then return false end
 	local asked = ngx.ctx.subak_asked
 	if asked == nil and clock() >= (own.quiet_till or 0) then
 		own.quiet_till = clock() + 60
@@ -288,10 +291,11 @@ end
 
 -- check is decide without the 400 for malformed paths and hosts. Server blocks from earlier releases call it directly.
 function M.check()
-	if is_internal() then return end -- a redirect or subrequest of a request that was decided
+	if is_decided() then return end
+	mark_decided()
 	note_alone()
-	if decided() then return end
-	local number, source = classify(var, M)
+	if decided_by_node() then return end
+	local number, source = classify(as_sent, M)
 	local bucket = settings.buckets[number]
 	if not bucket then return number ~= "pass" and "403" or nil end
 	local name = source and tenant_name(source)
@@ -320,9 +324,9 @@ local valid_sent, valid_for -- the latest Host header that was valid, and its ho
 -- malformed_host also refuses a Host header that differs from the host of an absolute target. The
 -- rules match the target's host, but the origin may get the header.
 local function malformed_host()
-	local sent = settings.valid_host and var.http_host
+	local sent = settings.valid_host and original.http_host()
 	if not sent then return false end
-	local host = var.host
+	local host = original.host()
 	if sent == valid_sent and host == valid_for then return false end
 	if not find(sent, settings.valid_host, "jo") then return true end
 	if sent ~= host and sent:lower():gsub(":%d*$", ""):gsub("%.$", "") ~= host then return true end
@@ -333,7 +337,9 @@ end
 -- decide returns the status of a refusal, or nothing. content_type is the media type of the
 -- refusal's body. Without it, nginx would choose a type by the extension of the request's path.
 function M.decide(content_type)
-	local status = (malformed(var.request_uri or "") or malformed_host()) and not is_internal() and "400" or M.check()
+	if is_decided() then return end
+	local status = (malformed(original.request_uri()) or malformed_host()) and "400" or M.check()
+	mark_decided()
 	if status and content_type then ngx.header.content_type = content_type end
 	return status
 end
@@ -356,16 +362,15 @@ local function forget_alone()
 	started_at = nil
 end
 
--- limit decides a request in server_rewrite_by_lua_block. With the argument "error_page", refusals go to the
--- site's error pages, unless the node has a page for them.
-function M.limit(page)
-	if is_internal() then return end -- a redirect or subrequest of a request that was decided
+-- admit_or_end returns only if the request is admitted. With page, refusals go to the site's error pages, unless
+-- the node has a page for them.
+local function admit_or_end(page)
 	if started_at then forget_alone() end
-	if malformed(var.request_uri or "") or malformed_host() then return reject(400, page) end
-	local number, source = classify(var, M)
+	if malformed(original.request_uri()) or malformed_host() then return reject(400, page) end
+	local number, source = classify(as_sent, M)
 	local bucket, decision = settings.buckets[number], nil
 	local asks, strict, despite_exemption
-	if settings.keys then asks, strict, despite_exemption = settings.asks(var, M) end
+	if settings.keys then asks, strict, despite_exemption = settings.asks(as_sent, M) end
 	if asks and (despite_exemption or source ~= "exempt") then
 		decision = ask_about_keys(bucket, strict, source == "exempt", own)
 		if decision == PASS and number == "deny" then return reject(403, page) end
@@ -386,6 +391,20 @@ function M.limit(page)
 	if decision then return obey(decision, page) end
 	refuse_by(bucket)
 	return reject(429, page)
+end
+
+-- limit decides each request of a server once. Its argument is nothing or "error_page".
+function M.limit(page)
+	if is_decided() then return end
+	mark_decided()
+	return admit_or_end(page)
+end
+
+-- pass is the content handler of a location, and so runs after all of its access checks. It sends admitted
+-- requests to a named location. A request that returns here reaches the origin again, and so pays again.
+function M.pass(location, page)
+	if var.subak_decided ~= "1" then admit_or_end(page) end
+	return ngx.exec(location)
 end
 
 -- matches, header_matches and client_between are for the rules.
@@ -519,7 +538,7 @@ end
 
 -- start belongs in init_worker_by_lua_block.
 function M.start(given)
-	settings, classify = given, given.classify
+	settings, classify, header_names = given, given.classify, given.header_names
 	names_max = max(100, 2000 / ngx.worker.count())
 	own.keys, started_at = settings.keys, clock()
 	shared:safe_add("holder", random_name())
