@@ -88,37 +88,59 @@ func (b *Bench) quotaCases() (cases []measure.Case) {
 			reportOnly(atLeast(id+"-asking", "asking for each request: requests/s beside its own "+p.limiter, 2, 1, 0)),
 		}, contender{"quotas", p.withQuotas}, contender{p.limiter, p.withOwn}, contender{"forward-auth", p.withChecks}))
 	}
-	return cases
+	return append(cases, b.cacheHits(), b.placements())
 }
 
 func (p otherProxy) withOwn(ctx context.Context, r *harness) (server, error) {
 	return p.start(ctx, r, p.own, nil)
 }
 
-func (p otherProxy) withQuotas(ctx context.Context, r *harness) (server, error) {
+// quotaNode is a node that assigns quotas to a proxy.
+type quotaNode struct {
+	server
+	// snippet returns the output of subak snippet, and the lines that its comment tells users to add.
+	snippet func(flags ...string) (text, added string, err error)
+}
+
+func (p otherProxy) startQuotaNode(ctx context.Context, r *harness) (quotaNode, error) {
 	node, err := r.node(ctx, "", checkListener+"    quota: {enabled: true}\n")
 	if err != nil {
-		return server{}, err
+		return quotaNode{}, err
 	}
 	module, fallback := filepath.Join(r.rig.Dir, "module.lua"), "refuse"
 	if r.bench.Scale.Smoke {
 		fallback = "pass"
 	}
-	lua, err1 := exec.CommandContext(ctx, r.bench.Node, "snippet", p.name, "--lua").Output()
-	text, err2 := exec.CommandContext(ctx, r.bench.Node, "snippet", p.name, node.node.File, "--module", module, "--fallback", fallback).Output()
-	if err := errors.Join(err1, err2, os.WriteFile(module, lua, 0o600)); err != nil {
-		return server{}, fmt.Errorf("subak snippet: %w", err)
-	}
-	var added string
-	for line := range strings.Lines(string(text)) {
-		if rest, ok := strings.CutPrefix(line, "#     "); ok {
-			added += rest
+	snippet := func(flags ...string) (text, added string, err error) {
+		args := append([]string{"snippet", p.name, node.node.File, "--module", module, "--fallback", fallback}, flags...)
+		out, err := exec.CommandContext(ctx, r.bench.Node, args...).Output()
+		if err != nil {
+			return "", "", fmt.Errorf("subak snippet: %w", err)
 		}
+		for line := range strings.Lines(string(out)) {
+			if rest, ok := strings.CutPrefix(line, "#     "); ok {
+				added += rest
+			}
+		}
+		return string(out), added, nil
+	}
+	lua, _, err := snippet("--lua")
+	return quotaNode{node, snippet}, errors.Join(err, os.WriteFile(module, []byte(lua), 0o600))
+}
+
+func (p otherProxy) withQuotas(ctx context.Context, r *harness) (server, error) {
+	node, err := p.startQuotaNode(ctx, r)
+	if err != nil {
+		return server{}, err
+	}
+	text, added, err := node.snippet()
+	if err != nil {
+		return server{}, err
 	}
 	if p.name == "haproxy" { // the snippet's defaults section has the rules for an HAProxy frontend
 		added = "frontend web from subak"
 	}
-	return p.start(ctx, r, string(text)+fmt.Sprintf(p.site, added), &node)
+	return p.start(ctx, r, text+fmt.Sprintf(p.site, added), &node.server)
 }
 
 func (p otherProxy) withChecks(ctx context.Context, r *harness) (server, error) {
