@@ -52,6 +52,8 @@ type deployment struct {
 	frontend frontend
 	// generators are the executables that write the proxies' files. The machines use them in turn.
 	generators []string
+	// alone uses only the first machine.
+	alone bool
 }
 
 // cluster is five machines and their origin. It may outlive the test that starts it, so its owner
@@ -80,8 +82,12 @@ func (c *cluster) start(t *testing.T) {
 	must(t, err)
 	c.onClose(func() { c.rig.Close(0) })
 
-	files, starts := c.initialize(t, network.Hosts())
-	for i, host := range network.Hosts() {
+	hosts := network.Hosts()
+	if c.alone {
+		hosts = hosts[:1]
+	}
+	files, starts := c.initialize(t, hosts)
+	for i, host := range hosts {
 		m := newMachine(t, c, host)
 		c.machines = append(c.machines, m)
 		operator.CopyFiles(t, files, m.dir)

@@ -13,6 +13,7 @@
 //	make frontends-test RUN='Promises//haproxy/(batch|flood)'
 //	make frontends-test RUN=Released                       # the proxies' files of each release
 //	make frontends-test RUN=Deadline                       # strict keys on four continents
+//	make frontends-test RUN=LowLimit                       # floods at 5/s to 100/s, on one node and on five
 //	make frontends-test RUN=Init                           # what subak init prints, on one machine
 //
 // The distances are near and far. The functions frontends and promises list the other names.

@@ -194,7 +194,7 @@ func (m *machine) write(t *testing.T, name, text string) string {
 
 // forward sends a client's request to an address of this machine, and returns the status.
 func (m *machine) forward(r *request, address string) int {
-	status, _ := m.call(http.MethodGet, address+r.path, r.header(), "")
+	status, _ := m.call(http.MethodGet, address+cmp.Or(r.url, r.path), r.header(), "")
 	return status
 }
 

@@ -13,6 +13,9 @@ import (
 	"github.com/subak-io/subak/internal/sim/bound"
 )
 
+// requestHeader has a request's own path, which tells it from others that go to the same URL.
+const requestHeader = "X-Request"
+
 // origin is the service that a cluster protects. It records when each request arrives. The zero value
 // is ready, and is safe for concurrent use.
 type origin struct {
@@ -36,7 +39,8 @@ func (o *origin) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	if o.arrivals == nil {
 		o.arrivals = map[string][]time.Time{}
 	}
-	o.arrivals[r.URL.Path] = append(o.arrivals[r.URL.Path], time.Now())
+	path := cmp.Or(r.Header.Get(requestHeader), r.URL.Path)
+	o.arrivals[path] = append(o.arrivals[path], time.Now())
 }
 
 func (o *origin) arrivalsOf(r *request) []time.Time {

@@ -137,7 +137,7 @@ func (r *run) checkBound(t *testing.T) {
 	t.Helper()
 	limit := r.cluster.policy.limit
 	checked := r.requests.where(func(req *request) bool { return !slices.Contains(r.unchecked, req) })
-	allowed := limit + machines*r.cluster.frontend.quotaWorkers
+	allowed := limit + len(r.cluster.machines)*r.cluster.frontend.quotaWorkers
 	if most, window := excess(checked, limit); most > float64(allowed) {
 		t.Errorf("the bound is broken: in %s the origin got %.0f requests beyond %d/s, and %d are allowed", window, most, limit, allowed)
 	}

@@ -17,6 +17,7 @@ type caller struct {
 	machine       int
 	class, tenant string
 	key           string // "" gives each request a key of its own
+	url           string // "" gives each request a URL of its own
 }
 
 // request is one request of a run, and its outcome.
@@ -32,7 +33,7 @@ type request struct {
 }
 
 func (r *request) header() http.Header {
-	header := http.Header{keyHeader: {r.key}}
+	header := http.Header{keyHeader: {r.key}, requestHeader: {r.path}}
 	if r.class != "" {
 		header.Set(classHeader, r.class)
 	}
