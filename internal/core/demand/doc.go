@@ -97,7 +97,8 @@
 //
 // Then retries and refusal extend to the base that the node's other classes do not demand. The early
 // retries beyond that are gossiped apart from the demand, up to the limit, and get only rate that no new
-// request in the cluster needs.
+// request in the cluster needs. If traffic and retries together exceed the limit, some retries are always
+// gossiped, because they show that the class is overloaded.
 //
 // One of the next four rules applies if demand follows the bucket level. That is so in a budget whose
 // shared bucket holds a period, in a slow budget with variable costs, and in a slow budget with a fair

@@ -104,6 +104,11 @@ func (m *Meter) assignUnusedBase(unused allocator.Rate) {
 		}
 		unused = available - c.demand.rate
 		m.excessRetries[k] = max(withRetries-c.demand.rate, 0) / ledger.DemandGrain * ledger.DemandGrain
+		// Retries are counted only up to the limit, and peers take any excess there to mean "or more". A
+		// node that demands the whole limit must report one too, or a flood would look like a full load.
+		if c.repeatRate > 0 && c.freshRate+c.repeatRate > m.cfg.Limit {
+			m.excessRetries[k] = max(m.excessRetries[k], ledger.DemandGrain)
+		}
 	}
 }
 
