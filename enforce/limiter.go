@@ -52,7 +52,7 @@ func NewLimiter(cfg LimiterConfig, now int64) *Limiter {
 	if cfg.Clients >= 0 {
 		repeats = repeat.NewTable(cmp.Or(cfg.Clients, DefaultClients))
 	}
-	l.admitter = admit.New(buckets, tenants, repeats, cfg.Shadow)
+	l.admitter = admit.New(l.schedule, tenants, repeats, cfg.Shadow)
 	l.front = l.admitter.Front()
 	for k, table := range tenants {
 		if table.Fair() != nil {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // A proxy that asks sends its node each request for which it has no token. Its quota therefore only saves
@@ -15,11 +16,17 @@ import (
 //     or its latest rate during a flood;
 //   - room to grow, while the node's own bucket needs no refill. Bursts get it only if it covers them
 //     entirely, because their other requests would wait at the node for the rate that the proxy holds;
-//   - nothing for a class whose requests the node must see.
+//   - nothing for a class whose requests the node must see;
+//   - nothing instead of a quota that would waste its tokens (worthwhile);
+//   - other classes' reserves only as far as questions would cost too much (leftToLenders).
 
 // trafficPolls is the number of polls in which a rate must have been needed. They last about as long as a
 // class needs to become flooded, and until then its requests wait at the node.
 const trafficPolls = 8
+
+// cheapQuestions is the number of questions a second that a node and its proxies barely notice. HAProxy, the
+// slower of the two proxies, can ask a few thousand.
+const cheapQuestions = 100
 
 // traffic holds the rates of a bucket's requests in the latest intervals between polls.
 type traffic struct {
@@ -84,6 +91,45 @@ func (p *pool) ownDemand(live []*sub, demand []allocator.Rate) allocator.Rate {
 		return p.local.used
 	}
 	return max(p.local.smooth-replaced, 0)
+}
+
+// leftToLenders returns the part of the class's rate that stays at the node, although its proxies could use it.
+//
+// At the node, a class that borrows takes only tokens that the lending class has left over. A quota takes
+// the rate itself, and leaves the lender no more than its estimated traffic: any rise or unevenness then
+// drains a bucket that nothing refills. So proxies ask for borrowed tokens as far as that is cheap. At low
+// limits the lender keeps its whole reserve, and at high ones a margin. No rate is lost either way.
+func (p *pool) leftToLenders(now int64, live []*sub) allocator.Rate {
+	left := admit.Of(p.limiter).Schedule().Revocable(now, p.class)
+	for _, s := range live {
+		if !s.asks() {
+			return 0
+		}
+		left = min(left, allocator.Rate(mulDiv(s.cost*unit, cheapQuestions, 1)))
+	}
+	return left
+}
+
+// worthwhile reports whether the bucket of a quota would hold two requests. A bucket for one is full as soon
+// as it can admit a request, so it loses what it earns until the next one arrives, however even the traffic.
+//
+// A proxy that has a quota keeps it down to a bucket of one and a half. Rate is unused while it moves, so it
+// must not move with the noise of an estimate.
+func (p *pool) worthwhile(s *sub, rate allocator.Rate) bool {
+	least := 2 * s.cost * unit
+	if s.reserved > 0 {
+		least -= least / 4
+	}
+	return earned(rate, int64(sharedbucket.RateDepth(p.burst))) >= least
+}
+
+// dropWasteful takes away the shares of the proxies that ask, unless they are worthwhile.
+func (p *pool) dropWasteful(live []*sub, share []allocator.Rate) {
+	for i, s := range live {
+		if s.asks() && !p.worthwhile(s, share[i]) {
+			share[i] = 0
+		}
+	}
 }
 
 // fitAskers reduces the shares of the proxies that ask to their demand, and then adds room to grow. They get

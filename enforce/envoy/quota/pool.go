@@ -203,11 +203,13 @@ func (p *pool) profile(now, horizon int64) []enforce.Hold {
 // spending under an older assignment.
 func (p *pool) plan(now int64, total allocator.Rate, t timing, stopped bool) {
 	live := p.renewable(now, t, stopped)
+	total = max(total-p.leftToLenders(now, live), 0)
 	demand := p.demands(now, live, total)
 	padDemands(now, live, demand, total)
 	share := fairShares(demand, total)
 	levelSpare(live, demand, share)
 	p.fitAskers(now, live, demand, share, total)
+	p.dropWasteful(live, share)
 	total -= share[len(live)] // the part for the node's other frontends
 	aims := make([]allocator.Rate, len(live))
 	lacks := make([]allocator.Rate, len(live))

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/internal/delegation"
 	"github.com/subak-io/subak/enforce/internal/repeat"
 	"github.com/subak-io/subak/enforce/internal/tenant"
 	"github.com/subak-io/subak/internal/adapt"
@@ -19,6 +20,7 @@ type Limiter struct {
 	repeats *repeat.Table // nil when off
 	origin  *adapt.Origin
 
+	schedule          *delegation.Schedule
 	backoffs          []repeatBackoff // by class
 	lastRefusals      []lastRefusals  // by class
 	waited            []waited        // by class
@@ -37,11 +39,12 @@ type waited struct {
 	backlog, reportedAt, tenantLimitedAt, coldAt atomic.Int64 // see ReportWaiting
 }
 
-// New returns a limiter for the given buckets. tenants has one entry per class, which may be nil.
+// New returns a limiter for the buckets of a schedule. tenants has one entry per class, which may be nil.
 // repeats may be nil too. In shadow mode the limiter decides as usual but admits every request.
-func New(buckets *bucket.Group, tenants []*tenant.Table, repeats *repeat.Table, shadow bool) *Limiter {
+func New(schedule *delegation.Schedule, tenants []*tenant.Table, repeats *repeat.Table, shadow bool) *Limiter {
+	buckets := schedule.Buckets()
 	l := &Limiter{
-		buckets: buckets, tenants: tenants, repeats: repeats, shadow: shadow, coarse: buckets.Coarse(),
+		buckets: buckets, schedule: schedule, tenants: tenants, repeats: repeats, shadow: shadow, coarse: buckets.Coarse(),
 		backoffs: make([]repeatBackoff, len(tenants)), lastRefusals: make([]lastRefusals, len(tenants)), waited: make([]waited, len(tenants)),
 		completedCost: make([]atomic.Int64, len(tenants)), deficits: make([]deficit, len(tenants)), origin: &adapt.Origin{},
 		overloads: make([]overload, len(tenants)), withheld: make([]*withheld, len(tenants)),
@@ -92,6 +95,9 @@ func (f *Front) behind() *Limiter { return f.limiter }
 
 // Of returns the Limiter behind an *enforce.Limiter.
 func Of(front interface{ behind() *Limiter }) *Limiter { return front.behind() }
+
+// Schedule returns the schedule that divides the rates between the buckets and proxies.
+func (l *Limiter) Schedule() *delegation.Schedule { return l.schedule }
 
 // Has reports whether there is such a class.
 func (l *Limiter) Has(class int) bool { return uint(class) < uint(len(l.tenants)) }

@@ -10,6 +10,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/bucket"
 	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/delegation"
 	"github.com/subak-io/subak/enforce/internal/repeat"
 	"github.com/subak-io/subak/enforce/internal/tenant"
 	"github.com/subak-io/subak/enforce/keyed"
@@ -23,7 +24,7 @@ func newAdmitter(g *bucket.Group) (*admit.Limiter, *repeat.Table) {
 	for k := range tenants {
 		tenants[k] = tenant.NewTable(g, k, 100, nil, 0)
 	}
-	return admit.New(g, tenants, repeats, false), repeats
+	return admit.New(delegation.New(g), tenants, repeats, false), repeats
 }
 
 func TestATenantIsPaidForByTheLeaseAndBoundedByItsBucket(t *testing.T) {

@@ -42,6 +42,9 @@ const previousIncarnation = "\x00former life"
 // New returns a schedule that controls the given buckets. No other code may set their rates.
 func New(buckets *bucket.Group) *Schedule { return &Schedule{buckets: buckets} }
 
+// Buckets returns the buckets that the schedule controls.
+func (c *Schedule) Buckets() *bucket.Group { return c.buckets }
+
 // Set replaces the schedule.
 func (c *Schedule) Set(now int64, steps []bucket.Step) {
 	c.mu.Lock()
@@ -85,6 +88,18 @@ func (c *Schedule) Delegable(now int64, class int, proxy string, until int64) al
 		}
 	}
 	return minimum
+}
+
+// Revocable returns the part of a class's delegable rate that the local buckets earn for other classes. Without
+// a delegation, the class gets it only as their unused tokens, so they can take it back at any moment.
+func (c *Schedule) Revocable(now int64, class int) allocator.Rate {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	st := c.stepAt(now)
+	if st == nil || uint(class) >= uint(len(st.Carvable)) {
+		return 0
+	}
+	return max(st.Carvable[class]-st.Classes[class], 0)
 }
 
 func (c *Schedule) turnOn() {

@@ -14,6 +14,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/internal/delegation"
 	"github.com/subak-io/subak/enforce/internal/repeat"
 	"github.com/subak-io/subak/enforce/internal/tenant"
 	"github.com/subak-io/subak/enforce/keyed"
@@ -31,7 +32,7 @@ type class struct {
 func newClass(each bucket.TenantRateConfig, fair *tenant.FairConfig) class {
 	g := bucket.New(bucket.Config{Classes: 1, Cores: 2, Burst: time.Second, Largest: 1, TenantRates: []bucket.TenantRateConfig{each}}, 0)
 	table := tenant.NewTable(g, 0, 4, fair, 0)
-	return class{admit.New(g, []*tenant.Table{table}, nil, false), g, table}
+	return class{admit.New(delegation.New(g), []*tenant.Table{table}, nil, false), g, table}
 }
 
 func (c class) set(now, thousands int64) {
