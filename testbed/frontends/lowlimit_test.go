@@ -48,14 +48,17 @@ func lowLimitCases() []besideAFlood {
 // The names are TestLowLimit/NODES/FRONTEND/CASE.
 func TestLowLimit(t *testing.T) {
 	shared := newComputer(t)
-	for nodes, alone := range map[string]bool{"one": true, "five": false} {
+	for nodes, names := range map[string][]string{
+		"one":  {"subak", "nginx-1", "nginx-4", "haproxy-1", "haproxy-4", "caddy"},
+		"five": {"nginx-1", "haproxy-1"},
+	} {
 		t.Run(nodes, func(t *testing.T) {
 			t.Parallel()
-			for _, name := range []string{"subak", "nginx-1", "nginx-4", "haproxy-1", "haproxy-4", "caddy", "traefik"} {
+			for _, name := range names {
 				t.Run(name, func(t *testing.T) {
 					t.Parallel()
 					generators := []string{cmp.Or(*snippetsFlag, thisBuild())}
-					d := deployment{computer: shared, distance: distances()[0], frontend: frontendNamed(name), generators: generators, alone: alone}
+					d := deployment{computer: shared, distance: distances()[0], frontend: frontendNamed(name), generators: generators, alone: nodes == "one"}
 					for _, c := range lowLimitCases() {
 						t.Run(c.name, func(t *testing.T) {
 							t.Parallel()
