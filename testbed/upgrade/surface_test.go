@@ -29,6 +29,7 @@ const (
 	v040
 	v050
 	v060
+	v070
 )
 
 // release is a released commit, unpacked and built.
