@@ -258,6 +258,7 @@ func Mutants() []Mutant {
 		{"outvote-conflict", "a round fails when a voter already has the round's own claim", keys},
 		{"outvote-conflict/start", "a starting voter sends its counts to all peers at once", keys},
 		{"outvote-conflict/own", "an owner's transfer repeats the claim that it is proposing", keys},
+		{"await-next-window", "a round may outlast its fixed window", keys},
 		{"catch-up-first", "a node that has lost its state has a full vote", keys},
 		{"catch-up-first/roster", "a new roster counts without the old one", keys},
 		{"catch-up-first/leaver", "a removed node stops before the others have its counts", keys},

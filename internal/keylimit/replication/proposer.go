@@ -141,6 +141,9 @@ func (pr *proposer) process(d *strictKey) {
 		switch {
 		case a.Rule.Limit != rule.Limit && pr.now-a.arrived <= roundTimeout:
 			return false // a different limit needs its own round
+		//mutant:await-next-window set false
+		case a.Need > 0 && pr.awaitsNextWindow(&k, &a):
+			return false
 		case a.Need == 0 || k.Remaining < a.Minimum:
 			response := responseFor(&a, &k, 0, count.Taken{})
 			pr.respond(&a, &response)
@@ -161,17 +164,41 @@ func (pr *proposer) process(d *strictKey) {
 	}
 }
 
+// awaitsNextWindow reports whether a key's fixed window ends before a vote could finish and its tokens
+// reach the requester. The request is then decided in the next window (rule "await-next-window").
+//
+// A round that outlasts its window does more harm than to waste its tokens. Messages carry durations, so a
+// copy of a shard expires later than the original, by the message's delay. The votes bring the expired shard
+// back, the retry is counted in it, and that proposal extends the voters' copies again. The window would not
+// end until the retries had used up the limit.
+//
+// A calendar window cannot be extended in this way (rule "window-by-calendar").
+func (pr *proposer) awaitsNextWindow(k *count.Key, a *pendingRequest) bool {
+	if a.Rule.Kind != count.Window || a.Rule.WindowLeft > 0 || !k.Started() {
+		return false
+	}
+	// The wait must leave the request time for its round.
+	left := int64(k.Reset())
+	return left <= pr.slowestVote()+a.from.link.Distance() && pr.now+left+idleTick-a.arrived <= roundTimeout
+}
+
+// slowestVote returns the round trip to the most distant voter.
+func (pr *proposer) slowestVote() (rtt int64) {
+	for _, p := range pr.peers {
+		if p.member && p != pr.self {
+			rtt = max(rtt, p.link.Distance())
+		}
+	}
+	return rtt
+}
+
 // propose starts a voting round: it counts n units locally, and sends the resulting counter shard
 // to all voters. It extends the units' validity by the round trip to the most distant voter, since
 // they cannot be used before the vote ends.
 func (pr *proposer) propose(d *strictKey, k *count.Key, n int64, validFor time.Duration) {
 	voters := pr.otherMembers()
-	var slowest int64
-	for _, p := range voters {
-		slowest = max(slowest, p.link.Distance())
-	}
 	var ok bool
-	if d.taken, ok = k.Take(n, count.TakeOptions{Exclusive: true, ValidFor: validFor + time.Duration(slowest)}); !ok {
+	if d.taken, ok = k.Take(n, count.TakeOptions{Exclusive: true, ValidFor: validFor + time.Duration(pr.slowestVote())}); !ok {
 		for i := range d.grants {
 			pr.respond(&d.grants[i].pendingRequest, &wire.TokenResponse{Cause: wire.Full})
 		}

@@ -73,6 +73,7 @@ type remoteKey struct {
 	// padding.
 	probes, probeSecond uint16
 	rule                count.Rule
+	ruleAt              int64 // the time from which rule.WindowLeft counts
 
 	soleUntil   int64 // until this time, this node assumes that it alone holds leased tokens of the key
 	debt        int64 // units spent without tokens, and not yet reported to the owner
@@ -114,6 +115,14 @@ func (rk *remoteKey) countID() uint64 {
 		return rk.class.Toggle(rk.id)
 	}
 	return rk.id
+}
+
+// advanceCalendar moves the rule to the next calendar window if its own has ended. Otherwise every retry
+// would ask for tokens that expire before they arrive.
+func (rk *remoteKey) advanceCalendar(now int64) {
+	if left := rk.rule.WindowLeft - time.Duration(now-rk.ruleAt); rk.rule.WindowLeft > 0 && left <= 0 {
+		rk.rule.WindowLeft, rk.ruleAt = max(1, left+rk.rule.Period), now
+	}
 }
 
 // inflightRequest is the outstanding token request of a remoteKey. There is at most one.

@@ -130,7 +130,7 @@ func (rq *requester) remoteKeyFor(rk *remoteKey, r *Request) *remoteKey {
 	}
 	// Stays set, since one key may have requests with both estimated and fixed costs.
 	estimated := rk.rule.Estimated || r.Rule.Estimated
-	rk.rule = r.Rule
+	rk.rule, rk.ruleAt = r.Rule, rq.now
 	rk.limit = r.Rule.Limit
 	rk.burst = r.Rule.Burst
 	rk.rule.Estimated = estimated
@@ -293,6 +293,7 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 	if in.Tokens > 0 && now >= usable && (rk.rule.Strict || rk.rule.Kind != count.Window) {
 		rk.request.validFor, rk.final = min(2*time.Duration(now-rk.request.sent), time.Duration(requestTimeout)), false
 		rq.returnTokens(rk)
+		rk.advanceCalendar(now)
 	} else {
 		if in.Tokens > 0 { // shrink the requested validity again, so that one late response does not affect all later requests
 			rk.request.validFor = min(rk.request.validFor, 2*time.Duration(now-rk.request.sent))
