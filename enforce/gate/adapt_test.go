@@ -2,13 +2,22 @@ package gate_test
 
 import (
 	"context"
+	"encoding/base64"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
@@ -213,6 +222,72 @@ func TestAnAbandonedRequestCountsAsATimeoutOnlyAfterALongWait(t *testing.T) {
 		}
 		if (state.Factor < adapt.One) != lowered {
 			t.Errorf("clients leave after %v: %+v", patience, state)
+		}
+	}
+}
+
+func TestTheProxyPausesHoweverTheBackendAsksForIt(t *testing.T) {
+	for _, refusal := range adapttest.Refusals() {
+		w := newFixture(t, 0, 10)
+		judge := adapttest.Adapt(w.lim.Origin())
+		g := w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			maps.Copy(w.Header(), refusal.Header)
+			w.WriteHeader(refusal.Status)
+			io.WriteString(w, refusal.Body)
+		})))})
+		for range adapttest.RefusalsForAPause {
+			got := httptest.NewRecorder()
+			g.ServeHTTP(got, httptest.NewRequest(http.MethodPost, "/", nil))
+			if got.Code != refusal.Status || got.Body.String() != refusal.Body {
+				t.Errorf("%s: the client gets %d and %q", refusal.Name, got.Code, got.Body)
+			}
+		}
+		refusal.Check(t, judge())
+	}
+}
+
+func TestAGatewayPausesForTheDelayInAnErrorsBody(t *testing.T) {
+	all := adapttest.Refusals()
+	gemini := all[slices.IndexFunc(all, func(r adapttest.Refusal) bool { return r.Name == "Gemini" })]
+	m := newMetered(t, tokenCharge(cost.Tokens), func(w http.ResponseWriter, _ *http.Request) {
+		maps.Copy(w.Header(), gemini.Header)
+		w.WriteHeader(gemini.Status)
+		io.WriteString(w, gemini.Body)
+	})
+	judge := adapttest.Adapt(m.tokens.lim.Origin())
+	for range adapttest.RefusalsForAPause {
+		sendOne(t.Context(), m.gate, strings.NewReader(`{"model":"m","messages":[]}`))
+	}
+	gemini.Check(t, judge())
+}
+
+func TestTheProxyPausesForTheDelayOfAGRPCError(t *testing.T) {
+	refusal, _ := status.New(codes.ResourceExhausted, "").WithDetails(&errdetails.RetryInfo{RetryDelay: durationpb.New(time.Minute)})
+	details, _ := proto.Marshal(refusal.Proto())
+	for _, c := range []struct {
+		field, value string
+		want         adapttest.Effect
+	}{
+		{"Grpc-Status-Details-Bin", base64.RawStdEncoding.EncodeToString(details), adapttest.Pauses},
+		{"Grpc-Status-Details-Bin", "!", adapttest.Throttles},
+		{"Grpc-Retry-Pushback-Ms", "30000", adapttest.Pauses},
+		{"Grpc-Retry-Pushback-Ms", "-1", adapttest.Throttles},
+	} {
+		for _, prefix := range []string{"", http.TrailerPrefix} {
+			w := newFixture(t, 0, 10)
+			judge := adapttest.Adapt(w.lim.Origin())
+			g := w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				w.Header().Set("Content-Type", "application/grpc")
+				if prefix != "" {
+					w.(http.Flusher).Flush()
+				}
+				w.Header().Set(prefix+"Grpc-Status", "8")
+				w.Header().Set(prefix+c.field, c.value)
+			})))})
+			for range adapttest.RefusalsForAPause {
+				sendOne(t.Context(), g, nil)
+			}
+			adapttest.Refusal{Name: prefix + c.field + ": " + c.value, Want: c.want}.Check(t, judge())
 		}
 	}
 }

@@ -36,7 +36,7 @@ type Request struct {
 type Answer struct {
 	// Status is an HTTP status, or the nearest equivalent. A status below 400 means that the origin
 	// served the call. 429, 503, 504 and 529 mean that the origin throttled the call or was
-	// overloaded. Other values are ignored.
+	// overloaded. So does a 403 or 400 whose Header shows a rate limit. Other values are ignored.
 	Status int
 	// Header is the origin's http.Header, for Retry-After and its rate limit fields. It may be nil.
 	Header map[string][]string
@@ -81,20 +81,22 @@ func (c *Class) BeginRequest(call Call, r Request) Attempt {
 // End reports the origin's response. If the budget lacks the adapt setting, End only counts
 // throttled calls, so that the node can recommend enabling adapt.
 func (a Attempt) End(answer Answer) {
-	out := adapt.Outcome{Cost: cmp.Or(answer.Cost, a.cost), Class: a.index, CallerHash: a.caller, Latency: answer.Latency}
+	var out adapt.Outcome
+	if a.class != nil || adapt.VerdictOf(answer.Status) != adapt.Served {
+		out = adapt.ReadResponse(answer.Status, answer.Header, time.Now())
+	}
+	out.Cost, out.Class, out.CallerHash = cmp.Or(answer.Cost, a.cost), a.index, a.caller
 	if timedOut(answer.Err) {
 		out.Verdict = adapt.Throttled
-	} else if answer.Status > 0 {
-		out.Verdict = adapt.VerdictOf(answer.Status)
+	} else if answer.Status <= 0 {
+		out.Verdict = adapt.Nothing
 	}
 	if out.Verdict == adapt.Nothing && errors.Is(answer.Err, context.Canceled) {
 		out.Verdict = adapt.Abandoned
 	}
 	if a.class != nil {
-		const tooManyRequests = 429
-		out.Scope, out.OverQuota = a.scope, answer.Status == tooManyRequests
-		out.Signals = adapt.ReadHeaders(answer.Header, time.Now())
-		out.Latency = cmp.Or(out.Latency, time.Duration(a.class.now()-a.began))
+		out.Scope = a.scope
+		out.Latency = cmp.Or(answer.Latency, time.Duration(a.class.now()-a.began))
 	}
 	a.call.End(out)
 }

@@ -62,8 +62,10 @@ func (r headers) list(name string) string {
 }
 
 func (r headers) retryAfter() time.Duration {
-	if d, ok := decimal(r.value("Retry-After-Ms"), time.Millisecond); ok {
-		return d
+	for _, name := range [...]string{"Retry-After-Ms", "X-Ms-Retry-After-Ms", "Grpc-Retry-Pushback-Ms"} {
+		if d, ok := decimal(r.value(name), time.Millisecond); ok {
+			return d
+		}
 	}
 	v := r.value("Retry-After")
 	if d, ok := decimal(v, time.Second); ok || v == "" {
@@ -94,12 +96,13 @@ func (r headers) quota(f family) (q Quota) {
 	return q
 }
 
-// window parses the headers for fixed-window limits: the IETF's drafts, and GitHub's.
+// window parses the headers for fixed-window limits: the IETF's drafts, GitHub's and Okta's.
 func (r headers) window() Quota {
 	q := r.structured()
 	for _, f := range [...]family{
 		{"Ratelimit-Limit", "Ratelimit-Remaining", "Ratelimit-Reset"},
 		{"X-Ratelimit-Limit", "X-Ratelimit-Remaining", "X-Ratelimit-Reset"},
+		{"X-Rate-Limit-Limit", "X-Rate-Limit-Remaining", "X-Rate-Limit-Reset"},
 	} {
 		if !q.Known {
 			q = r.quota(f)

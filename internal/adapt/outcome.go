@@ -20,12 +20,12 @@ const (
 
 // VerdictOf classifies an HTTP status.
 func VerdictOf(status int) Verdict {
-	const badRequest, tooManyRequests, unavailable, gatewayTimeout, overloaded = 400, 429, 503, 504, 529
+	const unavailable, gatewayTimeout, overloaded = 503, 504, 529
 	switch status {
-	case tooManyRequests, unavailable, gatewayTimeout, overloaded:
+	case statusTooManyRequests, unavailable, gatewayTimeout, overloaded:
 		return Throttled
 	}
-	if status < badRequest {
+	if status < statusBadRequest {
 		return Served
 	}
 	return Nothing

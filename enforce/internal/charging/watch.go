@@ -88,7 +88,7 @@ func (bill *Bill) OnResponse(w *Watch, res *http.Response, now func() int64) {
 // budget without an adaptive limit only counts the response, so that the status output can suggest
 // enabling an adaptive limit.
 func (bill *Bill) recordThrottled(from, to int, res *http.Response, now func() int64) {
-	if res == nil || proxy.VerdictOf(res) != adapt.Throttled {
+	if res == nil || !proxy.Throttles(res) {
 		return
 	}
 	for i := from; i < to; i++ {
@@ -149,7 +149,7 @@ func (w *Watch) End(m *Measurement) {
 	}
 	out := w.out
 	if out.Verdict == adapt.Served {
-		out.Verdict, out.OverQuota = proxy.VerdictOf(w.res), proxy.OverQuota(w.res) // evaluated again, since the trailers have arrived
+		proxy.ReadGRPCStatus(&out, w.res.Trailer)
 	}
 	for _, c := range w.charges {
 		out.Cost = c.paid

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/subak-io/subak/enforce/internal/grpcdelay"
 	"github.com/subak-io/subak/enforce/orca"
 	"github.com/subak-io/subak/internal/adapt"
 )
@@ -64,21 +65,26 @@ func (x *Exchange) watchResponse(res *http.Response, err error) {
 	if w == nil {
 		return
 	}
-	w.outcome = adapt.Outcome{Latency: time.Duration(max(0, x.proxy.pool.Now()-w.waiting.Load()))}
+	latency := time.Duration(max(0, x.proxy.pool.Now()-w.waiting.Load()))
+	w.outcome = adapt.Outcome{}
 	switch {
 	case err == nil:
 		metric := orca.Auto
 		if x.steered != nil {
 			metric = x.steered.Metric
 		}
-		w.outcome.Verdict, w.outcome.Signals = VerdictOf(res), capacitySignals(res.Header, metric)
-		w.outcome.OverQuota = OverQuota(res)
+		status, header := res.StatusCode, res.Header
+		if adapt.NeedsBody(status, header, time.Now()) {
+			status, header = adapt.WithBody(status, header, x.peekError(res))
+		}
+		w.outcome = outcomeOf(status, header, metric)
 	case !x.last.sent || x.idle.expired() || x.body.failure() != nil:
 	case x.in.Context().Err() != nil:
 		w.outcome.Verdict = adapt.Abandoned
 	case timedOut(err):
 		w.outcome.Verdict = adapt.Throttled
 	}
+	w.outcome.Latency = latency
 }
 
 // report passes a probe's outcome to Saw. res is nil if the probe failed, and late is set if it
@@ -87,38 +93,52 @@ func (p *Probe) report(res *http.Response, late bool, latency time.Duration) {
 	switch {
 	case p.Saw == nil:
 	case res != nil:
-		p.Saw(adapt.Outcome{Verdict: VerdictOf(res), Latency: latency, Signals: capacitySignals(res.Header, cmp.Or(p.Metric, orca.Auto))})
+		out := outcomeOf(res.StatusCode, res.Header, cmp.Or(p.Metric, orca.Auto))
+		p.Saw(adapt.Outcome{Verdict: out.Verdict, Latency: latency, Signals: out.Signals})
 	case late:
 		p.Saw(adapt.Outcome{Verdict: adapt.Throttled})
 	}
 }
 
-// VerdictOf classifies a response by its HTTP status, and by its gRPC status if that has arrived.
-func VerdictOf(res *http.Response) adapt.Verdict {
-	if res.StatusCode != http.StatusOK {
-		return adapt.VerdictOf(res.StatusCode)
+// Throttles reports whether the head of a response shows that the backend is overloaded or has refused
+// the request under a rate limit.
+func Throttles(res *http.Response) bool {
+	var out adapt.Outcome
+	if res.StatusCode == http.StatusOK {
+		ReadGRPCStatus(&out, res.Header)
+	} else {
+		out.Verdict = adapt.VerdictOf(adapt.EquivalentStatus(res.StatusCode, res.Header, time.Now()))
 	}
-	for _, h := range [...]http.Header{res.Header, res.Trailer} {
-		if status := h["Grpc-Status"]; len(status) > 0 {
-			if code, err := strconv.Atoi(status[0]); err == nil {
-				return adapt.VerdictOfGRPC(code)
-			}
-		}
-	}
-	return adapt.Served
+	return out.Verdict == adapt.Throttled
 }
 
-// OverQuota reports whether a response is a 429, or has the gRPC status RESOURCE_EXHAUSTED in its
-// headers or in the trailers received so far.
-func OverQuota(res *http.Response) bool {
-	return effectiveStatus(res) == http.StatusTooManyRequests || res.Trailer.Get("Grpc-Status") == "8"
-}
-
-func capacitySignals(h http.Header, metric orca.Metric) adapt.Signals {
-	s := adapt.ReadHeaders(h, time.Now())
+func outcomeOf(status int, h http.Header, metric orca.Metric) adapt.Outcome {
+	out := adapt.ReadResponse(status, h, time.Now())
+	if status == http.StatusOK {
+		ReadGRPCStatus(&out, h)
+	}
 	if report := metric.Read(h); report != (orca.Report{}) {
 		u, _ := metric.Utilization(report) // 0 if it cannot be read
-		s.Utilization = int64(u * adapt.One)
+		out.Signals.Utilization = int64(u * adapt.One)
 	}
-	return s
+	return out
+}
+
+// ReadGRPCStatus updates the outcome of a response with status 200 from its headers or trailers, if they
+// have a gRPC status.
+func ReadGRPCStatus(out *adapt.Outcome, h http.Header) {
+	const resourceExhausted = 8
+	status := h["Grpc-Status"]
+	if len(status) == 0 {
+		return
+	}
+	code, err := strconv.Atoi(status[0])
+	if err != nil {
+		return
+	}
+	out.Verdict, out.OverQuota = adapt.VerdictOfGRPC(code), code == resourceExhausted
+	if out.Verdict == adapt.Throttled {
+		h = adapt.WithDelay(h, grpcdelay.InField(h.Get("Grpc-Status-Details-Bin")))
+		out.Signals.RetryAfter = cmp.Or(adapt.ReadHeaders(h, time.Now()).RetryAfter, out.Signals.RetryAfter)
+	}
 }

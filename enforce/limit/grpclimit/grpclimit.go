@@ -27,6 +27,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
@@ -88,7 +89,7 @@ func (c Config) UnaryServer() grpc.UnaryServerInterceptor {
 				return handle()
 			}
 			fields, _ := metadata.FromIncomingContext(ctx)
-			return paid.report(ctx, info.FullMethod, fields, handle)
+			return paid.report(ctx, info.FullMethod, fields, func() (metadata.MD, error) { return nil, handle() })
 		})
 		return reply, err
 	}
@@ -140,7 +141,10 @@ func (c Config) UnaryClient() grpc.UnaryClientInterceptor {
 			return next(ctx, method, req, reply, cc, opts...)
 		}
 		fields, _ := metadata.FromOutgoingContext(ctx)
-		return paid.report(ctx, method, fields, func() error { return next(ctx, method, req, reply, cc, opts...) })
+		return paid.report(ctx, method, fields, func() (trailer metadata.MD, err error) {
+			err = next(ctx, method, req, reply, cc, append(slices.Clip(opts), grpc.Trailer(&trailer))...)
+			return trailer, err
+		})
 	}
 }
 

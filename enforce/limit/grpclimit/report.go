@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/subak-io/subak/enforce/internal/grpcdelay"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/internal/adapt"
@@ -27,7 +28,7 @@ func (c *charged) adapts() bool { return c.class != nil && c.class.Adapts() }
 
 // report runs a unary call and reports its outcome for rate adaptation. Streams are not reported,
 // because their clients control how long they last.
-func (c *charged) report(ctx context.Context, method string, fields metadata.MD, run func() error) error {
+func (c *charged) report(ctx context.Context, method string, fields metadata.MD, run func() (trailer metadata.MD, _ error)) error {
 	if from := addressOf(ctx); c.call.Tenant == "" && c.call.Key == "" && from.IsValid() {
 		// Identify the caller by its address, so that one client's errors do not lower the rate for
 		// all clients.
@@ -40,7 +41,7 @@ func (c *charged) report(ctx context.Context, method string, fields metadata.MD,
 	}
 	attempt := c.class.BeginRequest(c.call, limit.Request{Path: method, Header: header})
 	defer func() { attempt.End(answer) }() // after a panic, answer is the zero value, which End ignores
-	err := run()
+	trailer, err := run()
 	switch verdict := adapt.VerdictOfGRPC(int(status.Code(err))); {
 	case errors.Is(ctx.Err(), context.Canceled):
 		answer.Err = context.Canceled
@@ -52,6 +53,10 @@ func (c *charged) report(ctx context.Context, method string, fields metadata.MD,
 		answer.Status = http.StatusServiceUnavailable
 	default:
 		answer.Err = err
+	}
+	if err != nil {
+		pushback := http.Header{"Grpc-Retry-Pushback-Ms": trailer.Get("grpc-retry-pushback-ms")}
+		answer.Header = adapt.WithDelay(pushback, grpcdelay.Of(status.Convert(err).Proto()))
 	}
 	return err
 }

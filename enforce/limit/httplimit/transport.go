@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/subak-io/subak/enforce/limit"
+	"github.com/subak-io/subak/internal/adapt"
 )
 
 // Transport is an http.RoundTripper that limits outgoing requests, such as those to a third party with a cap.
@@ -14,6 +16,7 @@ import (
 // Timeout. If that fails, it is not sent, and the error wraps the one from WaitN. Each redirect is another request.
 //
 // For a budget with the adapt setting, each response's status, latency and rate limit headers are reported.
+// An error in JSON that may state a delay is held back for up to 250 ms to read it. Its body stays unchanged.
 // Transport never retries a request, so a 429 reaches the caller.
 type Transport struct {
 	// Class is charged if Classify is nil or returns no class. A request without any class fails.
@@ -45,6 +48,9 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	answer.Status, answer.Header = response.StatusCode, response.Header
+	if class.Adapts() && adapt.NeedsBody(answer.Status, answer.Header, time.Now()) {
+		answer.Status, answer.Header = adapt.WithBody(answer.Status, answer.Header, peekError(response))
+	}
 	return response, nil
 }
 
