@@ -150,10 +150,20 @@ func filesOfInit(t *testing.T, old release) (dirs []string) {
 	if old.version >= v050 {
 		jobs = append(jobs, "edge")
 	}
+	if old.version >= v070 {
+		for _, proxy := range []string{"nginx", "haproxy", "caddy", "traefik", "envoy"} {
+			for _, job := range []string{"per-client", "per-key", "fair"} {
+				jobs = append(jobs, job+" --proxy="+proxy)
+			}
+			if proxy != "envoy" { // which cannot send the job's pages
+				jobs = append(jobs, "edge --proxy="+proxy)
+			}
+		}
+	}
 	for _, job := range jobs {
 		dir := filepath.Join(t.TempDir(), job)
 		must(t, os.Mkdir(dir, 0o700))
-		cmd := exec.Command(old.binary, "init", "--yes", "--job", job)
+		cmd := exec.Command(old.binary, strings.Fields("init --yes --job "+job)...)
 		cmd.Dir, cmd.Env = dir, rig.CleanEnv()
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("init --job %s: %v\n%s", job, err, out)
