@@ -7,6 +7,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
+	"github.com/subak-io/subak/internal/keylimit"
 )
 
 // payKeys charges the key limits of a classified call, and reports whether they admit it.
@@ -33,7 +34,10 @@ func (s *Service) payKeys(ctx context.Context, c *call) bool {
 		}
 	}
 	c.keyCheck.AddDescriptors(c.keyed)
-	return c.keyCheck.Pay(ctx)
+	// The deadline is the timeout in Envoy's configuration. An Envoy that gives up usually admits the request,
+	// which must then be charged.
+	c.keyCheck.Until = keylimit.BeforeResponse(ctx)
+	return c.keyCheck.Pay(context.Background())
 }
 
 // probeClasses checks, without charging, the budget classes of a call that a key limit or the

@@ -168,7 +168,7 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 	c.keyCheck.ProbeOnly = a.yields(c) && !c.keyCheck.Clearable()
 	c.keyCheck.TakesTurns, c.keyCheck.Place = c.wait.takesTurns(), c.wait.place
 	if proxied == nil {
-		ctx = outliveProxy(ctx)
+		ctx = context.Background() // a proxy that gives up may admit the request, which must then be charged
 	}
 	if c.keyCheck.Pay(ctx) {
 		// Refund only a request that certainly reaches no backend. A proxy that has given up on a

@@ -2,7 +2,6 @@ package gate
 
 import (
 	"cmp"
-	"context"
 	"net/http"
 	"slices"
 	"strings"
@@ -81,15 +80,6 @@ func (d *checkDeadline) fetchWait(configured time.Duration) time.Duration {
 		return most
 	}
 	return min(most, time.Until(d.until))
-}
-
-// outliveProxy returns the context in which a check charges its keys. A proxy that gives up must not
-// cancel that, because it may admit the request. A context with a deadline ends the waits before then.
-func outliveProxy(check context.Context) context.Context {
-	if _, ok := check.Deadline(); ok {
-		return check
-	}
-	return context.Background() // context.WithoutCancel would allocate
 }
 
 // reportAbandoned reports a proxy that has given up on a check. Call it after the response is written.

@@ -1,7 +1,6 @@
 package gate
 
 import (
-	"context"
 	"crypto/tls"
 	"io"
 	"net/http"
@@ -30,8 +29,8 @@ const (
 	// maxRefusalTTL bounds how long an external proxy caches a refusal. After an operator resets a
 	// key or raises its limit, the key's requests are therefore admitted again within a second.
 	maxRefusalTTL = time.Second
-	// askTimeout is shorter than the time for which a Lua module that states no timeout waits.
-	askTimeout = 900 * time.Millisecond
+	// unstatedAskWait ends the waits well before a Lua module that states no timeout gives up.
+	unstatedAskWait = 600 * time.Millisecond
 	// askBytesMax bounds a request description. It is far above the header sizes that nginx and
 	// HAProxy accept.
 	askBytesMax = 1 << 20
@@ -59,11 +58,9 @@ func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
 		http.Error(w, "send a POST with Content-Type: "+askType, http.StatusUnsupportedMediaType)
 		return
 	}
-	ctx, deadline := r.Context(), deadlineOf(r)
+	deadline := deadlineOf(r)
 	if !deadline.stated {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, askTimeout)
-		defer cancel()
+		deadline.until = deadline.began.Add(unstatedAskWait)
 	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(DefaultHeaderTimeout))
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, askBytesMax))
@@ -77,7 +74,7 @@ func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
 	}
 	// The proxy would reuse a refusal for visitors with another clearance, or a page for an API client.
 	mayKeep = mayKeep && g.pages == nil
-	described, c := parseDescribedRequest(lines).WithContext(ctx), &call{viaServeAsk: true, mayKeep: mayKeep, deadline: deadline}
+	described, c := parseDescribedRequest(lines).WithContext(r.Context()), &call{viaServeAsk: true, mayKeep: mayKeep, deadline: deadline}
 	query := r.URL.Query()
 	c.wait.proxyHolds = query.Has("holds")
 	if g.cfg.Clearance != nil {

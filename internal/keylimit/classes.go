@@ -52,19 +52,6 @@ func (ch *Charge) ClassID() uint64 {
 	return ch.ID
 }
 
-// endWaitLocked decides a charge whose owner has not responded in time.
-func (c *Counter) endWaitLocked(ctx context.Context, ch *Charge, w *replication.Waiter, probe bool) {
-	now := c.nowLocked()
-	switch {
-	case probe || !ch.InClass(): // a probe knows no classes
-		c.core.Timeout(now, ch.ID, w)
-	case ctx.Err() != nil:
-		c.core.AbandonClass(now, ch.ClassID(), w)
-	default:
-		c.core.Timeout(now, ch.ClassID(), w)
-	}
-}
-
 // DecideClasses is Decide for charges of which some may be in a class.
 //
 // Those are paid last. Otherwise a flood that another limit refuses, such as one with a single shared

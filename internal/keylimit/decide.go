@@ -32,9 +32,9 @@ type Charge struct {
 func (ch *Charge) Refuses() bool { return !ch.OK && !ch.Entry.Shadow }
 
 // Decide takes the tokens for either all charges or none, and reports whether it took them. It may
-// wait for other nodes until ctx is done. If one charge is refused, Decide still checks the others
-// without taking tokens, so that the caller sees every limit that would refuse the request. A
-// charge whose count is unavailable gets the verdict OK with a Remaining of -1.
+// wait for other nodes, and refuses a charge for which ctx ends first. If one charge is refused, Decide
+// still checks the others without taking tokens, so that the caller sees every limit that would refuse
+// the request. A charge whose count is unavailable gets the verdict OK with a Remaining of -1.
 func (c *Counter) Decide(ctx context.Context, charges []Charge) bool {
 	for i := range charges {
 		if charges[i].former != nil {
@@ -91,11 +91,6 @@ func (c *Counter) takeLocked(ctx context.Context, now int64, charges []Charge, f
 	return ok
 }
 
-// probeWait bounds how long a refused request waits for the checks of its other limits, which may
-// require a longer Retry-After. It is long enough to fail over from a key's unresponsive owner node
-// to the replica.
-const probeWait = 300 * time.Millisecond
-
 // Probe reports whether Decide would admit the charges, without consuming any tokens. The charges
 // must not have been paid.
 func (c *Counter) Probe(ctx context.Context, charges []Charge) bool {
@@ -104,7 +99,7 @@ func (c *Counter) Probe(ctx context.Context, charges []Charge) bool {
 	}
 	if hasDirect(charges) {
 		withOrdinary(ctx, charges, c.Probe)
-		c.checkDirect(ctx, charges, probeWait)
+		c.checkDirect(ctx, charges, probeWait(ctx))
 		return !anyRefuses(charges)
 	}
 	for i := range charges {
@@ -197,17 +192,17 @@ func (c *Counter) awaitLocked(ctx context.Context, now int64, charges []Charge, 
 	}
 	maxWait := maxSleep
 	if probe {
-		maxWait = probeWait
+		maxWait = probeWait(ctx)
 	}
 	c.unlock()
-	completed := w.sleep(ctx, maxWait)
+	end := w.sleep(ctx, maxWait)
 	c.mu.Lock()
 	ok = true
 	for i := range charges {
 		ch := &charges[i]
 		if ch.pending {
-			if !completed {
-				c.endWaitLocked(ctx, ch, &w.slots[i].Waiter, probe)
+			if end != responded {
+				c.endWaitLocked(ch, &w.slots[i].Waiter, end, probe)
 			}
 			ch.Verdict = w.slots[i].verdict
 			ch.paid = w.slots[i].verdict.OK && !probe
@@ -218,25 +213,38 @@ func (c *Counter) awaitLocked(ctx context.Context, now int64, charges []Charge, 
 		}
 		ok = ok && !ch.Refuses()
 	}
-	if !completed {
+	if end != responded {
 		<-w.done
 	}
 	return ok
 }
 
-// sleep waits for the responses of the keys' owner nodes, and reports whether all arrived in time.
-// While Run is active, the replication core times out every wait by itself. The timer here is
-// needed only for an earlier deadline in ctx, and for a shutdown, when Run has already stopped.
-func (w *wait) sleep(ctx context.Context, maxWait time.Duration) bool {
-	w.timer.Reset(waitLeft(ctx, maxWait))
+// endWaitLocked decides a charge whose owner has not responded.
+func (c *Counter) endWaitLocked(ch *Charge, w *replication.Waiter, end waitEnd, probe bool) {
+	switch now := c.nowLocked(); {
+	case probe: // it admits nothing, and knows no classes
+		c.core.Timeout(now, ch.ID, w)
+	case end == callerLeft:
+		c.core.Abandon(now, ch.ClassID(), w)
+	default:
+		c.core.Timeout(now, ch.ClassID(), w)
+	}
+}
+
+// sleep waits for the responses of the keys' owner nodes. While Run is active, the replication core
+// times out every wait by itself. The timer here is needed only for an earlier timeout, and for a
+// shutdown, when Run has already stopped.
+func (w *wait) sleep(ctx context.Context, maxWait time.Duration) waitEnd {
+	w.timer.Reset(ownerTimeout(ctx, maxWait))
 	defer w.timer.Stop()
 	select {
 	case <-w.done:
-		return true
+		return responded
 	case <-w.timer.C:
+		return ownerTimedOut
 	case <-ctx.Done():
+		return callerLeft
 	}
-	return false
 }
 
 // Refund returns the tokens that the charges consumed, for example because a budget then refused

@@ -178,13 +178,18 @@ func (c *Counter) run(ctx context.Context, commands []*command, maxWait time.Dur
 		}
 		c.core.Submit(c.nowLocked(), &m.Call)
 	}
+	end := ownerTimedOut
 	if w.open > 0 && maxWait > 0 {
 		c.unlock()
-		w.sleep(ctx, maxWait)
+		end = w.sleep(ctx, maxWait)
 		c.mu.Lock()
 	}
 	for _, m := range commands {
-		if m.Op != wire.Settle {
+		switch {
+		case m.Op == wire.Settle:
+		case end == callerLeft:
+			c.core.AbandonCall(c.nowLocked(), &m.Call)
+		default:
 			c.core.GiveUp(c.nowLocked(), &m.Call)
 		}
 	}
@@ -203,7 +208,7 @@ func (m *command) verdict(i int) replication.Verdict {
 		p := &m.result.Parts[i]
 		return replication.Verdict{OK: p.OK, Cause: p.Cause, Tag: p.Tag, Remaining: p.Remaining, Reset: p.Reset, Retry: p.Retry}
 	case m.Op == wire.Take:
-		return replication.Verdict{Cause: wire.Unreachable, Retry: time.Second}
+		return replication.Unanswered()
 	}
 	return replication.Unknown()
 }
@@ -259,7 +264,7 @@ func (c *Counter) decideDirect(ctx context.Context, charges []Charge) bool {
 	op, maxWait := wire.Take, maxSleep
 	c.prepareReservations(charges)
 	if !withOrdinary(ctx, charges, c.Decide) {
-		op, maxWait = wire.Check, probeWait
+		op, maxWait = wire.Check, probeWait(ctx)
 	}
 	c.dropUnpaidReservations(charges, true) // before the check, which would count them as holds
 	commands := commandsFor(op, charges, func(ch *Charge) bool {
@@ -284,7 +289,7 @@ func (c *Counter) decideDirect(ctx context.Context, charges []Charge) bool {
 	if !anyRefuses(charges) {
 		return true
 	}
-	c.refundDirect(ctx, charges, probeWait)
+	c.refundDirect(ctx, charges, probeWait(ctx))
 	c.Refund(charges)
 	return false
 }

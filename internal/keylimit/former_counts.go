@@ -98,6 +98,12 @@ func hasFormerCounts(charges []Charge) bool {
 func (c *Counter) decideWithFormer(ctx context.Context, charges []Charge, take bool) bool {
 	c.readFormerCounts(ctx, charges, false)
 	c.readFormerBans(ctx, charges, maxSleep)
+	if take && ctx.Err() != nil { // the reads may have ended early, and the former usage would then be ignored
+		for i := range charges {
+			charges[i].Verdict = replication.Unanswered()
+		}
+		return !anyRefuses(charges)
+	}
 	withLoweredRules(charges, func(lowered []Charge, refused bool) {
 		if take && !refused {
 			c.Decide(ctx, lowered)

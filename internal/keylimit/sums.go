@@ -122,25 +122,13 @@ func (s *Sums) Add(ctx context.Context, by time.Time, charges []Charge) {
 	s.decide(ctx, by, charges)
 }
 
+// decide ignores a cancellation, which would leave the costs uncounted.
 func (s *Sums) decide(ctx context.Context, by time.Time, charges []Charge) {
-	left := max(0, time.Until(by))
-	// Decide stops waiting a third of the time before its deadline, so extend the deadline to
-	// match.
-	by = by.Add(left / (responseTimeDivisor - 1))
-	if deadline, ok := ctx.Deadline(); !ok || by.Before(deadline) {
-		ctx = deadlineContext{ctx, by}
+	if respondBy := BeforeResponse(ctx); !respondBy.IsZero() && respondBy.Before(by) {
+		by = respondBy
 	}
-	s.counter.Decide(ctx, charges)
+	s.counter.Decide(&WaitContext{Context: context.Background(), Until: by}, charges)
 }
-
-// deadlineContext reports a deadline, but avoids the timer that context.WithDeadline would start on
-// every call.
-type deadlineContext struct {
-	context.Context
-	at time.Time
-}
-
-func (d deadlineContext) Deadline() (time.Time, bool) { return d.at, true }
 
 // Subtract lowers the charge's sum by units, but not below 0. The caller must then call Add, whose
 // total includes the subtraction.

@@ -2,6 +2,7 @@ package keycheck
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -56,7 +57,8 @@ type Check struct {
 	// wait at other nodes. Place is from [Check.Enqueue], or nil if the request is not queued yet.
 	TakesTurns bool
 	Place      *replication.Place
-	// Until is the time at which all of Pay's waits for other nodes end, or zero.
+	// Until is the time from which Pay decides without the keys' owners, or zero. Only a timeout that the
+	// operator has chosen may set it, and never a client's.
 	Until time.Time
 
 	waits    keylimit.WaitContext // a field, so that Until costs no allocation
@@ -66,6 +68,7 @@ type Check struct {
 	text     []byte // the concatenated text of all keys
 	began    int64  // when Pay was called, if Remote is set
 	ok       bool
+	hungUp   bool // the caller has canceled the refused Pay, so no owner is to blame
 	calls    int  // the number of calls that AddCall has added
 	inClass  bool // some limit has classes
 	cleared  bool // the request is in a class, and has a clearance
@@ -212,7 +215,7 @@ func (h *Check) itemOf(l *limit, hits int64) item {
 }
 
 // Pay charges either all keys or none, and reports whether the request is admitted. It may wait for
-// other nodes until ctx is done.
+// other nodes, and refuses the request if ctx ends first.
 func (h *Check) Pay(ctx context.Context) bool {
 	if h.Empty() {
 		return true
@@ -248,11 +251,16 @@ func (h *Check) Pay(ctx context.Context) bool {
 	} else if len(h.charges) > 0 {
 		h.ok = h.Decide(ctx, h.charges)
 	}
+	h.hungUp = !h.ok && h.lacksResponse() && errors.Is(ctx.Err(), context.Canceled)
 	h.recordAttempt(h.ok)
 	if !h.ok && !h.Provisional {
 		h.reportFinalRefusal()
 	}
 	return h.ok
+}
+
+func (h *Check) lacksResponse() bool {
+	return slices.ContainsFunc(h.charges, func(c keylimit.Charge) bool { return !c.OK && c.Cause == wire.Unreachable })
 }
 
 func (h *Check) reportFinalRefusal() {
@@ -388,7 +396,7 @@ func (h *Check) report(admitted bool) {
 			result = keylimit.Shadowed
 		case why == cause.Blocked:
 			result = keylimit.Blocked
-		case why == cause.NoMajority, why == cause.NoOwner:
+		case (why == cause.NoMajority || why == cause.NoOwner) && !h.hungUp:
 			result = keylimit.NoMajority
 		case why == cause.TableFull:
 			result = keylimit.TableFull

@@ -106,6 +106,16 @@ func (h *Check) Outlook(waited time.Duration) (earliest, retryAfter time.Duratio
 	}
 }
 
+// attemptRoundTrips is the number of round trips that a queued request's attempt may take: one to read the
+// counts, one for the token request in flight, and one for its own.
+const attemptRoundTrips = 3
+
+// AttemptTime returns how long an attempt may take while all nodes are healthy.
+func (h *Check) AttemptTime() (roundTrips time.Duration) {
+	h.Counter.With(func(core *replication.Core, _ int64) { roundTrips = attemptRoundTrips * core.LongestRoundTrip() })
+	return roundTrips
+}
+
 // shortestWait returns the minimum retry delay among the amounts that refused the request.
 func (h *Check) shortestWait() time.Duration {
 	shortest := time.Duration(math.MaxInt64)

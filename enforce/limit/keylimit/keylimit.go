@@ -85,8 +85,7 @@ type Decision struct {
 // each source in the limit's per setting, in that order; the element for client is an IP address.
 // For a limit without per, it has one element. Call [Decision.Done] when the work has ended.
 //
-// If another node's response does not arrive before ctx ends, this node decides alone, and a limit
-// with strict, concurrent or count_status refuses.
+// If ctx ends before the response of the key's owner arrives, the call is refused and costs nothing.
 //
 // The error is [ErrUnknown], [limit.ErrClosed], or describes an invalid call.
 func (l *Limits) Decide(ctx context.Context, call Call, key ...string) (d Decision, err error) {

@@ -83,6 +83,8 @@ func (w *waiter) lane() queue.LaneKey {
 
 func (w *waiter) queue(ctx context.Context) {
 	w.check.ReportQueued()
+	// In an overloaded queue, the first call is always about to expire. Its attempt must have time to finish.
+	w.most -= min(w.check.AttemptTime(), w.most/2)
 	entry := queue.Call{LaneKey: w.lane(), Most: w.most - time.Since(w.began), Stop: w.limits.done, Needs: w.check.AppendNeeds(nil)}
 	place, dequeue := w.check.Enqueue(entry.LaneKey)
 	defer dequeue()

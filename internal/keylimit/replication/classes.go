@@ -97,15 +97,6 @@ func (c *Core) WaitClass(now int64, r *Request, class *count.Class, claim Claim,
 	c.requester.wait(&own, w)
 }
 
-// AbandonClass refuses a waiting request of a class whose client has left. Timeout could admit it, and
-// clients that leave on purpose would then spend tokens that the owner has not granted.
-func (c *Core) AbandonClass(now int64, id uint64, w *Waiter) {
-	c.cluster.now = now
-	if c.requester.removeWaiter(id, w) != nil {
-		w.Done(Verdict{Retry: time.Millisecond})
-	}
-}
-
 // CancelDebt refunds up to n units of a class that this node has admitted and not yet reported, and
 // returns how many. id is that of Timeout. Correct would send the refund ahead of the debt, and a full
 // bucket would drop it.

@@ -58,6 +58,8 @@ type Waiter struct {
 	probe bool  // the request takes no tokens; see probe.go
 	claim Claim // of a request in a class
 	call  *Call // the command in flight, if the key is contended
+
+	abandoned bool // set during Core.Abandon
 }
 
 // Core is the protocol state machine of one node. It combines the node's roles: owner, requester,
@@ -165,7 +167,7 @@ func (c *Core) Wait(now int64, r *Request, w *Waiter) {
 	}
 }
 
-// Timeout decides a waiting request locally, because its deadline has passed. It does nothing if
+// Timeout decides a waiting request locally, because its owner counts as failed. It does nothing if
 // the request is already decided.
 func (c *Core) Timeout(now int64, id uint64, w *Waiter) {
 	c.cluster.now = now

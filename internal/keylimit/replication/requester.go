@@ -380,6 +380,10 @@ func (rq *requester) decideLocally(rk *remoteKey, w *Waiter) {
 		w.Done(rk.probeVerdict(rq.now, w.cost))
 		return
 	}
+	if w.abandoned {
+		w.Done(Unanswered())
+		return
+	}
 	rq.stats.TimedOut++
 	switch {
 	case rk.rule.Strict:
