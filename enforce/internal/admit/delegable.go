@@ -31,18 +31,27 @@ func (l *Limiter) KeepsBucket() bool { return l.buckets.KeepsBucket() }
 const floodedMax = 50 * time.Millisecond
 
 // FloodedFor returns how long a proxy may refuse the other requests of a refused ticket's class without
-// asking. It returns 0 if another request could fare better, because it may wait or has another tenant. The
-// time is so short that the bucket does not overflow meanwhile.
+// asking the node. That time is so short that the bucket does not overflow meanwhile.
 //
-// onArrival means that the ticket did not wait. Unless it is an early retry, the queue is then full.
+// It returns 0 if the node might admit another request of the class: because the refusal has a cause other
+// than a lack of tokens, because that request has another tenant, or because it may wait for tokens.
+//
+// onArrival is set if the ticket was refused without a wait.
 func (t *Ticket) FloodedFor(onArrival bool) time.Duration {
 	l, class := t.Limiter, t.Request.Class
 	lacksTokens := t.why.Shortage() || t.why == cause.NoShare
-	waitingHelps := t.LacksTokens() || t.why == cause.Repeat
-	queueIsFull := onArrival && !t.mark.Repeat()
-	othersMayWait := waitingHelps && l.MayFetch(class) && !queueIsFull
-	if !lacksTokens || l.Tenants(class) != nil || othersMayWait {
+	hasTenants := l.Tenants(class) != nil
+	if !lacksTokens || hasTenants || t.othersMayWait(onArrival) {
 		return 0
 	}
 	return min(l.buckets.Burst()/4, floodedMax)
+}
+
+// othersMayWait reports whether the next request of a refused ticket's class could wait for tokens from peers.
+func (t *Ticket) othersMayWait(onArrival bool) bool {
+	waitingHelps := t.LacksTokens() || t.why == cause.Repeat
+	// A request that could have waited and did not has found the queue full. An early retry never waits, so
+	// its refusal says nothing about the queue.
+	queueIsFull := onArrival && !t.mark.Repeat()
+	return waitingHelps && t.Limiter.MayFetch(t.Request.Class) && !queueIsFull
 }

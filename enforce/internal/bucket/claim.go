@@ -2,8 +2,11 @@ package bucket
 
 import "github.com/subak-io/subak/internal/sharedbucket"
 
-// Claim is the cost of a request that is first in its queue, and that may not fit into the node's bucket.
-// The node borrows capacity for it (package sharedbucket), and its class lends no tokens to others meanwhile.
+// A request may cost more than this node's part of the bucket can hold. When such a request is first in its
+// queue, it places a claim. The node then borrows bucket capacity from its peers, and the class lends no tokens
+// to other classes until the claim ends. Peers serve the oldest claim first; see sharedbucket/claim.go.
+
+// Claim is the cost of one large request. Claims are compared by their address.
 type Claim struct{ Units int64 }
 
 // Place makes c the class's claim, unless the present one is at least as large.
@@ -16,8 +19,11 @@ func (w *Waiters) Place(c *Claim) {
 // Release ends the claim c.
 func (w *Waiters) Release(c *Claim) { w.claim.CompareAndSwap(c, nil) }
 
-// CountServedClaim ends the node's turn among the nodes that need capacity. A request that gives up leaves the turn
-// to the next one, or an overloaded queue, whose first request is always about to expire, would never be served.
+// CountServedClaim records that the request with the claim c was admitted. The node's next claim then counts as
+// new, so the claims of other nodes go first.
+//
+// It is not called for a request that gives up, whose successor therefore inherits the age of its claim. The first
+// request of an overloaded queue is always about to expire, so such a queue would otherwise never have the oldest claim.
 func (w *Waiters) CountServedClaim(c *Claim) {
 	if w.claim.Load() == c {
 		w.servedClaims.Add(1)
