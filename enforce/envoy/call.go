@@ -97,7 +97,7 @@ func (s *Service) evaluate(ctx context.Context, c *call) bool {
 	}
 	// Skip the budgets if OnUnknown or a key limit refuses the call. Such a call must not count as
 	// demand, because giving this node a larger share of the budget would not admit it.
-	c.decided = (allowed || s.cfg.Shadow) && s.payKeys(ctx, c)
+	c.decided = (allowed || s.cfg.Shadow) && s.payKeys(ctx, c, keycheck.Attempt{})
 	c.now = s.deps.Now()
 	ok := c.decided && s.decide(ctx, c) && allowed
 	if c.decided {

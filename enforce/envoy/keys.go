@@ -11,7 +11,7 @@ import (
 )
 
 // payKeys charges the key limits of a classified call, and reports whether they admit it.
-func (s *Service) payKeys(ctx context.Context, c *call) bool {
+func (s *Service) payKeys(ctx context.Context, c *call, attempt keycheck.Attempt) bool {
 	if c.keyCheck == nil {
 		return true
 	}
@@ -37,7 +37,7 @@ func (s *Service) payKeys(ctx context.Context, c *call) bool {
 	// The deadline is the timeout in Envoy's configuration. An Envoy that gives up usually admits the request,
 	// which must then be charged.
 	c.keyCheck.Until = keylimit.BeforeResponse(ctx)
-	return c.keyCheck.Pay(context.Background())
+	return c.keyCheck.Pay(context.Background(), attempt)
 }
 
 // probeClasses checks, without charging, the budget classes of a call that a key limit or the

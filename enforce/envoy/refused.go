@@ -7,6 +7,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
+	"github.com/subak-io/subak/enforce/internal/keycheck"
 )
 
 // afterTreeRefusal checks the budgets and key limits for a call that the envoyproxy/ratelimit
@@ -27,10 +28,11 @@ func (s *Service) afterTreeRefusal(ctx context.Context, c *call) (waitsLonger bo
 	for i := range c.descriptors {
 		c.results = append(c.results, s.classify(c, &c.descriptors[i]))
 	}
-	if c.keyCheck != nil && !hasCosts { // only probe the key limits, without charging them or counting a refusal
-		c.keyCheck.ProbeOnly, c.keyCheck.WillRetry = true, true
+	var attempt keycheck.Attempt
+	if !hasCosts { // neither charge the key limits, nor count a refusal
+		attempt.Kind = keycheck.Probe
 	}
-	if s.payKeys(ctx, c) {
+	if s.payKeys(ctx, c, attempt) {
 		c.keyCheck.Finish(false)
 	}
 	c.now = s.deps.Now()

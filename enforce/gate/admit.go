@@ -13,8 +13,8 @@ import (
 	"github.com/subak-io/subak/internal/queue"
 )
 
-// admitter decides whether a matched request may pass, and charges it. wait.go has the part that
-// lets a refused request wait.
+// admitter decides whether a matched request may pass, and charges it. wait.go and queued.go have
+// the part that lets a refused request wait.
 type admitter struct {
 	rules    *ruleSet
 	keys     *keycheck.Checker
@@ -31,20 +31,17 @@ type admitter struct {
 // admit decides a proxied request. It stores the result in c.verdict, or in c.Problem if the
 // request got no concurrency slot.
 func (a *admitter) admit(w http.ResponseWriter, r *http.Request, c *call) {
-	if c.mayWait(a.queue) {
-		a.admitOrWait(w, r, c)
-	} else {
-		a.admitOnce(r, c)
-		if c.verdict == http.StatusTooManyRequests && c.Problem == nil && (c.waitsForStatus() || c.keyCheck.ClassWait() > 0) {
-			a.waitAfterRefusal(w, r, c)
-		}
+	a.admitOnce(r, c, a.firstAttempt(r, c))
+	if c.refusedProvisionally() {
+		a.waitAfterRefusal(w, r, c)
 	}
 }
 
 // admitOnce makes one admission attempt. It takes a concurrency slot (seat) first, so a request
 // that gets no slot is not charged. Then it charges the key limits and the budgets. If one of them
 // refuses, the slot is released, and the caller may try again.
-func (a *admitter) admitOnce(r *http.Request, c *call) {
+func (a *admitter) admitOnce(r *http.Request, c *call, attempt keycheck.Attempt) {
+	c.setAttempt(attempt)
 	c.keyCheck.Close()
 	c.keyCheck = nil
 	c.keyRefused = false
@@ -97,7 +94,7 @@ func (a *admitter) decide(ctx context.Context, c *call, proxied *http.Request) (
 	}
 	status = a.payKeys(ctx, c, proxied) // before the budgets, so that a request refused by a key limit does not count as demand
 	a.watchForwarding(c)
-	if !c.matchedRule && !c.wait.retrying && (a.rules.patterns.Len() > 0 || c.keyCheck == nil) {
+	if !c.matchedRule && !c.wait.attempt.IsRetry() && (a.rules.patterns.Len() > 0 || c.keyCheck == nil) {
 		a.counters.unknown.Add(1)
 	}
 	if status != http.StatusOK {
@@ -107,9 +104,9 @@ func (a *admitter) decide(ctx context.Context, c *call, proxied *http.Request) (
 		return a.refuseOverloaded(c)
 	}
 	// If other requests are already queued for the same limits, refuse this one provisionally so
-	// that it queues behind them. If the request has key limits, payKeys has already stored that
-	// decision in ProbeOnly.
-	if c.keyCheck != nil && c.keyCheck.ProbeOnly || c.keyCheck == nil && a.yields(c) {
+	// that it queues behind them. If the request has key limits, payKeys has already made that
+	// decision.
+	if c.keyCheck.Probed() || c.keyCheck == nil && a.yields(c) {
 		a.biller.Check(&c.bill)
 		return http.StatusTooManyRequests
 	}
@@ -138,7 +135,6 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 	if c.keyCheck = a.keys.Open(); c.keyCheck == nil {
 		return http.StatusOK
 	}
-	c.keyCheck.WillRetry = c.wait.mayWait
 	c.keyCheck.Remote = proxied != nil
 	c.keyCheck.Until = c.deadline.until
 	c.keyCheck.Provisional = c.Parsed.Clearance != 0 || c.visitor.paysUncleared
@@ -161,16 +157,17 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 		return http.StatusServiceUnavailable
 	}
 	if proxied != nil {
-		a.prepareStatusWait(c)
-		a.prepareClassWait(c)
+		a.refineAttempt(c)
 	}
+	attempt := c.wait.attempt
 	// A probe does not show whether a class is flooded, and a navigation must not queue for its challenge.
-	c.keyCheck.ProbeOnly = a.yields(c) && !c.keyCheck.Clearable()
-	c.keyCheck.TakesTurns, c.keyCheck.Place = c.wait.takesTurns(), c.wait.place
+	if a.yields(c) && !c.keyCheck.Clearable() {
+		attempt.Kind = keycheck.Probe
+	}
 	if proxied == nil {
 		ctx = context.Background() // a proxy that gives up may admit the request, which must then be charged
 	}
-	if c.keyCheck.Pay(ctx) {
+	if c.keyCheck.Pay(ctx, attempt) {
 		// Refund only a request that certainly reaches no backend. A proxy that has given up on a
 		// check may have admitted it.
 		if proxied != nil && c.keyCheck.Late() && httpserver.Abandoned(ctx) {

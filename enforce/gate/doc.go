@@ -30,7 +30,8 @@
 //     refuses CONNECT and loops, and slots.go).
 //   - Before step 3, and in steps 9 and 12: clearances and the pages for browsers (gate/clearance.go).
 //   - In steps 4 to 8: the deadline of a check from another proxy (gate/deadline.go).
-//   - After step 4: a refused request may wait, and repeat steps 4 to 8 (gate/wait.go).
+//   - After step 4: a refused request may wait (gate/wait.go). internal/waiting/waiting.go then
+//     repeats steps 4 to 8, through gate/queued.go.
 //   - From step 5 to step 12: costs measured from the response (internal/charging/measure.go).
 //   - In step 6: several tickets, of which all or none are charged (internal/admit/all.go).
 //   - After step 7: in a fair class, the capacity that a tenant must leave for other tenants

@@ -115,7 +115,7 @@ func TestClientsThatLeaveTakeNoTokensOfAnotherClass(t *testing.T) {
 			charges, _ := site.AppendCharges(nil, site.Hash([]byte("a.example")), "", 1)
 			var owner bool
 			m.Counter.With(func(core *replication.Core, now int64) { _, owner = core.Inspect(now, &charges[0].Request) })
-			site.SetClass(charges, 1, replication.Claim{})
+			site.SetClass(charges, 1, replication.Intent{})
 			passed := 0
 			for range 100 {
 				if !owner && limits.DecideClasses(gone, charges) {
@@ -138,7 +138,7 @@ func TestRequestsThatADistantNodeRefundsCostTheirClassNothing(t *testing.T) {
 			site := limits.Entries[0]
 			take := func() (charges []keylimit.Charge, ok bool) {
 				charges, _ = site.AppendCharges(nil, site.Hash([]byte{byte(i)}), "", 1)
-				site.SetClass(charges, 1, replication.Claim{})
+				site.SetClass(charges, 1, replication.Intent{})
 				return charges, limits.DecideClasses(t.Context(), charges)
 			}
 			for range 20 {
@@ -162,7 +162,7 @@ func TestACostThatAClassCanNeverPayIsTooLarge(t *testing.T) {
 	site := limits.Entries[0]
 	for cost, want := range map[int64]bool{70: true, 71: false} {
 		charges, _ := site.AppendCharges(nil, site.Hash([]byte{byte(cost)}), "", cost)
-		site.SetClass(charges, 1, replication.Claim{})
+		site.SetClass(charges, 1, replication.Intent{})
 		if ok := limits.DecideClasses(t.Context(), charges); ok != want || !ok && charges[0].Cause != wire.TooLarge {
 			t.Errorf("a cost of %d: %+v", cost, charges[0].Verdict)
 		}

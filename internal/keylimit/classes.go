@@ -31,10 +31,10 @@ func (e *Entry) classBurst(a policy.Amount) int64 {
 
 // SetClass puts a request into the class with the given index. charges are the request's charges for
 // this limit, of which only the token bucket is divided among classes.
-func (e *Entry) SetClass(charges []Charge, index int, claim replication.Claim) {
+func (e *Entry) SetClass(charges []Charge, index int, intent replication.Intent) {
 	for i := range charges {
 		if ch := &charges[i]; ch.Rule.Kind == count.Bucket {
-			ch.class, ch.claim = uint8(1+index), claim
+			ch.class, ch.intent = uint8(1+index), intent
 		}
 	}
 }
@@ -73,7 +73,7 @@ func (c *Counter) classRefuses(charges []Charge) (refused bool) {
 		ch := &charges[i]
 		ch.Verdict = replication.Unknown()
 		if ch.InClass() && !ch.Entry.Shadow {
-			if v, no := c.core.RefuseClass(now, &ch.Request, ch.classRule(), ch.claim); no {
+			if v, no := c.core.RefuseClass(now, &ch.Request, ch.classRule(), ch.intent); no {
 				ch.Verdict = v
 				refused = true
 			}
@@ -110,7 +110,7 @@ func (c *Counter) payClass(ctx context.Context, one []Charge) bool {
 	ch, now := &one[0], c.nowLocked()
 	c.longestLifetime = max(c.longestLifetime, ch.Rule.Lifetime())
 	var decided bool
-	ch.Verdict, decided = c.core.TakeClass(now, &ch.Request, ch.classRule(), ch.claim)
+	ch.Verdict, decided = c.core.TakeClass(now, &ch.Request, ch.classRule(), ch.intent)
 	ch.paid, ch.pending = ch.OK, !decided
 	if !decided {
 		c.awaitLocked(ctx, now, one, false)

@@ -18,10 +18,10 @@ type Charge struct {
 	Amount policy.Amount // as configured
 	Key    uint64        // the key's hash, which is the same for all amounts of the limit
 
-	former  *formerCounts     // nil unless the key may have counts from before the secret of the key hash changed
-	direct  *directState      // nil unless the key's owner must decide the charge
-	class   uint8             // 1 + the index in the limit's classes, or 0
-	claim   replication.Claim // of a charge in a class
+	former  *formerCounts      // nil unless the key may have counts from before the secret of the key hash changed
+	direct  *directState       // nil unless the key's owner must decide the charge
+	class   uint8              // 1 + the index in the limit's classes, or 0
+	intent  replication.Intent // of a charge in a class
 	paid    bool
 	pending bool
 	renewed bool // the charge may be in an earlier calendar window than the one that Rule describes
@@ -184,7 +184,7 @@ func (c *Counter) awaitLocked(ctx context.Context, now int64, charges []Charge, 
 			case probe:
 				c.core.WaitProbe(now, &ch.Request, waiter)
 			case ch.InClass():
-				c.core.WaitClass(now, &ch.Request, ch.classRule(), ch.claim, waiter)
+				c.core.WaitClass(now, &ch.Request, ch.classRule(), ch.intent, waiter)
 			default:
 				c.core.Wait(now, &ch.Request, waiter)
 			}
@@ -221,7 +221,8 @@ func (c *Counter) awaitLocked(ctx context.Context, now int64, charges []Charge, 
 
 // endWaitLocked decides a charge whose owner has not responded.
 func (c *Counter) endWaitLocked(ch *Charge, w *replication.Waiter, end waitEnd, probe bool) {
-	switch now := c.nowLocked(); {
+	now := c.nowLocked()
+	switch {
 	case probe: // it admits nothing, and knows no classes
 		c.core.Timeout(now, ch.ID, w)
 	case end == callerLeft:

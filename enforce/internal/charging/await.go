@@ -5,19 +5,18 @@ import (
 
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/internal/admit"
-	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/internal/queue"
 )
 
-// SetWaits sets whether the request will wait and retry after a refusal. If so, the refusal is not
-// counted.
-func (bill *Bill) SetWaits(waits bool) {
-	bill.setMode(admit.Mode{Waits: waits, Queued: bill.mode.Queued})
+// SetAttempt names the attempt that the next Pay belongs to.
+func (bill *Bill) SetAttempt(a keycheck.Attempt) {
+	bill.setMode(admit.Mode{Waits: a.WillRetry(), Queued: a.Kind == keycheck.Queued})
 }
 
-// SetQueued sets whether the request is first in its queue, and so may take the tokens that others must leave.
-func (bill *Bill) SetQueued(queued bool) {
-	bill.setMode(admit.Mode{Waits: bill.mode.Waits, Queued: queued})
+// setWaits sets whether a refusal is provisional, and therefore not counted.
+func (bill *Bill) setWaits(waits bool) {
+	bill.setMode(admit.Mode{Waits: waits, Queued: bill.mode.Queued})
 }
 
 func (bill *Bill) setMode(m admit.Mode) {
@@ -99,57 +98,4 @@ func (bill *Bill) limitID(i int) uint64 {
 		return 0
 	}
 	return maphash.Comparable(queueSeed, [2]string{c.To.Budget, c.To.Name}) + bill.tickets()[i].Request.Tenant<<1 | 1
-}
-
-// AppendNeeds appends the costs that the bill is certain to pay, for the wait queue's estimate of
-// waiting time.
-func (bill *Bill) AppendNeeds(to []queue.Need) []queue.Need {
-	for i := range bill.charges {
-		if id := bill.limitID(i); id != 0 {
-			to = append(to, queue.Need{Limit: id, Units: bill.charges[i].Cost})
-		}
-	}
-	return to
-}
-
-// AppendSupplies appends, for each limit that AppendNeeds names, an upper bound on the units that
-// the limit can admit from now on.
-func (b *Biller) AppendSupplies(to []queue.Supply, bill *Bill) []queue.Supply {
-	for i := range bill.charges {
-		if id, from, t := bill.limitID(i), len(to), &bill.tickets()[i]; id != 0 {
-			t.UseLatest()
-			to = t.AppendSupplies(to, b.now())
-			for k := from; k < len(to); k++ {
-				to[k].Limit = id
-			}
-		}
-	}
-	return to
-}
-
-// RefuseFor refuses a bill that the wait queue predicts cannot be paid in time, and counts the
-// refusal. It does nothing and returns false if the shortfall concerns none of the bill's limits.
-func (b *Biller) RefuseFor(bill *Bill, short queue.Shortfall) bool {
-	refused := b.refuseTickets(bill, short)
-	if refused {
-		bill.count()
-	}
-	return refused
-}
-
-// refuseTickets is RefuseFor without the listener's counters.
-func (b *Biller) refuseTickets(bill *Bill, short queue.Shortfall) bool {
-	tickets := bill.tickets()
-	for by := range tickets {
-		if bill.limitID(by) != short.Limit {
-			continue
-		}
-		for i := range tickets {
-			tickets[i].UseLatest()
-		}
-		bill.Decided, bill.queueDelay = b.now(), short.Wait
-		admit.RefuseAll(bill.Decided, tickets, by, cause.Cause(short.Cause))
-		return true
-	}
-	return false
 }

@@ -71,9 +71,9 @@ func (b *Biller) PayFirstAvailable(bill *Bill, f *match.Request, proxied *http.R
 	var refused []Bill
 	for _, backend = range among.Order {
 		b.SetBackend(bill, f, among.Charges[backend])
-		bill.SetWaits(true)
+		bill.setWaits(true)
 		m, admitted = b.Pay(bill, proxied)
-		bill.SetWaits(waits)
+		bill.setWaits(waits)
 		if admitted {
 			return m, backend, true
 		}

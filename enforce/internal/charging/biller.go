@@ -2,7 +2,7 @@
 //
 //   - bill.go charges a request at admission; backends.go adds the charges of a backend, and
 //     handles failover.
-//   - await.go and retry.go describe a refused request to the wait queue.
+//   - await.go and queued.go describe a refused request to the wait queue and to package waiting.
 //   - fetch.go lets it wait for tokens from peers.
 //   - shadow.go lets charges in shadow mode wait without their request.
 //   - measure.go corrects the charges from the response. Package cost has the arithmetic.

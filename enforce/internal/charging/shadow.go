@@ -6,7 +6,9 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/httpserver"
+	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/tokenwait"
+	"github.com/subak-io/subak/enforce/internal/waiting"
 	"github.com/subak-io/subak/internal/queue"
 )
 
@@ -17,7 +19,7 @@ type shadowWait struct {
 	node    *queue.Queue // only shows whether the node is cold; nil if the request waits only for fetched tokens
 }
 
-// QueuesFor states that a refused request would wait in the node's queue, with maxWait as in [Refusal].
+// QueuesFor states that a refused request would wait in the node's queue, with maxWait as in [waiting.Wait].
 // Charges in shadow mode then wait in that way, without the request.
 func (bill *Bill) QueuesFor(ctx context.Context, node *queue.Queue, maxWait time.Duration) {
 	bill.shadowWait = shadowWait{request: ctx, most: maxWait, node: node}
@@ -66,7 +68,7 @@ func (b *Biller) startPrediction(bill, detached *Bill) {
 	bill.Prediction.Start(bill.tickets(), q.arrive, q.wait)
 }
 
-// queuedPrediction is the wait of detached tickets by the rules of retry.go.
+// queuedPrediction is the wait of detached tickets. It implements [waiting.Request].
 type queuedPrediction struct {
 	biller *Biller
 	bill   *Bill
@@ -75,47 +77,45 @@ type queuedPrediction struct {
 }
 
 func (q *queuedPrediction) arrive() (done bool) {
-	q.bill.SetWaits(true)
-	if q.decide() {
+	if q.Try(keycheck.Attempt{Kind: keycheck.First}) == waiting.Decided {
 		return true
 	}
-	if q.call.Most = q.refusal().RemainingWait(q.bill, nil); q.call.Most > 0 {
+	if q.Refusal().Remaining(q.bill.shadowWait.most, 0) > 0 {
 		return false
 	}
-	q.bill.SetWaits(false)
-	q.decide()
+	q.Try(keycheck.Attempt{Kind: keycheck.Final})
 	return true
 }
 
 func (q *queuedPrediction) wait() {
-	ctx, admitted := context.Background(), false
 	q.bill.NoRepeat()
-	if q.bill.shadowWait.most > 0 {
-		q.call.Needs = q.bill.AppendNeeds(nil)
+	wait := waiting.Wait{
+		Request: q, Budgets: detached{Queued{q.biller, q.bill}}, Queue: &q.biller.predictions,
+		Entry: q.call, Began: q.began, Max: q.bill.shadowWait.most,
 	}
-	ending, short := q.bill.Await(ctx, &q.biller.predictions, q.call, func(wait *admit.Wait) queue.AttemptResult {
-		if admitted = q.decide(); admitted {
-			return queue.AttemptResult{Done: true}
-		}
-		return q.biller.NextAttempt(ctx, q.bill, nil, q.refusal(), wait)
-	})
-	q.bill.SetWaits(false)
-	refusedEarly := ending == queue.Infeasible && q.biller.refuseTickets(q.bill, short)
-	if !admitted && !refusedEarly {
-		q.decide()
+	if wait.Run(context.Background()).End == queue.Stopped { // the prediction needs an outcome
+		q.Try(keycheck.Attempt{Kind: keycheck.Final})
 	}
 }
 
-func (q *queuedPrediction) decide() (admitted bool) {
+func (q *queuedPrediction) Try(attempt keycheck.Attempt) waiting.Outcome {
+	q.bill.SetAttempt(attempt)
 	tickets := q.bill.tickets()
 	for i := range tickets {
 		tickets[i].UseLatest()
 	}
 	q.bill.Decided = q.biller.now()
-	return admit.DecideAll(q.bill.Decided, tickets)
+	if admit.DecideAll(q.bill.Decided, tickets) {
+		return waiting.Decided
+	}
+	return waiting.Refused
 }
 
-func (q *queuedPrediction) refusal() Refusal {
-	w := q.bill.shadowWait
-	return Refusal{Cold: w.node.Cold(), MaxWait: w.most, Waited: time.Since(q.began)}
+func (q *queuedPrediction) Refusal() waiting.Refusal {
+	return waiting.Refusal{Budgets: q.bill.Forecast(), Cold: q.bill.shadowWait.node.Cold()}
 }
+
+// detached is a queued bill whose outcome its prediction reports to the listener's counters.
+type detached struct{ Queued }
+
+func (d detached) RefuseFor(short queue.Shortfall) bool { return d.refuseTickets(short) }

@@ -10,7 +10,6 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/count"
-	"github.com/subak-io/subak/internal/keylimit/replication"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
@@ -20,16 +19,8 @@ type Check struct {
 	*compiled
 	// Shadow is set if the frontend admits the request regardless of the result.
 	Shadow bool
-	// WillRetry is set if a refused request will be retried, so that a refusal is not recorded.
-	WillRetry bool
 	// Provisional is set if Pay must leave the recording of a refusal to [Check.KeepRefusal].
 	Provisional bool
-	// WaitsForStatus is WillRetry only for a refusal for which [Check.AwaitsStatus] is true.
-	WaitsForStatus bool
-	// ProbeOnly is set if the request must keep waiting in a queue whatever the result. Pay then
-	// only checks whether a key would refuse it. Taking tokens even briefly could cause requests
-	// ahead of it in the queue to be refused.
-	ProbeOnly bool
 	// HoldFor is the time after which the request's holds expire. It is 0 at a frontend that cannot
 	// see the response. The request then takes no slot, and count_status counts it whatever its
 	// status.
@@ -48,19 +39,11 @@ type Check struct {
 	// client; see [Check.ClearanceHelps]. The request is then also refused while its class is flooded,
 	// if a clearance would give it a higher class. Set it before adding keys.
 	MayChallenge bool
-	// MayQueue is WillRetry only for a refusal for which [Check.ClassWait] is positive. Queued is also set
-	// if the request has been waiting already.
-	MayQueue, Queued bool
-	// Behind is the number of requests with the same keys that are queued behind this one.
-	Behind int
-	// TakesTurns is set if the request will wait after a refusal, and must not overtake the requests that
-	// wait at other nodes. Place is from [Check.Enqueue], or nil if the request is not queued yet.
-	TakesTurns bool
-	Place      *replication.Place
 	// Until is the time from which Pay decides without the keys' owners, or zero. Only a timeout that the
 	// operator has chosen may set it, and never a client's.
 	Until time.Time
 
+	attempt  Attempt              // of the latest Pay
 	waits    keylimit.WaitContext // a field, so that Until costs no allocation
 	costs    []Cost
 	items    []item
@@ -215,12 +198,16 @@ func (h *Check) itemOf(l *limit, hits int64) item {
 }
 
 // Pay charges either all keys or none, and reports whether the request is admitted. It may wait for
-// other nodes, and refuses the request if ctx ends first.
-func (h *Check) Pay(ctx context.Context) bool {
+// other nodes, and refuses the request if ctx ends first. A refused Pay may be repeated.
+func (h *Check) Pay(ctx context.Context, attempt Attempt) bool {
+	if h == nil {
+		return true
+	}
+	h.attempt = attempt
 	if h.Empty() {
 		return true
 	}
-	h.ok = true
+	h.ok, h.charges = true, h.charges[:0]
 	if h.Remote {
 		h.began = h.Now()
 	}
@@ -238,18 +225,12 @@ func (h *Check) Pay(ctx context.Context) bool {
 		h.waits = keylimit.WaitContext{Context: ctx, Until: h.Until}
 		ctx = &h.waits
 	}
-	if !h.ok {
+	if h.ok {
+		h.ok = h.decide(ctx)
+	} else {
 		for i := range h.charges {
 			h.charges[i].OK, h.charges[i].Remaining = true, -1 // the "unknown" verdict, which Decide also gives to charges that it skips
 		}
-	} else if h.ProbeOnly {
-		h.ok = h.Probe(ctx, h.charges)
-	} else if h.TakesTurns && h.yields(ctx) {
-		h.ok = false
-	} else if h.inClass {
-		h.ok = h.DecideClasses(ctx, h.charges)
-	} else if len(h.charges) > 0 {
-		h.ok = h.Decide(ctx, h.charges)
 	}
 	h.hungUp = !h.ok && h.lacksResponse() && errors.Is(ctx.Err(), context.Canceled)
 	h.recordAttempt(h.ok)
@@ -259,13 +240,25 @@ func (h *Check) Pay(ctx context.Context) bool {
 	return h.ok
 }
 
+// decide sets the verdicts of the charges.
+func (h *Check) decide(ctx context.Context) (ok bool) {
+	switch {
+	case h.attempt.Kind == Probe:
+		return h.Probe(ctx, h.charges)
+	case h.attempt.Ordered && h.yields(ctx):
+		return false
+	case h.inClass:
+		return h.DecideClasses(ctx, h.charges)
+	}
+	return len(h.charges) == 0 || h.Decide(ctx, h.charges)
+}
+
 func (h *Check) lacksResponse() bool {
 	return slices.ContainsFunc(h.charges, func(c keylimit.Charge) bool { return !c.OK && c.Cause == wire.Unreachable })
 }
 
 func (h *Check) reportFinalRefusal() {
-	mayWait := h.WillRetry || h.WaitsForStatus && h.AwaitsStatus() || h.ClassWait() > 0
-	if !mayWait {
+	if !h.WillWait() {
 		h.report(false)
 	}
 }
@@ -292,7 +285,7 @@ func (h *Check) addCharges(it *item) {
 	}
 	if it.classes != nil {
 		h.inClass = true
-		it.SetClass(h.charges[from:], it.class, h.claimOf(it))
+		it.SetClass(h.charges[from:], it.class, h.intentOf(it))
 	}
 	if it.free {
 		h.dropCharges(from, func(c keylimit.Charge) bool { return !c.IsSlot() })

@@ -8,8 +8,8 @@
 //
 // Keys are read in http.go, envoy.go and calls.go, and value.go rejects ambiguous values;
 // docs/reference/keys.md explains the rules. check.go pays and refunds, result.go
-// selects the limit to report to the client, and supply.go serves the wait queue. holds.go renews
-// and settles what a request holds while it runs.
+// selects the limit to report to the client, and holds.go renews and settles what a request holds
+// while it runs. attempt.go, order.go and supply.go serve the requests that wait (package waiting).
 //
 // A Checker is safe for concurrent use, and a Check belongs to one request. While the node has
 // tokens for the key, nothing here allocates for a request whose key needs no decoding.
@@ -24,6 +24,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // Checker opens checks against the node's current key limits.
@@ -67,8 +68,7 @@ type compiled struct {
 	stated  limit        // the template for limits that callers state, which differ only in their Entry
 	service *keylimit.Service
 
-	// StatusWaiters counts the requests that wait for a status at a frontend without a wait queue.
-	StatusWaiters atomic.Int64
+	statusQueue queue.Queue
 }
 
 type limit struct {

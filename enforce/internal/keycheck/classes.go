@@ -88,14 +88,17 @@ func (h *Check) classify(it *item, f *match.Request) {
 	}
 }
 
-func (h *Check) claimOf(it *item) replication.Claim {
-	return replication.Claim{Yields: it.clearable, MayQueue: h.MayQueue, Queued: h.Queued, Behind: uint16(min(h.Behind, math.MaxUint16))}
+func (h *Check) intentOf(it *item) replication.Intent {
+	a := &h.attempt
+	return replication.Intent{
+		Yields: it.clearable, MayQueue: a.ForClass, Queued: a.ForClass && a.Kind == Queued, Behind: uint16(min(a.Behind, math.MaxUint16)),
+	}
 }
 
 // ClassWait returns how long a request may wait in all, if Pay has refused it only because its class
-// has no token. Otherwise it returns 0. It requires MayQueue.
+// has no token. Otherwise it returns 0. It requires [Attempt].ForClass.
 func (h *Check) ClassWait() (wait time.Duration) {
-	if h == nil || !h.MayQueue || !h.inClass {
+	if h == nil || !h.attempt.ForClass || !h.inClass {
 		return 0
 	}
 	if h.unclearedWait > 0 {

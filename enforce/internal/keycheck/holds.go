@@ -1,12 +1,12 @@
 package keycheck
 
 import (
-	"context"
 	"slices"
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // RenewedTTL is the HoldFor of a frontend that calls [Check.Start].
@@ -28,13 +28,10 @@ func (h *Check) AwaitsStatus() bool {
 		!slices.ContainsFunc(h.charges, func(c keylimit.Charge) bool { return c.Refuses() && !c.AwaitsStatus() })
 }
 
-// PayAgain repeats a Pay that was refused.
-func (h *Check) PayAgain(ctx context.Context) bool {
-	h.charges = h.charges[:0]
-	return h.Pay(ctx)
-}
+// StatusQueue returns the queue for the requests that wait for a status at a frontend without one.
+func (h *Check) StatusQueue() *queue.Queue { return &h.statusQueue }
 
-// GiveUp records a refusal that Pay has left unrecorded because of WaitsForStatus.
+// GiveUp counts a provisional refusal, in place of a final attempt.
 func (h *Check) GiveUp() { h.report(false) }
 
 // lastsUntilSettled reports whether a charge is a hold at a frontend that sees the response.

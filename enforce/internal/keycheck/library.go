@@ -9,7 +9,7 @@ import (
 )
 
 // PayFor adds the keys of an HTTP request that a Go program serves, and calls Pay.
-func (h *Check) PayFor(ctx context.Context, r keyapi.Request) (result keyapi.Result, ok bool) {
+func (h *Check) PayFor(ctx context.Context, r keyapi.Request, attempt Attempt) (result keyapi.Result, ok bool) {
 	var f match.Request
 	f.Read(r.HTTP, &match.Trust{Hops: r.TrustedHops})
 	if f.Problem != "" {
@@ -25,6 +25,6 @@ func (h *Check) PayFor(ctx context.Context, r keyapi.Request) (result keyapi.Res
 	} else {
 		h.HoldFor = RenewedTTL
 	}
-	ok = h.Pay(ctx)
+	ok = h.Pay(ctx, attempt)
 	return h.Result(), ok
 }

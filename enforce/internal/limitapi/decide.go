@@ -6,18 +6,9 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/wire"
-)
-
-// attempt is the kind of an attempt to admit a request.
-type attempt uint8
-
-const (
-	finalAttempt  attempt = iota // a refusal is counted
-	onlyAttempt                  // like finalAttempt, but the request may wait for tokens from peers
-	firstAttempt                 // of a request that may wait; it must not overtake the queue
-	queuedAttempt                // the request's turn has come
 )
 
 // limit serves /v1/limit.
@@ -37,9 +28,9 @@ func (q *request) limit(ctx context.Context) (p *problem) {
 	case wait > 0:
 		p = q.admitOrWait(ctx, wait)
 	case noWait:
-		p = q.admit(ctx, finalAttempt)
+		p = q.admit(ctx, keycheck.Attempt{Kind: keycheck.Final})
 	default:
-		p = q.admit(ctx, onlyAttempt)
+		p = q.admit(ctx, keycheck.Attempt{})
 	}
 	if p == nil {
 		q.respond()
@@ -70,33 +61,30 @@ func (q *request) look(ctx context.Context) *problem {
 
 // admit charges all calls or none, and sets the request's outcome. The keys go first, so that a
 // refused key creates no demand on a budget.
-func (q *request) admit(ctx context.Context, kind attempt) *problem {
+func (q *request) admit(ctx context.Context, attempt keycheck.Attempt) *problem {
 	if p := q.resolve(); p != nil {
 		return p
 	}
-	yields := kind == firstAttempt && !q.deps.Queue.Empty() && q.deps.Queue.Ahead(q.queueEntry().LaneKey)
-	retries := kind == firstAttempt || kind == queuedAttempt
-	q.bill.SetWaits(retries)
-	q.bill.SetQueued(kind == queuedAttempt)
-	if retries {
+	if attempt.Kind == keycheck.First && !q.deps.Queue.Empty() && q.deps.Queue.Ahead(q.queueEntry().LaneKey) {
+		attempt.Kind = keycheck.Probe
+	}
+	q.bill.SetAttempt(attempt)
+	if attempt.WillRetry() {
 		q.bill.QueuesFor(ctx, q.deps.Queue, q.maxWait())
 	}
 	if c := q.check; c != nil {
 		c.HoldFor = q.ttl
 		c.HoldEstimates = true
-		c.WillRetry = retries
-		c.TakesTurns, c.Place = retries, q.place
-		c.ProbeOnly = yields
 		c.Remote = true
 	}
-	q.outcome, q.keyRefused = refused, !q.check.Pay(ctx)
+	q.outcome, q.keyRefused = refused, !q.check.Pay(ctx, attempt)
 	switch {
 	case q.keyRefused:
 		q.budgetsRefuseLonger = q.biller.RefusesLonger(&q.bill, nil, charging.Choice{}, new(q.check.Result()))
-	case yields:
+	case attempt.Kind == keycheck.Probe:
 		q.biller.Check(&q.bill)
 	default:
-		paid, p := q.pay(ctx, kind == onlyAttempt)
+		paid, p := q.pay(ctx, attempt.Kind == keycheck.Only)
 		if paid && q.limitSums(0) {
 			q.outcome = allowed
 		}

@@ -132,7 +132,6 @@ type request struct {
 	limits  *keylimit.Limits // nil until a call needs them
 	stated  *keylimit.Stated
 	check   *keycheck.Check // the calls of key limits, or nil
-	place   *keycheck.Place // nil unless the request is queued
 	bill    charging.Bill   // the calls of budgets
 	answers []answer        // by call
 	amounts []amount        // storage for those of the answers

@@ -1,13 +1,13 @@
 package limitapi
 
 import (
-	"cmp"
 	"context"
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/httpserver"
+	"github.com/subak-io/subak/enforce/internal/keycheck"
+	"github.com/subak-io/subak/enforce/internal/waiting"
 	"github.com/subak-io/subak/internal/queue"
 )
 
@@ -33,63 +33,56 @@ func (q *request) pay(ctx context.Context, fetches bool) (paid bool, _ *problem)
 	return paid, nil
 }
 
-// admitOrWait is admit for a request that may wait. Calls and proxied requests with the same limits
-// share one lane of the queue.
-func (q *request) admitOrWait(ctx context.Context, timeout time.Duration) (p *problem) {
-	if p = q.admit(ctx, firstAttempt); p != nil || q.outcome == allowed {
+// admitOrWait is admit for a request that may wait.
+func (q *request) admitOrWait(ctx context.Context, timeout time.Duration) *problem {
+	if p := q.admit(ctx, keycheck.Attempt{Kind: keycheck.First, Ordered: true}); p != nil || q.outcome == allowed {
 		return p
 	}
-	if q.refusal(timeout, 0).RemainingWait(&q.bill, q.check) <= 0 {
-		return q.admit(ctx, finalAttempt)
+	if q.refusal().Remaining(timeout, 0) <= 0 {
+		return q.admit(ctx, keycheck.Attempt{Kind: keycheck.Final})
 	}
-	entry, began := q.queueEntry(), time.Now()
-	entry.Most = timeout
-	entry.Stop = httpserver.Leaving(ctx)
-	entry.Needs = q.bill.AppendNeeds(q.check.AppendNeeds(nil))
-	q.check.ReportQueued()
-	var dequeue func()
-	q.place, dequeue = q.check.Enqueue(entry.LaneKey)
-	defer dequeue()
-	q.waiting.Add(1)
-	queued, stop := httpserver.WhileQueued(ctx)
+	queued := &queuedRequest{request: q, ctx: ctx}
+	wait := waiting.Wait{
+		Request: queued, Budgets: charging.Queued{Biller: q.biller, Bill: &q.bill}, Queue: q.deps.Queue,
+		Entry: q.queueEntry(), Began: time.Now(), Max: timeout, Gauge: &q.waiting,
+	}
+	wait.Entry.Stop = httpserver.Leaving(ctx)
+	connected, stop := httpserver.WhileQueued(ctx)
 	defer stop()
-	ending, short := q.bill.Await(queued, q.deps.Queue, entry, func(wait *admit.Wait) queue.AttemptResult {
-		if p = q.admit(ctx, queuedAttempt); p != nil || q.outcome == allowed {
-			return queue.AttemptResult{Done: true}
-		}
-		return q.biller.NextAttempt(ctx, &q.bill, q.check, q.refusal(timeout, time.Since(began)), wait)
-	})
-	q.waiting.Add(-1)
-	q.place = nil
-	q.waited = time.Since(began)
+	result := wait.Run(connected)
+	q.waited = result.Took
 	switch {
-	case p != nil || q.outcome == allowed:
-		return p
-	case ending == queue.Canceled:
+	case result.End == queue.Canceled:
 		return callerLeft()
-	case ending == queue.Stopped:
+	case result.End == queue.Stopped:
 		return unavailable("this node is stopping")
-	case ending == queue.Infeasible && q.refuseFor(short):
-		return nil
+	case result.EarlyByKey, result.EarlyByBudget:
+		q.keyRefused = result.EarlyByKey
 	}
-	return q.admit(ctx, finalAttempt)
+	return queued.problem
 }
 
-func (q *request) queueEntry() queue.Call {
-	entry := q.bill.QueueCall()
-	entry.Keys = q.check.Identity()
-	entry.Tenant = cmp.Or(entry.Tenant, entry.Keys)
-	return entry
+func (q *request) queueEntry() queue.Call { return waiting.Entry(q.bill.QueueCall(), q.check) }
+
+func (q *request) refusal() waiting.Refusal {
+	r := q.bill.Refusal(q.check, q.keyRefused, q.budgetsRefuseLonger)
+	r.Cold = q.deps.Queue.Cold()
+	return r
 }
 
-func (q *request) refusal(timeout, waited time.Duration) charging.Refusal {
-	return charging.Refusal{ByKey: q.keyRefused, BudgetsLonger: q.budgetsRefuseLonger, Cold: q.deps.Queue.Cold(), MaxWait: timeout, Waited: waited}
+// queuedRequest implements [waiting.Request].
+type queuedRequest struct {
+	*request
+	ctx     context.Context
+	problem *problem // of the latest attempt
 }
 
-// refuseFor refuses a request whose turn cannot come in time. It gets no final attempt, which could
-// take capacity from the requests ahead of it.
-func (q *request) refuseFor(short queue.Shortfall) bool {
-	q.bill.SetWaits(false)
-	q.keyRefused = q.check.RefuseFor(short)
-	return q.keyRefused || q.biller.RefuseFor(&q.bill, short)
+func (q *queuedRequest) Try(attempt keycheck.Attempt) waiting.Outcome {
+	q.problem = q.admit(q.ctx, attempt)
+	if q.problem != nil || q.outcome == allowed {
+		return waiting.Decided
+	}
+	return waiting.Refused
 }
+
+func (q *queuedRequest) Refusal() waiting.Refusal { return q.refusal() }

@@ -35,6 +35,9 @@ func TestADecisionWithTokensAtHandAllocatesNothing(t *testing.T) {
 		"call": func() {
 			handle.Decide(t.Context(), keylimit.Call{Limit: "per-key"}, "a", "192.0.2.1", "u", "s", "/v1/check")
 		},
+		"wait": func() {
+			handle.Wait(t.Context(), keylimit.Call{Limit: "per-key"}, "a", "192.0.2.1", "u", "s", "/v1/check")
+		},
 		"middleware": func() { middleware.ServeHTTP(w, r) },
 		"listener":   func() { listener.ServeHTTP(w, r) },
 	} {

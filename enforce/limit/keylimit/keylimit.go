@@ -93,7 +93,7 @@ func (l *Limits) Decide(ctx context.Context, call Call, key ...string) (d Decisi
 	if err != nil {
 		return d, err
 	}
-	return conclude(check, call, check.Pay(ctx)), nil
+	return conclude(check, call, check.Pay(ctx, keycheck.Attempt{})), nil
 }
 
 // open returns the unpaid check of a call.

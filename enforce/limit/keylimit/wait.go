@@ -3,10 +3,12 @@ package keylimit
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
+	"github.com/subak-io/subak/enforce/internal/waiting"
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/internal/queue"
 )
@@ -15,7 +17,7 @@ import (
 const noDeadline = 10 * 365 * 24 * time.Hour
 
 // Wait is like [Limits.Decide], but blocks until the call is admitted. The callers with the same key are
-// served in turn, also across nodes. Decide and the middleware do not queue behind them.
+// served in order, also across nodes. Decide and the middleware do not queue behind them.
 //
 // The call is admitted exactly if the error is nil. Besides the errors of Decide and of the context, Wait returns
 // [limit.ErrDeadline] as soon as the key's limit cannot admit the call before the context's deadline,
@@ -24,104 +26,105 @@ func (l *Limits) Wait(ctx context.Context, call Call, key ...string) (Decision, 
 	if err := ctx.Err(); err != nil {
 		return Decision{}, err
 	}
-	w := waiter{limits: l, call: call, key: key, began: time.Now(), most: noDeadline}
-	if deadline, ok := ctx.Deadline(); ok {
-		w.most = deadline.Sub(w.began)
+	check, err := l.open(call, key)
+	if err != nil {
+		return Decision{}, err
 	}
-	if !w.attempt(ctx) {
-		w.queue(ctx)
+	attempt := keycheck.Attempt{Kind: keycheck.First, Ordered: true}
+	if l.queue.HasLane(l.entry(check).LaneKey) {
+		attempt.Kind = keycheck.Probe
 	}
+	refused := !check.Pay(ctx, attempt)
+	if !refused && !check.Probed() {
+		return conclude(check, call, true), nil
+	}
+	// The copy of key keeps the arguments of the calls that do not wait on the stack.
+	w := &waiter{limits: l, ctx: ctx, call: call, key: slices.Clone(key), check: check, refused: refused}
+	w.wait()
 	if w.check == nil {
 		return Decision{}, w.err
 	}
 	return conclude(w.check, call, w.err == nil), w.err
 }
 
-// waiter is one call of Wait.
-type waiter struct {
-	limits *Limits
-	call   Call
-	key    []string
-	began  time.Time
-	most   time.Duration
-
-	check  *keycheck.Check // of the last attempt; nil if the call is invalid
-	place  *keycheck.Place // nil until the call is queued
-	queued bool
-	err    error // why the wait has failed
+func (l *Limits) entry(check *keycheck.Check) queue.Call {
+	return waiting.Entry(queue.Call{Stop: l.done}, check)
 }
 
-// attempt tries to admit the call, and reports whether the wait is over. Each attempt has its own check, so that
-// it follows a change of the limit.
-func (w *waiter) attempt(ctx context.Context) (done bool) {
+// waiter is a call of Wait whose first attempt has not admitted it. It implements [waiting.Request].
+type waiter struct {
+	limits *Limits
+	ctx    context.Context
+	call   Call
+	key    []string
+
+	check   *keycheck.Check // of the latest attempt; nil if the call is invalid
+	refused bool            // by that check
+	err     error           // why the wait has failed
+}
+
+// Try opens a new check for each attempt, so that the call follows a change of the limit.
+func (w *waiter) Try(attempt keycheck.Attempt) waiting.Outcome {
 	w.check.Close()
 	w.check, w.err = w.limits.open(w.call, w.key)
 	if w.err != nil {
-		return true
+		return waiting.Decided
 	}
-	w.check.WillRetry = true
-	w.check.TakesTurns, w.check.Place = true, w.place
-	w.check.ProbeOnly = !w.queued && w.limits.queue.HasLane(w.lane()) // do not overtake the queue
-	if w.check.Pay(ctx) {
-		return !w.check.ProbeOnly
+	w.refused = !w.check.Pay(w.ctx, attempt)
+	if w.refused {
+		return waiting.Refused
 	}
-	waited := time.Since(w.began)
-	switch earliest, _, never := w.check.Outlook(waited); {
-	case never && w.check.Result().Limit.Cause == cause.Blocked:
-		w.refuse(limit.ErrBlocked)
-	case never:
-		w.refuse(limit.ErrCost)
-	case earliest > w.most-waited:
-		w.refuse(limit.ErrDeadline)
-	}
-	return w.err != nil
+	return waiting.Decided
 }
 
-func (w *waiter) lane() queue.LaneKey {
-	return queue.LaneKey{Tenant: w.check.Identity(), Keys: w.check.Identity()}
-}
+func (w *waiter) Refusal() waiting.Refusal { return waiting.Refusal{Keys: w.check, ByKey: w.refused} }
 
-func (w *waiter) queue(ctx context.Context) {
-	w.check.ReportQueued()
-	// In an overloaded queue, the first call is always about to expire. Its attempt must have time to finish.
-	w.most -= min(w.check.AttemptTime(), w.most/2)
-	entry := queue.Call{LaneKey: w.lane(), Most: w.most - time.Since(w.began), Stop: w.limits.done, Needs: w.check.AppendNeeds(nil)}
-	place, dequeue := w.check.Enqueue(entry.LaneKey)
-	defer dequeue()
-	w.place, w.queued = place, true
-	ending, short := w.limits.queue.Wait(ctx, entry, func(queue.Depth) queue.AttemptResult {
-		if w.attempt(ctx) {
-			return queue.AttemptResult{Done: true}
-		}
-		return w.nextAttempt(ctx)
-	})
-	switch ending {
-	case queue.Done:
-	case queue.Canceled:
-		w.refuse(ctx.Err())
-	case queue.TimedOut:
-		w.refuse(context.DeadlineExceeded)
-	case queue.Full:
-		w.refuse(limit.ErrCrowded)
-	case queue.Stopped:
-		w.err = limit.ErrClosed
-	case queue.Infeasible:
-		w.check.RefuseFor(short)
+// wait queues the refused call, and sets w.err unless it is admitted.
+func (w *waiter) wait() {
+	most := w.maxWait()
+	if w.Refusal().Remaining(most, 0) <= 0 {
+		w.giveUp(w.whyHopeless())
+		return
+	}
+	wait := waiting.Wait{Request: w, Queue: w.limits.queue, Entry: w.limits.entry(w.check), Began: time.Now(), Max: most, NoFinalAttempt: true}
+	switch result := wait.Run(w.ctx); {
+	case result.Decided:
+	case result.EarlyByKey:
 		w.fail(limit.ErrDeadline)
+	case result.End == queue.Stopped:
+		w.err = limit.ErrClosed
+	case result.End == queue.Full:
+		w.giveUp(limit.ErrCrowded)
+	default:
+		w.giveUp(w.whyHopeless())
 	}
 }
 
-func (w *waiter) nextAttempt(ctx context.Context) queue.AttemptResult {
-	waited := time.Since(w.began)
-	_, retryAfter, _ := w.check.Outlook(waited)
-	if waited < keycheck.SettleTime {
-		return queue.AttemptResult{RetryAfter: min(retryAfter, keycheck.SettleTime-waited)}
+// maxWait returns how long the call may stay in the queue. In an overloaded queue, the first call is always about
+// to expire. So the wait ends early enough for an attempt to finish, or every attempt would be abandoned.
+func (w *waiter) maxWait() time.Duration {
+	deadline, ok := w.ctx.Deadline()
+	if !ok {
+		return noDeadline
 	}
-	return queue.AttemptResult{RetryAfter: retryAfter, Supplies: w.check.AppendSupplies(ctx, nil)}
+	left := time.Until(deadline)
+	return left - min(w.check.AttemptTime(), left/2)
 }
 
-// refuse ends the wait, and counts the last attempt's refusal.
-func (w *waiter) refuse(err error) {
+func (w *waiter) whyHopeless() error {
+	switch why := w.check.Result().Limit.Cause; {
+	case w.ctx.Err() != nil:
+		return w.ctx.Err()
+	case why == cause.Blocked:
+		return limit.ErrBlocked
+	case why.Final():
+		return limit.ErrCost
+	}
+	return limit.ErrDeadline
+}
+
+// giveUp ends the wait, and counts the latest attempt's refusal.
+func (w *waiter) giveUp(err error) {
 	w.check.GiveUp()
 	w.fail(err)
 }

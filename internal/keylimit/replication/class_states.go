@@ -97,8 +97,8 @@ func (c *cluster) overdrawn(id uint64) bool {
 }
 
 // challenges reports whether a request must be refused whatever the class's tokens.
-func (c *cluster) challenges(id uint64, claim Claim) bool {
-	if !claim.Yields {
+func (c *cluster) challenges(id uint64, intent Intent) bool {
+	if !intent.Yields {
 		return false
 	}
 	s := c.classStates.byID[id]
@@ -134,18 +134,18 @@ func (c *cluster) markOverdrawn(id uint64, untilFull time.Duration) {
 }
 
 // recordRefusal counts a request for which its class had no token, and reports whether it may queue.
-func (c *cluster) recordRefusal(id uint64, claim Claim) (queues bool) {
+func (c *cluster) recordRefusal(id uint64, intent Intent) (queues bool) {
 	//mutant:class-challenge-is-free set false
-	if claim.Yields {
+	if intent.Yields {
 		return false
 	}
 	s := c.classStates.open(id, maxClassStates)
 	switch {
 	case s == nil:
 		return false
-	case !claim.MayQueue || c.now < s.floodedUntil:
+	case !intent.MayQueue || c.now < s.floodedUntil:
 		c.addRefusals(s, finalRefusal)
-	case !claim.Queued:
+	case !intent.Queued:
 		c.addRefusals(s, 1)
 	}
 	return c.now >= s.floodedUntil

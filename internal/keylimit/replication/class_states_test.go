@@ -21,8 +21,8 @@ func TestAKeyKeepsNoClassStateAfterItsFlood(t *testing.T) {
 	class := count.Classes([]int64{count.Whole})[0]
 	for range keys {
 		r := Request{ID: random.Uint64() | 1, Rule: count.Rule{Kind: count.Bucket, Limit: 1, Burst: 1, Period: time.Second}, Cost: 1}
-		c.TakeClass(now, &r, &class, Claim{})
-		c.TakeClass(now, &r, &class, Claim{})
+		c.TakeClass(now, &r, &class, Intent{})
+		c.TakeClass(now, &r, &class, Intent{})
 	}
 	states := &c.cluster.classStates
 	if len(states.byID) != keys {

@@ -26,8 +26,8 @@ const (
 	slowestRoundTrip = int64(300 * time.Millisecond)
 )
 
-// Claim says what the frontend will do with a request of a class if it is refused.
-type Claim struct {
+// Intent says what the frontend will do with a request of a class if it is refused.
+type Intent struct {
 	// Yields is set if the client would be challenged. The request is then refused while its class is
 	// flooded, even if a token is free.
 	Yields bool
@@ -41,15 +41,15 @@ type Claim struct {
 
 // needs returns the tokens to fetch for a waiting request, and for those that are queued behind it.
 func (w *Waiter) needs() int64 {
-	if w.claim.Behind == 0 {
+	if w.intent.Behind == 0 {
 		return w.cost
 	}
-	return wide.MulDiv(w.cost, 1+int64(w.claim.Behind), 1, count.MaxLimit)
+	return wide.MulDiv(w.cost, 1+int64(w.intent.Behind), 1, count.MaxLimit)
 }
 
 // TakeClass is Take for a request in a class. If it is undecided, the caller must call WaitClass.
-func (c *Core) TakeClass(now int64, r *Request, class *count.Class, claim Claim) (v Verdict, decided bool) {
-	if v, refused := c.RefuseClass(now, r, class, claim); refused {
+func (c *Core) TakeClass(now int64, r *Request, class *count.Class, intent Intent) (v Verdict, decided bool) {
+	if v, refused := c.RefuseClass(now, r, class, intent); refused {
 		return v, true
 	}
 	to, substitute := c.cluster.route(r.ID)
@@ -61,7 +61,7 @@ func (c *Core) TakeClass(now int64, r *Request, class *count.Class, claim Claim)
 
 // RefuseClass returns the verdict of TakeClass if that is a refusal which needs no other node. It
 // takes no tokens.
-func (c *Core) RefuseClass(now int64, r *Request, class *count.Class, claim Claim) (v Verdict, refused bool) {
+func (c *Core) RefuseClass(now int64, r *Request, class *count.Class, intent Intent) (v Verdict, refused bool) {
 	c.cluster.now = now
 	if r.Cost > class.Capacity(&r.Rule) {
 		return Verdict{Cause: wire.TooLarge}, true
@@ -70,7 +70,7 @@ func (c *Core) RefuseClass(now int64, r *Request, class *count.Class, claim Clai
 		return Verdict{Cause: wire.Unreachable, Retry: time.Second}, true
 	}
 	id := class.Toggle(r.ID)
-	if c.cluster.challenges(id, claim) {
+	if c.cluster.challenges(id, intent) {
 		return Verdict{Retry: time.Second}, true
 	}
 	if to, substitute := c.cluster.route(r.ID); to == c.cluster.self {
@@ -80,18 +80,18 @@ func (c *Core) RefuseClass(now int64, r *Request, class *count.Class, claim Clai
 		v, refused = c.requester.refuseClass(r, class, to)
 	}
 	if refused {
-		v.Queues = c.requester.recordRefusal(id, claim)
+		v.Queues = c.requester.recordRefusal(id, intent)
 	}
 	return v, refused
 }
 
 // WaitClass is Wait for a request in a class. To time it out, pass class.Toggle(r.ID) to Timeout.
-func (c *Core) WaitClass(now int64, r *Request, class *count.Class, claim Claim, w *Waiter) {
+func (c *Core) WaitClass(now int64, r *Request, class *count.Class, intent Intent, w *Waiter) {
 	c.cluster.now = now
 	w.cost = r.Cost
 	w.since = now
 	w.probe = false
-	w.claim = claim
+	w.intent = intent
 	own := Request{class.Toggle(r.ID), r.Rule, r.Cost}
 	c.requester.classKey(&own, class)
 	c.requester.wait(&own, w)
@@ -157,7 +157,7 @@ func (rq *requester) spendInCalm(rk *remoteKey, cost int64) bool {
 func (rq *requester) serveClass(rk *remoteKey, w *Waiter) bool {
 	owner, _ := rq.route(rk.id)
 	switch {
-	case rq.challenges(rk.id, w.claim):
+	case rq.challenges(rk.id, w.intent):
 		w.Done(Verdict{Retry: time.Second})
 	case rk.spend(w.cost) || w.cost == 0 && rk.remaining > 0:
 		w.Done(rk.admit(rq.now))
@@ -165,7 +165,7 @@ func (rq *requester) serveClass(rk *remoteKey, w *Waiter) bool {
 		w.Done(rk.admitOnDebt(rq.now))
 	case rk.final && max(w.cost, 1) > rk.tokens+rk.remaining:
 		v := rk.refuse(rq.now, wire.Spent)
-		v.Queues = rq.recordRefusal(rk.id, w.claim)
+		v.Queues = rq.recordRefusal(rk.id, w.intent)
 		w.Done(v)
 	default:
 		return false

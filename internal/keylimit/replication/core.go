@@ -41,7 +41,7 @@ type Request struct {
 // Verdict is the decision on a Request.
 type Verdict struct {
 	OK        bool
-	Queues    bool          // the refused request of a class may wait for a token; see Claim
+	Queues    bool          // the refused request of a class may wait for a token; see Intent
 	Cause     wire.Cause    // the reason for a refusal
 	Tag       uint32        // the shard that was charged; pass it to Correct
 	Remaining int64         // excludes tokens that are leased to other nodes
@@ -52,12 +52,12 @@ type Verdict struct {
 // Waiter is a client request that is waiting for a response from the key's owner.
 type Waiter struct {
 	// Done is called exactly once with the verdict. It must not call the Core.
-	Done  func(Verdict)
-	cost  int64
-	since int64
-	probe bool  // the request takes no tokens; see probe.go
-	claim Claim // of a request in a class
-	call  *Call // the command in flight, if the key is contended
+	Done   func(Verdict)
+	cost   int64
+	since  int64
+	probe  bool   // the request takes no tokens; see probe.go
+	intent Intent // of a request in a class
+	call   *Call  // the command in flight, if the key is contended
 
 	abandoned bool // set during Core.Abandon
 }
@@ -161,7 +161,7 @@ func (c *Core) Wait(now int64, r *Request, w *Waiter) {
 	w.cost = r.Cost
 	w.since = now
 	w.probe = false
-	w.claim = Claim{}
+	w.intent = Intent{}
 	if !c.waitContended(r, w) {
 		c.requester.wait(r, w)
 	}

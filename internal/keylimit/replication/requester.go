@@ -271,7 +271,7 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 	if in.Overloaded && !rq.announces(from) { // an earlier release has only this one state
 		rq.mergeClassState(&wire.ClassState{ID: rk.id, Flooded: time.Duration(stateStep)})
 	}
-	keeps := rk.class != nil && slices.ContainsFunc(rk.waiters, func(w *Waiter) bool { return w.claim.Behind > 0 })
+	keeps := rk.class != nil && slices.ContainsFunc(rk.waiters, func(w *Waiter) bool { return w.intent.Behind > 0 })
 	rk.request.to, rk.request.debt = nil, 0
 	rk.remaining = in.Remaining
 	rk.optimistic = rk.debt

@@ -90,7 +90,7 @@ func (h *Check) refusedBy() (waitlist uint64) {
 
 // recordAttempt reports the outcome of a queued request's attempt.
 func (h *Check) recordAttempt(admitted bool) {
-	if h.Place == nil {
+	if h.attempt.Place == nil {
 		return
 	}
 	h.Counter.With(func(core *replication.Core, now int64) {
@@ -98,9 +98,9 @@ func (h *Check) recordAttempt(admitted bool) {
 			core.KeepLeasing(now, h.charges[i].ID)
 		}
 		if admitted {
-			core.Admitted(now, h.Place, verdictsOf(h.charges))
+			core.Admitted(now, h.attempt.Place, verdictsOf(h.charges))
 		} else {
-			core.Refused(now, h.Place, h.refusedBy())
+			core.Refused(now, h.attempt.Place, h.refusedBy())
 		}
 	})
 }
@@ -115,7 +115,7 @@ func verdictsOf(charges []keylimit.Charge) []replication.Verdict {
 
 // yields reports whether the request must leave its keys' units to others. If so, it sets the verdicts.
 func (h *Check) yields(ctx context.Context) (yields bool) {
-	if !h.mayHaveWaitlist() || h.isKnownToBeInTurn() {
+	if !h.mayHaveWaitlist() || h.isKnownToHaveRoom() {
 		return false
 	}
 	states := h.readCounts(ctx)
@@ -124,7 +124,7 @@ func (h *Check) yields(ctx context.Context) (yields bool) {
 			h.charges[i].Verdict = replication.Unknown()
 		}
 		for k, id := range h.listedCharges {
-			if c := &h.charges[k]; !h.inTurn(core, now, id, c, &states[k]) {
+			if c := &h.charges[k]; !h.hasRoom(core, now, id, c, &states[k]) {
 				c.Verdict = yieldingVerdict(c, states[k])
 				yields = true
 			}
@@ -143,18 +143,18 @@ func (h *Check) mayHaveWaitlist() bool {
 	return false
 }
 
-// isKnownToBeInTurn saves the round trip of readCounts if no request is older, or the lane's previous
+// isKnownToHaveRoom saves the round trip of readCounts if no request is older, or the lane's previous
 // request has just left enough units.
-func (h *Check) isKnownToBeInTurn() bool {
+func (h *Check) isKnownToHaveRoom() bool {
 	known := true
 	h.Counter.With(func(core *replication.Core, now int64) {
-		states := core.JustAdmitted(now, h.Place)
+		states := core.JustAdmitted(now, h.attempt.Place)
 		for k, id := range h.listedCharges {
 			state := replication.Verdict{Reset: math.MaxInt64} // the worst case: no units, and time for every peer
 			if len(states) == len(h.charges) {
 				state = states[k]
 			}
-			known = known && h.inTurn(core, now, id, &h.charges[k], &state)
+			known = known && h.hasRoom(core, now, id, &h.charges[k], &state)
 		}
 	})
 	return known
@@ -175,12 +175,12 @@ func (h *Check) readCounts(ctx context.Context) []replication.Verdict {
 	return verdictsOf(charges)
 }
 
-// inTurn reports whether a count in the given state may decide a charge now.
-func (h *Check) inTurn(core *replication.Core, now int64, waitlist uint64, c *keylimit.Charge, state *replication.Verdict) bool {
+// hasRoom reports whether a count in the given state has units for a charge beside those of all older requests.
+func (h *Check) hasRoom(core *replication.Core, now int64, waitlist uint64, c *keylimit.Charge, state *replication.Verdict) bool {
 	if state.Remaining < 0 || c.Cost == 0 || c.Cost > c.Rule.Capacity() {
 		return true
 	}
-	calls, units := core.Ahead(now, waitlist, h.Place, horizonOf(c, state))
+	calls, units := core.Ahead(now, waitlist, h.attempt.Place, horizonOf(c, state))
 	if c.IsSlot() {
 		units = calls
 	}
