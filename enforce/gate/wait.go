@@ -3,7 +3,10 @@ package gate
 import (
 	"cmp"
 	"context"
+	"math"
 	"net/http"
+	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -12,6 +15,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/enforce/internal/tokenwait"
 	"github.com/subak-io/subak/enforce/internal/waiting"
 	"github.com/subak-io/subak/internal/queue"
 )
@@ -109,11 +113,30 @@ func (a *admitter) firstAttempt(r *http.Request, c *call) keycheck.Attempt {
 	if c.wait.limit == 0 && !a.queue.Cold() && !c.bill.HoldsPeriod() {
 		return keycheck.Attempt{}
 	}
-	c.bill.QueuesFor(r.Context(), a.queue, c.wait.limit)
 	if c.wait.limit > 0 {
 		c.bill.NoRepeat()
+		if timeout, ok := grpcTimeout(r.Header); ok {
+			c.wait.limit = min(c.wait.limit, max(tokenwait.BeforeSending(timeout), 1))
+		}
 	}
+	c.bill.QueuesFor(r.Context(), a.queue, c.wait.limit)
 	return keycheck.Attempt{Kind: keycheck.First, Ordered: c.wait.limit > 0}
+}
+
+// grpcTimeout returns the time after which a gRPC client gives up, if it has stated one.
+func grpcTimeout(h http.Header) (timeout time.Duration, ok bool) {
+	values := h["Grpc-Timeout"]
+	if len(values) != 1 || len(values[0]) < 2 {
+		return 0, false
+	}
+	digits, symbol := values[0][:len(values[0])-1], values[0][len(values[0])-1]
+	units := [...]time.Duration{time.Nanosecond, time.Microsecond, time.Millisecond, time.Second, time.Minute, time.Hour}
+	unit := strings.IndexByte("numSMH", symbol)
+	n, err := strconv.ParseUint(digits, 10, 32)
+	if err != nil || unit < 0 || time.Duration(n) > math.MaxInt64/units[unit] {
+		return 0, false
+	}
+	return time.Duration(n) * units[unit], true
 }
 
 func (c *call) setAttempt(attempt keycheck.Attempt) {

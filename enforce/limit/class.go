@@ -76,7 +76,12 @@ func (c *Class) Wait(ctx context.Context) error { return c.WaitN(ctx, 1) }
 // WaitN fails early with [ErrDeadline] if even the whole budget cannot supply the tokens before the context's
 // deadline, with [ErrCrowded] if the queue is full, and with [ErrCost], [ErrBlocked], [ErrUnknown] or
 // [ErrClosed] if waiting cannot help.
-func (c *Class) WaitN(ctx context.Context, n int64) error { return c.waitN(ctx, c, &c.waiters, n) }
+//
+// In a long queue, a caller is admitted just before its deadline. If the work itself needs time, pass a context
+// with an earlier deadline than the work's.
+func (c *Class) WaitN(ctx context.Context, n int64) error {
+	return c.waitN(ctx, c, &c.waiters, n, timeLeft)
+}
 
 // Reserve takes n tokens that [Reservation.Cancel] can give back. Unlike
 // golang.org/x/time/rate, it never reserves future tokens. If too few are available, it

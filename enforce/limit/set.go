@@ -75,7 +75,7 @@ func (s *Set) Class(budget, class string) (*Class, error) {
 	c := s.classes[key]
 	if c == nil {
 		c = &Class{now: s.cfg.Now, set: s, budget: budget, name: class}
-		c.front = tokenwait.NewFront(c.decideRequest)
+		c.front = tokenwait.NewFront(c.decideRequest, c.waitToSend)
 		c.target.Store(b)
 		s.classes[key] = c
 	}

@@ -64,11 +64,13 @@ func (t *Tenant) hasWaiters() bool {
 func (t *Tenant) Wait(ctx context.Context) error { return t.WaitN(ctx, 1) }
 
 // WaitN is [Class.WaitN] for the tenant. Its callers are served in order of arrival, and tenants take turns.
-func (t *Tenant) WaitN(ctx context.Context, n int64) error {
+func (t *Tenant) WaitN(ctx context.Context, n int64) error { return t.waitN(ctx, n, timeLeft) }
+
+func (t *Tenant) waitN(ctx context.Context, n int64, allowed patience) error {
 	if !t.class.waited.Load() {
 		t.class.waited.Store(true)
 	}
-	return t.class.waitN(ctx, t, &t.waiters, n)
+	return t.class.waitN(ctx, t, &t.waiters, n, allowed)
 }
 
 // Reserve is [Class.Reserve] for the tenant.

@@ -45,8 +45,22 @@ func (b *target) permanentError(t *admit.Ticket) error {
 	return nil
 }
 
+// waitToSend is WaitN for the requests of httplimit's and grpclimit's clients.
+func (c *Class) waitToSend(ctx context.Context, call Call) (err error) {
+	cost := cmp.Or(call.Cost, 1)
+	if call.Tenant != "" {
+		err = c.For(call.Tenant).waitN(ctx, cost, timeBeforeSending)
+	} else {
+		err = c.waitN(ctx, c, &c.waiters, cost, timeBeforeSending)
+	}
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		return ErrDeadline
+	}
+	return err
+}
+
 // waitN blocks until work of cost n is admitted. waiters counts the callers that wait for the handle t.
-func (c *Class) waitN(ctx context.Context, t handle, waiters *atomic.Int64, n int64) error {
+func (c *Class) waitN(ctx context.Context, t handle, waiters *atomic.Int64, n int64, allowed patience) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -59,14 +73,14 @@ func (c *Class) waitN(ctx context.Context, t handle, waiters *atomic.Int64, n in
 	if c.set.explicit.Empty() && tickets[0].Decide(c.now()) { // for speed only
 		return nil
 	}
-	return await(ctx, []Use{{Class: c}}, tickets[:], waiters)
+	return await(ctx, []Use{{Class: c}}, tickets[:], waiters, allowed)
 }
 
 // await blocks until a ticket for each use is admitted. waiters may be nil.
-func await(ctx context.Context, uses []Use, tickets []admit.Ticket, waiters *atomic.Int64) error {
+func await(ctx context.Context, uses []Use, tickets []admit.Ticket, waiters *atomic.Int64, allowed patience) error {
 	set := uses[0].Class.set
 	w := waiting{uses: uses, tickets: tickets, Wait: &admit.Wait{Explicit: true}}
-	left := func() time.Duration { return timeLeft(ctx) }
+	left := func() time.Duration { return allowed(ctx) }
 	if !set.explicit.Empty() && set.explicit.Ahead(w.call().LaneKey) && w.mayFollow() {
 		w.Follow(set.cfg.Now(), left())
 	} else if w.try(left) {
@@ -93,6 +107,13 @@ func await(ctx context.Context, uses []Use, tickets []admit.Ticket, waiters *ato
 		return context.DeadlineExceeded
 	}
 	return w.err()
+}
+
+// patience returns how long a caller with the given context may wait.
+type patience func(context.Context) time.Duration
+
+func timeBeforeSending(ctx context.Context) time.Duration {
+	return tokenwait.BeforeSending(timeLeft(ctx))
 }
 
 func timeLeft(ctx context.Context) time.Duration {

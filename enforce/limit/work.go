@@ -79,7 +79,7 @@ func Await(ctx context.Context, call Call, uses ...Use) (*Work, error) {
 	}
 	call.Client = 0 // queued work is not an early retry
 	w := newWork(call, uses)
-	err := await(ctx, w.uses, w.tickets, nil)
+	err := await(ctx, w.uses, w.tickets, nil, timeLeft)
 	if err != nil {
 		return nil, err
 	}

@@ -65,3 +65,8 @@ func BeforeResponse(ctx context.Context) time.Duration {
 	}
 	return left
 }
+
+// BeforeSending returns how long a request may wait if it has the time left to be sent and answered. In an
+// overloaded queue, each request is admitted just before its wait ends. Without a reserve, all admitted requests
+// would use the limit and then time out.
+func BeforeSending(left time.Duration) time.Duration { return left / 2 }

@@ -6,8 +6,8 @@
 //
 // On servers each call is admitted or refused before its handler runs: [Config.UnaryServer],
 // [Config.StreamServer]. A stream is charged when it opens, and, if [Config.Messages] is set, for
-// each message that it receives after its first. On clients a call waits for its tokens within its
-// deadline or, if [Config.Refuse] is set, fails at once, before anything is sent:
+// each message that it receives after its first. On clients a call waits for its tokens for up to half of
+// the time until its deadline or, if [Config.Refuse] is set, fails at once, before anything is sent:
 // [Config.UnaryClient], [Config.StreamClient]. Use these to limit calls to a service that has no
 // limiter.
 //
@@ -237,28 +237,24 @@ func (c *Config) spend(ctx context.Context, method string) (to charged, err erro
 	return to, c.await(ctx, to.class, to.call)
 }
 
-func (c *Config) await(ctx context.Context, class *limit.Class, call limit.Call) (err error) {
+func (c *Config) await(ctx context.Context, class *limit.Class, call limit.Call) error {
 	if c.Refuse {
 		if d := class.Decide(call); !d.OK {
 			return Refusal(class, d)
 		}
 		return nil
 	}
-	n := max(call.Cost, 1)
-	if call.Tenant != "" {
-		err = class.For(call.Tenant).WaitN(ctx, n)
-	} else {
-		err = class.WaitN(ctx, n)
-	}
-	switch {
+	call.Cost = max(call.Cost, 1)
+	switch err := tokenwait.WaitToSend(ctx, class, call); {
 	case err == nil:
 		return nil
 	case errors.Is(err, context.Canceled):
 		return status.Error(codes.Canceled, err.Error())
 	case errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil:
 		return status.Error(codes.DeadlineExceeded, err.Error())
+	default:
+		return status.Error(codes.ResourceExhausted, err.Error())
 	}
-	return status.Error(codes.ResourceExhausted, err.Error())
 }
 
 // Refusal is the error of a refused call: RESOURCE_EXHAUSTED with google.rpc.RetryInfo,

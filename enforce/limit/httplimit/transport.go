@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/subak-io/subak/enforce/internal/tokenwait"
 	"github.com/subak-io/subak/enforce/limit"
 )
 
 // Transport is an http.RoundTripper that limits outgoing requests, such as those to a third party with a cap.
-// A request waits for its tokens as in [limit.Class.WaitN], within its context's deadline and the client's
-// Timeout. If that fails, it is not sent, and the error wraps the one from WaitN. Each redirect is another request.
+// A request waits for its tokens as in [limit.Class.WaitN], for at most half of the time until its context's
+// deadline or the client's Timeout. The other half is left for the response.
+// If the wait fails, it is not sent, and the error wraps the one from WaitN. Each redirect is another request.
 //
 // For a budget with the adapt setting, each response's status, latency and rate limit headers are reported.
 // Transport never retries a request, so a 429 reaches the caller.
@@ -61,13 +63,8 @@ func (t *Transport) base() http.RoundTripper {
 }
 
 func waitToSend(r *http.Request, class *limit.Class, call limit.Call) error {
-	cost := cmp.Or(call.Cost, 1)
-	switch {
-	case class == nil:
+	if class == nil {
 		return errors.New(noClass)
-	case call.Tenant != "":
-		return class.For(call.Tenant).WaitN(r.Context(), cost)
-	default:
-		return class.WaitN(r.Context(), cost)
 	}
+	return tokenwait.WaitToSend(r.Context(), class, call)
 }

@@ -22,6 +22,9 @@ const noDeadline = 10 * 365 * 24 * time.Hour
 // The call is admitted exactly if the error is nil. Besides the errors of Decide and of the context, Wait returns
 // [limit.ErrDeadline] as soon as the key's limit cannot admit the call before the context's deadline,
 // [limit.ErrCrowded] if the queue is full, and [limit.ErrCost] or [limit.ErrBlocked] if waiting cannot help.
+//
+// In a long queue, a call is admitted just before its deadline. If the work itself needs time, pass a context
+// with an earlier deadline than the work's.
 func (l *Limits) Wait(ctx context.Context, call Call, key ...string) (Decision, error) {
 	if err := ctx.Err(); err != nil {
 		return Decision{}, err
