@@ -9,7 +9,8 @@
 // own, such as its key's, sleeps until that limit has capacity, and delays no other lane. Heads
 // that are refused by a shared limit take turns (turn.go), and a head keeps its turn until it is
 // admitted, so small calls cannot starve a large one. A head that is refused only by limits that
-// already enforce fairness does not block other tenants' attempts.
+// already enforce fairness does not block other tenants' attempts, and one whose cost cannot be paid
+// at present lets its lane pass.
 //
 // A call that cannot be admitted before its deadline, given the calls ahead of it, is refused
 // immediately (forecast.go).
@@ -64,8 +65,8 @@ type LaneKey struct {
 	// PoolIsFair means that the limits identified by Pool already enforce fairness among tenants,
 	// so the queue need not make tenants take turns.
 	PoolIsFair bool
-	// Large means that the call is so expensive that the limit sets tokens aside for it over time.
-	// Smaller calls then need not queue behind it.
+	// Large means that smaller calls need not queue behind the call: it is so expensive that the limit
+	// sets tokens aside for it over time, or it is stalled (see [AttemptResult]).
 	Large bool
 }
 
@@ -92,6 +93,10 @@ type AttemptResult struct {
 	// Fair means that all limits that refused the call enforce fairness themselves, and may be
 	// reserving tokens for other tenants.
 	Fair bool
+	// Stalled means that the limit cannot admit a call of this cost at present, however long the others
+	// leave it the tokens. The call moves to the lane of large calls, so that those behind it can pass. After
+	// an attempt without Stalled, it returns to the head of its own lane.
+	Stalled bool
 	// RetryAfter is the delay until the next attempt.
 	RetryAfter time.Duration
 	// Supplies holds upper bounds on the future admissions of the call's limits. The queue keeps
@@ -119,9 +124,10 @@ const (
 	Infeasible                  // the call could not have been admitted before its deadline
 )
 
-// waiter is a queued call. Queue.mu guards all fields except Call, wake and deadline.
+// waiter is a queued call. Queue.mu guards all fields except wake, deadline and those of Call other than Large.
 type waiter struct {
 	Call
+	stalled      bool // Large is set only because of AttemptResult.Stalled
 	wake         chan struct{}
 	lane         *lane // nil once the call has left the queue
 	inLane, held *list.Element
@@ -243,6 +249,12 @@ func (q *Queue) enter(w *waiter) bool {
 		q.removeLocked(other)
 		other.signal()
 	}
+	q.addLocked(w)
+	return true
+}
+
+// addLocked adds a call to the end of its lane.
+func (q *Queue) addLocked(w *waiter) {
 	l := q.lanes[w.LaneKey]
 	if l == nil {
 		l = &lane{turn: q.joinTurnLocked(w.LaneKey), forecast: forecast{needed: needs{}}}
@@ -256,7 +268,19 @@ func (q *Queue) enter(w *waiter) bool {
 	}
 	q.occupancy.add(w)
 	q.waiting.Add(1)
-	return true
+}
+
+// setStalledLocked moves a call to the lane of large calls, or back; see [AttemptResult].
+func (q *Queue) setStalledLocked(w *waiter, stalled bool) {
+	if stalled == w.stalled || w.Large && !w.stalled {
+		return
+	}
+	q.removeLocked(w)
+	w.stalled, w.Large = stalled, stalled
+	q.addLocked(w)
+	if !stalled {
+		w.lane.calls.MoveToFront(w.inLane)
+	}
 }
 
 // mayTry reports whether a call may attempt admission now. Lanes that share a limit take turns; if
@@ -284,6 +308,7 @@ func (q *Queue) refused(w *waiter, found AttemptResult) time.Duration {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if w.lane != nil {
+		q.setStalledLocked(w, found.Stalled)
 		if again := q.forecastLocked(w.lane, found.Supplies); again > 0 {
 			found.RetryAfter = min(found.RetryAfter, again)
 		}

@@ -229,3 +229,23 @@ func TestNoWaitingCallIsLostAsOthersArriveAndLeave(t *testing.T) {
 		})
 	}
 }
+
+func TestAStalledCallLetsItsLanePassAndThenGoesFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newFixture()
+		servable := time.Now().Add(35 * time.Millisecond)
+		s.start(t.Context(), of(1, 20), func(Depth) AttemptResult {
+			if wait := time.Until(servable); wait > 0 {
+				return AttemptResult{Shared: true, Stalled: true, RetryAfter: wait}
+			}
+			return s.take("large", 20)
+		})
+		for i := range 5 {
+			s.send(t.Context(), fmt.Sprint(i), of(1, 10))
+		}
+		s.end(t)
+		if want := []string{"0", "1", "2", "large", "3", "4"}; !slices.Equal(s.served, want) {
+			t.Errorf("got the order %v, want %v", s.served, want)
+		}
+	})
+}

@@ -50,6 +50,8 @@ type Buckets interface {
 	Spilled(class int) int64
 	// Want returns the tokens that the refused requests of a class need.
 	Want(now int64, class int) TokenDemand
+	// SetObtainable passes the largest bucket that a class with a claim can collect at present.
+	SetObtainable(class int, size int64)
 	// Advise passes the state of the cluster to the admission decisions of a class.
 	Advise(class int, a Advice)
 	// Waiting returns the units of a class that wait for fetched tokens now, and those that have

@@ -53,6 +53,9 @@ func (a *Account) updateClaim(now int64, wallMillis uint64) {
 	c := claim{since: was.since, newest: was.newest}
 	for k := range a.classes {
 		need := &a.classes[k].need
+		if need.Claim > 0 {
+			a.Buckets.SetObtainable(k, a.obtainable(k))
+		}
 		if need.Claim > c.cost {
 			c.class, c.cost = k, need.Claim
 			c.served = need.Served

@@ -63,6 +63,11 @@ func (s *SharedBuckets) Want(now int64, class int) (out sharedbucket.TokenDemand
 	return out
 }
 
+// SetObtainable implements sharedbucket.Buckets.
+func (s *SharedBuckets) SetObtainable(class int, size int64) {
+	s.buckets.Waiters(class).SetObtainable(size)
+}
+
 // Advise implements sharedbucket.Buckets.
 func (s *SharedBuckets) Advise(class int, a sharedbucket.Advice) {
 	if was := s.deficits[class].advice.Load(); was == nil || *was != a {

@@ -145,7 +145,7 @@ func (w *Wait) register(now int64, ts []Ticket, most func() time.Duration) bool 
 		return false
 	}
 	w.hold(now, ts)
-	w.retry = queue.AttemptResult{Shared: true, Fair: onlyFairRefuse(ts), RetryAfter: FetchPoll}
+	w.retry = queue.AttemptResult{Shared: true, Fair: onlyFairRefuse(ts), Stalled: w.stalled(), RetryAfter: FetchPoll}
 	return true
 }
 
@@ -196,7 +196,7 @@ func (w *Wait) Lead(now int64, ts []Ticket, o Outlook, waited time.Duration) que
 			}
 		}
 	}
-	return queue.AttemptResult{Shared: !o.OwnLimit, Fair: o.Fair, RetryAfter: rest}
+	return queue.AttemptResult{Shared: !o.OwnLimit, Fair: o.Fair, Stalled: w.stalled(), RetryAfter: rest}
 }
 
 // hold registers the refused tickets.
@@ -242,6 +242,11 @@ func (w *Wait) claim(now int64, ts []Ticket) {
 			}
 		}
 	}
+}
+
+// stalled reports whether the node cannot obtain the bucket for one of the request's claims at present.
+func (w *Wait) stalled() bool {
+	return slices.ContainsFunc(w.registrations, func(r registration) bool { return r.claim != nil && r.waiters.Stalled(r.claim) })
 }
 
 // Waiting reports whether the request is registered.

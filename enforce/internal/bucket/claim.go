@@ -9,11 +9,39 @@ import "github.com/subak-io/subak/internal/sharedbucket"
 // Claim is the cost of one large request. Claims are compared by their address.
 type Claim struct{ Units int64 }
 
-// Place makes c the class's claim, unless the present one is at least as large.
+// Place makes c the class's claim, unless the present one goes first.
 func (w *Waiters) Place(c *Claim) {
-	if was := w.claim.Load(); was == nil || was.Units < c.Units {
+	if was := w.claim.Load(); was == nil || w.goesBefore(c, was) {
 		w.claim.CompareAndSwap(was, c) // after a lost race, the request's next attempt places it
 	}
+}
+
+// goesBefore prefers the larger claim, whose bucket also serves the other, unless only that one is stalled.
+func (w *Waiters) goesBefore(c, other *Claim) bool {
+	if w.Stalled(c) != w.Stalled(other) {
+		return w.Stalled(other)
+	}
+	return c.Units > other.Units
+}
+
+// SetObtainable sets the largest bucket that the class can collect at present, in micro-units. The control
+// loop updates it while the class has a claim.
+func (w *Waiters) SetObtainable(micro int64) { w.obtainable.Store(micro) }
+
+// Stalled reports whether a claim needs more capacity than the node can obtain at present, as while a peer is
+// down. Other requests then pass it. c may be nil.
+func (w *Waiters) Stalled(c *Claim) bool {
+	most := w.obtainable.Load()
+	return c != nil && most > 0 && c.Units*Unit > most
+}
+
+// ahead returns the waiting units for which a new request must leave tokens.
+func (w *Waiters) ahead() int64 {
+	waiting := w.waiting.Load()
+	if c := w.claim.Load(); waiting > 0 && w.Stalled(c) {
+		return waiting - c.Units
+	}
+	return waiting
 }
 
 // Release ends the claim c.

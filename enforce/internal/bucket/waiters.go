@@ -15,6 +15,7 @@ type Waiters struct {
 	explicit            atomic.Int64 // the part of waiting whose callers have asked to wait
 	claim               atomic.Pointer[Claim]
 	servedClaims        atomic.Int64
+	obtainable          atomic.Int64 // see SetObtainable; 0 if unknown
 	stored, largest     atomic.Int64 // fields of sharedbucket.WaitLimit
 	all, behind, earned atomic.Int64 // its other fields
 	shortest            atomic.Int64 // see ShortestWait
@@ -67,7 +68,7 @@ func (w *Waiters) Admits(cost int64, behind bool, most time.Duration) bool {
 		limit = max(limit, w.behind.Load())
 	}
 	tooLate := wide.MulDiv(w.earned.Load(), int64(max(time.Second-most, 0)), int64(time.Second), limit)
-	waiting := w.waiting.Load()
+	waiting := w.ahead()
 	// The limits are estimates. A large request with nobody ahead of it delays no one, so it may try.
 	return waiting+cost <= limit-tooLate || waiting == 0 && cost <= limit
 }
@@ -80,13 +81,14 @@ func (g *Group) Owed(now int64, class int, cost int64) bool {
 		return false
 	}
 	v := g.At(now)
-	return v.Spendable(class) < v.owed(class, cost)
+	owed := v.owed(class, cost)
+	return owed > 0 && v.Spendable(class) < owed
 }
 
 // owed returns the micro-units that a class must have for its waiting requests and for a new one, or 0
 // if none waits.
 func (v View) owed(class int, cost int64) int64 {
-	waiting := v.g.waiters[class].waiting.Load()
+	waiting := v.g.waiters[class].ahead()
 	if waiting <= 0 {
 		return 0
 	}
