@@ -23,8 +23,7 @@ var (
 	ErrDeadline = fmt.Errorf("limit: the wait would exceed the deadline: %w", context.DeadlineExceeded)
 	// ErrCrowded means that Config.Waiters callers are already waiting.
 	ErrCrowded = errors.New("limit: too many callers are waiting")
-	// ErrCost means that the cost is below 1, or above the budget's limit times its burst. While adapt lowers
-	// the limit, the lowered one counts.
+	// ErrCost means that the cost is below 1, or above the budget's limit times its burst.
 	ErrCost = errors.New("limit: the cost is below 1 or exceeds the burst")
 	// ErrBlocked means that the tenant is configured as blocked.
 	ErrBlocked = errors.New("limit: the tenant is blocked")

@@ -76,6 +76,17 @@ func (a *Account) updateClaim(now int64, wallMillis uint64) {
 	}
 }
 
+// LargestClaim returns the cost of the largest claim of this node or of a peer that asks it for capacity, or 0.
+func (a *Account) LargestClaim(now int64) int64 {
+	largest := a.burst.claim.cost
+	for _, d := range a.peerStates {
+		if now < d.lent.until && d.lent.since != 0 {
+			largest = max(largest, d.claimCost)
+		}
+	}
+	return largest
+}
+
 // obtainable returns the largest bucket that a class could collect here at present.
 func (a *Account) obtainable(class int) int64 {
 	need := &a.classes[class].need
@@ -155,6 +166,9 @@ func (a *Account) leftByOlderClaims(now int64, to *peerState) int64 {
 // grantForClaim is grantForBurst for a peer with a claim.
 func (a *Account) grantForClaim(now int64, d *peerState, class int, request *Message) (granted, capacity, withhold int64) {
 	a.burst.claim.newest = max(a.burst.claim.newest, request.Since)
+	if request.Goal > 0 { // a renewal states none
+		d.claimCost = request.Goal
+	}
 	left, unused := a.leftByOlderClaims(now, d), a.own-a.withheld(now)
 	renewed := max(min(request.InUse+min(unused, 0), left), 0)
 	//mutant:own-capacity-only/claim set $4.Capacity

@@ -40,6 +40,8 @@ type peerState struct {
 
 	// State of the peer's requests to this node.
 	lent loan
+
+	claimCost int64 // of the peer's latest claim
 }
 
 func (a *Account) find(name string) *peerState {

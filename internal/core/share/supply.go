@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/base/wide"
 	"github.com/subak-io/subak/internal/core/demand"
 )
 
@@ -33,7 +34,7 @@ func (x *Exchange) supply(b *Budget) {
 			Base:        b.shedAlloc().BaseInForce(k, pos),
 			Most:        most,
 			Reach:       reach,
-			Share:       ofClass,
+			Share:       b.claimable(k, ofClass),
 			Stocked:     stocked,
 			Contested:   contested,
 			AskerFloods: b.askerFloods(k),
@@ -53,10 +54,23 @@ func (x *Exchange) supply(b *Budget) {
 	}
 }
 
+// claimable returns the rate whose burst class k may claim, if it can get the given rate in the cluster. It is the
+// class's part of the bucket, which in a lowered budget may be larger than its rate implies; see bucketRate.
+func (b *Budget) claimable(k int, rate allocator.Rate) allocator.Rate {
+	lowered := b.ShedTo()
+	if lowered == 0 {
+		return rate
+	}
+	return allocator.Rate(wide.MulDiv(int64(rate), int64(b.bucketRate(b.Doc.Spec.Budget)), int64(lowered), int64(b.written.Most[k])))
+}
+
 // largestBucket returns the rate whose burst is the largest bucket that class k can obtain at this node, or 0 if only
 // the configured limit bounds that. A larger request would block its queue until its deadline.
 func (x *Exchange) largestBucket(b *Budget, k int) allocator.Rate {
-	rate := min(b.written.Most[k], b.scaledDown(b.Doc.Spec.Budget))
+	rate := b.written.Most[k]
+	if b.shared.account.Buckets == nil { // the bucket follows the rate, so it cannot grow for a claim
+		rate = min(rate, b.scaledDown(b.Doc.Spec.Budget))
+	}
 	if caps := b.Doc.Spec.Caps; caps != nil && caps[k] != nil && caps[k][x.node.Pos] >= 0 {
 		rate = min(rate, caps[k][x.node.Pos])
 	}
