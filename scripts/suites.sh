@@ -185,8 +185,8 @@ suite_frontends() { ## every promise through every frontend; RUN=Promises/near/n
     setup
     # Separately, or it would hide a pattern below that matches nothing.
     if [[ $tier == ci && -z $run ]]; then tagged -run PartialRun; fi
-    # This promise needs little CPU, measures no rate, and waits for no distant node.
-    slice 'Promises/near/(nginx-4|haproxy-4|caddy|traefik|envoy)/pages'
+    # These need little CPU, measure no rate, and wait for no distant node.
+    slice 'Promises/near/(nginx-4|haproxy-4|caddy|traefik|envoy)/pages|RealSite/one/(nginx-4|haproxy-4|caddy)/visitors'
     tagged -parallel 4
 }
 

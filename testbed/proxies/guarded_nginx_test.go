@@ -4,7 +4,7 @@ package proxies
 
 import (
 	"fmt"
-	"os/exec"
+	"net/http"
 	"regexp"
 	"strings"
 	"testing"
@@ -150,19 +150,23 @@ func (g *guardedStage) startNginxSites(shared, server string) *rig.Process {
 	return proxy
 }
 
-// In nginx, a server_rewrite_by_lua_block in a server overrides the one in the http block. A site
-// may check access in the latter, so Subak's snippet must not silently override it.
-func TestNginxRefusesASnippetThatWouldReplaceTheSitesLua(t *testing.T) {
-	t.Parallel()
-	for _, current := range []bool{false, true} {
-		r := prepareStage(t)
+// A directive of Lua's in a server or location overrides the same one in the http block. A site may check
+// access there in any phase, so the lines of the snippet must override none.
+func TestNginxStillRunsTheLuaOfItsHTTPBlock(t *testing.T) {
+	eachNginx(t, func(t *testing.T, current bool) {
+		r := paidByHeader(t, everyKey)
 		r.current = current
-		r.write("subak.yaml", fmt.Sprintf(quotaNode, r.dir+"/data", r.listeners[nginxListener], r.dir+"/admin.sock", "[]", r.listeners[proxyListener])+everyKey)
-		snippet, added := r.snippet("nginx", "--module", r.module("nginx"))
-		modules, text := r.withNginxLua("server_rewrite_by_lua_block { ngx.exit(403) }\n" + snippet + r.nginxServer(r.site, added))
-		said, err := exec.CommandContext(t.Context(), r.program("nginx"), "-t", "-e", "stderr", "-p", r.dir, "-c", nginxMain(r, modules, 1, text)).CombinedOutput()
-		if err == nil || !strings.Contains(string(said), "is duplicate") {
-			t.Errorf("%s: want the file refused, got %v:\n%s", withRelease("nginx", current), err, said)
+		phases, checks := []string{"server_rewrite", "rewrite", "access"}, ""
+		for _, phase := range phases {
+			checks += fmt.Sprintf("%s_by_lua_block { if ngx.var.uri == '/%[1]s' then ngx.exit(403) end }\n", phase)
 		}
-	}
+		_, added := r.snippet("nginx")
+		d := r.startNginxWith(checks + r.nginxServer(r.site, added))
+		d.await("/", http.StatusOK, paid)
+		for _, phase := range phases {
+			if got := d.get("/"+phase, paid).StatusCode; got != http.StatusForbidden {
+				t.Errorf("the check in the phase %s: got %d, want 403", phase, got)
+			}
+		}
+	})
 }
