@@ -35,7 +35,7 @@ func (d *domain) owner() *Node {
 // navigate sends requests that can be challenged to the nodes in turn, and returns how many passed.
 func (d *domain) navigate(nodes []*Node, rate int, length time.Duration) (passed int) {
 	for i := range rate * int(length/second) {
-		d.send(nodes[i%len(nodes)], uncleared, replication.Claim{Yields: true}, func(v replication.Verdict) {
+		d.send(nodes[i%len(nodes)], uncleared, replication.Intent{Yields: true}, func(v replication.Verdict) {
 			if v.OK {
 				passed++
 			}
@@ -260,7 +260,7 @@ func TestRuleClassQueuesAPage_OnlyAPageMayQueueAtAllNodes(t *testing.T) {
 	offer := func(d *domain, nodes []*Node, requests int) {
 		queued = 0
 		for i := range requests {
-			d.send(nodes[i%len(nodes)], uncleared, replication.Claim{MayQueue: true}, func(v replication.Verdict) {
+			d.send(nodes[i%len(nodes)], uncleared, replication.Intent{MayQueue: true}, func(v replication.Verdict) {
 				if v.Queues {
 					queued++
 				}

@@ -25,7 +25,7 @@ type domain struct {
 	classes     []count.Class
 	times       []time.Duration   // of the admitted requests
 	passed      []int             // by class
-	claim       replication.Claim // of the requests that are sent from now on
+	claim       replication.Intent // of the requests that are sent from now on
 	waiting     map[*Node]int
 	mostWaiting int
 }
@@ -51,7 +51,7 @@ func (d *domain) call(n *Node, class int, done func(served bool, wait time.Durat
 	})
 }
 
-func (d *domain) send(n *Node, class int, claim replication.Claim, done func(replication.Verdict)) {
+func (d *domain) send(n *Node, class int, claim replication.Intent, done func(replication.Verdict)) {
 	decided := func(v replication.Verdict) {
 		if v.OK {
 			d.times = append(d.times, d.w.Now)

@@ -106,7 +106,7 @@ func caddyGuide(r *stage, site string) string {
 
 func caddySnippet(r *stage, site string) string {
 	text, added := r.snippet("caddy", "--fallback", "pass")
-	return patient.waits(r.t, r.withCaddyFallbackPort(text), "dial_timeout") + site + "\n" + added + "reverse_proxy " + r.origin.addr + "\n}\n"
+	return strings.ReplaceAll(r.withCaddyFallbackPort(text), "dial_timeout 1500ms", "dial_timeout 30s") + site + "\n" + added + "reverse_proxy " + r.origin.addr + "\n}\n"
 }
 
 func balancedCaddy(release string, file func(r *stage, site string) string) func(*stage) *rig.Process {
@@ -117,7 +117,7 @@ func balancedCaddy(release string, file func(r *stage, site string) string) func
 			return r.runCaddy(release, "{\nadmin off\nauto_https off\nservers {\ntrusted_proxies static "+balancerAddr+"\n}\n}\n"+text)
 		}
 		// Caddy 2.6.2 has no such global option.
-		return r.runCaddy(release, "{\nadmin off\nauto_https off\n}\n"+replaceOnce(r.t, text, "lb_retries 3", "lb_retries 3\ntrusted_proxies "+balancerAddr))
+		return r.runCaddy(release, "{\nadmin off\nauto_https off\n}\n"+strings.ReplaceAll(text, "lb_retries 3", "lb_retries 3\ntrusted_proxies "+balancerAddr))
 	}
 }
 

@@ -80,8 +80,7 @@ func nginxSites() []guardedSite {
 func nginxIntegrations() (all []integration) {
 	for _, current := range []bool{false, true} {
 		// add registers one way to integrate Subak. form returns the directives for the http block,
-		// and a server block with the placeholders OUTER and INNER. In place of INNER, it can have its two
-		// parts: RULES, and PASS for the directives that concern the origin.
+		// and a server block with the placeholders OUTER and INNER. ACCESS stands for the access rules of INNER.
 		add := func(name string, in integration, form func(g *guardedStage) (shared, server string)) {
 			in.name = withRelease("nginx", current) + "/" + name
 			in.start = func(g *guardedStage) (*rig.Process, []guardedSite) {
@@ -109,18 +108,21 @@ func nginxIntegrations() (all []integration) {
 		}
 		quotas := func(g *guardedStage) (string, string) {
 			text, added := withModule(g)
-			return text, "OUTER\n" + operator.NginxLimited(added, "RULES", "PASS")
+			return text, "OUTER\n" + operator.NginxLimited(added, "ACCESS", "INNER")
 		}
 		add("quotas", integration{node: quotaNodeWith("")}, quotas)
-		add("quotas and key limits", integration{node: quotaNodeWith(everyKey), only: closed}, quotas)
+		add("quotas and key limits", integration{node: quotaNodeWith(everyKey), only: open}, quotas)
 		add("quotas and key limits at the entrance", integration{node: quotaNodeWith(everyKey)}, func(g *guardedStage) (string, string) {
 			text, _ := withModule(g)
 			return text, atEntrance + plain
 		})
 		add("quotas behind a cache", integration{node: quotaNodeWith(""), only: open}, func(g *guardedStage) (string, string) {
 			text, _ := withModule(g)
-			server, location := g.behindCache("proxy_pass http://" + g.origin.addr + ";")
-			return text + server, "OUTER\nlocation / {\nRULES\n" + location + "}"
+			pass := "proxy_pass http://" + g.origin.addr + ";"
+			server, location := g.behindCache(pass)
+			// The site's standby takes the 429 of any upstream, and so the manual says to exempt refusals from it.
+			g.edits = strings.NewReplacer(pass, location, "proxy_set_header", requestHeader+"proxy_set_header", "403 429 500", "403 500")
+			return text + server, plain
 		})
 	}
 	return all
@@ -129,15 +131,13 @@ func nginxIntegrations() (all []integration) {
 func (g *guardedStage) startNginxSites(shared, server string) *rig.Process {
 	g.write("passwords", passwordSHA+"\n")
 	text := g.names.Replace(nginxShared) + shared
-	forOrigin := regexp.MustCompile(`proxy_[^;]*;`)
+	notAccess := regexp.MustCompile(`proxy_[^;]*;|limit_except[^}]*}`)
 	for _, s := range nginxSites() {
 		inner := g.names.Replace(s.inner)
-		pass := strings.Join(forOrigin.FindAllString(inner, -1), "\n")
-		rules := forOrigin.ReplaceAllString(inner, "")
-		if strings.Contains(server, "subak_origin") { // the second server has the address, and the site the rest
-			rules = regexp.MustCompile(`proxy_pass [^;]*;`).ReplaceAllString(inner, "")
+		body := strings.NewReplacer("OUTER", g.names.Replace(s.outer), "INNER", inner, "ACCESS", notAccess.ReplaceAllString(inner, "")).Replace(server)
+		if g.edits != nil {
+			body = g.edits.Replace(body)
 		}
-		body := strings.NewReplacer("OUTER", g.names.Replace(s.outer), "INNER", inner, "RULES", rules, "PASS", pass).Replace(server)
 		text += fmt.Sprintf("\nserver {\nlisten %s;\nserver_name %s;\n%s\n}\n", g.site, s.host, body)
 	}
 	// This server lets the test use up the limit_req zone "narrow" for the next ten minutes.

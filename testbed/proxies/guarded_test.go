@@ -63,6 +63,7 @@ type guardedStage struct {
 	proxy  *rig.Process
 	sites  []guardedSite
 	names  *strings.Replacer // fills in the placeholders in the sites' configuration
+	edits  *strings.Replacer // if set, what an integration changes in the sites' own lines
 
 	mu     sync.Mutex
 	leaked []string // requests that wrongly reached the origin; guarded by mu

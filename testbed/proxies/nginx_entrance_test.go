@@ -49,7 +49,7 @@ func (r *stage) startNginxWith(servers string) *quotaProxy {
 
 // nginxPlacements returns the lines that limit a site, by where they decide.
 func nginxPlacements() map[string]string {
-	return map[string]string{"entrance": atEntrance, "origin": `content_by_lua_block { package.loaded.subak.pass("@origin") }` + "\n"}
+	return map[string]string{"entrance": atEntrance, "origin": `content_by_lua_block { package.loaded.subak.pass("@origin") } root /dev/null;` + "\n"}
 }
 
 func TestNginxLimitsARequestThatErrorPageRescues(t *testing.T) {

@@ -28,6 +28,9 @@ import (
 
 // This file checks that a site works as before when its limit stands where requests leave for the origin.
 
+// requestHeader is the line that a block repeats beside its own proxy_set_header lines.
+const requestHeader = "proxy_set_header Subak-Request $subak_request;"
+
 // behindCache returns the second server, which passes requests on with pass, and the lines for the site's location.
 func (r *stage) behindCache(pass string) (server, location string) {
 	text, _ := r.snippet("nginx", "--behind-cache", "--module", r.module("nginx"))
@@ -47,7 +50,7 @@ func listen(t *testing.T) net.Listener {
 const frontController = `server { listen SITE; server_name %s; root DIR;
 ` + nginxTrustsBalancer + `
 location / { try_files $uri /index.php?$args; }
-location ~ \.php$ { try_files $uri =404; %s }
+location ~ \.php$ { if (!-f DIR$uri) { return 404; } %s }
 %s
 }
 `
@@ -67,7 +70,7 @@ func TestAFastCGIApplicationSeesItsClientsRequest(t *testing.T) {
 		second, lines := r.behindCache("root DIR; " + pass + " fastcgi_param REQUEST_URI $subak_request_uri;")
 		d := r.startNginxWith(second +
 			fmt.Sprintf(frontController, "uncached", nginxPlacements()["origin"], "location @origin {"+pass+"}") +
-			fmt.Sprintf(frontController, "cached", lines+"proxy_set_header Host $host;", ""))
+			fmt.Sprintf(frontController, "cached", lines+requestHeader+"proxy_set_header Host $host;", ""))
 		for _, host := range []string{"uncached", "cached"} {
 			header := []string{"Host: " + host, "X-Forwarded-For: " + openClient}
 			// The rule for /paid/* must see the client's path, which the site has rewritten.
@@ -79,6 +82,53 @@ func TestAFastCGIApplicationSeesItsClientsRequest(t *testing.T) {
 				if got := d.get(path, header...).StatusCode; got != want {
 					t.Errorf("%s%s: got %d, want %d", host, path, got, want)
 				}
+			}
+		}
+	})
+}
+
+// nginx drops a location's content_by_lua inside of limit_except, and would then serve the script as a file.
+func TestNginxNeverServesAScriptsSource(t *testing.T) {
+	eachNginx(t, func(t *testing.T, current bool) {
+		r := paidByHeader(t, "")
+		r.current = current
+		r.write("index.php", "the source")
+		_, added := r.snippet("nginx")
+		const conditions, pass = "if ($arg_a) { set $a 1; } limit_except GET { allow all; }", "proxy_pass http://ORIGIN;"
+		const server = "server { listen SITE; server_name %s; root DIR;\n%s}\n"
+		d := r.startNginxWith(fmt.Sprintf(server, "renamed", operator.NginxLimited(added, "", conditions+pass)) +
+			fmt.Sprintf(server, "mistaken", operator.NginxLimited(added, conditions, pass)))
+		d.await("/", http.StatusOK, "Host: renamed", paid)
+		for method, want := range map[string]int{"GET": http.StatusTooManyRequests, "POST": http.StatusNotFound} {
+			if a := send(t, method, r.url("/index.php?a=1"), "", "Host: renamed", paid); !strings.HasPrefix(a.body, "origin:") {
+				t.Errorf("%s: got %d %q, want the origin's response", method, a.StatusCode, a.body)
+			}
+			if a := send(t, method, r.url("/index.php?a=1"), "", "Host: mistaken"); a.StatusCode != want {
+				t.Errorf("%s with conditions in the new location: got %d %q, want %d", method, a.StatusCode, a.body, want)
+			}
+		}
+	})
+}
+
+func TestARequestPaysForEachTripToTheOrigin(t *testing.T) {
+	eachNginx(t, func(t *testing.T, current bool) {
+		r := paidByHeader(t, everyKey) // so that the node decides each one
+		r.current = current
+		_, added := r.snippet("nginx")
+		const pass = "rewrite ^/old /new last; proxy_pass http://ORIGIN; proxy_intercept_errors on; error_page 404 = /new;"
+		application := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			if req.URL.Path == "/missing" {
+				w.WriteHeader(http.StatusNotFound)
+			}
+		}))
+		t.Cleanup(application.Close)
+		r.origin.addr = application.Listener.Addr().String()
+		d := r.startNginxWith("server { listen SITE;\n" + operator.NginxLimited(added, "", pass) + "}")
+		d.await("/", http.StatusOK, paid)
+		for path, want := range map[string]float64{"/old": 1, "/missing": 2} {
+			before := r.questions()
+			if a := d.get(path, paid); a.StatusCode != http.StatusOK || r.questions()-before != want {
+				t.Errorf("%s: got %d after %v decisions, want 200 after %v", path, a.StatusCode, r.questions()-before, want)
 			}
 		}
 	})
@@ -155,7 +205,7 @@ client_max_body_size 8m;
 proxy_buffer_size 16k; proxy_buffers 8 16k;
 proxy_http_version 1.1;
 location /files/ { internal; alias DIR/; }
-location /forgotten { proxy_pass http://subak_origin; }
+location /forgotten { proxy_set_header A b; proxy_pass http://subak_origin; }
 location /expired { proxy_cache site; proxy_cache_use_stale error; LINES }
 location / {
     proxy_cache site; proxy_cache_valid any 1h; proxy_ignore_headers Cache-Control;
@@ -163,6 +213,7 @@ location / {
     proxy_set_header X-Forwarded-For $remote_addr;
     proxy_set_header Upgrade $http_upgrade;
     proxy_set_header Connection $http_connection;
+    ` + requestHeader + `
     LINES
 } }
 `
@@ -190,7 +241,7 @@ func TestASiteWorksAsBeforeWithAServerBehindItsCache(t *testing.T) {
 			t.Errorf("a miss after a refusal: got %d %q, %v", a.StatusCode, a.body, a.Header)
 		}
 		want("a hit without tokens", d.get("/page"), 200, "shop.example")
-		want("a location without the header", d.get("/forgotten", paid), 500, "The site's location lacks")
+		want("a location without the header", d.get("/forgotten", paid), 500, "Repeat the line")
 		want("X-Accel-Redirect", d.get("/download", paid), 200, "a file")
 		want("large headers", d.get("/cookies", paid), 200, "")
 		a = send(t, "POST", r.url("/upload"), strings.Repeat("x", 3<<20), paid)
@@ -198,7 +249,11 @@ func TestASiteWorksAsBeforeWithAServerBehindItsCache(t *testing.T) {
 		if a.Header.Get("RateLimit") == "" {
 			t.Errorf("a response that no cache stores lacks the client's quota: %v", a.Header)
 		}
+		before := r.questions()
 		want("the page for a failed origin", d.get("/expired?new", paid, "X-Crash: 1"), 502, "a file")
+		if n := r.questions() - before; n != 1 {
+			t.Errorf("a failed request was sent %v times", n)
+		}
 		d.get("/expired", paid)
 		d.pollSlowly("a stale response", func() bool { return d.get("/expired", paid, "X-Crash: 1").Header.Get("X-Cache") == "STALE" })
 		if got := r.echoOnWebSocket(); got != "echo hello\n" {

@@ -110,8 +110,8 @@ func sectionsOf(lines []string) []section {
 // section.
 func firstLimited(lines []string) (at int, err error) {
 	at = -1
-	marked := map[string]bool{}
-	for _, s := range sectionsOf(lines) {
+	sections := sectionsOf(lines)
+	for _, s := range sections {
 		switch k := s.header; {
 		case len(k) == 4 && k[2] == "from" && k[3] == "subak":
 			return 0, fmt.Errorf("%s %s takes the rules from a separate snippet; remove \"from subak\", and stop loading that file", k[0], k[1])
@@ -124,13 +124,12 @@ func firstLimited(lines []string) (at int, err error) {
 		case at < 0:
 			at = s.start
 		}
-		marked[s.kind()] = true
+		if slices.ContainsFunc(sections, func(b section) bool { return b.isMarked() && s.routesTo(b) }) {
+			return 0, fmt.Errorf("%s and its backend both have the line %q, so a request could count twice; keep it only in the backend", strings.Join(s.header, " "), marker)
+		}
 	}
 	if at < 0 {
 		return 0, fmt.Errorf("no backend is marked; add the line %q to each one that is to be limited, below its own http-request rules", marker)
-	}
-	if marked["frontend"] && marked["backend"] {
-		return 0, fmt.Errorf("a frontend and a backend both have the line %q, so a request could count twice; keep it only in backends", marker)
 	}
 	for at > 0 && strings.HasPrefix(lines[at-1], "#") {
 		at--
@@ -166,10 +165,11 @@ func ruleAfterLimit(lines []string) string {
 	return ""
 }
 
+// routesTo reports whether a section may send requests to a backend. A name with % is chosen for each request.
 func (s section) routesTo(backend section) bool {
 	return backend.kind() == "backend" && len(backend.header) > 1 && slices.ContainsFunc(s.lines, func(line string) bool {
 		k := keywords(line)
-		return len(k) > 1 && (k[0] == "use_backend" || k[0] == "default_backend") && k[1] == backend.header[1]
+		return len(k) > 1 && (k[0] == "use_backend" || k[0] == "default_backend") && (k[1] == backend.header[1] || strings.Contains(k[1], "%"))
 	})
 }
 

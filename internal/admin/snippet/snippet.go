@@ -126,7 +126,7 @@ func (w *writer) render(data any) (Snippet, error) {
 	}
 	var text strings.Builder
 	err = t.Execute(&text, data)
-	return Snippet{text.String(), w.warnings, quotas}, err
+	return Snippet{text.String(), w.warnings, quotas && !w.BehindCache}, err
 }
 
 // quotasOrChecks returns the data of the templates for nginx and HAProxy.

@@ -63,7 +63,7 @@ func nginxWithSecondServer(directives string) func(context.Context, *harness) (s
 		}
 		added = strings.NewReplacer("snippets/subak.conf", file, "/run/", r.rig.Dir+"/", "127.0.0.1:9000", "origin").Replace(added)
 		secondServer, location, _ := strings.Cut(added, "\n}\n")
-		site := "server { listen SITE; location / { " + directives + location + `proxy_set_header Connection ""; } }`
+		site := "server { listen SITE; location / { " + directives + location + "} }"
 		return nginx.start(ctx, r, text+nginxCacheZone+secondServer+"\n}\n"+site, &node.server)
 	}
 }

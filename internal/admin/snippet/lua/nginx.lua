@@ -17,6 +17,7 @@ local GAP_MIN, GAP_MAX = 0.001, 0.02 -- between a worker's refills of a busy buc
 local LOCK_TTL = 3 -- frees the lock of a worker that has crashed
 local IDLE_MS, SOCKETS_MAX = 30000, 64 -- for the idle connections of a worker to the node
 local CLOCK_BOOTTIME = 7
+local AT_ENTRANCE = "entrance" -- in $subak_decided
 
 -- This struct survives a reload in shared memory. If its fields change, rename its key too.
 local State = ffi.typeof "struct { double tokens, at, rate, burst, till, due, offered, admitted, refused, limited; }"
@@ -198,7 +199,7 @@ local function is_decided()
 end
 
 local function mark_decided()
-	if settings.has_variables then var.subak_decided = "1" end
+	if settings.has_variables then var.subak_decided = AT_ENTRANCE end
 end
 
 -- remember_fields keeps the quota fields of an admission for tell. Unlike ngx.ctx, a variable survives
@@ -401,9 +402,14 @@ function M.limit(page)
 end
 
 -- pass is the content handler of a location, and so runs after all of its access checks. It sends admitted
--- requests to a named location. A request that returns here reaches the origin again, and so pays again.
+-- requests to a named location. After an internal redirect, a request pays again only if it has been to the
+-- origin meanwhile, which lengthens $upstream_addr. A subrequest shares its parent's variables, and always pays.
 function M.pass(location, page)
-	if var.subak_decided ~= "1" then admit_or_end(page) end
+	local mark, paid_for = var.subak_decided, "after " .. (var.upstream_addr or "")
+	if mark ~= AT_ENTRANCE and (mark ~= paid_for or ngx.is_subrequest) then
+		admit_or_end(page)
+		var.subak_decided = paid_for
+	end
 	return ngx.exec(location)
 end
 
