@@ -95,7 +95,7 @@ linters:
       - path-except: '(^|/)(allocator|enforce|chaos/(nodes/history|schedule|timed)|internal/sim/(bound|engine)|gossip/wire|internal/(base/(glob|jsonscan|paged|wide)|cluster/lineage|core|gateway/(llm|objects|sharedbucket)|model/epoch|keylimit/(count|overrides|replication|table|wire)))/'
         linters: [forbidigo]
       # The frontends read clocks and wait.
-      - path: 'enforce/(answer|envoy|gate|internal/(charging|httpclient|httpserver|limitapi|modelcall|proxy|tokenwait)|limit|seats|tlsfiles)/'
+      - path: 'enforce/(answer|envoy|gate|internal/(charging|httpclient|httpserver|limitapi|modelcall|proxy|tokenwait|waiting)|limit|seats|tlsfiles)/'
         linters: [forbidigo]
       # The goroutine that runs the pure core supplies it with the time.
       - path: 'internal/core/loop/'

@@ -23,8 +23,8 @@ type domain struct {
 	w           *World
 	req         replication.Request
 	classes     []count.Class
-	times       []time.Duration   // of the admitted requests
-	passed      []int             // by class
+	times       []time.Duration    // of the admitted requests
+	passed      []int              // by class
 	claim       replication.Intent // of the requests that are sent from now on
 	waiting     map[*Node]int
 	mostWaiting int

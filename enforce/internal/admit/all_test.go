@@ -8,6 +8,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce/internal/bucket"
 	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/delegation"
 	"github.com/subak-io/subak/enforce/internal/tenant"
 )
 
@@ -17,7 +18,7 @@ func TestChargesAreRefundedIfTokensVanishAfterTheCheck(t *testing.T) {
 	for i := range ls {
 		g := bucket.New(bucket.Config{Classes: 2, Burst: time.Second, Largest: 1, TenantRates: []bucket.TenantRateConfig{{}, {Share: 800_000}}}, 0)
 		g.SetSchedule(0, []bucket.Step{{Until: math.MaxInt64, Total: 30e6, Classes: []allocator.Rate{20e6, 10e6}}})
-		ls[i] = New(g, []*tenant.Table{nil, tenant.NewTable(g, 1, 10, nil, 0)}, nil, false)
+		ls[i] = New(delegation.New(g), []*tenant.Table{nil, tenant.NewTable(g, 1, 10, nil, 0)}, nil, false)
 	}
 	ts := []Ticket{
 		{Limiter: ls[0], Request: Request{Class: 1, Cost: 7, Tenant: 3}},

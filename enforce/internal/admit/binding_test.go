@@ -9,6 +9,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/binding"
 	"github.com/subak-io/subak/enforce/internal/bucket"
 	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/delegation"
 	"github.com/subak-io/subak/enforce/internal/tenant"
 )
 
@@ -18,7 +19,7 @@ func bounded(class allocator.Rate, units int64, period time.Duration) *Ticket {
 	part := bucket.TenantRateConfig{Rate: allocator.Rate(units * 1e6 / int64(period/time.Second)), Period: period}
 	g := bucket.New(bucket.Config{Classes: 1, Burst: time.Second, Largest: 1, Cores: 1, TenantRates: []bucket.TenantRateConfig{part}}, 0)
 	g.SetSchedule(0, []bucket.Step{{Until: math.MaxInt64, Total: class * 1e6, Classes: []allocator.Rate{class * 1e6}}})
-	return &Ticket{Limiter: New(g, []*tenant.Table{tenant.NewTable(g, 0, 10, nil, 0)}, nil, false), Request: Request{Cost: 1, Tenant: 7}}
+	return &Ticket{Limiter: New(delegation.New(g), []*tenant.Table{tenant.NewTable(g, 0, 10, nil, 0)}, nil, false), Request: Request{Cost: 1, Tenant: 7}}
 }
 
 func TestClassLimitIsReportedOnlyIfTheTenantReachesItFirst(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce/internal/bucket"
 	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/delegation"
 	"github.com/subak-io/subak/enforce/internal/tenant"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
@@ -30,7 +31,7 @@ func TestACallWaitsBrieflyOnlyIfSharedTokensCanArrive(t *testing.T) {
 	} {
 		g := bucket.New(bucket.Config{Classes: 1, Burst: time.Second, Largest: 1000}, now)
 		g.SetSchedule(now, []bucket.Step{{Until: math.MaxInt64, Total: allocator.Rate(rate), Classes: []allocator.Rate{allocator.Rate(rate)}}})
-		l := New(g, make([]*tenant.Table, 1), nil, false)
+		l := New(delegation.New(g), make([]*tenant.Table, 1), nil, false)
 		l.SharedBuckets().SetRoom(now, &sharedbucket.Capacity{Own: 57 * rate, Parts: []int64{57 * rate}})
 		l.SharedBuckets().Advise(0, sharedbucket.Advice{
 			Whole: 180 * rate, Period: time.Minute, Most: 140 * rate, Rate: rate, All: 3 * rate, Dry: c.dry, Lasting: c.lasting,
@@ -48,7 +49,7 @@ func TestACallNeedsItsEntireEstimateBeforeTheFirstAdvice(t *testing.T) {
 	const now, rate = int64(time.Hour), 1000 * bucket.Unit
 	g := bucket.New(bucket.Config{Classes: 1, Burst: time.Second, Largest: 1000}, now)
 	g.SetSchedule(now, []bucket.Step{{Until: math.MaxInt64, Total: allocator.Rate(rate), Classes: []allocator.Rate{allocator.Rate(rate)}}})
-	l := New(g, make([]*tenant.Table, 1), nil, false)
+	l := New(delegation.New(g), make([]*tenant.Table, 1), nil, false)
 	l.SharedBuckets().SetRoom(now, &sharedbucket.Capacity{Own: 60 * rate, Parts: []int64{60 * rate}})
 	l.SharedBuckets().Deposit(now, 0, 30*rate)
 	for i, want := range []bool{true, false} {
