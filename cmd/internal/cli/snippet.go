@@ -89,6 +89,7 @@ quota.enabled in the node's "envoy" section.`,
 	f.BoolVar(&o.Server, "server", false, "print the second file of nginx with forward-auth, which belongs in each server block")
 	f.BoolVar(&o.BehindCache, "behind-cache", false, "print the settings of a second server in nginx, which limits only the requests that miss the site's cache")
 	f.BoolVar(&lua, "lua", false, "print the Lua module of nginx or HAProxy instead")
+	hideInShortHelp(cmd, "server") // new sites use --behind-cache
 	p.withFields(cmd)
 	return p.withJSON(cmd)
 }
