@@ -23,10 +23,14 @@ func (c *Core) Abandon(now int64, id uint64, w *Waiter) {
 // AbandonCall is Abandon for a command. Unlike GiveUp, it never executes the command locally.
 func (c *Core) AbandonCall(now int64, call *Call) {
 	c.cluster.now = now
-	if !call.finished {
-		c.commander.abandon(call)
-		call.finish(nil)
+	if call.finished {
+		return
 	}
+	if call.Op == wire.Take {
+		c.commander.stats.TimedOut++
+	}
+	c.commander.abandon(call)
+	call.finish(nil)
 }
 
 // LongestRoundTrip returns the round trip to the most distant node that responds, or 0 if there is none.

@@ -381,11 +381,11 @@ func (rq *requester) decideLocally(rk *remoteKey, w *Waiter) {
 		w.Done(rk.probeVerdict(rq.now, w.cost))
 		return
 	}
+	rq.stats.TimedOut++
 	if w.abandoned {
 		w.Done(Unanswered())
 		return
 	}
-	rq.stats.TimedOut++
 	switch {
 	case rk.rule.Strict:
 		w.Done(rk.refuse(rq.now, wire.Unreachable))
