@@ -136,21 +136,37 @@ func (c *Counter) chargeUnrecorded(m *command) {
 
 // ticketPool has the tickets of ended reservations. Reusing them makes the number of a key's records
 // follow the calls in flight, and not the request rate.
-type ticketPool []count.Ticket
+type ticketPool struct {
+	free        []count.Ticket
+	tag, stride uint32 // see newTag
+}
 
 func (p *ticketPool) next() (t count.Ticket) {
-	if n := len(*p); n > 0 {
-		t = (*p)[n-1]
-		*p = (*p)[:n-1]
+	if n := len(p.free); n > 0 {
+		t = p.free[n-1]
+		p.free = p.free[:n-1]
 	}
 	if t.Tag == 0 || t.Generation > count.MaxGeneration/2 { // the other half lasts for months of renewals
-		t = count.Ticket{Tag: max(2, rand.Uint32()&^1)}
+		t = count.Ticket{Tag: p.newTag()}
 	}
 	t.Generation++
 	return t
 }
 
+// newTag returns an even tag above 0. Two calls with the same tag would share one hold, and random tags collide
+// among a few thousand calls. A stride of twice an odd number visits every even tag before it repeats one.
+func (p *ticketPool) newTag() uint32 {
+	if p.stride == 0 {
+		p.tag, p.stride = rand.Uint32()&^1, rand.Uint32()<<2|2
+	}
+	p.tag += p.stride
+	if p.tag == 0 {
+		p.tag += p.stride
+	}
+	return p.tag
+}
+
 func (p *ticketPool) release(r *reservation) {
-	*p = append(*p, r.ticket)
+	p.free = append(p.free, r.ticket)
 	r.ticket = count.Ticket{}
 }
