@@ -12,11 +12,7 @@ import (
 	"time"
 )
 
-const (
-	lookupTimeout = 5 * time.Second
-	// maxResolved bounds the addresses taken from one name.
-	maxResolved = 8
-)
+const lookupTimeout = 5 * time.Second
 
 var errNoAddress = errors.New("no usable address to advertise: none of this host's addresses can be reached by peers; set gossip.advertise to host:port")
 
@@ -46,7 +42,8 @@ func splitHostPort(s string, defaultPort int) (host string, port uint16, err err
 	return host, uint16(n), nil
 }
 
-// resolve turns host into addresses, bounded in time and number.
+// resolve returns all addresses of host. It must drop none, because a group of nodes may regroup if
+// it has a majority of a seed's addresses.
 func resolve(ctx context.Context, lookup lookupFunc, host string) ([]netip.Addr, error) {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return []netip.Addr{ip.Unmap()}, nil
@@ -60,8 +57,8 @@ func resolve(ctx context.Context, lookup lookupFunc, host string) ([]netip.Addr,
 	if len(found) == 0 {
 		return nil, fmt.Errorf("resolve %q: no address", host)
 	}
-	ips := make([]netip.Addr, 0, min(len(found), maxResolved))
-	for _, ip := range found[:min(len(found), maxResolved)] {
+	ips := make([]netip.Addr, 0, len(found))
+	for _, ip := range found {
 		ips = append(ips, ip.Unmap())
 	}
 	return ips, nil

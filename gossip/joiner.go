@@ -33,6 +33,8 @@ const (
 	// attempt to reconnect has failed.
 	reconnectRetry = 200 * time.Millisecond
 	maxReconnects  = 32
+	// maxContacted bounds the addresses of one seed that are contacted together.
+	maxContacted = 8
 )
 
 // joiner contacts the nodes that memberlist does not contact by itself: seeds, members marked dead,
@@ -107,7 +109,8 @@ func (k *joiner) contactSeed(seed string, addrs []string) bool {
 	return false
 }
 
-// resolveSeed returns the seed's addresses as host:port strings, excluding this node's own.
+// resolveSeed records all of the seed's addresses, and returns those to contact, as host:port
+// strings. They exclude this node's own.
 func (k *joiner) resolveSeed(seed string) ([]string, error) {
 	host, port, err := splitHostPort(seed, -1)
 	if err != nil {
@@ -132,7 +135,18 @@ func (k *joiner) resolveSeed(seed string) ([]string, error) {
 		}
 	}
 	k.seeds.resolved(seed, all)
-	return out, nil
+	return sample(k.sharedState, out, maxContacted), nil
+}
+
+// sample returns all items if there are at most n, and otherwise n random ones.
+func sample[T any](s *sharedState, items []T, n int) (chosen []T) {
+	if len(items) <= n {
+		return items
+	}
+	for _, i := range s.shuffled(len(items))[:n] {
+		chosen = append(chosen, items[i])
+	}
+	return chosen
 }
 
 func (k *joiner) rejoinLost() {
@@ -320,7 +334,7 @@ func (k *joiner) callMissing(seed string, live map[string]bool) {
 	if _, err := k.resolveSeed(seed); err != nil { // resolve again, since the seed's address may have changed
 		return
 	}
-	for _, a := range k.seeds.missing(seed, live) {
+	for _, a := range sample(k.sharedState, k.seeds.missing(seed, live), maxCalls) {
 		if k.seeds.beginCall(a) {
 			k.wg.Go(func() {
 				_, err := k.ml.Load().Join([]string{a.String()}) // rejoinLoop reports failures

@@ -51,7 +51,7 @@ type Reach struct {
 type SeedReach struct {
 	Seed    string
 	Self    bool          // the seed is this node
-	Addrs   []string      // its addresses, without this node's own
+	Addrs   []string      // up to eight of its addresses, without this node's own
 	Resolve string        // why the name has no address
 	UDP     string        // why no ping response arrived at the advertised address
 	RTT     time.Duration // of the successful ping
