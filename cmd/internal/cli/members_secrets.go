@@ -23,33 +23,46 @@ func secretRotationLines(members []api.Member) []string {
 }
 
 // groupBySecret groups the members by the ID of a secret and formats the groups. It returns nil if
-// no member has the secret.
+// no member has the secret. An unreachable member does not count as different, but it prevents the
+// words "at all nodes", which a rotation waits for.
 func groupBySecret(what string, members []api.Member, secret func(*api.Member) string) []string {
 	groups, some := map[string][]string{}, false
+	var unknown []string
 	for i := range members {
 		m := &members[i]
 		has := secret(m)
 		some = some || has != ""
-		switch running := m.Gossip == "alive" && m.Refused == ""; {
-		case running:
+		// Behind a broken link, a member misses pings, but others relay its rows and its secrets' IDs.
+		switch running := m.Gossip == "alive" || m.Gossip == "suspect" && m.Live; {
+		case running && m.Refused == "":
 			has = cmp.Or(has, "none, or an older release")
+			groups[has] = append(groups[has], m.Name)
 		case m.Listed:
-			has = "unknown, unreachable"
-		default:
-			continue
+			unknown = append(unknown, m.Name)
 		}
-		groups[has] = append(groups[has], m.Name)
 	}
 	if !some {
 		return nil
 	}
-	kinds := slices.Sorted(maps.Keys(groups))
-	if len(kinds) == 1 {
-		return []string{fmt.Sprintf("%s: the same at all nodes (%s)", what, kinds[0])}
+	line := func(names []string, has string) string {
+		return fmt.Sprintf("  %s: %s", strings.Join(api.Abbreviate(names, 8), ", "), has)
 	}
-	lines := []string{what + ": NOT the same at all nodes"}
-	for _, has := range kinds {
-		lines = append(lines, fmt.Sprintf("  %s: %s", strings.Join(api.Abbreviate(groups[has], 8), ", "), has))
+	var lines []string
+	switch kinds := slices.Sorted(maps.Keys(groups)); {
+	case len(kinds) > 1:
+		lines = append(lines, what+": NOT the same at all nodes")
+		for _, has := range kinds {
+			lines = append(lines, line(groups[has], has))
+		}
+	case len(kinds) == 0:
+		return nil
+	case unknown == nil:
+		lines = append(lines, fmt.Sprintf("%s: the same at all nodes (%s)", what, kinds[0]))
+	default:
+		lines = append(lines, fmt.Sprintf("%s: the same at the reachable nodes (%s)", what, kinds[0]))
+	}
+	if unknown != nil {
+		lines = append(lines, line(unknown, "unknown, unreachable"))
 	}
 	return lines
 }

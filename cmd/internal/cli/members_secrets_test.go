@@ -17,8 +17,23 @@ func TestMembersShowHowFarARotationHasCome(t *testing.T) {
 	if got := strings.Join(secretRotationLines(members), "\n"); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
-	members[2].Listed = true
-	if got := strings.Join(secretRotationLines(members), "\n"); strings.Count(got, "gone: unknown") != 2 {
-		t.Errorf("a member that is down may lack the secrets; got\n%s", got)
+}
+
+func TestMembersDoNotCallUnknownSecretsDifferent(t *testing.T) {
+	for _, tc := range []struct {
+		name string
+		c    api.Member
+		want string
+	}{
+		{"down", api.Member{Gossip: "dead", Keys: []string{"00"}}, "gossip keys: the same at the reachable nodes (01)\n  c: unknown, unreachable"},
+		{"just gone", api.Member{Gossip: "suspect", Keys: []string{"01"}}, "gossip keys: the same at the reachable nodes (01)\n  c: unknown, unreachable"},
+		{"behind a broken link", api.Member{Gossip: "suspect", Live: true, Keys: []string{"01"}}, "gossip keys: the same at all nodes (01)"},
+		{"behind a broken link, with another key", api.Member{Gossip: "suspect", Live: true, Keys: []string{"02"}}, "gossip keys: NOT the same at all nodes\n  a: 01\n  c: 02"},
+	} {
+		tc.c.Name, tc.c.Listed = "c", true
+		members := []api.Member{{Name: "a", Gossip: "alive", Keys: []string{"01"}}, tc.c}
+		if got := strings.Join(secretRotationLines(members), "\n"); got != tc.want {
+			t.Errorf("%s: got\n%s\nwant\n%s", tc.name, got, tc.want)
+		}
 	}
 }
