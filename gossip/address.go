@@ -3,18 +3,17 @@ package gossip
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/hostaddr"
 )
 
 const lookupTimeout = 5 * time.Second
-
-var errNoAddress = errors.New("no usable address to advertise: none of this host's addresses can be reached by peers; set gossip.advertise to host:port")
 
 // lookupFunc resolves a host name; net.DefaultResolver in production.
 type lookupFunc func(ctx context.Context, host string) ([]netip.Addr, error)
@@ -82,13 +81,14 @@ func bindAddress(ctx context.Context, lookup lookupFunc, listen string) (netip.A
 }
 
 // advertised chooses the address to advertise, given the bound address with its real
-// port.
-func advertised(ctx context.Context, lookup lookupFunc, advertise string, bound netip.AddrPort) (netip.AddrPort, error) {
+// port. hints matter only if the node has to choose among the machine's addresses.
+func advertised(ctx context.Context, lookup lookupFunc, advertise string, bound netip.AddrPort, hints hostaddr.Request) (netip.AddrPort, error) {
 	if advertise == "" {
 		if !bound.Addr().IsUnspecified() {
 			return bound, nil
 		}
-		ip, err := hostAddress(bound.Addr())
+		hints.Wildcard = bound.Addr()
+		ip, err := hostaddr.Choose(ctx, hints)
 		return netip.AddrPortFrom(ip, bound.Port()), err
 	}
 	host, port, err := splitHostPort(advertise, int(bound.Port()))
@@ -108,11 +108,12 @@ func advertised(ctx context.Context, lookup lookupFunc, advertise string, bound 
 
 // Addresses returns the addresses that a node with these settings would bind and
 // advertise, or the error that New would return. It opens nothing, so port 0 stays 0.
+// On a machine with several addresses, [Config].Seeds may make New advertise another one.
 func Addresses(ctx context.Context, listen, advertise string) (bound, adv netip.AddrPort, err error) {
 	if bound, err = bindAddress(ctx, systemLookup, listen); err != nil {
 		return bound, adv, err
 	}
-	adv, err = advertised(ctx, systemLookup, advertise, bound)
+	adv, err = advertised(ctx, systemLookup, advertise, bound, hostaddr.Request{})
 	return bound, adv, err
 }
 
@@ -127,46 +128,4 @@ func pickAddress(ips []netip.Addr, bound netip.Addr) netip.Addr {
 		}
 	}
 	return best
-}
-
-// hostAddress picks an address of this host for a wildcard socket. It prefers IPv4 to
-// IPv6, then private to global.
-func hostAddress(unspecified netip.Addr) (netip.Addr, error) {
-	addrs, err := net.InterfaceAddrs()
-	if err != nil {
-		return netip.Addr{}, fmt.Errorf("list addresses of this host: %w", err)
-	}
-	var found []netip.Addr
-	for _, a := range addrs {
-		if n, ok := a.(*net.IPNet); ok {
-			if ip, ok := netip.AddrFromSlice(n.IP); ok {
-				found = append(found, ip.Unmap())
-			}
-		}
-	}
-	return bestHostAddress(found, unspecified)
-}
-
-func bestHostAddress(found []netip.Addr, unspecified netip.Addr) (netip.Addr, error) {
-	var best netip.Addr
-	bestRank := 0
-	for _, ip := range found {
-		if !ip.IsGlobalUnicast() || unspecified.Is4() && !ip.Is4() {
-			continue
-		}
-		rank := 1
-		if ip.IsPrivate() {
-			rank += 1
-		}
-		if ip.Is4() {
-			rank += 2
-		}
-		if rank > bestRank {
-			best, bestRank = ip, rank
-		}
-	}
-	if bestRank == 0 {
-		return netip.Addr{}, errNoAddress
-	}
-	return best, nil
 }

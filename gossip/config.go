@@ -95,8 +95,8 @@ type Config struct {
 	// Advertise is the host:port that peers use to reach this node:
 	// a name or an address, v4 or v6; without a port, the bound one is used. A name
 	// is resolved again while running, and the node announces a new address.
-	// Empty: the bound address or, when bound to all, a private (else a
-	// global) address of this host.
+	// Empty: the bound address or, when bound to all, the address of this host
+	// from which it reaches the seeds.
 	Advertise string
 	// Seeds are host:port of nodes to contact; names are resolved at each try.
 	// This node's own address among them is harmless.

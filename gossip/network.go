@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/subak-io/subak/internal/base/hostaddr"
 )
 
 // moveEvery is the mean interval at which the advertised host name is resolved again.
@@ -58,7 +60,7 @@ func (n *network) start() error {
 		}
 		inner = nt
 		n.bound = bound
-		if n.adv, err = advertised(n.ctx, n.lookup, n.cfg.Advertise, bound); err != nil {
+		if n.adv, err = n.addressToAdvertise(); err != nil {
 			_ = newTransport(nt, bound, n.metrics).Shutdown()
 			return err
 		}
@@ -93,6 +95,11 @@ func (n *network) start() error {
 	return nil
 }
 
+func (n *network) addressToAdvertise() (netip.AddrPort, error) {
+	hints := hostaddr.Request{Current: n.adv.Addr(), Seeds: n.currentSeeds(), Lookup: n.cfg.Lookup}
+	return advertised(n.ctx, n.lookup, n.cfg.Advertise, n.bound, hints)
+}
+
 // moveLoop periodically resolves the advertised host name. When the address changes, the node
 // leaves and rejoins under the new one, because memberlist cannot change the address of a live
 // node.
@@ -112,7 +119,7 @@ func (n *network) moveLoop() {
 func (n *network) follow() bool {
 	n.moveMu.Lock()
 	defer n.moveMu.Unlock()
-	adv, err := advertised(n.ctx, n.lookup, n.cfg.Advertise, n.bound)
+	adv, err := n.addressToAdvertise()
 	if err != nil {
 		if ok, suppressed := n.limit.allow("advertise", isolatedEvery); ok && n.ctx.Err() == nil {
 			n.log.Warn("advertised address cannot be resolved; keeping the old one", "error", err, "suppressed", suppressed)

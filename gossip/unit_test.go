@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"pgregory.net/rapid"
 
+	"github.com/subak-io/subak/internal/base/hostaddr"
 	"github.com/subak-io/subak/internal/base/memnet"
 )
 
@@ -397,7 +398,7 @@ func TestAdvertisedAddress(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			got, err := advertised(context.Background(), lookup, tt.advertise, tt.bound)
+			got, err := advertised(context.Background(), lookup, tt.advertise, tt.bound, hostaddr.Request{})
 			if tt.want == "" {
 				if err == nil {
 					t.Errorf("got %v, want an error", got)
@@ -408,25 +409,6 @@ func TestAdvertisedAddress(t *testing.T) {
 				t.Errorf("got %v %v, want %s", got, err, tt.want)
 			}
 		})
-	}
-}
-
-func TestHostAddressPrefersPrivateAndSaysWhenThereIsNone(t *testing.T) {
-	parse := func(s ...string) (out []netip.Addr) {
-		for _, a := range s {
-			out = append(out, netip.MustParseAddr(a))
-		}
-		return out
-	}
-	v4, v6 := netip.IPv4Unspecified(), netip.IPv6Unspecified()
-	if got, _ := bestHostAddress(parse("127.0.0.1", "203.0.113.1", "10.0.0.4", "fe80::1"), v4); got.String() != "10.0.0.4" {
-		t.Errorf("got %v", got)
-	}
-	if got, _ := bestHostAddress(parse("::1", "fe80::1", "2001:db8::5", "fd00::5"), v6); got.String() != "fd00::5" {
-		t.Errorf("got %v", got)
-	}
-	if _, err := bestHostAddress(parse("127.0.0.1", "169.254.1.1", "::1", "2001:db8::5"), v4); !errors.Is(err, errNoAddress) {
-		t.Errorf("got %v, want the clear error", err)
 	}
 }
 

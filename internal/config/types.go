@@ -157,7 +157,8 @@ type Gossip struct {
 	// 0.0.0.0:7946.
 	Listen netip.AddrPort `yaml:"listen" default:"0.0.0.0:7946"`
 	// Advertise is the host:port at which peers reach this node behind NAT or in a container.
-	// Default empty: the listen address, or the machine's private address if that is 0.0.0.0.
+	// Default empty: the listen address, or if that is 0.0.0.0, the address from which the machine
+	// reaches the seeds.
 	Advertise string `yaml:"advertise"`
 	// Seeds are the host:port addresses of about three nodes to join through, which may include
 	// this node; reloadable. Names are resolved again at every retry. Required unless cluster.single is set.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/admin/status"
+	"github.com/subak-io/subak/internal/base/hostaddr"
 	"github.com/subak-io/subak/internal/model/api"
 )
 
@@ -23,13 +24,18 @@ func (x *examination) checkAddresses(ctx context.Context) bool {
 	const name = "address"
 	g := &x.cfg.Gossip
 	bound, adv, err := gossip.Addresses(ctx, g.Listen.String(), g.Advertise)
+	if err == nil && g.Advertise == "" && bound.Addr().IsUnspecified() { // Addresses does not consider the seeds
+		var ip netip.Addr
+		ip, err = hostaddr.Choose(ctx, hostaddr.Request{Wildcard: bound.Addr(), Seeds: g.Seeds})
+		adv = netip.AddrPortFrom(ip, bound.Port())
+	}
 	if err != nil {
 		x.fail(name, advertiseFix, "%v", err)
 		return false
 	}
 	before := len(x.checks)
 	switch b, a := bound.Addr(), adv.Addr(); {
-	case !b.IsUnspecified() && !ownAddress(b):
+	case !b.IsUnspecified() && !hostaddr.Has(b):
 		x.fail(name, "listen on 0.0.0.0 (or [::]) and set gossip.advertise to "+bound.String(), "gossip.listen %v is not an address of this machine", bound)
 		return false
 	case a.Is6() && b.Is4() && !b.IsUnspecified(): // 0.0.0.0 accepts both families
@@ -89,25 +95,6 @@ func (x *examination) anySeed(ctx context.Context, kind func(netip.Addr) bool) b
 		ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 		if err == nil && slices.ContainsFunc(ips, func(ip netip.Addr) bool { return kind(ip.Unmap()) }) {
 			return true
-		}
-	}
-	return false
-}
-
-// ownAddress reports whether a is an address of this machine.
-func ownAddress(a netip.Addr) bool {
-	if a.IsLoopback() {
-		return true // all of 127.0.0.0/8 is local, although the interface lists one address
-	}
-	addrs, err := net.InterfaceAddrs()
-	if err != nil {
-		return true // cannot check; a wrong address will fail when the node starts
-	}
-	for _, x := range addrs {
-		if n, ok := x.(*net.IPNet); ok {
-			if ip, ok := netip.AddrFromSlice(n.IP); ok && ip.Unmap() == a.Unmap().WithZone("") {
-				return true
-			}
 		}
 	}
 	return false
