@@ -96,7 +96,7 @@ type Config struct {
 	// a name or an address, v4 or v6; without a port, the bound one is used. A name
 	// is resolved again while running, and the node announces a new address.
 	// Empty: the bound address or, when bound to all, the address of this host
-	// from which it reaches the seeds.
+	// from which it reaches the seeds, which the node also follows.
 	Advertise string
 	// Seeds are host:port of nodes to contact; names are resolved at each try.
 	// This node's own address among them is harmless.
@@ -126,8 +126,8 @@ type Config struct {
 	Key KeyFunc
 	// Seed makes the choice of seeds and jitter repeatable. Zero: random.
 	Seed uint64
-	// Transport replaces the network, for tests. Nil: UDP and TCP on Listen. A
-	// node on a custom transport never moves to a new address by itself.
+	// Transport replaces the network, for tests. Nil: UDP and TCP on Listen. The
+	// node follows the address that the transport's FinalAdvertiseAddr returns.
 	Transport memberlist.Transport
 }
 

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -15,6 +16,7 @@ type customTransport struct {
 	memberlist.Transport
 	packets chan *memberlist.Packet // the datagrams that are passed on to memberlist
 	down    chan struct{}
+	reused  atomic.Bool // Shutdown leaves the inner transport open, for the memberlist at the next address
 	once    sync.Once
 	wg      sync.WaitGroup
 }
@@ -57,8 +59,10 @@ func (t *customTransport) WriteToAddress(b []byte, a memberlist.Address) (time.T
 func (t *customTransport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 
 // Shutdown stops the inner transport first, because that may wait until its last packet is read.
-func (t *customTransport) Shutdown() error {
-	err := t.Transport.Shutdown()
+func (t *customTransport) Shutdown() (err error) {
+	if !t.reused.Load() {
+		err = t.Transport.Shutdown()
+	}
 	t.once.Do(func() { close(t.down) })
 	t.wg.Wait()
 	return err

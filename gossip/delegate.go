@@ -132,6 +132,20 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 	d.g.log.Info("peer gone", "peer", n.Name, "addr", n.Address(), "state", s.String())
 }
 
+// events passes on the membership events of one memberlist.
+type events struct {
+	delegate
+	replaced atomic.Bool // by another memberlist, after an address change
+}
+
+// NotifyLeave ignores a memberlist that has been replaced. Its suspicion timers outlive its
+// shutdown, and would remove peers that its successor lists as alive, and so never adds again.
+func (e *events) NotifyLeave(n *memberlist.Node) {
+	if !e.replaced.Load() {
+		e.delegate.NotifyLeave(n)
+	}
+}
+
 // AckPayload returns this node's network coordinate, for ping responses.
 func (d delegate) AckPayload() []byte { return encodeCoord(d.g.coords.GetCoordinate()) }
 

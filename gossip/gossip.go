@@ -195,6 +195,7 @@ type sharedState struct {
 	sockets   atomic.Pointer[sockets]               // replaced together with ml; nil with a custom transport
 	transport atomic.Pointer[transport]             // replaced together with ml
 	self      atomic.Pointer[string]                // the advertised address
+	leaveMu   sync.Mutex                            // keeps an address change from shutting memberlist down during Leave
 	leaving   atomic.Bool
 	offline   atomic.Bool // memberlist is shut down for an address change; see move
 

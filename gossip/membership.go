@@ -87,6 +87,8 @@ func (m *membership) Leave(timeout time.Duration) error {
 	}
 	m.shutdownMu.RLock() // memberlist panics on a leave after its shutdown
 	defer m.shutdownMu.RUnlock()
+	m.leaveMu.Lock()
+	defer m.leaveMu.Unlock()
 	if m.closed || m.offline.Load() {
 		return ErrClosed
 	}

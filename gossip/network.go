@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,8 +13,12 @@ import (
 	"github.com/subak-io/subak/internal/base/hostaddr"
 )
 
-// moveEvery is the mean interval at which the advertised host name is resolved again.
-const moveEvery = 30 * time.Second
+const (
+	// moveEvery is the mean interval at which a node checks that it still has its address.
+	moveEvery = 3 * time.Second
+	// resolveEvery is the interval at which an advertised host name is resolved again while peers respond.
+	resolveEvery = 30 * time.Second
+)
 
 // network opens the sockets and memberlist, and replaces both when the advertised address changes.
 type network struct {
@@ -22,9 +27,11 @@ type network struct {
 	streams    *streams
 	membership *membership
 
-	moveMu sync.Mutex     // guards bound and adv once New is done
-	bound  netip.AddrPort // invalid with a custom transport
-	adv    netip.AddrPort // the advertised address
+	moveMu sync.Mutex       // guards the fields below once New is done
+	bound  netip.AddrPort   // invalid with a custom transport
+	adv    netip.AddrPort   // the advertised address
+	custom *customTransport // nil with real sockets
+	events *events          // of the present memberlist
 }
 
 // listen opens the network and memberlist for the first time.
@@ -49,10 +56,10 @@ func (n *network) start() error {
 	mc := n.cfg.memberlist()
 	mc.Keyring, mc.Logger = n.keys.ring, log.New(&logBridge{log: n.log, metrics: n.metrics, limit: n.limit}, "", 0)
 	var inner memberlist.Transport
-	var custom *customTransport
 	if n.cfg.Transport != nil {
-		custom = newCustomTransport(n.cfg.Transport)
-		inner = custom
+		n.custom = newCustomTransport(n.cfg.Transport)
+		inner = n.custom
+		n.adv, _ = n.addressToAdvertise() // memberlist gets the same error, and reports it
 	} else {
 		nt, bound, err := listen(n.bound, mc.Logger)
 		if err != nil {
@@ -71,7 +78,8 @@ func (n *network) start() error {
 	}
 	d := n.delegate
 	mc.Delegate = d
-	mc.Events = d
+	n.events = &events{delegate: d}
+	mc.Events = n.events
 	mc.Alive = d
 	mc.Ping = d
 	mc.Conflict = d
@@ -80,7 +88,7 @@ func (n *network) start() error {
 	tr.serveStream.Store(new(n.streams.serveStream))
 	n.transport.Store(tr)
 	mc.Transport = tr
-	if custom != nil {
+	if custom := n.custom; custom != nil {
 		custom.wg.Go(func() { custom.receive(n.delegate.takeDatagram) })
 	}
 	ml, err := memberlist.Create(mc)
@@ -96,33 +104,58 @@ func (n *network) start() error {
 }
 
 func (n *network) addressToAdvertise() (netip.AddrPort, error) {
+	if n.cfg.Transport != nil {
+		mc := n.cfg.memberlist()
+		ip, port, err := n.cfg.Transport.FinalAdvertiseAddr(mc.AdvertiseAddr, mc.AdvertisePort)
+		addr, _ := netip.AddrFromSlice(ip)
+		return netip.AddrPortFrom(addr.Unmap(), uint16(port)), err
+	}
 	hints := hostaddr.Request{Current: n.adv.Addr(), Seeds: n.currentSeeds(), Lookup: n.cfg.Lookup}
 	return advertised(n.ctx, n.lookup, n.cfg.Advertise, n.bound, hints)
 }
 
-// moveLoop periodically resolves the advertised host name. When the address changes, the node
-// leaves and rejoins under the new one, because memberlist cannot change the address of a live
-// node.
+// moveLoop follows the node's address, unless the configuration fixes it. When the address changes,
+// the node leaves and rejoins under the new one, because memberlist cannot change the address of a
+// live node.
 func (n *network) moveLoop() {
-	if n.cfg.Advertise == "" || n.cfg.Transport != nil || isLiteral(n.cfg.Advertise) {
+	if n.cfg.Transport == nil && isLiteral(n.cfg.Advertise) {
 		return
 	}
+	last := time.Now()
 	for n.pause(n.jitter(moveEvery)) {
+		if !n.mayHaveMoved(time.Since(last)) {
+			continue
+		}
+		last = time.Now()
 		if n.follow() {
 			n.membership.joiner.rejoinSeed()
+			n.membership.joiner.introduce() // members that missed the leave still have the old address
 		}
 	}
 }
 
-// follow resolves the advertised host name, restarts memberlist if the address has changed, and
-// reports whether it did.
+// mayHaveMoved reports whether the address should be determined again, given the time since it last
+// was. A node keeps an address of its machine at which peers reach it, even if a route has changed.
+func (n *network) mayHaveMoved(since time.Duration) bool {
+	switch {
+	case n.cfg.Transport != nil, !slices.ContainsFunc(n.peers.list(n.distance), func(m Member) bool { return m.State == Alive && m.Refused == "" }):
+		return true
+	case n.cfg.Advertise != "":
+		return since >= resolveEvery
+	}
+	self, _ := netip.ParseAddrPort(n.Addr())
+	return !hostaddr.Has(self.Addr())
+}
+
+// follow determines the address to advertise, restarts memberlist if it has changed, and reports
+// whether it did.
 func (n *network) follow() bool {
 	n.moveMu.Lock()
 	defer n.moveMu.Unlock()
 	adv, err := n.addressToAdvertise()
 	if err != nil {
 		if ok, suppressed := n.limit.allow("advertise", isolatedEvery); ok && n.ctx.Err() == nil {
-			n.log.Warn("advertised address cannot be resolved; keeping the old one", "error", err, "suppressed", suppressed)
+			n.log.Warn("the address to advertise cannot be determined; keeping the old one", "error", err, "suppressed", suppressed)
 		}
 		return false
 	}
@@ -140,6 +173,8 @@ func isLiteral(hostport string) bool {
 func (n *network) move(adv netip.AddrPort) bool {
 	n.shutdownMu.RLock() // Close waits until memberlist has restarted
 	defer n.shutdownMu.RUnlock()
+	n.leaveMu.Lock()
+	defer n.leaveMu.Unlock()
 	if n.closed || n.leaving.Load() {
 		return false
 	}
@@ -148,6 +183,10 @@ func (n *network) move(adv netip.AddrPort) bool {
 		old := n.ml.Load()
 		_ = old.Leave(time.Second) // if the leave message is lost, peers only wait for a timeout
 		n.offline.Store(true)
+		n.events.replaced.Store(true)
+		if n.custom != nil {
+			n.custom.reused.Store(true)
+		}
 		_ = old.Shutdown()
 		n.peers.allGone(time.Now())
 	}

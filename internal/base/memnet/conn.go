@@ -118,7 +118,7 @@ func (c *conn) SetDeadline(t time.Time) error {
 
 func (c *conn) SetReadDeadline(t time.Time) error  { return c.update(func() { c.readDeadline = t }) }
 func (c *conn) SetWriteDeadline(t time.Time) error { return c.update(func() { c.writeDeadline = t }) }
-func (c *conn) LocalAddr() net.Addr                { return (*net.TCPAddr)(c.owner.addr) }
+func (c *conn) LocalAddr() net.Addr                { return (*net.TCPAddr)(c.owner.currentAddr()) }
 func (c *conn) RemoteAddr() net.Addr               { return c.other.LocalAddr() }
 
 // update applies a change that may end a waiting read or write.

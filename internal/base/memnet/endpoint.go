@@ -26,14 +26,14 @@ var ErrKilled = errors.New("the process was killed")
 // Endpoint is one process on a network. It implements memberlist.Transport for its gossip port.
 type Endpoint struct {
 	net     *Network
-	addr    *net.UDPAddr
-	address string // addr as text
 	packets chan *memberlist.Packet
 	streams chan net.Conn
 	ctx     context.Context // canceled by Shutdown
 	cancel  context.CancelFunc
 
 	// Guarded by the network's lock.
+	addr           *net.UDPAddr
+	address        string // addr as text
 	paused, killed bool
 	held           []*memberlist.Packet // arrived during the pause
 }
@@ -43,12 +43,29 @@ type Endpoint struct {
 func (n *Network) Attach(address string) *Endpoint {
 	e := &Endpoint{net: n, packets: make(chan *memberlist.Packet, queuedMax), streams: make(chan net.Conn)}
 	e.ctx, e.cancel = context.WithCancel(context.Background())
-	n.Change(func() {
-		at := n.assignPortLocked(netip.MustParseAddrPort(address))
-		e.addr, e.address = net.UDPAddrFromAddrPort(at), at.String()
-		n.endpoints[e.address] = e
-	})
+	n.Change(func() { e.attachLocked(address) })
 	return e
+}
+
+// Move gives a running process another gossip address. Nothing sent to the old one arrives any more,
+// except through the streams that are open.
+func (e *Endpoint) Move(address string) {
+	e.net.Change(func() {
+		delete(e.net.endpoints, e.address)
+		e.attachLocked(address)
+	})
+}
+
+func (e *Endpoint) attachLocked(address string) {
+	at := e.net.assignPortLocked(netip.MustParseAddrPort(address))
+	e.addr, e.address = net.UDPAddrFromAddrPort(at), at.String()
+	e.net.endpoints[e.address] = e
+}
+
+func (e *Endpoint) currentAddr() *net.UDPAddr {
+	e.net.mu.Lock()
+	defer e.net.mu.Unlock()
+	return e.addr
 }
 
 // Endpoint returns the process whose gossip port is open at an address, or nil.
@@ -111,7 +128,8 @@ func (e *Endpoint) detachLocked() {
 
 // FinalAdvertiseAddr returns the gossip address.
 func (e *Endpoint) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
-	return e.addr.IP, e.addr.Port, nil
+	at := e.currentAddr()
+	return at.IP, at.Port, nil
 }
 
 // PacketCh returns the incoming datagrams.
