@@ -3,14 +3,11 @@ package node
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/admin/status"
-	"github.com/subak-io/subak/internal/admin/web"
 	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/node/accounts"
@@ -39,8 +36,8 @@ func (n *Node) facts(t loop.Turn) status.Facts {
 	}
 	return status.Facts{
 		Turn: t, Config: n.cfg, File: n.loadedConfig, Gossip: n.gossip, Replica: n.opts.Replica != nil, Leaving: n.leaving.Load(), Unready: cmp.Or(n.frontends.Unready(), n.durable.Unready(), n.checkpointer.Waiting(), n.rollout.Unready(t), n.opts.Replica.unready(n.keys)), Lineage: n.joining.Status(t.Now), Change: n.changes.Summary(t),
-		Alarms:  slices.Concat(n.accounts.Alarms(t), n.bills.Alarms(), n.joining.Alarms(t.Now), n.checkpointAlarms(), lossAlarms, n.incidents.Alarms(t.Now), t.Core.Steering().Alarms(t.Now), n.frontends.Alarms(), n.digests.alarms(), n.clocks.Alarms(), n.frontends.KeyEntryAlarms(), n.keyFiles.Alarms(), keyAlarms, n.opts.Replica.alarms()),
-		Awaited: awaited,
+		Alarms:  slices.Concat(n.network.Alarms(), n.accounts.Alarms(t), n.bills.Alarms(), n.joining.Alarms(t.Now), n.checkpointAlarms(), lossAlarms, n.incidents.Alarms(t.Now), t.Core.Steering().Alarms(t.Now), n.frontends.Alarms(), n.digests.alarms(), n.clocks.Alarms(), n.frontends.KeyEntryAlarms(), n.keyFiles.Alarms(), keyAlarms, n.opts.Replica.alarms()),
+		Awaited: awaited, NetworkFault: n.network.Finding().Fault,
 		Prefilled: api.Status{
 			Version: n.opts.Version, Baseline: n.opts.Baseline, Uptime: time.Since(n.started).Seconds(), Dropped: n.drops.Counts(),
 			FileDiffers: n.reloader.Differs(t), Overridden: n.reloader.Overridden(t),
@@ -107,9 +104,6 @@ func (n *Node) Steering() (api.Steering, error) {
 // Reach implements web.Backend. It probes the seeds, and has peers probe this node. It does not use
 // the main loop.
 func (n *Node) Reach(ctx context.Context) (api.Reach, error) {
-	r, err := n.gossip.Reach(ctx)
-	if errors.Is(err, gossip.ErrBusy) {
-		return api.Reach{}, fmt.Errorf("%w: another connectivity check is running; ask again in ten seconds", web.ErrConflict)
-	}
+	r, err := n.network.Reach(ctx)
 	return status.ReachOf(r), err
 }

@@ -27,6 +27,7 @@
 // needs:
 //
 //	./joining              joins, founds or leaves a cluster
+//	./netcheck             tests the network to the seeds and from the peers
 //	./changes              configuration changes, canary trials, reloads and rollouts
 //	./accounts             tenants' usage, allowance counts and bills
 //	./keylimits            the counter for key limits
@@ -85,6 +86,7 @@ import (
 	"github.com/subak-io/subak/internal/node/joining"
 	"github.com/subak-io/subak/internal/node/keyfiles"
 	"github.com/subak-io/subak/internal/node/keylimits"
+	"github.com/subak-io/subak/internal/node/netcheck"
 	"github.com/subak-io/subak/internal/node/overload"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
@@ -153,6 +155,7 @@ type Node struct {
 	checkpointer *snapshot.Checkpointer // nil without a witness
 	resumed      bool                   // the node found its persisted state at startup
 	joining      *joining.Manager
+	network      *netcheck.Watch
 	changes      *changes.Manager
 	reloader     *changes.Reloader
 	rollout      *changes.Rollout // nil unless the node is embedded
@@ -250,6 +253,7 @@ func (n *Node) run(ctx context.Context) error {
 	part(n.compareFiles)
 	part(func(ctx context.Context) error { n.clocks.Run(ctx, n.runningPeers); return nil })
 	part(n.gossip.Run)
+	part(func(ctx context.Context) error { n.network.Run(ctx, n.gossip, n.leaving.Load); return nil })
 	if n.web != nil {
 		part(n.web.Run)
 	}

@@ -28,6 +28,7 @@ import (
 	"github.com/subak-io/subak/internal/node/clocks"
 	"github.com/subak-io/subak/internal/node/joining"
 	"github.com/subak-io/subak/internal/node/keyfiles"
+	"github.com/subak-io/subak/internal/node/netcheck"
 )
 
 // open acquires all resources, and releases them again if it fails.
@@ -86,9 +87,10 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	if opts.Embedded {
 		n.rollout = changes.NewRollout(changes.RolloutDeps{Log: n.log, Changes: n.changes, Code: n.reloader.Accepted, Tick: cfg.Gossip.Tick, Term: cfg.Gossip.Term})
 	}
+	n.network = netcheck.New()
 	n.joining = joining.New(joining.Deps{
 		Config: cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Drops: &n.drops, Gaps: n.durable, BootstrapFile: opts.BootstrapFile, Witness: opts.Host.Witness,
-		File: n.reloader.Document, Core: func() *core.Core { return n.core }, Leaving: n.leaving.Load,
+		File: n.reloader.Document, Core: func() *core.Core { return n.core }, Leaving: n.leaving.Load, Network: n.network.Finding,
 		Begin: func(s lineage.Start, provisional bool) error {
 			n.changes.ResetForIncarnation(provisional)
 			return n.begin(s, provisional)

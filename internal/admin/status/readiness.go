@@ -25,6 +25,9 @@ func (v *view) readiness(join api.JoinState) (bool, string) {
 		return false, v.Lineage.Stopped
 	}
 	if o := v.Core.Obstacle(v.Now); o != core.NoObstacle {
+		if v.NetworkFault != "" { // it comes first, because the obstacle's advice assumes that nodes are down
+			return false, v.NetworkFault + ". Meanwhile: " + v.obstacleWords(o)
+		}
 		return false, v.obstacleWords(o)
 	}
 	if v.Unready != "" {

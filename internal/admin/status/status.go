@@ -46,6 +46,8 @@ type Facts struct {
 	// Alarms are the alarms raised by the node's other components.
 	Alarms  []api.Alarm
 	Awaited Awaited
+	// NetworkFault describes a fault that the node's own test of the network has found, or is "".
+	NetworkFault string
 	// Prefilled has the status fields that the caller fills in: Version, Baseline, Uptime, Dropped,
 	// FileDiffers, Overridden, Reload, Tenants, Keys, RateLimitCalls and RateLimitDomains.
 	Prefilled api.Status

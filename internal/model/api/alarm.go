@@ -26,6 +26,7 @@ const (
 	AlarmStaleState    AlarmKind = "memory" // the persisted state was an outdated copy
 
 	AlarmUnreachable AlarmKind = "unreachable" // members are down or cut off
+	AlarmNetwork     AlarmKind = "network"     // a firewall blocks gossip, or the node's gossip address is wrong
 
 	AlarmDescriptors AlarmKind = "descriptors" // the process cannot open more files or connections
 	AlarmBound       AlarmKind = "bound"       // a fixed bound of the node leaves requests within their limit unserved

@@ -11,6 +11,7 @@ import (
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/gossip/wire"
 	"github.com/subak-io/subak/internal/model/epoch"
+	"github.com/subak-io/subak/internal/node/netcheck"
 )
 
 // A node that starts without persisted state does not have the cluster's current config epoch. Its
@@ -59,6 +60,7 @@ type joiner struct {
 	err   error // why the last unusable response was rejected
 
 	duplicate string // see Manager.duplicateHint
+	network   netcheck.Finding
 
 	bootstrapFile string // see lateBootstrap
 }
@@ -209,9 +211,20 @@ type joinerState struct {
 	stage     stage
 	failed    bool
 	duplicate string
+	network   string
 }
 
-func (j *joiner) state() joinerState { return joinerState{j.stage, j.err != nil, j.duplicate} }
+func (j *joiner) state() joinerState {
+	return joinerState{j.stage, j.err != nil, j.duplicate, j.network.Fault + j.silence()}
+}
+
+// silence returns a sentence to append that says why no peer was found, or "".
+func (j *joiner) silence() string {
+	if j.stage != noPeers || j.network.Silence == "" {
+		return ""
+	}
+	return ". " + j.network.Silence
+}
 
 // reason explains to the operator what the joiner is waiting for, and suggests a fix.
 func (j *joiner) reason() string {

@@ -33,6 +33,7 @@ import (
 	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/model/epoch"
+	"github.com/subak-io/subak/internal/node/netcheck"
 )
 
 // Deps holds the dependencies of a Manager on the node. The functions are called on the main loop.
@@ -54,6 +55,8 @@ type Deps struct {
 	Core    func() *core.Core
 	Begin   func(s lineage.Start, provisional bool) error
 	Leaving func() bool
+	// Network returns what the node's own tests of the network have found.
+	Network func() netcheck.Finding
 }
 
 // Manager tracks whether the node belongs to a lineage (a bootstrapped cluster), and joins or
@@ -173,7 +176,7 @@ func (l *Manager) Turn(now int64) (next int64) {
 		return next
 	}
 	was := l.joiner.state()
-	l.joiner.duplicate = l.duplicateHint()
+	l.joiner.duplicate, l.joiner.network = l.duplicateHint(), l.deps.Network()
 	target, response := l.joiner.turn(now, l.acceptable(now))
 	if response != nil {
 		err := l.agent.Join(now, response, l.joiner.dir)

@@ -99,6 +99,18 @@ func (l *Manager) regroupReason(now int64) string {
 
 // provisionalReason explains why a provisional node is not ready.
 func (l *Manager) provisionalReason(now int64) string {
+	switch j := l.joiner; {
+	case j.network.Fault != "":
+		return "no epoch yet: " + j.network.Fault
+	// Advice to bootstrap would create a second cluster if the seeds are running behind a firewall.
+	case j.stage == noPeers && !j.network.Conclusive && !l.founder && !l.deps.Config.Membership.WithoutMajority.Recovers():
+		return "no epoch yet: this node has none stored, and it has not reached a peer to ask; it is testing the network to gossip.seeds"
+	}
+	return l.waitReason(now) + l.joiner.silence()
+}
+
+// waitReason explains what a provisional node waits for, assuming that the network works.
+func (l *Manager) waitReason(now int64) string {
 	s, j := l.agent.Status(now), l.joiner
 	switch {
 	case s.Yielded && !s.Pledged:
