@@ -71,6 +71,7 @@ import (
 	"github.com/subak-io/subak/internal/admin/web"
 	"github.com/subak-io/subak/internal/base/clock"
 	"github.com/subak-io/subak/internal/base/fdlimit"
+	"github.com/subak-io/subak/internal/base/hostaddr"
 	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/cluster/snapshot"
 	"github.com/subak-io/subak/internal/config"
@@ -254,6 +255,7 @@ func (n *Node) run(ctx context.Context) error {
 	part(func(ctx context.Context) error { n.clocks.Run(ctx, n.runningPeers); return nil })
 	part(n.gossip.Run)
 	part(func(ctx context.Context) error { n.network.Run(ctx, n.gossip, n.leaving.Load); return nil })
+	part(func(ctx context.Context) error { n.network.WatchAddress(ctx, &n.cfg.Gossip, hostaddr.Has); return nil })
 	if n.web != nil {
 		part(n.web.Run)
 	}

@@ -48,6 +48,8 @@ type Watch struct {
 	finding atomic.Pointer[Finding]
 	test    atomic.Pointer[test] // the running test, or else the next one
 	wanted  chan struct{}
+
+	addressFault atomic.Pointer[string] // see WatchAddress
 }
 
 // test is one run of the network test. Its results may be read once done is closed.
@@ -66,7 +68,13 @@ func New() *Watch {
 }
 
 // Finding returns the latest finding.
-func (w *Watch) Finding() Finding { return *w.finding.Load() }
+func (w *Watch) Finding() Finding {
+	f := *w.finding.Load()
+	if fault := w.addressFault.Load(); fault != nil { // it also explains whatever the tests have found
+		f.Conclusive, f.Fault, f.alarm = true, *fault, true
+	}
+	return f
+}
 
 // Alarms returns the alarm for a lasting fault, if there is one.
 func (w *Watch) Alarms() []api.Alarm {
