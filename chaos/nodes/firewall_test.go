@@ -124,3 +124,24 @@ func TestDeadPeersAreNoFaultOfTheNetwork(t *testing.T) {
 		})
 	})
 }
+
+func TestANewNodeBehindAFirewallDoesNotRegroupWhileItsSeedsRun(t *testing.T) {
+	for name, f := range map[string]firewall{
+		"no TCP":           {from: threeNodes, to: threeNodes, tcp: true},
+		"nothing comes in": {from: threeNodes, to: nodeC, udp: true, tcp: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withThreeNodes(t, history.Regroup, func(t *testing.T, cluster *virtual, r *run) {
+				r.stop(nodeC)
+				f.install(cluster.net)
+				r.start(nodeC, false)
+				time.Sleep(30 * time.Second)
+				if s := statusAt(cluster, 2); s.Ready {
+					t.Fatalf("c serves with a second limit: %s", s.Reason)
+				}
+				r.kill(nodeA | nodeB)
+				awaitWithin(t, settleMax, "c regroups once its seeds are gone", func() bool { return statusAt(cluster, 2).Ready })
+			})
+		})
+	}
+}

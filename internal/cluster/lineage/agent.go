@@ -123,6 +123,9 @@ type Environment struct {
 	Founder bool
 	// SawPacket means that a packet from any running cluster has arrived since the process started.
 	SawPacket bool
+	// Firewalled means that seeds answer by one protocol only, or that this is still being tested. The
+	// missing majority may then be running.
+	Firewalled bool
 	// Leaving means that the process is shutting down.
 	Leaving bool
 }

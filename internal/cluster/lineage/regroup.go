@@ -164,6 +164,8 @@ func (a *Agent) obstacle(now int64, peers []*neighbour) Obstacle {
 		return Obstacle{Kind: Waiting}
 	case a.cfg.Mode == Witness:
 		return a.unwitnessed(now, peers)
+	case a.document().Auto != nil && a.env.Firewalled:
+		return Obstacle{Kind: Waiting}
 	case a.document().Auto != nil:
 		return a.outnumbered(peers)
 	}

@@ -51,6 +51,7 @@ func (l *Manager) runAgent(now int64) (next int64) {
 	l.due = max(l.due+interval, now+interval-slack)
 	g := l.gossip
 	env := lineage.Environment{WallMillis: loop.WallMillis(), Addr: g.Addr(), Founder: l.founder, SawPacket: g.Overheard(), Leaving: l.deps.Leaving()}
+	env.Firewalled = l.deps.Network().MayHideCluster()
 	for _, m := range g.Members() {
 		if m.Refused == "" && (m.State == gossip.Alive || m.State == gossip.Suspect) || m.Refused != "" && time.Since(m.RefusedAt) < foreignPeerTTL {
 			env.Peers = append(env.Peers, lineage.Peer{Name: m.Name, Addr: m.Addr, Lineage: m.Fingerprint, HasAgent: m.Greets})

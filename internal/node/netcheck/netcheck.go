@@ -40,8 +40,12 @@ type Finding struct {
 	// Silence says why a seed does not answer, if none does. That is normal before the first start.
 	Silence string
 
-	alarm bool
+	seedsRun bool // a seed answered in the last test, by at least one protocol
+	alarm    bool
 }
+
+// MayHideCluster reports whether the seeds may be running although this node cannot work with them.
+func (f Finding) MayHideCluster() bool { return !f.Conclusive || f.Fault != "" && f.seedsRun }
 
 // Watch tests one node's network.
 type Watch struct {
@@ -130,6 +134,8 @@ func (w *Watch) Run(ctx context.Context, g *gossip.Gossip, leaving func() bool) 
 			faulty++
 		}
 		f := &Finding{Conclusive: faulty == 0 || faulty >= testsToReport, Silence: silenceOf(&r), alarm: faulty >= testsToAlarm}
+		byUDP, byTCP := answeringSeeds(&r)
+		f.seedsRun = byUDP != nil || byTCP != nil
 		if f.Conclusive {
 			f.Fault = fault
 		}
