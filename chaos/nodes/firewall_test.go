@@ -44,8 +44,13 @@ func withThreeNodes(t *testing.T, mode history.Mode, test func(*testing.T, *virt
 }
 
 func networkAlarm(cluster *virtual, machine int) string {
+	return alarmAt(cluster, machine, api.AlarmNetwork)
+}
+
+// alarmAt returns the words of a node's alarm of the given kind, or "".
+func alarmAt(cluster *virtual, machine int, kind api.AlarmKind) string {
 	for _, a := range statusAt(cluster, machine).Alarms {
-		if a.Kind == api.AlarmNetwork {
+		if a.Kind == kind {
 			return a.Words
 		}
 	}

@@ -42,6 +42,7 @@ type mergeWatch struct {
 	doc, left *epoch.Document // of the present cluster, and of the one before it
 	lineage   uint64
 	merges    int
+	limits    mergedLimits
 }
 
 // checkMergedSettings reports a loss if the node has left its cluster for another one, whose
@@ -59,6 +60,7 @@ func (n *Node) checkMergedSettings(t loop.Turn) {
 		return
 	}
 	w.merges = n.joining.Merges()
+	w.limits = mergedLimits{former: w.left, at: t.Now}
 	clauses, until := keySettingsOf(w.left).NotIn(keySettingsOf(w.doc)), n.durable.Until()[durable.KeyCounts]
 	if len(clauses) == 0 || !until.After(time.Now()) {
 		return

@@ -42,6 +42,7 @@ const (
 	AlarmDropped AlarmKind = "dropped" // an accepted change lost against a concurrent one
 
 	AlarmSplit     AlarmKind = "split"     // a second cluster uses the same name and gossip key
+	AlarmMerged    AlarmKind = "merged"    // the node has joined a second cluster, which has other limits
 	AlarmRegrouped AlarmKind = "regrouped" // nodes continued without a majority, and another group may have done so too
 	AlarmWitness   AlarmKind = "witness"   // requests to the Kubernetes API (the witness) fail
 )
