@@ -149,13 +149,18 @@ func sample[T any](s *sharedState, items []T, n int) (chosen []T) {
 	return chosen
 }
 
+// rejoinLost contacts one member that is marked dead, if a node of that name responds at its address.
+// The address may have passed to a node of another cluster with the same label and key, and a
+// push/pull, which names no receiver, would connect the two clusters.
 func (k *joiner) rejoinLost() {
 	names, addrs := k.peers.lostAddresses()
 	if len(addrs) == 0 {
 		return
 	}
 	i := k.shuffled(len(addrs))[0]
-	k.contact(names[i], addrs[i:i+1])
+	if n, ok := k.peers.nodeOf(names[i]); ok && k.anyResponds(holderWait, holderPings, n) {
+		k.contact(names[i], addrs[i:i+1])
+	}
 }
 
 // contact does a push/pull with the given addresses and says whether it worked.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/subak-io/subak/chaos/nodes/history"
 	"github.com/subak-io/subak/internal/model/api"
@@ -52,6 +53,18 @@ func TestAMergeThatChangesALimitRaisesAnAlarm(t *testing.T) {
 		}
 		if words := alarmAt(cluster, winner, api.AlarmMerged); words != "" {
 			t.Errorf("%s has kept its limits, but says: %s", history.Name(winner), words)
+		}
+	})
+}
+
+func TestAClusterDoesNotMergeWithOneThatGetsADeadMembersAddress(t *testing.T) {
+	withStaging(t, func(t *testing.T, cluster *virtual, _ func(int) string) {
+		cluster.Kill(nodeC)
+		time.Sleep(45 * time.Second) // until memberlist itself sends nothing more to c
+		cluster.processes[3].Move(gossipAddress(2))
+		time.Sleep(30 * time.Second)
+		if a, d := statusAt(cluster, 0), statusAt(cluster, 3); a.Epoch.Fingerprint == d.Epoch.Fingerprint || !a.Ready || !d.Ready {
+			t.Errorf("the clusters have merged; production says %q, and staging %q", a.Reason, d.Reason)
 		}
 	})
 }
