@@ -92,6 +92,18 @@ func (r *run) fillDisk(nodes history.Set, full bool) {
 	}
 }
 
+// hangDisk is like fillDisk, because a disk that hangs must behave like one that returns errors.
+func (r *run) hangDisk(nodes history.Set, hangs bool) {
+	if hangs {
+		r.log.event(history.DiskFull, nodes, "(it hangs)")
+	} else {
+		r.log.event(history.Noted, nodes, "the disk responds again")
+	}
+	for machine := range (nodes & r.running).Each {
+		r.cluster.HangDisk(machine, hangs)
+	}
+}
+
 // harmDisk erases the disks of the step's stopped machines, replaces them with a backup, or
 // corrupts them.
 func (r *run) harmDisk(s Step) (err error) {

@@ -328,15 +328,20 @@ func (g *generator) stopInTurn() []Step {
 	return []Step{{Action: Start, Nodes: all}}
 }
 
-// fullDisk fills the disks of some nodes, which in half of the cases are then restarted.
+// fullDisk fills the disks of some nodes, or with an odd seed makes them hang. In half of the cases the
+// nodes are then restarted.
 func (g *generator) fullDisk() []Step {
 	if !g.plan.Disks {
 		return g.restart()
 	}
 	nodes := g.victims()
-	g.add(Step{Action: FillDisk, Nodes: nodes})
+	fail, repair := FillDisk, FreeDisk
+	if g.plan.Seed%2 == 1 {
+		fail, repair = HangDisk, ThawDisk
+	}
+	g.add(Step{Action: fail, Nodes: nodes})
 	if g.IntN(2) == 0 {
-		return []Step{{Action: FreeDisk, Nodes: nodes}}
+		return []Step{{Action: repair, Nodes: nodes}}
 	}
 	g.wait(g.duration())
 	g.add(Step{Action: Stop, Nodes: nodes})

@@ -61,6 +61,8 @@ const (
 	BackUp          Action = "back up the disks"
 	FillDisk        Action = "fill the disk"
 	FreeDisk        Action = "free the disk"
+	HangDisk        Action = "hang the disk"
+	ThawDisk        Action = "thaw the disk"
 	LoseDisk        Action = "lose the disk"
 	OldDisk         Action = "put back an old disk"
 	DamageDisk      Action = "damage the disk"

@@ -31,6 +31,9 @@ type Cluster interface {
 	// FillDisk makes all writes to a running node's data directory fail, until it is called with
 	// false or the node ends.
 	FillDisk(machine int, full bool)
+	// HangDisk makes all writes to a running node's data directory block, until it is called with false
+	// or the node ends. The writes then take effect.
+	HangDisk(machine int, hangs bool)
 	// DataDir returns the path of a machine's data directory. The path may change when the node is
 	// killed.
 	DataDir(machine int) string
@@ -137,6 +140,8 @@ func (r *run) step(s Step) error {
 		r.start(s.Nodes, false)
 	case FillDisk, FreeDisk:
 		r.fillDisk(s.Nodes, s.Action == FillDisk)
+	case HangDisk, ThawDisk:
+		r.hangDisk(s.Nodes, s.Action == HangDisk)
 	case Pause, Resume:
 		r.pause(s.Nodes, s.Action == Pause)
 	case Cut, CutOut, CutIn, Heal:

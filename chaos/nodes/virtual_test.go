@@ -38,6 +38,7 @@ type virtual struct {
 	backend   http.Handler
 	kube      *apiServer
 	began     time.Time
+	name      func(machine int) string
 
 	dirs      []string   // by machine
 	processes []*process // each machine's most recent process
@@ -54,12 +55,13 @@ type process struct {
 	terminate context.CancelFunc
 	reload    chan os.Signal
 	done      chan struct{}
-	diskFull  atomic.Bool    // the node cannot save, and says so in its exit status
-	file      *config.Config // guarded by virtual.mu
+	diskFull  atomic.Bool                   // the node cannot save, and says so in its exit status
+	thawed    atomic.Pointer[chan struct{}] // while the disk hangs: closed when it responds again
+	file      *config.Config                // guarded by virtual.mu
 }
 
 func newVirtual(t *testing.T, p *Plan, root string, log slog.Handler) *virtual {
-	v := &virtual{t: t, plan: p, root: root, log: log, net: newNetwork(p.Seed), began: time.Now(), processes: make([]*process, p.Nodes)}
+	v := &virtual{t: t, plan: p, root: root, log: log, net: newNetwork(p.Seed), began: time.Now(), name: history.Name, processes: make([]*process, p.Nodes)}
 	v.transport = &http.Transport{DialContext: v.net.Dial, DisableCompression: true, MaxIdleConnsPerHost: 4}
 	v.kube = &apiServer{pods: v.pods, objects: map[string]object{}}
 	for machine := range p.Nodes {
@@ -103,7 +105,7 @@ func (v *virtual) parse(machine int, text string) *config.Config {
 		text = strings.Replace(text, "cluster: {", fmt.Sprintf("cluster: {data_dir: %q, ", v.dirs[machine]), 1)
 	}
 	text = strings.Replace(text, "$LIMIT_API", v.LimitAPI(machine), 1)
-	text = strings.Replace(text, "$LISTENER", v.Listener(machine), 1) + fmt.Sprintf("node: {name: %s}\nadmin: {listen: %q}\n", history.Name(machine), v.Admin(machine))
+	text = strings.Replace(text, "$LISTENER", v.Listener(machine), 1) + fmt.Sprintf("node: {name: %s}\nadmin: {listen: %q}\n", v.name(machine), v.Admin(machine))
 	cfg, err := config.Parse("subak.yaml", []byte(text))
 	v.check(err)
 	return cfg
@@ -112,7 +114,7 @@ func (v *virtual) parse(machine int, text string) *config.Config {
 func (v *virtual) Start(machine int, text string) {
 	v.starts++
 	cfg := v.parse(machine, text)
-	p := &process{pod: fmt.Sprintf("%s-%d", history.Name(machine), v.starts), reload: make(chan os.Signal, 1), done: make(chan struct{}), file: cfg}
+	p := &process{pod: fmt.Sprintf("%s-%d", v.name(machine), v.starts), reload: make(chan os.Signal, 1), done: make(chan struct{}), file: cfg}
 	v.mu.Lock()
 	p.Endpoint, v.processes[machine] = v.net.Attach(gossipAddress(machine)), p
 	v.mu.Unlock()
@@ -131,7 +133,7 @@ func (v *virtual) Start(machine int, text string) {
 		Host: node.Host{
 			Clock: clock.NewVirtual(time.Duration(1+machine)*time.Hour + time.Since(v.began)), BootID: history.Name(machine), Gossip: p.Endpoint, Lookup: v.lookup,
 			Wall: v.wallClock(machine), Awake: func() { p.AwaitAwake(context.Background()) },
-			Listen:   p.Listen,
+			Listen: p.Listen, Disk: p.awaitDisk,
 			Backends: direct{p.Endpoint, v.backend}, Witness: witness.OpenVia(direct{p.Endpoint, v.kube}, cfg.Cluster.Name, p.pod, v.root),
 		},
 	}
@@ -140,7 +142,7 @@ func (v *virtual) Start(machine int, text string) {
 	v.exited.Go(func() {
 		defer close(p.done)
 		defer p.Kill()
-		if err := node.Run(ctx, cfg, options); err != nil && !errors.Is(err, memnet.ErrKilled) && !p.diskFull.Load() {
+		if err := node.Run(ctx, cfg, options); err != nil && !errors.Is(err, memnet.ErrKilled) && !p.diskFull.Load() && p.thawed.Load() == nil {
 			v.t.Errorf("%s has failed: %v\n%s", p.pod, err, v.plan)
 		}
 	})
@@ -177,6 +179,7 @@ func (v *virtual) Stop(nodes history.Set) {
 			v.t.Fatalf("%s does not stop\n%s", history.Name(machine), v.plan)
 		}
 		v.FillDisk(machine, false)
+		v.HangDisk(machine, false)
 	}
 }
 
@@ -198,9 +201,14 @@ func (v *virtual) discard(nodes history.Set) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for machine := range nodes.Each {
-		if p := v.processes[machine]; p != nil {
-			p.Kill()
-		}
+		v.processes[machine].discard()
+	}
+}
+
+func (p *process) discard() {
+	if p != nil {
+		p.Kill()
+		p.thaw()
 	}
 }
 
@@ -219,6 +227,30 @@ func (v *virtual) FillDisk(machine int, full bool) {
 	}
 }
 
+func (v *virtual) HangDisk(machine int, hangs bool) {
+	p := v.processes[machine]
+	if hangs {
+		p.thawed.CompareAndSwap(nil, new(make(chan struct{})))
+	} else if p.thaw() {
+		synctest.Wait() // lets the late writes land
+	}
+}
+
+func (p *process) awaitDisk() {
+	if thawed := p.thawed.Load(); thawed != nil {
+		<-*thawed
+	}
+}
+
+// thaw ends a hang of the disk, and reports whether there was one.
+func (p *process) thaw() bool {
+	thawed := p.thawed.Swap(nil)
+	if thawed != nil {
+		close(*thawed)
+	}
+	return thawed != nil
+}
+
 func (v *virtual) Pause(machine int, paused bool) { v.processes[machine].Pause(paused) }
 
 func (v *virtual) Cut(from, to int, cut bool) {
@@ -229,7 +261,9 @@ func (v *virtual) Drop(percent int) { v.net.Change(func() { v.net.loss = percent
 
 // close stops all processes, and waits for their remaining goroutines to exit.
 func (v *virtual) close() {
-	v.discard(v.plan.All())
+	for _, p := range v.processes {
+		p.discard()
+	}
 	v.exited.Wait()
 	v.transport.CloseIdleConnections()
 	time.Sleep(2 * time.Minute)

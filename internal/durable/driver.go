@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/base/clock"
+	"github.com/subak-io/subak/internal/base/volume"
 )
 
 // The deadlines of the life cycle.
@@ -56,6 +57,7 @@ type View struct {
 type Config struct {
 	Cluster, Node string
 	Dir           string // the data directory, or "" without one
+	Volume        *volume.Volume
 	Log           *slog.Logger
 	View          func() View
 	// Send sends a datagram to the [Driver.Receive] of a peer. It may be lost.
@@ -88,15 +90,16 @@ type Driver struct {
 	lastLive   int // the number of live peers at the last step
 	quickUntil time.Time
 
-	saving sync.Mutex // held while the manifest is written; guards saved
+	saving volume.Mutex // held while the manifest is written; guards saved
 	saved  savedManifest
+	writes *volume.Lane
 }
 
 // New returns a driver without any kinds of state. [Driver.Report] may be called on it even before
 // Load.
 func New(cfg Config) *Driver {
 	return &Driver{
-		cfg: cfg, inbox: make(chan inbound, inboxSize), wake: make(chan struct{}, 1),
+		cfg: cfg, writes: cfg.Volume.Lane(volume.Background), inbox: make(chan inbound, inboxSize), wake: make(chan struct{}, 1),
 		tracker: newTracker(time.Now(), cfg.Node, &manifest{}), logged: map[string]bool{},
 	}
 }

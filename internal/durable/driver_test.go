@@ -130,7 +130,7 @@ func TestANodeWithIntactFilesIsACopyEvenIfItStoppedBeforeItWasListed(t *testing.
 		k := m.Kinds["facts"]
 		k.Holders = slices.DeleteFunc(k.Holders, func(x holder) bool { return x.Node == "a" })
 		m.Kinds["facts"] = k
-		c.check(writeManifest(c.dir("a"), &m))
+		c.check(writeManifest(nil, c.dir("a"), &m))
 		c.wipe("b")
 		c.start("ab")
 		c.expectNoLoss()

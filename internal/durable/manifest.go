@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/base/atomicfile"
+	"github.com/subak-io/subak/internal/base/volume"
 )
 
 const (
@@ -94,11 +95,16 @@ func wasWritten(dir string) bool {
 // writeManifest replaces the manifest. On a full disk it overwrites the file instead, which needs no
 // new space because of the padding. The manifest must then record that the other files are behind.
 // A write that is torn by a crash is reported as damage at the next start.
-func writeManifest(dir string, m *manifest) error {
+func writeManifest(lane *volume.Lane, dir string, m *manifest) error {
 	text, err := json.Marshal(m)
-	if err == nil {
-		err = os.MkdirAll(dir, 0o700)
+	if err != nil {
+		return err
 	}
+	return lane.Do(func() error { return writeManifestText(dir, text) })
+}
+
+func writeManifestText(dir string, text []byte) error {
+	err := os.MkdirAll(dir, 0o700)
 	if err != nil {
 		return err
 	}
@@ -199,7 +205,7 @@ func (d *Driver) saveManifest(force bool) error {
 	if !force && fingerprint == d.saved.fingerprint && (!refresh || now.Sub(d.saved.at) < manifestEvery) {
 		return nil
 	}
-	err := writeManifest(d.cfg.Dir, m)
+	err := writeManifest(d.writes, d.cfg.Dir, m)
 	if err == nil {
 		d.update(func(t *tracker) { t.version = m.Version })
 	} else if !d.saved.failed {

@@ -53,6 +53,7 @@ import (
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/base/bearer"
 	"github.com/subak-io/subak/internal/base/capacity"
+	"github.com/subak-io/subak/internal/base/volume"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/edge/clearance"
 	"github.com/subak-io/subak/internal/gateway/objects"
@@ -66,6 +67,8 @@ import (
 // goroutine.
 type Deps struct {
 	Log *slog.Logger
+	// Volume gives the writes to the data directory a deadline.
+	Volume *volume.Volume
 	// Now reads the lease clock. Relaxed is a cheaper reading of the same clock, used for decisions
 	// on requests.
 	Now, Relaxed func() int64

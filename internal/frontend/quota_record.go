@@ -7,13 +7,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce/envoy/quota"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/base/atomicfile"
+	"github.com/subak-io/subak/internal/base/volume"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
 )
@@ -97,9 +97,10 @@ func (a *quotaRecord) fit(reserved map[string]allocator.Rate) {
 type quotaRecorder struct {
 	deps      Deps
 	path      string // "" without a data directory
-	formerEnd int64  // when the quotas assigned before the restart expire; set before the frontends open
+	writes    *volume.Lane
+	formerEnd int64 // when the quotas assigned before the restart expire; set before the frontends open
 
-	mu      sync.Mutex
+	mu      volume.Mutex
 	former  quotaRecord // the record from before the restart; each frontend removes its entry when it opens
 	current quotaRecord
 	written bool  // the file is up to date
@@ -108,7 +109,7 @@ type quotaRecorder struct {
 }
 
 func newQuotaRecorder(cfg *config.Config, deps Deps) *quotaRecorder {
-	q := &quotaRecorder{deps: deps}
+	q := &quotaRecorder{deps: deps, writes: deps.Volume.Lane(volume.Prompt)}
 	if dir := cfg.Cluster.DataDir; dir != "" {
 		q.path = filepath.Join(dir, quotaRecordFile)
 	}
@@ -199,16 +200,20 @@ func (q *quotaRecorder) record(name string, list []quota.Assignment) bool {
 			a.Delegated[b.Name], a.Own[b.Name] = rate, b.Limiter.Lasting()
 		}
 	}
-	err := a.write(q.path)
+	err := q.write(a)
 	if q.written = err == nil; q.written {
 		q.staleAt, q.warned = a.At+int64(a.validFor()), false
 		return true
+	}
+	if errors.Is(err, volume.ErrOverdue) { // the record may still land, and a restart would then rely on it
+		q.staleAt = a.At + int64(a.validFor())
 	}
 	if !q.warned {
 		q.warned = true
 		q.deps.Log.Warn("cannot save the Envoys' quotas in cluster.data_dir: a restart of this node will interrupt them", "err", err)
 	}
-	err = os.Remove(q.path) // remove the outdated record, so that the node does not rely on it after a restart
+	// Remove the outdated record, so that the node does not rely on it after a restart.
+	err = q.writes.Do(func() error { return os.Remove(q.path) })
 	return err == nil || errors.Is(err, fs.ErrNotExist) || a.At >= q.staleAt
 }
 
@@ -224,7 +229,7 @@ func (q *quotaRecorder) recordNone() {
 	defer q.mu.Unlock()
 	note := quotaRecord{At: now, Wall: time.Now(), TTL: quota.ReportInterval} // the TTL only sets how long the record is valid
 	// If this fails, the restarted node only waits for old quotas to expire, which is safe.
-	_ = note.write(q.path)
+	_ = q.write(&note)
 }
 
 func (q *quotaRecorder) upToDate() bool {
@@ -233,10 +238,10 @@ func (q *quotaRecorder) upToDate() bool {
 	return q.written
 }
 
-func (a *quotaRecord) write(path string) error {
+func (q *quotaRecorder) write(a *quotaRecord) error {
 	raw, err := json.Marshal(a)
 	if err != nil {
 		return err
 	}
-	return atomicfile.ReplaceUnsynced(atomicfile.File{Path: path, Data: raw})
+	return q.writes.Do(func() error { return atomicfile.ReplaceUnsynced(atomicfile.File{Path: q.path, Data: raw}) })
 }

@@ -30,7 +30,7 @@ func (n *Node) kinds() []durable.Kind {
 
 func (n *Node) newDriver() *durable.Driver {
 	d := durable.New(durable.Config{
-		Cluster: n.cfg.Cluster.Name, Node: n.cfg.Node.Name, Dir: n.keysDir(), Log: n.log,
+		Cluster: n.cfg.Cluster.Name, Node: n.cfg.Node.Name, Dir: n.keysDir(), Volume: n.volume, Log: n.log,
 		Send:        func(to string, packet []byte) { n.mux.Send(to, peer.Durable, packet) },
 		SaveOutside: func(handedOver bool) bool { return n.checkpointer != nil && n.checkpointer.SaveLast(handedOver) },
 		View: func() durable.View {

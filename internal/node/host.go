@@ -26,6 +26,8 @@ type Host struct {
 	Wall func() time.Time
 	// Awake blocks while the process is meant to be paused. The key counter calls it before it sends.
 	Awake func()
+	// Disk blocks while the data directory is meant to hang. It is called before each write.
+	Disk func()
 	// Gossip carries all traffic between nodes, and Lookup resolves the names of the seeds.
 	Gossip memberlist.Transport
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)

@@ -19,7 +19,7 @@ type keyAdmin struct {
 func (n *Node) wireKeyAdmin() {
 	k := n.keys
 	n.keyAdmin.Manager = keyadmin.New(keyadmin.Deps{
-		Cluster: n.overridesOwner(), Name: n.cfg.Node.Name, DataDir: n.keysDir(), Log: n.log, Gaps: n.durable,
+		Cluster: n.overridesOwner(), Name: n.cfg.Node.Name, DataDir: n.keysDir(), Volume: n.volume, Log: n.log, Gaps: n.durable,
 		Limits: k.Service().WithStated, NoLimits: k.NoLimits, Members: k.Members, InUse: k.InUse, Served: k.Served, Peers: n.keyAdmin.peers,
 		Sums: k.Service().Sums, RateLimits: n.RateLimits, Tenants: func() config.KnownTenants { return n.frontends.KnownTenants() },
 		Settled: func() bool { _, settled := k.Secret(); return settled },

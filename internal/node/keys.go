@@ -54,7 +54,7 @@ func (s *keysSource) limits(inForce *keylimits.InForce) keylimits.Setting {
 }
 
 func (n *Node) newKeys(secrets config.Secrets) *keylimits.Keys {
-	deps := keylimits.Deps{Cluster: n.cfg.Cluster.Name, Name: n.cfg.Node.Name, DataDir: n.keysDir(), Log: n.log, Now: n.clock.Relaxed, Mux: &n.mux, Gaps: n.durable}
+	deps := keylimits.Deps{Cluster: n.cfg.Cluster.Name, Name: n.cfg.Node.Name, DataDir: n.keysDir(), Volume: n.volume, Log: n.log, Now: n.clock.Relaxed, Mux: &n.mux, Gaps: n.durable}
 	deps.Wall = n.opts.Host.wall
 	deps.ClockSpread = n.clocks.Spread
 	deps.Awake = n.opts.Host.Awake

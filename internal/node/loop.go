@@ -64,7 +64,7 @@ func (n *Node) turn() loop.Turn {
 func (n *Node) runDueWork(at *schedule, hasInput bool) time.Duration {
 	now := n.clock.Now()
 	if stall := n.watchdog.beat(now); stall > 0 {
-		n.log.Error("the decision loop stalled: too little CPU, or the process was paused", "for", stall)
+		n.logStall(stall)
 	}
 	n.frontends.FeedQuotas()
 	next := now + int64(n.cfg.Gossip.Tick)
@@ -87,6 +87,7 @@ func (n *Node) runDueWork(at *schedule, hasInput bool) time.Duration {
 		at.state = now + stateEvery.Nanoseconds()
 		n.joining.BootstrapIfRequested()
 		n.markAlive(n.turn())
+		n.announceHang(n.turn())
 		if n.opts.Replica == nil {
 			n.gossip.SetState(n.core.State())
 		}
@@ -100,6 +101,22 @@ func (n *Node) runDueWork(at *schedule, hasInput bool) time.Duration {
 		n.refreshStatus(n.turn())
 	}
 	return time.Duration(max(next-n.clock.Now(), 0))
+}
+
+func (n *Node) logStall(stall time.Duration) {
+	cause := "too little CPU, or the process was paused"
+	if n.volume.SlowSince(time.Now().Add(-stall)) {
+		cause = "the disk of cluster.data_dir is slow or hangs"
+	}
+	n.log.Error("the decision loop stalled: "+cause, "for", stall)
+}
+
+// announceHang lets the core learn of a hang that another writer has met. The core then raises the
+// alarm, informs the peers, and makes no commitment that it would have to save.
+func (n *Node) announceHang(t loop.Turn) {
+	if n.volume.Hangs() {
+		t.Core.TryDisk() // fails at once
+	}
 }
 
 func (n *Node) drain(inbox <-chan gossip.Message) {

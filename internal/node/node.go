@@ -72,6 +72,7 @@ import (
 	"github.com/subak-io/subak/internal/base/clock"
 	"github.com/subak-io/subak/internal/base/fdlimit"
 	"github.com/subak-io/subak/internal/base/hostaddr"
+	"github.com/subak-io/subak/internal/base/volume"
 	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/cluster/snapshot"
 	"github.com/subak-io/subak/internal/config"
@@ -143,8 +144,9 @@ type Node struct {
 	calls   loop.Calls
 	wake    chan struct{} // see wakeLoop
 
-	state        *state.Dir // nil without a data directory
-	bootID       string     // identifies the machine's boot; empty if the system does not tell
+	volume       *volume.Volume // gives all writes to the data directory a deadline
+	state        *state.Dir     // nil without a data directory
+	bootID       string         // identifies the machine's boot; empty if the system does not tell
 	gossip       *gossip.Gossip
 	rpc          peer.RPC // register all handlers before openParts connects it
 	outbox       *outbox

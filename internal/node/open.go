@@ -18,6 +18,7 @@ import (
 	"github.com/subak-io/subak/internal/admin/status"
 	"github.com/subak-io/subak/internal/admin/web"
 	"github.com/subak-io/subak/internal/base/buildinfo"
+	"github.com/subak-io/subak/internal/base/volume"
 	"github.com/subak-io/subak/internal/cluster/lineage"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
@@ -51,6 +52,7 @@ func open(cfg *config.Config, opts Options) (*Node, error) {
 // function for tenant names, which all frontends share.
 func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	cfg, opts := n.cfg, n.opts
+	n.volume = volume.New(cfg.Cluster.DataDir, opts.Host.Disk)
 	n.incidents = status.NewIncidents(n.clock.Now)
 	n.outbox = &outbox{log: n.log, drops: &n.drops}
 	n.durable = n.newDriver()
@@ -60,15 +62,15 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	n.wireKeyAdmin()
 	n.overload = n.newOverload()
 	n.digests.comparison.grace = fileGrace
-	n.bills = accounts.NewBills(accounts.BillsDeps{Config: cfg, Log: n.log, Calls: n.calls, Drops: &n.drops, RPC: &n.rpc, Gaps: n.durable, Cluster: n.partsCluster()})
+	n.bills = accounts.NewBills(accounts.BillsDeps{Config: cfg, Volume: n.volume, Log: n.log, Calls: n.calls, Drops: &n.drops, RPC: &n.rpc, Gaps: n.durable, Cluster: n.partsCluster()})
 	n.accounts = accounts.New(accounts.Deps{
-		Config: cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Drops: &n.drops, RPC: &n.rpc, Gaps: n.durable, Cluster: n.partsCluster(),
+		Config: cfg, Volume: n.volume, Log: n.log, Now: n.clock.Now, Calls: n.calls, Drops: &n.drops, RPC: &n.rpc, Gaps: n.durable, Cluster: n.partsCluster(),
 		File: func() *config.Config { return n.loadedConfig }, Core: func() *core.Core { return n.core },
 		Peers: func() []gossip.Member { return n.gossip.Members() }, Calendar: n.bills.Spending.SetCalendar,
 	})
 	n.frontends = frontend.New(cfg, frontend.Deps{
 		Keys: n.keys.Service(), CountsKeys: n.keys.CanCount, Spending: n.bills.Spending, TagKeys: n.keys.TagKeys(), ClearanceKeys: n.keys.ClearanceKeys(),
-		Listen: opts.Host.Listen, Backends: opts.Host.Backends,
+		Listen: opts.Host.Listen, Backends: opts.Host.Backends, Volume: n.volume,
 		Log: n.log, Now: n.clock.Now, Relaxed: n.clock.Relaxed, Tenant: tenant, Ready: n.Ready, RecentlyReady: n.recentlyReady, DrainMax: opts.DrainMax,
 		OnCut: n.incidents.Cut, OnQuotasFull: n.incidents.QuotasFull, WholeBursts: &n.wholeBursts,
 		Budgets: func() gate.Budgets { return n.inForce.Load().budgets },

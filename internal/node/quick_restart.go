@@ -19,7 +19,7 @@ func (n *Node) markAlive(t loop.Turn) {
 	if n.state == nil || n.bootID == "" || n.handingOver || t.Provisional || t.Automatic() || !t.Core.Ledger().Continuable() {
 		return
 	}
-	_ = n.state.MarkAlive(state.Alive{Boot: n.bootID, Incarnation: t.Core.Ledger().Incarnation(), At: t.Now})
+	n.state.MarkAlive(state.Alive{Boot: n.bootID, Incarnation: t.Core.Ledger().Incarnation(), At: t.Now})
 }
 
 // beginHandover invalidates the record, because no restart after a handover may be a quick one (rule
@@ -27,7 +27,7 @@ func (n *Node) markAlive(t loop.Turn) {
 func (n *Node) beginHandover() {
 	n.handingOver = true
 	if n.state != nil && n.bootID != "" {
-		_ = n.state.MarkAlive(state.Alive{Boot: n.bootID})
+		_ = n.state.ClearAlive(n.bootID)
 	}
 }
 

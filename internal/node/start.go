@@ -77,7 +77,7 @@ func (n *Node) openState() (stored *ledger.Stored, torn bool, err error) {
 		n.log.Warn("no cluster.data_dir: this node's base will not survive a restart")
 		return nil, false, nil
 	}
-	dir, err := state.Open(n.cfg.Cluster.DataDir, n.cfg.Cluster.Name, n.cfg.Node.Name)
+	dir, err := state.OpenOn(n.volume, n.cfg.Cluster.DataDir, n.cfg.Cluster.Name, n.cfg.Node.Name)
 	if err != nil {
 		return nil, false, config.DataDirError(err)
 	}

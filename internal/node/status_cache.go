@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -87,11 +88,25 @@ func (n *Node) cachedStatus(budget string) api.Status {
 	}
 	switch age := time.Since(last.Time); {
 	case age >= time.Second || lacking || moved:
-		n.calls.Do(n.refreshStatus)
+		if !n.calls.Do(n.refreshStatus) {
+			return n.staleStatus()
+		}
 	case age >= statusEvery/2:
 		n.statusWanted.Store(true)
 	}
 	return *n.lastStatus.Load()
+}
+
+// staleStatus returns the cached status, with a reason that says how old it is. Readiness is unchanged,
+// because the limiters keep deciding requests without the main loop.
+func (n *Node) staleStatus() api.Status {
+	s := *n.lastStatus.Load()
+	cause := "does not answer"
+	if n.volume.SlowSince(time.Now().Add(-time.Second)) {
+		cause = "waits for the disk of cluster.data_dir"
+	}
+	s.Reason = fmt.Sprintf("this status is %.0f s old, because the decision loop %s; at that time: %s", time.Since(s.Time).Seconds(), cause, s.Reason)
+	return s
 }
 
 // recentlyReady is Ready for the request path. It does not wait for the main loop while the last

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/subak-io/subak/internal/base/atomicfile"
+	"github.com/subak-io/subak/internal/base/volume"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/loop"
 )
@@ -24,8 +25,10 @@ func (n *Node) saveTokens() {
 	}
 	stowed, err := loop.Query(n.calls, func(t loop.Turn) (core.Stowed, error) { return t.Core.Stow(t.Now), nil })
 	if err == nil && len(stowed.Tokens) > 0 {
-		text, _ := json.Marshal(stowed) // cannot fail: only numbers and strings
-		err = atomicfile.Replace(atomicfile.File{Path: filepath.Join(n.cfg.Cluster.DataDir, storedTokensFile), Data: text})
+		text, _ := json.Marshal(stowed)                      // cannot fail: only numbers and strings
+		err = n.volume.Lane(volume.Prompt).Do(func() error { // a late write is safe, because the tokens stay withdrawn
+			return atomicfile.Replace(atomicfile.File{Path: filepath.Join(n.cfg.Cluster.DataDir, storedTokensFile), Data: text})
+		})
 	}
 	if err != nil {
 		n.log.Warn("leaving: saved tokens are not stored; the next start begins without them", "err", err)
@@ -34,16 +37,20 @@ func (n *Node) saveTokens() {
 
 // loadTokens returns the tokens that the previous incarnation saved. It returns them only if the
 // file has been durably deleted, so that no later incarnation can spend them again.
-func (n *Node) loadTokens() (stowed core.Stowed) {
+func (n *Node) loadTokens() core.Stowed {
+	var stowed core.Stowed
 	if n.state == nil {
 		return stowed
 	}
 	dir := n.cfg.Cluster.DataDir
-	text, err := os.ReadFile(filepath.Join(dir, storedTokensFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return stowed
-	}
-	if err = errors.Join(err, json.Unmarshal(text, &stowed), os.Remove(filepath.Join(dir, storedTokensFile)), atomicfile.SyncDir(dir)); err != nil {
+	err := n.volume.Lane(volume.Prompt).Do(func() error {
+		text, err := os.ReadFile(filepath.Join(dir, storedTokensFile))
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return errors.Join(err, json.Unmarshal(text, &stowed), os.Remove(filepath.Join(dir, storedTokensFile)), atomicfile.SyncDir(dir))
+	})
+	if err != nil {
 		n.log.Warn("cluster.data_dir: starting without the saved tokens in "+storedTokensFile, "err", err)
 		return core.Stowed{}
 	}

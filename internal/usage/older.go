@@ -138,8 +138,11 @@ func (s *Store) importFound(f *files, found *Totals) error {
 			}
 		}
 	}
-	if err := os.MkdirAll(filepath.Dir(f.path(baselinePath)), 0o700); err != nil {
-		return err
-	}
-	return atomicfile.Replace(atomicfile.File{Path: f.path(baselinePath), Data: record{packed: found.pack(), Process: f.process}.encode()})
+	baseline := atomicfile.File{Path: f.path(baselinePath), Data: record{packed: found.pack(), Process: f.process}.encode()}
+	return s.lane.Do(func() error {
+		if err := os.MkdirAll(filepath.Dir(baseline.Path), 0o700); err != nil {
+			return err
+		}
+		return atomicfile.Replace(baseline)
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/base/volume"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -15,6 +16,8 @@ import (
 type Config struct {
 	Dir  string // the data directory; empty disables persistence
 	Node string
+	// Volume gives the access to Dir a deadline.
+	Volume *volume.Volume
 	// MaxTenants and Names are passed to [New].
 	MaxTenants int
 	Names      bool
@@ -31,7 +34,9 @@ type Config struct {
 type Store struct {
 	cfg Config
 
-	disk sync.Mutex // serializes file access; acquired before mu
+	disk volume.Mutex // serializes file access; acquired before mu
+	// lane runs the methods of files, which may outlive their call and so are used nowhere else.
+	lane *volume.Lane
 
 	mu      sync.Mutex
 	current string
@@ -55,7 +60,7 @@ type month struct {
 
 // NewStore returns an empty store. The first Flush loads the current month's files into it.
 func NewStore(cfg Config, now time.Time) *Store {
-	s := &Store{cfg: cfg, months: map[string]*month{}}
+	s := &Store{cfg: cfg, lane: cfg.Volume.Lane(volume.Background), months: map[string]*month{}}
 	if cfg.Dir != "" {
 		s.newestFile = slices.Max(append(monthsIn(cfg.Dir), ""))
 	}
@@ -138,7 +143,12 @@ func (s *Store) load(name string, m *month) error {
 		return nil
 	}
 	f := s.filesOf(name)
-	found, exist, err := f.load()
+	var found *Totals
+	var exist bool
+	err := s.lane.Do(func() (err error) {
+		found, exist, err = f.load()
+		return err
+	})
 	if err == nil {
 		err = s.importFound(f, found)
 	}
@@ -159,7 +169,9 @@ func (s *Store) save(name string, m *month) error {
 	if err := s.load(name, m); err != nil {
 		return err
 	}
-	changed := m.files.changed()
+	f, differs := m.files, false
+	// A disk that hangs is an error only if there is something to save.
+	changed := s.lane.Do(func() error { differs = f.changed(); return nil }) == nil && differs
 	s.mu.Lock()
 	if !m.dirty && !changed {
 		s.mu.Unlock()
@@ -168,7 +180,7 @@ func (s *Store) save(name string, m *month) error {
 	totals, unsaved := m.totals.Clone(), m.unsaved
 	m.unsaved, m.dirty = totals.blank(), false
 	s.mu.Unlock()
-	err := m.files.save(totals)
+	err := s.lane.Do(func() error { return f.save(totals) })
 	if err == nil {
 		m.saved = totals
 		return nil

@@ -133,6 +133,8 @@ func (c *processes) Drop(int) { c.t.Fatal("loopback loses no packets") }
 
 func (c *processes) FillDisk(int, bool) { c.t.Fatal("the processes share one file system") }
 
+func (c *processes) HangDisk(int, bool) { c.t.Fatal("the processes share one file system") }
+
 func (c *processes) LimitAPI(machine int) string  { return c.limitAPIs[machine] }
 func (c *processes) DataDir(machine int) string   { return c.nodes[machine].DataDir }
 func (c *processes) Transport() http.RoundTripper { return c.transport }

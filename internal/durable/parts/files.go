@@ -1,7 +1,6 @@
 package parts
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -150,7 +149,7 @@ func (s *storage) isEmpty() bool {
 
 // Save writes the new versions of parts, and deletes the months that are past retention. Parts that
 // cannot be written stay in memory for the next call.
-func (b *Store) Save(now time.Time) (err error) {
+func (b *Store) Save(now time.Time) error {
 	s := &b.storage
 	s.saving.Lock()
 	defer s.saving.Unlock()
@@ -163,9 +162,8 @@ func (b *Store) Save(now time.Time) (err error) {
 		var files []atomicfile.File
 		for _, p := range batch {
 			files = append(files, atomicfile.File{Path: s.path(p.Month, p.ID), Data: p.data})
-			err = cmp.Or(err, os.MkdirAll(filepath.Join(s.dir, p.Month), 0o700))
 		}
-		if err = cmp.Or(err, atomicfile.Replace(files...)); err != nil {
+		if err := s.writes.Do(func() error { return replaceWithDirs(files) }); err != nil {
 			return err
 		}
 		s.mu.Lock()
@@ -179,6 +177,15 @@ func (b *Store) Save(now time.Time) (err error) {
 		s.mu.Unlock()
 	}
 	return s.saveIndex()
+}
+
+func replaceWithDirs(files []atomicfile.File) error {
+	for _, f := range files {
+		if err := os.MkdirAll(filepath.Dir(f.Path), 0o700); err != nil {
+			return err
+		}
+	}
+	return atomicfile.Replace(files...)
 }
 
 // saveIndex writes the index. Call it after writing the parts, so that a crash cannot leave an
@@ -205,7 +212,9 @@ func (s *storage) saveIndex() error {
 	s.mu.Unlock()
 	slices.Sort(lines)
 	index := []byte(strings.Join(slices.Compact(lines), ""))
-	err := atomicfile.Replace(atomicfile.File{Path: filepath.Join(s.dir, indexFile), Data: index})
+	err := s.writes.Do(func() error {
+		return atomicfile.Replace(atomicfile.File{Path: filepath.Join(s.dir, indexFile), Data: index})
+	})
 	s.indexDue = err != nil
 	return err
 }
@@ -236,7 +245,7 @@ func (s *storage) prune(oldest string, kept int) (pruned bool) {
 	s.mu.Unlock()
 	for _, month := range gone {
 		if s.dir != "" {
-			_ = os.RemoveAll(filepath.Join(s.dir, month))
+			_ = s.writes.Do(func() error { return os.RemoveAll(filepath.Join(s.dir, month)) })
 		}
 	}
 	return len(gone) > 0

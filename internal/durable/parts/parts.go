@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/base/volume"
 )
 
 // Content holds the counts of one process in one month.
@@ -34,6 +35,8 @@ type Content interface {
 type Config struct {
 	Node string
 	Dir  string // directory for the part files; "" keeps the parts in memory only
+	// Volume gives the writes to Dir a deadline.
+	Volume *volume.Volume
 	// Format is the first line of each part, with its line feed.
 	Format string
 	New    func() Content
@@ -75,7 +78,7 @@ type draft struct {
 // NewStore returns an empty store.
 func NewStore(cfg Config) *Store {
 	b := &Store{cfg: cfg, begun: make(chan struct{})}
-	b.storage = storage{dir: cfg.Dir, format: cfg.Format, monthBytes: cfg.MonthBytes, valid: cfg.Valid, months: map[string]*monthParts{}}
+	b.storage = storage{dir: cfg.Dir, writes: cfg.Volume.Lane(volume.Background), format: cfg.Format, monthBytes: cfg.MonthBytes, valid: cfg.Valid, months: map[string]*monthParts{}}
 	b.begin = sync.OnceFunc(func() { close(b.begun) })
 	return b
 }

@@ -8,6 +8,8 @@ import (
 	"os"
 	"slices"
 	"sync"
+
+	"github.com/subak-io/subak/internal/base/volume"
 )
 
 // maxPartsPerMonth limits the number of parts in a month. Each process adds one part, so the limit
@@ -17,10 +19,11 @@ const maxPartsPerMonth = 20_000
 // storage holds the newest known version of each part, either in a file MONTH/ID.part or in memory.
 type storage struct {
 	dir, format string
+	writes      *volume.Lane
 	monthBytes  int
 	valid       func(body []byte) bool
 
-	saving   sync.Mutex // taken before mu; guards indexDue
+	saving   volume.Mutex // taken before mu; guards indexDue
 	indexDue bool
 
 	mu      sync.Mutex // guards the fields below

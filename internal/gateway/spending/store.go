@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/base/money"
+	"github.com/subak-io/subak/internal/base/volume"
 	"github.com/subak-io/subak/internal/durable/parts"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
@@ -22,6 +23,8 @@ const (
 type Config struct {
 	Node string
 	Dir  string // directory of the store's files; empty disables persistence
+	// Volume gives the writes to Dir a deadline.
+	Volume *volume.Volume
 	// Tenants limits the tenants that get their own lines on a bill. Teams from a key file are
 	// exempt from the limit.
 	Tenants int
@@ -55,7 +58,7 @@ type monthTotals struct {
 // New returns an empty store.
 func New(cfg Config) *Store {
 	return &Store{cfg: cfg, recent: recentNotes{last: map[recentNote]time.Time{}}, Store: parts.NewStore(parts.Config{
-		Node: cfg.Node, Dir: cfg.Dir, Format: partFormat, Random: cfg.Random,
+		Node: cfg.Node, Dir: cfg.Dir, Volume: cfg.Volume, Format: partFormat, Random: cfg.Random,
 		New: func() parts.Content {
 			return &monthTotals{lines: lineSet{}, unlisted: map[string]int{}, jobs: newJobs(), rank: cfg.Random(), pendingByTeam: map[string]int{}}
 		},

@@ -21,8 +21,18 @@ type Alive struct {
 	At          int64
 }
 
-// MarkAlive replaces the record.
-func (d *Dir) MarkAlive(a Alive) error {
+// MarkAlive replaces the record in the background. A write that lands late still states the time at which
+// the incarnation was running.
+func (d *Dir) MarkAlive(a Alive) {
+	d.marks.Go(func() error { return d.writeAlive(a) })
+}
+
+// ClearAlive invalidates the record, after all earlier calls of MarkAlive have taken effect.
+func (d *Dir) ClearAlive(boot string) error {
+	return d.marks.Do(func() error { return d.writeAlive(Alive{Boot: boot}) })
+}
+
+func (d *Dir) writeAlive(a Alive) error {
 	f, err := os.OpenFile(d.file(aliveName), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -32,11 +42,15 @@ func (d *Dir) MarkAlive(a Alive) error {
 }
 
 // LastAlive returns the record, or the zero value if there is none.
-func (d *Dir) LastAlive() (a Alive) {
-	text, err := os.ReadFile(d.file(aliveName))
-	if err == nil {
-		_, err = fmt.Sscanf(string(text), "%s %d %d\n", &a.Boot, &a.Incarnation, &a.At)
-	}
+func (d *Dir) LastAlive() Alive {
+	var a Alive
+	err := d.marks.Do(func() error {
+		text, err := os.ReadFile(d.file(aliveName))
+		if err == nil {
+			_, err = fmt.Sscanf(string(text), "%s %d %d\n", &a.Boot, &a.Incarnation, &a.At)
+		}
+		return err
+	})
 	if err != nil {
 		return Alive{}
 	}

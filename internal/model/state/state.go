@@ -32,6 +32,7 @@ import (
 
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/base/atomicfile"
+	"github.com/subak-io/subak/internal/base/volume"
 )
 
 // Errors of Load. After ErrTorn a node starts without persisted state, which is safe but slower.
@@ -75,6 +76,8 @@ type header struct {
 type Dir struct {
 	path          string
 	cluster, node string
+	volume        *volume.Volume
+	saves, marks  *volume.Lane // for the state files, and for the file of [Alive]
 	lock          *os.File
 	used          bool // the lock file is not empty, which records that state was saved here before
 	anyOwner      bool
@@ -89,27 +92,43 @@ type Fault struct {
 
 // Open makes the directory if need be and locks it. The error wraps [ErrLocked]
 // when another process holds it.
-func Open(path, cluster, node string) (*Dir, error) {
+func Open(path, cluster, node string) (*Dir, error) { return OpenOn(nil, path, cluster, node) }
+
+// OpenOn is like Open, but the writes of the Dir have the deadlines of v.
+func OpenOn(v *volume.Volume, path, cluster, node string) (*Dir, error) {
+	d := &Dir{path: path, cluster: cluster, node: node, volume: v, saves: v.Lane(volume.Prompt), marks: v.Lane(volume.Prompt)}
+	err := d.saves.Do(d.open)
+	if errors.Is(err, volume.ErrOverdue) {
+		_ = d.Close() // the lock may still be acquired
+	}
+	if err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+func (d *Dir) open() error {
+	path := d.path
 	if err := os.MkdirAll(path, 0o700); err != nil {
-		return nil, fmt.Errorf("state: make data directory: %w", err)
+		return fmt.Errorf("state: make data directory: %w", err)
 	}
 	lock, err := os.OpenFile(filepath.Join(path, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("state: open lock: %w", err)
+		return fmt.Errorf("state: open lock: %w", err)
 	}
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		lock.Close()
 		if errors.Is(err, syscall.EWOULDBLOCK) {
-			return nil, fmt.Errorf("state: %s: %w", path, ErrLocked)
+			return fmt.Errorf("state: %s: %w", path, ErrLocked)
 		}
-		return nil, fmt.Errorf("state: lock %s: %w", path, err)
+		return fmt.Errorf("state: lock %s: %w", path, err)
 	}
-	d := &Dir{path: path, cluster: cluster, node: node, lock: lock}
+	d.lock = lock
 	if info, err := lock.Stat(); err == nil {
 		d.used = info.Size() > 0
 	}
 	d.sweep()
-	return d, nil
+	return nil
 }
 
 // sweep removes temporary files left by saves that a crash interrupted. The directory lock
@@ -127,8 +146,10 @@ func (d *Dir) sweep() {
 // grants no capacity.
 func (d *Dir) AcceptAnyOwner() { d.anyOwner = true }
 
-// Close releases the lock.
-func (d *Dir) Close() error { return d.lock.Close() }
+// Close releases the lock, but only once no write can land any more.
+func (d *Dir) Close() error {
+	return d.volume.Release(func() error { return d.lock.Close() })
+}
 
 // Load reads what was saved last into v. It returns false without an error if
 // there is neither file nor spare.
@@ -155,6 +176,10 @@ func (d *Dir) Load(v any) (bool, error) {
 
 // SetAside renames the state file to name, so that Load finds no state, even after a machine crash.
 func (d *Dir) SetAside(name string) error {
+	return d.saves.Do(func() error { return d.setAside(name) })
+}
+
+func (d *Dir) setAside(name string) error {
 	if err := os.Remove(d.file(spareName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -258,6 +283,10 @@ func (d *Dir) Save(v any) error {
 	if len(data) > sizeMax {
 		return fmt.Errorf("state: save %d bytes: %w", len(data), ErrTooLarge)
 	}
+	return d.saves.Do(func() error { return d.write(data) })
+}
+
+func (d *Dir) write(data []byte) error {
 	copies := []atomicfile.File{{Path: d.file(fileName), Data: data}, {Path: d.file(spareName), Data: data}}
 	if err := atomicfile.ReplaceWithReserve(d.file(reserveName), copies...); err != nil {
 		return fmt.Errorf("state: save: %w", err)

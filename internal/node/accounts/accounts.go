@@ -31,6 +31,7 @@ import (
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/admin/status"
 	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/base/volume"
 	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
@@ -47,6 +48,7 @@ import (
 type Deps struct {
 	Config *config.Config        // the configuration at startup
 	File   func() *config.Config // the latest configuration; call only on the main loop
+	Volume *volume.Volume
 	Log    *slog.Logger
 	Now    func() int64 // lease clock
 	Calls  loop.Calls
@@ -85,7 +87,7 @@ type Accounts struct {
 
 // New returns empty accounts. The durable driver loads their state from disk.
 func New(deps Deps) *Accounts {
-	a := &Accounts{deps: deps, counts: allowanceStore{cfg: deps.Config}, names: newNameResolver(deps)}
+	a := &Accounts{deps: deps, counts: allowanceStore{volume: deps.Volume, cfg: deps.Config}, names: newNameResolver(deps)}
 	a.usage = newUsageKind(a)
 	a.totals = newTotals(deps, a.usage)
 	a.transfer = newTotalsTransfer(deps, a.totals, a.usage)

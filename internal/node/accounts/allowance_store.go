@@ -13,6 +13,7 @@ import (
 
 	"github.com/subak-io/subak/internal/admin/web"
 	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/base/volume"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core/allowance"
 	"github.com/subak-io/subak/internal/core/loop"
@@ -25,6 +26,7 @@ import (
 // allowanceStore stores the allowance counts on disk. The main loop owns it.
 type allowanceStore struct {
 	cfg     *config.Config
+	volume  *volume.Volume
 	dir     *state.Dir // nil until something is saved
 	stored  *allowance.Stored
 	saveErr error
@@ -45,7 +47,7 @@ func (c *allowanceStore) path() string { return filepath.Join(c.cfg.Cluster.Data
 
 func (c *allowanceStore) open() (err error) {
 	if c.dir == nil {
-		c.dir, err = state.Open(c.path(), c.cfg.Cluster.Name, c.cfg.Node.Name)
+		c.dir, err = state.OpenOn(c.volume, c.path(), c.cfg.Cluster.Name, c.cfg.Node.Name)
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/admin/status"
+	"github.com/subak-io/subak/internal/base/volume"
 	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core/loop"
@@ -26,6 +27,7 @@ import (
 // BillsDeps holds the dependencies of Bills on the node.
 type BillsDeps struct {
 	Config *config.Config // the configuration at startup
+	Volume *volume.Volume
 	Log    *slog.Logger
 	Calls  loop.Calls
 	Drops  *status.Drops
@@ -58,7 +60,7 @@ func NewBills(deps BillsDeps) *Bills {
 		cfg.DisplayName = func(tenant string) string { return tenant }
 	}
 	if dir := deps.Config.Cluster.DataDir; dir != "" {
-		cfg.Dir = filepath.Join(dir, "bills")
+		cfg.Dir, cfg.Volume = filepath.Join(dir, "bills"), deps.Volume
 	}
 	b := &Bills{Spending: spending.New(cfg), deps: deps}
 	b.transport = newBillTransport(deps, func(q *parts.Request) *parts.Response { return b.Respond(q) })

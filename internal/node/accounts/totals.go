@@ -52,7 +52,7 @@ func (t *totals) unsavedRequests() int64 {
 func newTotals(deps Deps, u *usageKind) *totals {
 	cfg := deps.Config
 	return &totals{deps: deps, store: usage.NewStore(usage.Config{
-		Dir: cfg.Cluster.DataDir, Node: cfg.Node.Name, MaxTenants: cfg.Usage.Tenants, Names: cfg.Usage.Names, Import: u.addImport, Process: rand.Uint64() | 1,
+		Dir: cfg.Cluster.DataDir, Volume: deps.Volume, Node: cfg.Node.Name, MaxTenants: cfg.Usage.Tenants, Names: cfg.Usage.Names, Import: u.addImport, Process: rand.Uint64() | 1,
 		Notify: func(x usage.Notice) {
 			deps.Log.Warn("usage files", "what", x.Text)
 			if x.Loss {

@@ -56,6 +56,7 @@ func newUsageKind(a *Accounts) *usageKind {
 	}
 	if a.deps.hasDisk() {
 		cfg.Dir, cfg.MonthBytes = filepath.Join(node.Cluster.DataDir, "usage-parts"), monthBytesOnDisk
+		cfg.Volume = a.deps.Volume
 	}
 	k, cluster := &usageKind{accounts: a, parts: parts.NewStore(cfg)}, a.deps.Cluster
 	cluster.Call = k.request

@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/internal/base/atomicfile"
+	"github.com/subak-io/subak/internal/base/volume"
 	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/keylimit/overrides"
 )
@@ -38,17 +39,18 @@ type header struct {
 type file struct {
 	path        string // "" if saving is disabled; constant after load
 	cluster     string
+	writes      *volume.Lane
 	id          uint64
 	intactLines int  // the number of records known to be stored intact
 	lines       int  // the number of lines after the header
 	appendable  bool // false if the next save must rewrite the file
 }
 
-func newFile(dir, cluster string) file {
+func newFile(v *volume.Volume, dir, cluster string) file {
 	if dir == "" {
 		return file{}
 	}
-	return file{path: filepath.Join(dir, fileName), cluster: cluster}
+	return file{path: filepath.Join(dir, fileName), cluster: cluster, writes: v.Lane(volume.Background)}
 }
 
 func (f *file) enabled() bool { return f.path != "" }
@@ -114,13 +116,17 @@ func (f *file) load(take func(*overrides.Record)) (found bool, err error) {
 }
 
 func (f *file) add(records []*overrides.Record) error {
-	out, err := os.OpenFile(f.path, os.O_WRONLY|os.O_APPEND, 0)
-	if err != nil {
-		return err
-	}
-	_, err = out.Write(appendLines(nil, records))
+	lines := appendLines(nil, records)
+	err := f.writes.Do(func() error {
+		out, err := os.OpenFile(f.path, os.O_WRONLY|os.O_APPEND, 0)
+		if err != nil {
+			return err
+		}
+		_, err = out.Write(lines)
+		return errors.Join(err, out.Sync(), out.Close())
+	})
 	f.lines += len(records)
-	if err = errors.Join(err, out.Sync(), out.Close()); err == nil {
+	if err == nil {
 		f.intactLines += len(records)
 	}
 	return err
@@ -128,7 +134,8 @@ func (f *file) add(records []*overrides.Record) error {
 
 func (f *file) replace(records []*overrides.Record) error {
 	id := rand.Uint64() | 1
-	err := atomicfile.Replace(atomicfile.File{Path: f.path, Data: appendLines(appendLine(nil, header{format, f.cluster, id}), records)})
+	whole := atomicfile.File{Path: f.path, Data: appendLines(appendLine(nil, header{format, f.cluster, id}), records)}
+	err := f.writes.Do(func() error { return atomicfile.Replace(whole) })
 	f.lines, f.appendable = len(records), err == nil
 	if err == nil {
 		f.id, f.intactLines = id, len(records)

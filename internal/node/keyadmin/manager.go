@@ -36,6 +36,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/base/clock"
+	"github.com/subak-io/subak/internal/base/volume"
 	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/durable"
@@ -59,6 +60,7 @@ const (
 type Deps struct {
 	Cluster, Name string
 	DataDir       string // "" if the node has no disk
+	Volume        *volume.Volume
 	Log           *slog.Logger
 	Gaps          durable.Gaps
 
@@ -89,7 +91,7 @@ type Manager struct {
 	topQuery topQuery
 	stored   atomic.Pointer[durable.Extent] // nil if there is no file
 	problem  atomic.Pointer[string]         // why overrides are not being saved, or nil
-	saving   sync.Mutex                     // guards file
+	saving   volume.Mutex                   // guards file
 	file     file
 
 	traffic    traffic
@@ -121,7 +123,7 @@ type inbound struct {
 func New(deps Deps) *Manager {
 	d := &Manager{
 		deps: deps, began: time.Now(), inbox: make(chan inbound, maxInbox), dirty: make(chan struct{}, 1), progress: make(chan struct{}),
-		file: newFile(deps.DataDir, deps.Cluster), moves: make(chan move, movesMax),
+		file: newFile(deps.Volume, deps.DataDir, deps.Cluster), moves: make(chan move, movesMax),
 	}
 	d.initTopQuery()
 	d.initFloods()

@@ -9,12 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/subak-io/subak/internal/base/atomicfile"
+	"github.com/subak-io/subak/internal/base/volume"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/replication"
 	"github.com/subak-io/subak/internal/keylimit/table"
@@ -32,11 +32,12 @@ const (
 // first use. The counts are also replicated to other nodes, so a disk failure never stops the node.
 type disk struct {
 	deps    Deps
+	writes  *volume.Lane
 	failure atomic.Pointer[error] // the error of the last save
 	stored  atomic.Bool           // the counts file exists
 
-	mu        sync.Mutex // guards the fields below
-	hasCounts bool       // the file may contain counts
+	mu        volume.Mutex // guards the fields below
+	hasCounts bool         // the file may contain counts
 }
 
 func (d *disk) path(name string) string { return filepath.Join(d.deps.DataDir, "keys", name) }
@@ -70,7 +71,7 @@ func (d *disk) loadCounts(counter *keylimit.Counter) {
 	entries, _ := os.ReadDir(d.path(""))
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), countsFile+".") { // the temporary file of a save that was interrupted by a crash
-			_ = os.Remove(d.path(e.Name()))
+			_ = d.writes.Do(func() error { return os.Remove(d.path(e.Name())) })
 		}
 	}
 	file, err := os.Open(d.path(countsFile))
@@ -111,23 +112,31 @@ func (d *disk) saveCounts(counter *keylimit.Counter) {
 	if !some && !d.hasCounts {
 		return
 	}
-	err := os.MkdirAll(d.path(""), 0o700)
-	if err == nil {
-		err = atomicfile.Stream(d.path(countsFile), func(file io.Writer) error {
-			out := bufio.NewWriterSize(file, 1<<16)
-			_, err := out.WriteString(firstLine)
-			for more := some; more && err == nil; more = next() {
-				_, err = out.Write(appendBlock(out.AvailableBuffer(), time.Now(), saved))
-			}
-			_, _ = out.Write(appendEnd(nil)) // Flush returns the first error
-			return out.Flush()
-		})
-	}
+	err := d.stream(countsFile, func(file io.Writer, progress func()) error {
+		out := bufio.NewWriterSize(file, 1<<16)
+		_, err := out.WriteString(firstLine)
+		for more := some; more && err == nil; more = next() {
+			_, err = out.Write(appendBlock(out.AvailableBuffer(), time.Now(), saved))
+			progress()
+		}
+		_, _ = out.Write(appendEnd(nil)) // Flush returns the first error
+		return out.Flush()
+	})
 	if err == nil {
 		d.stored.Store(true)
 	}
 	d.hasCounts = some || err != nil
 	d.failure.Store(&err)
+}
+
+// stream replaces a file of any size. write must call progress regularly, and may outlive the call.
+func (d *disk) stream(name string, write func(file io.Writer, progress func()) error) error {
+	return d.writes.Stream(func(progress func()) error {
+		if err := os.MkdirAll(d.path(""), 0o700); err != nil {
+			return err
+		}
+		return atomicfile.Stream(d.path(name), func(file io.Writer) error { return write(file, progress) })
+	})
 }
 
 func (d *disk) failed() error {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/subak-io/subak/internal/base/atomicfile"
 	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/base/volume"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
@@ -28,13 +29,16 @@ type Policy struct {
 // concurrent use.
 type InForce struct {
 	deps   Deps
+	writes *volume.Lane
 	policy *Policy // nil if unknown
 	loaded bool
 	saved  *Policy // the file's content, or nil if there is no file
 }
 
 // NewInForce returns an InForce that loads its file on first use.
-func NewInForce(deps Deps) *InForce { return &InForce{deps: deps} }
+func NewInForce(deps Deps) *InForce {
+	return &InForce{deps: deps, writes: deps.Volume.Lane(volume.Prompt)}
+}
 
 // Active returns the Setting for a config epoch that is active on all nodes.
 func (f *InForce) Active(p Policy) Setting {
@@ -100,13 +104,14 @@ func (f *InForce) save(p *Policy) {
 	}
 	var err error
 	if p == nil {
-		err = os.Remove(f.path())
+		err = f.writes.Do(func() error { return os.Remove(f.path()) })
 	} else {
 		data, _ := json.Marshal(p) // cannot fail: the same value was encoded in a config epoch
-		err = atomicfile.Replace(atomicfile.File{Path: f.path(), Data: data})
+		err = f.writes.Do(func() error { return atomicfile.Replace(atomicfile.File{Path: f.path(), Data: data}) })
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		f.deps.Log.Warn("cluster.data_dir: cannot record which key limits are in force; after a restart during a change, other limits may apply here", "err", err)
+		f.saved = &Policy{} // the write may still land, so the content is unknown
 		return
 	}
 	f.saved = p

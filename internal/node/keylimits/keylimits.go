@@ -26,6 +26,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/base/volume"
 	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/keylimit"
@@ -38,6 +39,7 @@ import (
 type Deps struct {
 	Cluster, Name string
 	DataDir       string // "" if the node has no disk
+	Volume        *volume.Volume
 	GossipKey     []byte // the first gossip key at startup, or nil
 	Log           *slog.Logger
 	Now           func() int64 // the monotonic clock that also times capacity leases, in nanoseconds
@@ -150,7 +152,7 @@ func New(deps Deps) *Keys {
 	if deps.Wall == nil {
 		deps.Wall = time.Now
 	}
-	k := &Keys{InForce: NewInForce(deps), deps: deps, disk: disk{deps: deps}, secretFile: secretFile{deps: deps}}
+	k := &Keys{InForce: NewInForce(deps), deps: deps, disk: disk{deps: deps, writes: deps.Volume.Lane(volume.Background)}, secretFile: secretFile{deps: deps}}
 	deps.Mux.Handle(peer.Counts, k.receiveCounts)
 	deps.Mux.Handle(peer.Secrets, k.receiveSecrets)
 	deps.Mux.Handle(peer.Overrides, k.receiveOverrides)

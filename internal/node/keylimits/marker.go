@@ -50,10 +50,7 @@ func (d *disk) saveMarker(counter *keylimit.Counter, lineage uint64) error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := os.MkdirAll(d.path(""), 0o700); err != nil {
-		return err
-	}
-	return atomicfile.Stream(d.path(markerFile), func(w io.Writer) (err error) {
+	return d.stream(markerFile, func(w io.Writer, progress func()) (err error) {
 		if file, ok := w.(*os.File); ok {
 			if h.Inode, err = inodeOf(file); err != nil {
 				return err
@@ -67,6 +64,7 @@ func (d *disk) saveMarker(counter *keylimit.Counter, lineage uint64) error {
 			counter.With(func(core *replication.Core, now int64) { saved = core.ExportStrict(now, slot, saved[:0]) })
 			if len(saved) > 0 {
 				_, _ = out.Write(appendBlock(out.AvailableBuffer(), time.Now(), saved))
+				progress()
 			}
 		}
 		_, _ = out.Write(appendBlock(nil, time.Now(), nil))
@@ -89,7 +87,8 @@ func (d *disk) consumeMarker(counter *keylimit.Counter, lineage uint64) error {
 		return err
 	}
 	h, err := d.readMarker(file, counter)
-	if err := errors.Join(err, file.Close(), os.Remove(file.Name()), atomicfile.SyncDir(d.path(""))); err != nil {
+	remove := func() error { return errors.Join(os.Remove(file.Name()), atomicfile.SyncDir(d.path(""))) }
+	if err := errors.Join(err, file.Close(), d.writes.Do(remove)); err != nil {
 		return err
 	}
 	if h.Lineage == lineage {

@@ -6,9 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"sync/atomic"
 
+	"github.com/subak-io/subak/internal/base/volume"
 	"github.com/subak-io/subak/internal/model/state"
 )
 
@@ -24,8 +24,8 @@ type secretFile struct {
 	stored  atomic.Bool
 	failure atomic.Pointer[error] // the error of the last save
 
-	mu           sync.Mutex // guards the fields below
-	current, all *state.Dir // nil until needed
+	mu           volume.Mutex // guards the fields below
+	current, all *state.Dir   // nil until needed
 	saved        []secretUse
 }
 
@@ -48,7 +48,7 @@ const allSecretsDir = "secrets"
 
 func (f *secretFile) open(dir **state.Dir, name string) (err error) {
 	if *dir == nil {
-		*dir, err = state.Open(filepath.Join(f.deps.DataDir, "keys", name), f.deps.Cluster, f.deps.Name)
+		*dir, err = state.OpenOn(f.deps.Volume, filepath.Join(f.deps.DataDir, "keys", name), f.deps.Cluster, f.deps.Name)
 	}
 	return err
 }
