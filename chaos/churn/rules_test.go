@@ -100,3 +100,31 @@ func TestRuleEveryRoster_TheNewRosterAloneRenewsNoLease(t *testing.T) {
 	w.stop(w.Hosts[2:]...)
 	w.expect(t, "removed", 3*removeAfter, func() bool { return w.isFullCluster(w.Hosts[1:2]) })
 }
+
+// requireFullCluster fails the checker "capacity" unless the running hosts regain the entire budget.
+func (w *world) requireFullCluster(within time.Duration) {
+	if !w.runUntil(within, w.settled) {
+		w.Fail("capacity", "the cluster has not recovered\n%s", w)
+	}
+}
+
+func TestRuleReplaceAtOnce_SteadyTurnoverKeepsTheRosterFull(t *testing.T) {
+	w := started(t, 5)
+	for range 8 {
+		w.running()[0].Kill()
+		w.add(1)
+		w.Run(12 * time.Second)
+	}
+	w.requireFullCluster(18 * time.Second)
+}
+
+func TestRuleReplaceAtOnce_TheSurvivorsCanRemoveAllReplacements(t *testing.T) {
+	w := started(t, 3)
+	w.Hosts[0].Kill()
+	added, before := w.add(4), w.Hosts[1].Core.Epoch().ID
+	w.expect(t, "added", 2*removeAfter, func() bool { return w.Hosts[1].Core.Epoch().ID != before })
+	for _, h := range added {
+		h.Kill()
+	}
+	w.requireFullCluster(3 * removeAfter)
+}

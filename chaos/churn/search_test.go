@@ -139,6 +139,11 @@ func (s *search) disturb() {
 		h.Load[0][s.r.IntN(2)] = sim.Pick[int64](&s.r, 0, 2000*limit)
 	case 9:
 		s.change(h)
+	case 10: // a machine vanishes, and is replaced at once
+		if len(h.Core.Epoch().Roster) > 2 {
+			h.Kill()
+			s.add(1)
+		}
 	default:
 		s.disturbNetwork(h)
 	}

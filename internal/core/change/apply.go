@@ -103,6 +103,9 @@ func (c *Tracker) requested(now int64, ch *Change, dead map[string]uint64, p *Pl
 		}
 		doc = doc.WithoutDefaultModes(c.sized(c.Document()).Sizes)
 	}
+	if len(ch.Joins) > 0 {
+		doc = doc.WithNodes(slices.Concat(doc.Nodes, ch.Joins))
+	}
 	p.StayOut = slices.DeleteFunc(c.stayOut(now, doc), func(name string) bool { return slices.Contains(ch.Adds, name) })
 	p.MustBeStopped = c.mustBeStopped(dead)
 	p.MayResumeFor = c.mayResumeFor(now, p.MustBeStopped)

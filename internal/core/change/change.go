@@ -43,6 +43,8 @@ type Change struct {
 	// incarnation known here. The nodes lose their base and are removed from the roster. They must
 	// be fewer than half of the roster, and must not have sent a row recently.
 	Forget map[string]uint64
+	// Joins lists nodes that automatic membership adds in the same epoch (rule "replace-at-once").
+	Joins []epoch.Node
 	// Canary names the node that tries the change first.
 	Canary string
 	// Revert allows a configuration that was in force earlier. Without it, such a configuration is

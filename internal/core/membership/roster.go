@@ -26,7 +26,8 @@ const CrashTolerant = 3
 type task struct{ dead, nodes int }
 
 // changeRoster creates the next epoch if a roster change is due and it is this node's turn. Dead
-// nodes are removed first, because no other change can complete while it waits for them.
+// nodes are removed first, because no other change can complete while it waits for them. Their
+// replacements join in the same epoch.
 func (m *Manager) changeRoster(now int64) {
 	m.undeclared = nil
 	if m.node.Pos < 0 {
@@ -61,7 +62,7 @@ func (m *Manager) changeRoster(now int64) {
 		m.node.Urgent = true // the member that makes the change needs recent gossip from all others
 	}
 	turn := m.taskFrom + int64(m.node.Tick)*int64(turnTicks*m.rank(now))
-	if !m.mayDeclare() || now < turn+gatherTicks*int64(m.node.Tick) {
+	if !m.mayDeclare() || now < turn || len(dead) == 0 && now < turn+gatherTicks*int64(m.node.Tick) {
 		return
 	}
 	var err error
@@ -76,7 +77,7 @@ func (m *Manager) changeRoster(now int64) {
 		// If another member has already activated the pending config change, leave the removal to
 		// that member. A removal made here would replace the pending change.
 		if m.node.Ledger.MayEdit() || !m.someMember(now, activated|mayForce) {
-			_, err = m.changes.Apply(now, change.Change{Forget: dead})
+			_, err = m.changes.Apply(now, change.Change{Forget: dead, Joins: m.replacements(now, dead)})
 		}
 	case m.allPresent(now, turn):
 		err = m.changes.SetNodes(now, nodes)
@@ -144,16 +145,60 @@ func (m *Manager) nextRoster(now int64) []epoch.Node {
 // joining returns the nodes that the next epoch may add to the roster. It includes only nodes whose
 // start the peers have confirmed. It returns fewer nodes than there are members (but at least one),
 // so that the members keep a majority and can remove the new nodes if those all crash.
-func (m *Manager) joining(now int64) (nodes []epoch.Node) {
+func (m *Manager) joining(now int64) []epoch.Node {
+	members := len(m.node.Epoch.Roster)
+	nodes := m.waiting(now, members, func(_ ledger.NodeID, n nodeState) bool { return n.has(activated) })
+	return nodes[:min(len(nodes), max(members-1, 1))]
+}
+
+// replacements returns the nodes to add in the epoch that removes the dead ones (rule
+// "replace-at-once"). A join of its own needs a moment at which all members respond. If machines are
+// lost about as fast as they are removed, that moment never comes, and the roster would only shrink.
+//
+// The reachable members of the active epoch must stay a majority of the new roster, so that they can
+// still remove all others. A node that has started since a member died cannot activate the epoch, for
+// lack of that member's acknowledgement. It must instead have received rows from all of that majority.
+func (m *Manager) replacements(now int64, dead map[string]uint64) []epoch.Node {
+	e, led := m.node.Epoch, m.node.Ledger
+	var established []ledger.NodeID
+	remaining := 0
+	for _, x := range e.Roster {
+		if dead[m.node.Dir.Name(x.ID)] != 0 {
+			continue
+		}
+		remaining++
+		if led.Live(now, x.ID) && (led.Active() == e.ID || slices.Contains(e.ParentRoster, x.ID)) {
+			established = append(established, x.ID)
+		}
+	}
+	nodes := m.waiting(now, remaining, func(id ledger.NodeID, n nodeState) bool {
+		return !n.has(unsaved) && hasReceivedFrom(led.WholeRow(id), established)
+	})
+	//mutant:replace-at-once set 0
+	//mutant:replace-at-once/majority set 1000
+	room := max(2*len(established)-1-remaining, 0)
+	return nodes[:min(len(nodes), room)]
+}
+
+// hasReceivedFrom reports whether the publisher of row has received a row from each of the nodes.
+func hasReceivedFrom(row *ledger.Row, nodes []ledger.NodeID) bool {
+	return row != nil && !slices.ContainsFunc(nodes, func(id ledger.NodeID) bool {
+		return int(id) >= len(row.Heard) || row.Heard[id].Inc == 0
+	})
+}
+
+// waiting returns, by name, the confirmed nodes that want to join and are ready. It returns no more than
+// the settings allow one epoch to add to the given number of members.
+func (m *Manager) waiting(now int64, members int, ready func(ledger.NodeID, nodeState) bool) (nodes []epoch.Node) {
 	for id := range ledger.NodeID(m.node.Dir.Len()) {
 		n, _ := m.stateOf(now, id)
-		if n.has(activated|usable) && !n.has(leaving) && m.node.Epoch.Position(id) < 0 && m.node.Ledger.Live(now, id) {
+		if n.has(usable) && !n.has(leaving) && m.node.Epoch.Position(id) < 0 && m.node.Ledger.Live(now, id) && ready(id, n) {
 			nodes = append(nodes, epoch.Node{Name: m.node.Dir.Name(id), Weight: cmp.Or(n.weight, 1)})
 		}
 	}
 	slices.SortFunc(nodes, func(a, b epoch.Node) int { return cmp.Compare(a.Name, b.Name) })
-	auto, members := m.changes.Document().Auto, len(m.node.Epoch.Roster)
-	return nodes[:min(len(nodes), max(members-1, 1), auto.JoinsPerSecond, max(auto.MaxNodes-members, 0))]
+	auto := m.changes.Document().Auto
+	return nodes[:min(len(nodes), auto.JoinsPerSecond, max(auto.MaxNodes-members, 0))]
 }
 
 // Withdraw requests that the members remove this node from the roster, or not add it.

@@ -10,22 +10,62 @@ import (
 // needs no separate vote. If a member's rows list the same row of a silent node for longer than a
 // lease lasts, all leases that this member granted have expired. If that holds for a majority at
 // the same time, the silent incarnation has ended, even if its rows arrive later.
+//
+// A node's last rows often reach only a few members, and are passed on to the others seconds later. A
+// lease is measured from when its row was sent. So such a row does not restart the wait, which
+// continues from when this node first saw that any member had the row.
+
+// suspectTicks is how long a node may be silent before evidence is collected. The delay only saves work. It
+// adds to the time of a removal, and so limits how fast a cluster can lose machines.
+const suspectTicks = 2
 
 // silence collects the evidence that an unreachable node's membership lease has expired. It applies
 // to one incarnation of that node.
 type silence struct {
 	incarnation uint64
 	own         *ledger.Row // the silent node's newest row at this node
-	since       int64       // since when incarnation and own have been unchanged
+	since       int64       // a time by which own had been sent, and incarnation was known
 	reports     map[ledger.NodeID]report
 }
 
 // report records which row of the unreachable node is the newest that one member has received, and
-// since when that has been unchanged. It applies to one incarnation of the member.
+// a time by which that row had been sent. It applies to one incarnation of the member.
 type report struct {
 	incarnation uint64
 	heard       ledger.Heard
 	since       int64
+}
+
+// sentBy returns the earliest time by which the silent node is known to have sent the row with the given
+// sequence number, or now if the evidence has no such row or later one.
+func (s *silence) sentBy(now int64, seq uint64) int64 {
+	at := now
+	if s.own != nil && s.own.Inc == s.incarnation && s.own.Seq >= seq {
+		at = s.since
+	}
+	for _, r := range s.reports {
+		//mutant:silence-proved/late-row set true at 2
+		if r.heard.Inc == s.incarnation && r.heard.Seq >= seq {
+			at = min(at, r.since)
+		}
+	}
+	return at
+}
+
+// continues reports whether the evidence stays valid now that row is the silent node's newest row at
+// this node, and if so records the row.
+func (s *silence) continues(now int64, incarnation uint64, row *ledger.Row) bool {
+	switch {
+	case s.incarnation != incarnation:
+		return false
+	case s.own == row:
+		return true
+	case s.own == nil || row == nil || s.own.Inc != incarnation || row.Inc != incarnation:
+		return false
+	}
+	sent := s.sentBy(now, row.Seq)
+	s.own, s.since = row, max(s.since, sent)
+	return sent < now
 }
 
 // Ignores reports whether a gossip row should be treated as lost, because its sender's membership
@@ -54,7 +94,7 @@ func (m *Manager) dead(now int64) map[string]uint64 {
 	m.silent = map[ledger.NodeID]*silence{}
 	dead := map[string]uint64{}
 	for _, id := range led.Concerned() {
-		if age := led.Age(now, id); id == m.node.ID || age >= 0 && age < int64(m.node.Live)/2 {
+		if id == m.node.ID {
 			continue
 		}
 		if led.Active() == m.node.Epoch.ID && m.node.Epoch.Position(id) < 0 {
@@ -64,7 +104,10 @@ func (m *Manager) dead(now int64) map[string]uint64 {
 		if m.node.Epoch.Forced[id] >= incarnation {
 			continue
 		}
-		if s == nil || s.incarnation != incarnation || s.own != led.PeerRow(id) {
+		if s == nil || !s.continues(now, incarnation, led.PeerRow(id)) {
+			if age := led.Age(now, id); age >= 0 && age < min(int64(m.node.Live)/2, suspectTicks*int64(m.node.Tick)) {
+				continue
+			}
 			s = &silence{incarnation, led.PeerRow(id), now, map[ledger.NodeID]report{}}
 		}
 		m.silent[id] = s
@@ -105,7 +148,11 @@ func (m *Manager) gather(now int64, silent ledger.NodeID, s *silence) {
 			}
 			//mutant:silence-proved set false at 2
 			if was := s.reports[id]; was.incarnation != row.Inc || was.heard != heard {
-				s.reports[id] = report{row.Inc, heard, now}
+				since := now // an earlier incarnation of the member may have acknowledged any row
+				if was.incarnation == row.Inc && was.heard.Inc == s.incarnation && heard.Inc == s.incarnation && heard.Seq > was.heard.Seq {
+					since = max(was.since, s.sentBy(now, heard.Seq))
+				}
+				s.reports[id] = report{row.Inc, heard, since}
 			}
 		}
 	}
@@ -123,6 +170,13 @@ func (m *Manager) ended(now int64, s *silence) bool {
 	}
 	//mutant:silence-proved/early set # / 2
 	wait := int64(longest+m.cfg.Guard) + (int64(longest)/1_000_000+1)*m.cfg.EpsPPM // rule "drift-margin"
+	left := s.since + wait - now
+	if left < int64(m.node.Live)/2 && left > -int64(m.node.Live) {
+		m.node.Urgent = true // the proof needs a round trip with each member, which takes seconds between idle nodes
+	}
+	if left > 0 {
+		return false
+	}
 
 	// For each member, find a time at which it had still received nothing new from the silent node.
 	// If the member's row acknowledges a row of this node, the send time of the acknowledged row is
