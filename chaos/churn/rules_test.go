@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/core"
 )
 
 // The tests in this file each cover one protocol rule. chaos/mutants runs each test with its rule
@@ -127,4 +128,30 @@ func TestRuleReplaceAtOnce_TheSurvivorsCanRemoveAllReplacements(t *testing.T) {
 		h.Kill()
 	}
 	w.requireFullCluster(3 * removeAfter)
+}
+
+func TestRuleNewestParent_AChangeAtAMemberThatMissedAnActivationBlocksNoRemoval(t *testing.T) {
+	w := started(t, 5)
+	late, before := w.Hosts[4], w.Hosts[0].Core.Active()
+	// Hosts[3] is the last to acknowledge the change, and does so when the late member can no longer receive.
+	w.isolate(w.Hosts[3])
+	if err := w.edit(w.Hosts[0], core.Change{}, setLimit(limit/2)); err != nil {
+		t.Fatal(err)
+	}
+	w.Run(time.Second)
+	w.Net.Cut = func(_, to int) bool { return w.Hosts[to] == late }
+	w.expect(t, "activated", 3*time.Second, func() bool { return w.Hosts[0].Core.Active() != before })
+	w.Run(2 * time.Second)
+	w.Hosts[3].Kill()
+	if err := w.edit(late, core.Change{Replace: true}, setLimit(limit/4)); err != nil || late.Core.Active() != before {
+		t.Fatalf("want a change at a member that has missed the activation (error: %v)\n%s", err, w)
+	}
+	w.Run(100 * time.Millisecond)
+	w.Net.Cut = nil
+	w.Run(time.Second)
+	late.Kill()
+	w.requireFullCluster(3 * removeAfter)
+	if got := w.Hosts[0].Core.Document().Budgets[0].Spec.Budget; got != limit/4*allocator.Unit {
+		t.Errorf("the limit is %v, want that of the later change", got)
+	}
 }

@@ -184,6 +184,7 @@ func Mutants() []Mutant {
 		{"every-roster/lease", "the new roster alone renews a lease", churn},
 		{"replace-at-once", "the epoch that removes dead nodes adds none", churn},
 		{"replace-at-once/majority", "the epoch that removes dead nodes adds all waiting ones", churn},
+		{"newest-parent", "the members adopt the epoch of one that has missed an activation", churn},
 		{"fresh-lineage", "every founding has the same nonce", lineages},
 		{"founder-waits", "a founder does not look for a cluster", lineages},
 		{"one-yields", "lineages that meet ignore each other", lineages},

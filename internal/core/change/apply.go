@@ -205,6 +205,8 @@ func (c *Tracker) derive(now int64, e epoch.Edit, mayReplace bool) (*epoch.Recor
 		return nil, ErrNotReady
 	case top.Epoch.ID != active && !mayReplace:
 		return nil, &UnderWayError{top.Epoch.ID, c.waiting(now)}
+	case c.missedActivation():
+		return nil, fmt.Errorf("%w; another node can make the change", ErrNotReady)
 	}
 	if cur.Epoch.ID == active {
 		e.Document.Notes.Amended = nil

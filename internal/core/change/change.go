@@ -8,8 +8,8 @@
 // "own-fraction" and "raise-last"). rivals.go accounts for changes that lose. A node outside the
 // membership roster follows the epochs and admits nothing (see also forgotten.go). progress.go reports how
 // far a change has come, and outlook.go predicts which parts of it an unreachable node delays.
-// postpone.go keeps a change of nodes from beginning until it can finish, and bypassed.go keeps the epochs of
-// removed nodes from winning.
+// postpone.go keeps a change of nodes from beginning until it can finish. bypassed.go keeps the epochs of
+// removed nodes from winning, and rebase.go repairs those of members that have missed an activation.
 //
 // An epoch on trial (trial.go) is sent to all nodes but adopted only by its canary. Any member can
 // end the trial with another epoch ([Tracker.Promote], [Tracker.Abandon]), so a trial does not

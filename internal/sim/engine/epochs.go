@@ -33,7 +33,7 @@ func (w *World) trackEpoch(h *Host) {
 	if e.ID != h.epoch {
 		w.recordEpoch(e, h.Core.Document())
 		if h.epoch != (ledger.EpochID{}) {
-			h.Logf("adopts epoch %v", e.ID)
+			h.Logf("adopts epoch %v, a child of %v, with %d members and %d declared dead", e.ID, e.Parent, len(e.Roster), len(e.Forced))
 			if lends, _ := h.Loans(); lends {
 				w.Seen.AdoptedLent++
 			}
