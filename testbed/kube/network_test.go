@@ -14,8 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/net/dns/dnsmessage"
-
+	"github.com/subak-io/subak/testbed/internal/nameserver"
 	"github.com/subak-io/subak/testbed/wan"
 )
 
@@ -51,7 +50,7 @@ func newNetwork() *network {
 	n := &network{wire: must(wan.New(cfg))}
 	n.hosts = n.wire.Hosts()
 	n.services = n.hosts[len(pops)]
-	go n.serveDNS(must(n.services.ListenPacket("udp", ":53")))
+	go nameserver.Serve(must(n.services.ListenPacket("udp", ":53")), n.resolve)
 	go http.Serve(must(n.services.Listen("tcp", ":8080")), http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	go forward(must(n.services.Listen("tcp", ":443")), apiAddress)
 	return n
@@ -93,30 +92,6 @@ func (n *network) hostFor(spec object) *wan.Host {
 		return n.hosts[i]
 	}
 	return n.hosts[len(pops)+int(n.used.Add(1))]
-}
-
-func (n *network) serveDNS(conn net.PacketConn) {
-	for {
-		packet := make([]byte, 1500)
-		size, from, err := conn.ReadFrom(packet)
-		check(err)
-		go func() {
-			var m dnsmessage.Message
-			check(m.Unpack(packet[:size]))
-			q := m.Questions[0]
-			m.Response = true
-			m.Authoritative = true
-			m.Additionals = nil
-			if q.Type == dnsmessage.TypeA {
-				for _, ip := range n.resolve(q.Name.String()) {
-					m.Answers = append(m.Answers, dnsmessage.Resource{
-						Header: dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class}, Body: &dnsmessage.AResource{A: ip.As4()},
-					})
-				}
-			}
-			conn.WriteTo(must(m.Pack()), from)
-		}()
-	}
 }
 
 // resolve resolves the name of a Service to its endpoints, since there is no kube-proxy.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/internal/cpulimit"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
 )
@@ -131,7 +132,7 @@ func pause(_ int, p *rig.Process) (undo func() error, err error) { return p.Resu
 
 func (d *activeFault) slow(i int, p *rig.Process) (undo func() error, err error) {
 	percent := int(ppm(d.CPU) / 10_000)
-	how, lift, err := limitCPU(p, percent)
+	how, lift, err := cpulimit.Apply(p, percent)
 	d.record.event(d.Name, i, "slow", "%d %% of a core, %v", percent, how)
 	return lift, err
 }

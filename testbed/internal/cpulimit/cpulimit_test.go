@@ -1,6 +1,6 @@
 //go:build slow && linux
 
-package run
+package cpulimit
 
 import (
 	"errors"
@@ -25,18 +25,18 @@ func burner(t *testing.T) *rig.Process {
 
 func TestALimitThrottlesAndCanBeLifted(t *testing.T) {
 	p := burner(t)
-	how, lift, err := limitCPU(p, 10)
+	how, lift, err := Apply(p, 10)
 	must(t, err)
 	t.Logf("limited by %s", how)
 	burn(t, p, 20*time.Millisecond) // use up CPU time granted before the limit
 	checkThrottled(t, p, 10)
 	must(t, lift())
 	burn(t, p, 50*time.Millisecond)
-	if _, _, err := limitCPU(p, -1); err == nil {
+	if _, _, err := Apply(p, -1); err == nil {
 		t.Error("a limit of -1 % is taken")
 	}
 	p.Kill()
-	if _, _, err := limitCPU(p, 30); err == nil {
+	if _, _, err := Apply(p, 30); err == nil {
 		t.Error("a dead child was limited")
 	}
 }
@@ -136,4 +136,11 @@ func usage(t *testing.T, p *rig.Process) rig.Usage {
 		t.Fatal(err)
 	}
 	return u
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

@@ -1,6 +1,7 @@
 //go:build linux
 
-package run
+// Package cpulimit throttles a process of a test, as the CPU limit of a container does.
+package cpulimit
 
 import (
 	"context"
@@ -15,12 +16,12 @@ import (
 // limitPeriod is the kernel's default period for CPU quotas.
 const limitPeriod = 100 * time.Millisecond
 
-// limitCPU throttles p to between 1 and 99 percent of one core. It returns the method used: "quota"
+// Apply throttles p to between 1 and 99 percent of one core. It returns the method used: "quota"
 // for a cgroup, or "turns" for signals. The caller must call lift, even if the process has exited.
 //
 // It uses a cgroup CPU quota or, where cgroups are not writable, alternates SIGSTOP and SIGCONT.
 // A process must not be paused while it is limited.
-func limitCPU(p *rig.Process, percent int) (how string, lift func() error, err error) {
+func Apply(p *rig.Process, percent int) (how string, lift func() error, err error) {
 	if percent < 1 || percent > 99 {
 		return "", nil, fmt.Errorf("limit %s to %d %% of a core: want 1 to 99", p.Name(), percent)
 	}
