@@ -181,6 +181,11 @@ suite_incidents() { ## cut, kill, pause and fill the disks of five nodes, and ex
     tagged -parallel 2
 }
 
+suite_machines() { ## machines vanish, hang, move and sit behind firewalls; as root; FLAGS='-turnover-for 5m' for longer
+    SETUP_SKIP='engine compose prometheus' setup docker
+    tagged -parallel 4
+}
+
 suite_frontends() { ## every promise through every frontend; RUN=Promises/near/nginx/pages for some, FLAGS=-update writes the manual's table
     setup
     # Separately, or it would hide a pattern below that matches nothing.

@@ -29,9 +29,11 @@ const (
 
 	// slowMax is the longest duration of an operation on a disk that counts as slow rather than hanging.
 	slowMax = 8 * time.Second
-	// step is the unit in which a wait is counted. A pause of the entire process counts as one step,
-	// and so is not blamed on the disk.
+	// step is the unit in which a wait is counted.
 	step = 100 * time.Millisecond
+	// stepMax is the longest step that counts. A longer one shows that the process was paused or had no
+	// CPU. That has delayed the operation too, and must not be blamed on the disk.
+	stepMax = step * 3 / 2
 	// noticeable is the wait from which [Volume.SlowSince] reports an operation.
 	noticeable = 5 * step
 )
@@ -203,24 +205,42 @@ func (l *Lane) end(op *operation, took time.Duration) {
 func (v *Volume) await(op *operation, deadline time.Duration) error {
 	timer := time.NewTimer(step)
 	defer timer.Stop()
-	for waited := step; ; waited += step {
+	for w := (wait{}); ; {
+		began := time.Now()
 		select {
 		case <-op.done:
 			return op.err
 		case <-timer.C:
 		}
+		w.add(time.Since(began))
 		if op.progressed.Swap(false) {
-			waited = 0
+			w = wait{}
 		}
-		if v.givesUp(op, waited, deadline) {
+		if v.givesUp(op, w, deadline) {
 			return fmt.Errorf("%s: %w", v.path, ErrOverdue)
 		}
 		timer.Reset(step)
 	}
 }
 
+// wait is the time for which a caller has waited while the process had CPU.
+type wait struct {
+	total  time.Duration
+	latest time.Duration // since the process last lacked CPU
+}
+
+// add counts a step that has taken the given time.
+func (w *wait) add(took time.Duration) {
+	if took > stepMax {
+		w.latest = 0
+		return
+	}
+	w.total += step
+	w.latest += step
+}
+
 // givesUp marks op as overdue if it is still running, and its caller should wait no longer.
-func (v *Volume) givesUp(op *operation, waited, deadline time.Duration) bool {
+func (v *Volume) givesUp(op *operation, w wait, deadline time.Duration) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	select {
@@ -228,10 +248,10 @@ func (v *Volume) givesUp(op *operation, waited, deadline time.Duration) bool {
 		return false
 	default:
 	}
-	if waited >= noticeable {
+	if w.latest >= noticeable {
 		v.slowAt = time.Now()
 	}
-	if waited < deadline && v.overdue == 0 {
+	if w.total < deadline && v.overdue == 0 {
 		return false
 	}
 	op.overdue = true

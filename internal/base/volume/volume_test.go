@@ -83,3 +83,14 @@ func TestProgressRestartsTheDeadline(t *testing.T) {
 		}
 	})
 }
+
+func TestStepsWithoutCPUAreNotBlamedOnTheDisk(t *testing.T) {
+	var w wait
+	for range 10 {
+		w.add(step)
+		w.add(3 * step)
+	}
+	if w.total >= Prompt || w.latest >= noticeable {
+		t.Errorf("a throttled process has waited for its disk: %+v", w)
+	}
+}

@@ -1,0 +1,5 @@
+// Package machines tests a cluster whose machines vanish, hang, pause, change their addresses or sit
+// behind firewalls. Real nodes run with the files and commands of subak init on an emulated network.
+// The tests count the requests at an origin, and read what subak status tells an operator.
+// It contains only tests; run them as root with make suite NAME=machines.
+package machines

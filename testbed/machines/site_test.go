@@ -1,0 +1,153 @@
+//go:build linux && machines
+
+package machines
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
+	"github.com/subak-io/subak/testbed/internal/nameserver"
+	"github.com/subak-io/subak/testbed/internal/operator"
+	"github.com/subak-io/subak/testbed/wan"
+)
+
+const (
+	limit = 30 // requests/s
+	// seedName resolves to the running machines.
+	seedName = "nodes.test:7946"
+	patience = 2 * time.Minute
+)
+
+func TestMain(m *testing.M) {
+	err := wan.Isolate()
+	if err == nil {
+		err = useOwnDNS()
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	fleet.Main(m)
+}
+
+// useOwnDNS points the resolver at the first host of each network. Only the tests' mount namespace is affected.
+func useOwnDNS() error {
+	dir, err := os.MkdirTemp("", "sbk")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	file := filepath.Join(dir, "resolv.conf")
+	if err := os.WriteFile(file, []byte("nameserver 10.77.0.1\n"), 0o600); err != nil {
+		return err
+	}
+	return syscall.Mount(file, "/etc/resolv.conf", "", syscall.MS_BIND, "")
+}
+
+func subak() string { return cmp.Or(os.Getenv("SUBAK_BINARY"), rig.Subak()) }
+
+// site is a network of machines. Its first host has DNS, the origin and the clients.
+type site struct {
+	t        *testing.T
+	rig      *rig.Rig
+	net      *wan.Net
+	outside  *wan.Host
+	machines []*machine
+	origin   *origin
+
+	mu sync.Mutex // guards the addresses and processes of the machines
+}
+
+// newSite returns a site with machines named a, b and so on, on which nothing runs yet.
+func newSite(t *testing.T, machines int) *site {
+	names := []string{"outside"}
+	for i := range machines {
+		names = append(names, fmt.Sprintf("%c%s", 'a'+i%26, strings.Repeat("x", i/26)))
+	}
+	s := &site{t: t}
+	var err error
+	s.net, err = wan.New(wan.Config{Hosts: names})
+	s.must(err)
+	t.Cleanup(func() { s.net.Close() })
+	s.rig, s.outside = fleet.Rig(t), s.net.Hosts()[0]
+	for _, h := range s.net.Hosts()[1:] {
+		m := &machine{site: s, Host: h, address: h.V4, dir: filepath.Join(s.rig.Dir, h.Name)}
+		s.must(os.Mkdir(m.dir, 0o700))
+		s.machines = append(s.machines, m)
+	}
+	dns, err := s.outside.ListenPacket("udp", ":53")
+	s.must(err)
+	t.Cleanup(func() { dns.Close() })
+	go nameserver.Serve(dns, func(string) []netip.Addr { return s.running(s.machines) })
+	s.origin = s.newOrigin(9000)
+	s.cut()
+	return s
+}
+
+func (s *site) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// running returns the addresses of those machines that have a process.
+func (s *site) running(machines []*machine) (addresses []netip.Addr) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, m := range machines {
+		if m.process != nil {
+			addresses = append(addresses, m.address)
+		}
+	}
+	return addresses
+}
+
+// init runs subak init for the machines, and gives each its files and its command. It returns the
+// directory with the files.
+func (s *site) init(machines []*machine, flags ...string) string {
+	var nodes []string
+	for _, m := range machines {
+		nodes = append(nodes, m.Name+"="+m.V4.String())
+	}
+	dir := s.t.TempDir()
+	common := []string{"--nodes", strings.Join(nodes, ","), "--limit", fmt.Sprint(limit, "/s"), "--backend", s.origin.url}
+	for i, command := range operator.Init(s.t, dir, subak(), append(common, flags...)...) {
+		operator.CopyFiles(s.t, dir, machines[i].dir)
+		machines[i].command = command
+	}
+	return dir
+}
+
+// bootstrap starts a cluster on the machines, and waits until all are its members.
+func (s *site) bootstrap(machines []*machine, flags ...string) {
+	s.t.Helper()
+	for _, m := range machines {
+		m.start(flags...)
+	}
+	for _, m := range machines {
+		m.awaitStatus(patience, "ready     yes", fmt.Sprintf("%d of %[1]d nodes live", len(machines)))
+	}
+}
+
+// cut separates the given machines from all others. All machines still reach the first host.
+func (s *site) cut(side ...*machine) {
+	hosts := s.net.Hosts()
+	inside := func(i int) bool { return slices.ContainsFunc(side, func(m *machine) bool { return m.Host == hosts[i] }) }
+	s.net.Set(func(src, dst int, r *wan.Rule) {
+		if src != 0 && dst != 0 {
+			*r = wan.Rule{Delay: 5 * time.Millisecond, Block: inside(src) != inside(dst)}
+		}
+	})
+}
