@@ -19,6 +19,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/volume"
 )
 
 // Requests selects which requests are logged.
@@ -37,6 +39,7 @@ const (
 	batchTime    = 100 * time.Millisecond // how long the writer waits for a batch to fill
 	closeTimeout = time.Second            // how long Close waits for the last batch to be written
 	warnEvery    = time.Minute
+	stuckAfter   = 10 * time.Second // how long the writer may take for a batch
 )
 
 // Config holds the settings that cannot change while a node runs.
@@ -56,6 +59,7 @@ type Log struct {
 	requests         atomic.Int32
 	written, dropped atomic.Int64
 	omitted          atomic.Int64
+	flushing         atomic.Pointer[time.Time] // when the writer began its batch; nil while it has none
 
 	wake       chan struct{} // signaled when a batch gets its first entry, and when it is full
 	stop, done chan struct{}
@@ -84,7 +88,13 @@ func (l *Log) Prepare(requests Requests, path string) (commit, discard func(), e
 	if same || requests == None {
 		return func() { l.requests.Store(int32(requests)) }, func() {}, nil
 	}
-	out, err := open(path)
+	// The caller may hold locks that the main loop needs. If the file opens too late, the garbage
+	// collector closes it.
+	var out *output
+	err = volume.New(path, nil).Lane(volume.Prompt).Do(func() (err error) {
+		out, err = open(path)
+		return err
+	})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -186,6 +196,15 @@ func (l *Log) Omitted() int64 { return l.omitted.Load() }
 // Counts returns how many lines were written, and how many were lost.
 func (l *Log) Counts() (written, dropped int64) { return l.written.Load(), l.dropped.Load() }
 
+// Stuck reports whether the output has been blocking the writer for several seconds.
+func (l *Log) Stuck() bool {
+	if l == nil {
+		return false
+	}
+	since := l.flushing.Load()
+	return since != nil && time.Since(*since) >= stuckAfter
+}
+
 // Close writes the pending entries. It gives up after closeTimeout if the output is blocked.
 func (l *Log) Close() {
 	l.summarize()
@@ -243,6 +262,8 @@ func (l *Log) full() bool {
 }
 
 func (w *writer) flush() {
+	w.flushing.Store(new(time.Now()))
+	defer w.flushing.Store(nil)
 	w.batch.reset()
 	w.mu.Lock()
 	next := w.next

@@ -8,6 +8,7 @@ import (
 
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -34,6 +35,14 @@ func (e *changeSet) planAccessLog(c config.AccessLog) error {
 	})
 	e.undos = append(e.undos, func() error { discard(); return nil })
 	return nil
+}
+
+func accessAlarms(l *accesslog.Log) []api.Alarm {
+	if !l.Stuck() {
+		return nil
+	}
+	return []api.Alarm{{Kind: api.AlarmAccessLog, Words: "the access log cannot be written, because its disk hangs or the program that reads it has stopped; " +
+		"requests are served, but their lines may be lost; fix: repair that disk or restart that program"}}
 }
 
 func accessCollectors(l *accesslog.Log) []prometheus.Collector {

@@ -200,5 +200,5 @@ func (m *Manager) Alarms() []api.Alarm {
 		}
 	}
 	return slices.Concat(m.keyAlarms(), m.ruleAlarms(), api.AlarmOf(api.AlarmBackend, backends), api.AlarmOf(api.AlarmWeights, problems), api.AlarmOf(api.AlarmUnbooked, unbooked),
-		api.AlarmOf(api.AlarmUntrustedProxy, proxies), m.snippetAlarms())
+		api.AlarmOf(api.AlarmUntrustedProxy, proxies), m.snippetAlarms(), accessAlarms(m.deps.access))
 }

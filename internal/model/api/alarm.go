@@ -29,6 +29,7 @@ const (
 	AlarmNetwork     AlarmKind = "network"     // a firewall blocks gossip, or the node's gossip address is wrong
 
 	AlarmDescriptors AlarmKind = "descriptors" // the process cannot open more files or connections
+	AlarmAccessLog   AlarmKind = "access-log"  // the output of the access log blocks
 	AlarmBound       AlarmKind = "bound"       // a fixed bound of the node leaves requests within their limit unserved
 
 	AlarmRule     AlarmKind = "rule"     // a rule charges a budget or class that is not in force
