@@ -64,7 +64,7 @@ func (n *Node) turn() loop.Turn {
 func (n *Node) runDueWork(at *schedule, hasInput bool) time.Duration {
 	now := n.clock.Now()
 	if stall := n.watchdog.beat(now); stall > 0 {
-		n.logStall(stall)
+		n.noteStall(now, stall)
 	}
 	n.frontends.FeedQuotas()
 	next := now + int64(n.cfg.Gossip.Tick)
@@ -103,12 +103,13 @@ func (n *Node) runDueWork(at *schedule, hasInput bool) time.Duration {
 	return time.Duration(max(next-n.clock.Now(), 0))
 }
 
-func (n *Node) logStall(stall time.Duration) {
-	cause := "too little CPU, or the process was paused"
+func (n *Node) noteStall(now int64, stall time.Duration) {
 	if n.volume.SlowSince(time.Now().Add(-stall)) {
-		cause = "the disk of cluster.data_dir is slow or hangs"
+		n.log.Error("the decision loop stalled: the disk of cluster.data_dir is slow or hangs", "for", stall)
+		return
 	}
-	n.log.Error("the decision loop stalled: "+cause, "for", stall)
+	n.watchdog.starved, n.watchdog.starvedUntil = stall, now
+	n.log.Error("the decision loop stalled: too little CPU, or the process was paused", "for", stall)
 }
 
 // announceHang lets the core learn of a hang that another writer has met. The core then raises the

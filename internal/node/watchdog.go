@@ -18,6 +18,21 @@ type watchdog struct {
 	last     atomic.Int64 // lease clock time of the loop's last iteration
 	stalls   atomic.Uint64
 	stalled  atomic.Bool
+
+	// The latest stall that the disk did not cause, and its end on the lease clock. Only the main loop uses them.
+	starved      time.Duration
+	starvedUntil int64
+}
+
+// starvationShownFor is how long the status mentions a stall. Peers take less to accept the node again.
+const starvationShownFor = 15 * time.Second
+
+// recentStarvation returns the duration of a recent stall that the disk did not cause, or 0.
+func (w *watchdog) recentStarvation(now int64) time.Duration {
+	if now-w.starvedUntil > int64(starvationShownFor) {
+		return 0
+	}
+	return w.starved
 }
 
 // beat records an iteration of the main loop. If the loop was stalled, beat returns the stall's

@@ -34,7 +34,12 @@ func (v *view) alarms() (list []api.Alarm) {
 	for _, name := range v.Core.UnsavedPeers(v.Now) {
 		list = append(list, api.Alarm{Kind: api.AlarmDisk, Peer: name, Words: PeerDiskWords([]string{name})})
 	}
-	return slices.Concat(list, v.unreachableAlarms(), v.Alarms, v.clockAlarms(), v.throttledAlarms(), v.droppedAlarms())
+	list = slices.Concat(list, v.unreachableAlarms(), v.Alarms, v.clockAlarms(), v.throttledAlarms(), v.droppedAlarms())
+	// A fault of the network comes first, because it causes other alarms, whose advice is vaguer.
+	if i := slices.IndexFunc(list, func(a api.Alarm) bool { return a.Kind == api.AlarmNetwork }); i > 0 {
+		list = slices.Concat(list[i:i+1], list[:i], list[i+1:])
+	}
+	return list
 }
 
 // duplicateWords returns the alarm text if another process uses this node's name, and "" otherwise.
@@ -108,6 +113,10 @@ func clockWords(peer string, b drift.Bounds, cfg *config.Config) string {
 
 // DiskWords returns the alarm text if the node cannot persist its state, and "" otherwise.
 func DiskWords(c *core.Core, cfg *config.Config) string {
+	return unsavedWords(c, cfg.Cluster.DataDir, "free or replace")
+}
+
+func unsavedWords(c *core.Core, where, fix string) string {
 	failing, silent := c.Unsaved()
 	if !failing {
 		return ""
@@ -116,7 +125,7 @@ func DiskWords(c *core.Core, cfg *config.Config) string {
 	if silent {
 		does = "this node sends nothing to its peers and serves on its own part of the limit"
 	}
-	return fmt.Sprintf("cannot save the durable state in %s: %s; fix: free or replace the disk of cluster.data_dir", cfg.Cluster.DataDir, does)
+	return fmt.Sprintf("cannot save the durable state in %s: %s; fix: %s the disk of cluster.data_dir", where, does, fix)
 }
 
 // PeerDiskWords explains what waits for the named peers, which cannot save their state. It returns
@@ -125,7 +134,7 @@ func PeerDiskWords(names []string) string {
 	if len(names) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("the disk of %s is full or broken, so new configurations, changes of members and the confirmation of restarts may have to wait; "+
+	return fmt.Sprintf("the disk of %s is full, hangs or is broken, so new configurations, changes of members and the confirmation of restarts may have to wait; "+
 		"fix: free or replace the disk of cluster.data_dir at %[1]s", Names(names))
 }
 
@@ -136,7 +145,12 @@ func (v *view) blockingDiskWords() string {
 	return cmp.Or(v.diskWords(), PeerDiskWords(v.Core.UnsavedPeers(v.Now)))
 }
 
-func (v *view) diskWords() string { return DiskWords(v.Core, v.Config) }
+func (v *view) diskWords() string {
+	if v.DiskHangs {
+		return unsavedWords(v.Core, v.Config.Cluster.DataDir+", because the disk hangs", "repair or replace")
+	}
+	return DiskWords(v.Core, v.Config)
+}
 
 // logAlarms logs new, continuing and ended alarms.
 func (b *Reporter) logAlarms(v *view) {

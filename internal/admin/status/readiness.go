@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/core"
@@ -18,6 +19,19 @@ import (
 
 // readiness reports whether this node should receive traffic, and why.
 func (v *view) readiness(join api.JoinState) (bool, string) {
+	ready, reason := v.readinessNow(join)
+	// A process that has not run for a term has missed its peers' messages, which looks like a fault of the network.
+	if v.Starved >= v.Config.Gossip.Term && slices.ContainsFunc(v.ledger.Members, func(m ledger.MemberStatus) bool { return !m.Live && !m.Self }) {
+		reason = fmt.Sprintf("this process has just stood still for %v, because it has too little CPU or was paused; %s. Meanwhile: %s",
+			v.Starved.Round(time.Second), StarvedFix, reason)
+	}
+	return ready, reason
+}
+
+// StarvedFix is the advice for a process that cannot run.
+const StarvedFix = "fix: if this recurs, raise its CPU limit or take load off the machine"
+
+func (v *view) readinessNow(join api.JoinState) (bool, string) {
 	switch {
 	case v.Leaving:
 		return false, v.obstacleWords(core.Leaving)

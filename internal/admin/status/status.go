@@ -48,6 +48,10 @@ type Facts struct {
 	Awaited Awaited
 	// NetworkFault describes a fault that the node's own test of the network has found, or is "".
 	NetworkFault string
+	// DiskHangs means that an operation in the data directory has missed its deadline.
+	DiskHangs bool
+	// Starved is how long the process has recently been unable to run, or 0.
+	Starved time.Duration
 	// Prefilled has the status fields that the caller fills in: Version, Baseline, Uptime, Dropped,
 	// FileDiffers, Overridden, Reload, Tenants, Keys, RateLimitCalls and RateLimitDomains.
 	Prefilled api.Status

@@ -71,6 +71,7 @@ func (v *view) unreachableAlarms() []api.Alarm {
 	if len(a.Losses) > 0 {
 		a.Words += "Some counts may be only there, so exports are lower bounds for now, but nothing is lost if those nodes return. "
 	}
-	a.Words += "A node that is only cut off keeps serving; fix: repair the network (UDP and TCP on the gossip port), or start what is down, with its data directory"
+	a.Words += "A node that is only cut off keeps serving; fix: repair the network (UDP and TCP on the gossip port), start what is down, with its data directory, " +
+		"or give CPU to what is paused or throttled"
 	return []api.Alarm{a}
 }
