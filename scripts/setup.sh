@@ -42,7 +42,7 @@ needs() {
 		client-tools|bin/client-tools/bin/mypy|conda-forge, apart|nodejs=20 python=3.11 pip flit-core=4.0.2 h11=0.16 limits=5.8.0 flask=3.1 flask-limiter=3.13 redis-py=7.4 mypy=2.3.0 ruff=0.16.9|make suite NAME=clients and make package|clients
 		engine|dockerd|Debian|docker.io|make suite NAME=docker|docker
 		compose|docker-compose|Debian|docker-compose|make suite NAME=docker|docker
-		nft|nft|Debian|nftables|make suite NAME=docker|docker
+		nft|nft|Debian|nftables|the suites docker and machines|docker
 		prometheus|promtool|Debian|prometheus|checking the alerts in the suites alerts, docker and incidents|docker
 		mmdebstrap|mmdebstrap|Debian|mmdebstrap|make suite NAME=package|package
 		nspawn|systemd-nspawn|Debian|systemd-container|make suite NAME=package|package

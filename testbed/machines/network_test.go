@@ -158,7 +158,7 @@ func TestANodeBehindANATOutlivesItsMappings(t *testing.T) {
 
 	c.filter(onlyReplies) // the forwarding of the gossip port expires too
 	s.must(c.Do(expire))
-	t.Log(c.awaitStatus(90*time.Second, "ALARM", "open "+c.V4.String()+":7946 for incoming"))
+	t.Log(c.awaitStatus(90*time.Second, "ALARM this node reaches its seeds", "open "+c.V4.String()+":7946 for incoming"))
 	s.offer(s.machines[0])
 	time.Sleep(5 * time.Second)
 	s.origin.expect(whole*2/3, "without the forwarding")

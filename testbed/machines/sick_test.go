@@ -3,6 +3,9 @@
 package machines
 
 import (
+	"bytes"
+	"os"
+	"path/filepath"
 	"sync"
 	"syscall"
 	"testing"
@@ -37,13 +40,14 @@ func TestAHangingDiskCostsNoCapacityAndIsNamed(t *testing.T) {
 			thaw := freeze()
 			s.origin.expect(95, "as the hang begins")
 			s.origin.expect(95, "during the hang")
-			t.Log(a.readyz(), a.awaitStatus(30*time.Second, "ALARM", "disk of cluster.data_dir"))
+			t.Log(a.readyz(), a.awaitStatus(30*time.Second, "ALARM", "the disk hangs", "disk of cluster.data_dir"))
 			atPeer := b.awaitStatus(10*time.Second, "ALARM", "the disk of a")
 			t.Log(atPeer)
 			b.expectNot(atPeer, "network")
 			s.origin.expect(95, "after the alarm")
 			thaw()
 			s.origin.expect(whole, "after the hang")
+			time.Sleep(5 * time.Second) // key counts are saved every 10 s
 			for _, m := range s.machines {
 				m.expectNot(m.status(), "ALARM")
 			}
@@ -57,21 +61,29 @@ func TestAHangingDiskUnderTheLogsCostsNothing(t *testing.T) {
 	s := newSite(t, 3)
 	a, b := s.machines[0], s.machines[1]
 	freeze := a.mountDisk(".")
-	s.init(s.machines)
-	a.command = append(a.command, "--cluster-data-dir", t.TempDir())
+	files := s.init(s.machines)
+	a.without("-c")
+	a.command = append(a.command, "-c", filepath.Join(files, "subak.yaml"), "--cluster-data-dir", t.TempDir())
 	s.bootstrap(s.machines)
 	s.origin.checkSum(3)
 	s.offer(a)
 	time.Sleep(5 * time.Second)
 	thaw := freeze()
-	s.must(a.process.Signal(syscall.SIGHUP)) // the node logs each of these events
-	t.Log(b.subak("limit", "api", "29/s"), b.subak("limit", "api", "30/s"))
+	// The node logs each of these events, and the reload opens a file on the disk.
+	b.subak("limit", "api", "29/s")
+	b.subak("limit", "api", "30/s")
+	file, err := os.ReadFile(filepath.Join(files, "subak.yaml"))
+	s.must(err)
+	file = bytes.Replace(file, []byte("access_log: {"), []byte("access_log: {file: "+a.dir+"/new.log, "), 1)
+	s.must(os.WriteFile(filepath.Join(files, "subak.yaml"), file, 0o600))
+	s.must(a.process.Signal(syscall.SIGHUP))
 	time.Sleep(5 * time.Second)
 	s.origin.expect(whole, "during the hang")
-	t.Log(a.awaitStatus(10*time.Second, "3 of 3 nodes live", "ALARM", "the log", "the access log"))
+	t.Log(a.awaitStatus(10*time.Second, "3 of 3 nodes live", "ALARM", "the access log cannot be written", "new.log: the disk hangs"))
 	b.expectNot(b.status(), "ALARM")
 	thaw()
 	a.await(10*time.Second, a.log, "29/s")
+	time.Sleep(2 * time.Second) // a status may be a second old
 	a.expectNot(a.status(), "ALARM")
 }
 
@@ -92,7 +104,9 @@ func TestAThrottledNodeCostsAtMostItsBaseAndIsNamed(t *testing.T) {
 			s.origin.expect(whole*2/3, "with 1 % of a core at one node")
 		}
 		t.Log(b.status())
-		t.Log(a.awaitStatus(30*time.Second, "CPU"))
+		atNode := a.awaitStatus(30*time.Second, "CPU")
+		t.Log(atNode)
+		a.expectNot(atNode+a.log(), "the disk")
 		s.must(lift())
 		b.awaitStatus(time.Minute, "3 of 3 nodes live")
 		time.Sleep(10 * time.Second)
@@ -115,9 +129,11 @@ func TestASuspendedMachineCostsAtMostItsBaseAndRejoins(t *testing.T) {
 		for range 3 {
 			s.origin.expect(whole*2/3, "during the suspension")
 		}
-		t.Log(b.status())
+		t.Log(b.status(), a.awaitStatus(0, "paused"))
 		s.must(a.process.Resume())
-		t.Log(a.status())
+		if first := a.status(); has(first, "network") || has(first, "gossip port") {
+			t.Log(a.await(0, func() string { return first }, "was paused"))
+		}
 		time.Sleep(10 * time.Second)
 		stop()
 		time.Sleep(10 * time.Second)

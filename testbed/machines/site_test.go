@@ -38,6 +38,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
+	rig.RaisePriority() // the session ends with the tests
 	fleet.Main(m)
 }
 
@@ -144,7 +145,9 @@ func (s *site) bootstrap(machines []*machine, flags ...string) {
 // cut separates the given machines from all others. All machines still reach the first host.
 func (s *site) cut(side ...*machine) {
 	hosts := s.net.Hosts()
-	inside := func(i int) bool { return slices.ContainsFunc(side, func(m *machine) bool { return m.Host == hosts[i] }) }
+	inside := func(i int) bool {
+		return slices.ContainsFunc(side, func(m *machine) bool { return m.Host == hosts[i] })
+	}
 	s.net.Set(func(src, dst int, r *wan.Rule) {
 		if src != 0 && dst != 0 {
 			*r = wan.Rule{Delay: 5 * time.Millisecond, Block: inside(src) != inside(dst)}
