@@ -27,7 +27,8 @@ const (
 	discoveryTime = 3 * time.Second
 
 	// Large state is saved less often: the pause after a save is savePauseFactor times the duration
-	// of the save, up to SaveEveryMax.
+	// of a save, up to SaveEveryMax. The shorter of the last two saves counts, because a single slow one
+	// shows only that the disk hung or the process was paused.
 	savePauseFactor = 100
 	SaveEveryMax    = 5 * time.Minute
 
@@ -217,6 +218,7 @@ func signal(c chan<- struct{}) {
 // raises its own alarm for a failing disk.
 func (d *Driver) keepSaving(ctx context.Context, kind int) {
 	every := d.kinds[kind].Describe().SaveEvery
+	var tookBefore time.Duration
 	for rest := every; every > 0; {
 		select {
 		case <-ctx.Done():
@@ -234,7 +236,8 @@ func (d *Driver) keepSaving(ctx context.Context, kind int) {
 			case <-time.After(min(earlySavePauseFactor*took, every)):
 			}
 		}
-		rest = min(max(every, savePauseFactor*took), SaveEveryMax) - (time.Since(start) - took)
+		rest = min(max(every, savePauseFactor*min(took, tookBefore)), SaveEveryMax) - (time.Since(start) - took)
+		tookBefore = took
 	}
 }
 
