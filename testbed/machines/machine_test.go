@@ -208,3 +208,6 @@ func (m *machine) replaceNode() {
 	m.site.must(os.RemoveAll(filepath.Join(m.dir, "data")))
 	m.start()
 }
+
+// gossip returns the address that subak init has chosen for the node's gossip.
+func (m *machine) gossip() string { return m.V4.String() + ":7946" }

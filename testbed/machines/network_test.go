@@ -3,6 +3,7 @@
 package machines
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -67,8 +68,8 @@ func TestANodeWithTwoAddressesAdvertisesTheOneThatReachesItsSeeds(t *testing.T) 
 	withEachRoster(t, func(t *testing.T, flags []string) {
 		s := newSite(t, 3)
 		s.init(s.machines, flags...)
-		for _, m := range s.machines {
-			m.administer("ip", "address add 10.1.0."+m.V4.String()[len("10.77.0."):]+"/24 dev lo") // it is listed first
+		for i, m := range s.machines {
+			m.administer("ip", fmt.Sprintf("address add 10.1.0.%d/24 dev lo", i+1)) // it is listed first
 			m.without("--gossip-advertise")
 			m.start()
 		}
@@ -115,7 +116,7 @@ func TestANewNodeNamesAFirewallThatAdmitsOnlyReplies(t *testing.T) {
 		s.offer(s.machines...)
 		c.filter(onlyReplies)
 		c.replaceNode()
-		c.awaitCause("open " + c.V4.String() + ":7946 for incoming")
+		c.awaitCause("open " + c.gossip() + " for incoming")
 		t.Log(a.status())
 		c.removeFirewall()
 		c.awaitStatus(time.Minute, "ready     yes", "3 of 3 nodes live")
@@ -158,7 +159,7 @@ func TestANodeBehindANATOutlivesItsMappings(t *testing.T) {
 
 	c.filter(onlyReplies) // the forwarding of the gossip port expires too
 	s.must(c.Do(expire))
-	t.Log(c.awaitStatus(90*time.Second, "ALARM this node reaches its seeds", "open "+c.V4.String()+":7946 for incoming"))
+	t.Log(c.awaitStatus(90*time.Second, "ALARM this node reaches its seeds", "open "+c.gossip()+" for incoming"))
 	s.offer(s.machines[0])
 	time.Sleep(5 * time.Second)
 	s.origin.expect(whole*2/3, "without the forwarding")

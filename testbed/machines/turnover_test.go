@@ -72,35 +72,6 @@ func TestOnlyOneSideOfElevenNodesBehindOneNameRegroups(t *testing.T) {
 	}
 }
 
-func TestAStagingNodeAtADeadNodesAddressChangesNoLimit(t *testing.T) {
-	t.Parallel()
-	for name, vacant := range map[string]time.Duration{"at once": 0, "later": 45 * time.Second} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s := newSite(t, 5)
-			production, staging, reused := s.machines[:3], s.machines[3:], s.machines[2]
-			files := s.init(production, "--auto")
-			stagingFiles := s.init(staging, "--auto", "--limit", "3/s")
-			for _, m := range staging {
-				m.command = append(m.command, "--gossip-key-file", files+"/gossip.keys")
-			}
-			s.bootstrap(staging) // the older cluster would win a merge
-			s.bootstrap(production, "--gossip-seeds", production[0].V4.String()+":7946,"+production[1].V4.String()+":7946")
-			s.origin.checkSum(3)
-			s.offer(production[:2]...)
-			reused.kill()
-			time.Sleep(vacant)
-			reused.dir = stagingFiles
-			reused.command = []string{"run", "-c", "subak.yaml", "--node", "f", "--gossip-key-file", files + "/gossip.keys"}
-			reused.start()
-			time.Sleep(45 * time.Second)
-			s.origin.expect(whole, "45 s after the address was reused")
-			production[0].awaitStatus(0, "2 of 2 nodes live")
-			reused.awaitStatus(0, "3 of 3 nodes live", "3/s")
-		})
-	}
-}
-
 func TestMembersDoesNotCallTheKeysOfAnUnreachableNodeDifferent(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 3)

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/rig"
-	"github.com/subak-io/subak/testbed/internal/cpulimit"
 	"github.com/subak-io/subak/testbed/evidence"
+	"github.com/subak-io/subak/testbed/internal/cpulimit"
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
