@@ -278,12 +278,12 @@ func TestARolloutLeavesAnOperatorsChangesToOtherLimits(t *testing.T) {
 		s.operate(applying("api=300/s extra=3/s mail=60/s"))
 		s.operate(api.ChangeRequest{Limit: &api.LimitChange{Name: "api", Amounts: []string{"17/s"}}})
 		s.deploy(release(code), 0, 1, 2)
-		s.expect("a restart", "api=17/s extra=3/s mail=60/s login=5/min")
+		s.expect("a restart", "api=17/s extra=3/s gone=30/s mail=60/s login=5/min")
 
 		next := release("api=300/s gone=30/s mail=90/s login=9/min")
 		next.Budgets[0].Burst = 2 * time.Second
 		s.deploy(next, 0, 1, 2)
-		s.expect("a rollout of other settings", "api=17/s extra=3/s mail=60/s login=9/min")
+		s.expect("a rollout of other settings", "api=17/s extra=3/s gone=30/s mail=60/s login=9/min")
 		s.deploy(release("api=400/s mail=120/s"), 0, 1, 2)
 		s.expect("a rollout of other values", "api=400/s extra=3/s mail=120/s")
 	})
@@ -328,15 +328,14 @@ func TestAReloadCountsAsDeployedOnlyOnceItIsInForce(t *testing.T) {
 	})
 }
 
-func TestARemovedLimitReturnsWhenAReplicaStartsWithAnotherVersion(t *testing.T) {
+func TestALimitExistsWhileTheCodeOrTheOperatorsDeclareIt(t *testing.T) {
 	forEachService(t, "listed-kept", "api=300/s mail=90/s", func(s *service) {
-		s.operate(applying("api=300/s"))
-		s.expect("the removal", "api=300/s")
-		s.deploy(release("api=300/s mail=120/s"), 0)
-		s.expectServed(s.replicas[0], "mail", "default")
-		s.expect("the first new replica", "api=300/s mail=120/s")
 		s.operate(applying("api=200/s"))
-		s.expect("a removal during the rollout", "api=200/s")
+		s.expect("a file without the limit", "api=200/s mail=90/s")
+		s.deploy(release("mail=90/s"), 0, 1, 2)
+		s.expect("code without the other", "api=200/s mail=90/s")
+		s.operate(applying("mail=90/s"))
+		s.expect("its removal by both", "mail=90/s")
 	})
 }
 

@@ -36,7 +36,7 @@ func (y YAML) admin() bool                   { return true }
 
 // Config configures a node that has no listeners. Fields have the same syntax ("20000/s",
 // "60%"), defaults and limits as in a file. For other settings use [File] or [YAML]. All
-// nodes of a cluster need the same Cluster, Nodes (or Auto), Budgets and KeyLimits, except during a rollout.
+// nodes of a cluster need the same Cluster and Nodes (or Auto). Each program has its own Budgets and KeyLimits.
 type Config struct {
 	// Cluster is the cluster's name; peers with a different one are refused. Required.
 	Cluster string

@@ -19,8 +19,9 @@
 // # Changes
 //
 // A budget, class or key limit that a release of the program adds works from the first replica that has it.
-// Changes and removals apply once all members run with the same limits, also in a rollback. A restart with
-// unchanged limits changes nothing.
+// Changes and removals apply once all replicas of the program have the same limits, also in a rollback. A restart
+// with unchanged limits changes nothing. Several programs can share a cluster: each changes only its own limits, and
+// limits with the same name are shared.
 //
 // The node is a full member of its cluster, like one that runs the binary, so "subak apply" on any
 // node can change its budgets and membership. Handles follow such changes and keep their tokens. If
@@ -66,6 +67,10 @@ import (
 type Options struct {
 	// Node is this node's name. It overrides node.name, so all nodes can share one file.
 	Node string
+	// Program identifies the program whose limits these are. All of its replicas and releases need the same name,
+	// and other programs in the cluster another. "" means the import path of the main package, so set it if one
+	// binary runs as several services, or before that path changes.
+	Program string
 	// Log receives the node's log; nil discards it.
 	Log *slog.Logger
 	// Drain bounds how long Close waits for requests at the node's own listeners.
@@ -115,7 +120,7 @@ func Open(ctx context.Context, src Source, o Options) (*Node, error) {
 		o.Log.Warn(w)
 	}
 	opts := node.Options{
-		Log: o.Log, Version: o.Version, DrainMax: o.Drain, NoAdmin: !src.admin(), Load: load, BootstrapFile: o.BootstrapFile,
+		Log: o.Log, Version: o.Version, DrainMax: o.Drain, NoAdmin: !src.admin(), Load: load, BootstrapFile: o.BootstrapFile, Program: o.Program,
 	}
 	if file, ok := src.(File); ok {
 		opts.Files = []string{string(file)}
@@ -128,7 +133,7 @@ func start(ctx context.Context, cfg *config.Config, opts node.Options) (*Node, e
 	runCtx, leave := context.WithCancel(context.WithoutCancel(ctx))
 	n := &Node{stop: leave, done: make(chan struct{}), reload: make(chan os.Signal, 1)}
 	up := make(chan *node.Node, 1)
-	opts.Embedded = true
+	opts.Program = cmp.Or(opts.Program, buildinfo.Program())
 	opts.Version = cmp.Or(opts.Version, buildinfo.Read().Version)
 	opts.Reload = n.reload
 	opts.Started = func(inner *node.Node) { up <- inner }

@@ -20,6 +20,7 @@ const (
 	TagBackends
 	TagBuckets
 	tagSupport
+	// 14 says which program a node runs.
 
 	tagCount = 16
 )

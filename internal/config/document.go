@@ -52,6 +52,9 @@ func (c *Config) Over(present *epoch.Document) *epoch.Document {
 	return d
 }
 
+// LimitSections reports which limits c, which comes from [ParseChange], states.
+func (c *Config) LimitSections() (budgets, keyLimits bool) { return !c.keepsBudgets, !c.keepsKeyLimits }
+
 // RosterOf returns the nodes of a document as configuration entries.
 func RosterOf(present *epoch.Document) []Node {
 	nodes := make([]Node, len(present.Nodes))

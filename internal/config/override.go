@@ -9,27 +9,31 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// KeepOverrides returns what reloading a file asks for: a copy of file, with each limit that `subak limit` has
-// set in present, if file still has the value that the command replaced. file must be in canonical order.
-func KeepOverrides(file, present *epoch.Document) (*epoch.Document, error) {
+// RequestOf returns what a source asks for with its file: the file's limits, but with each value in present that
+// [epoch.Document.KeepsValue] keeps. file must be in canonical order. The overrides in its notes stay as they are.
+func RequestOf(source epoch.Source, file, present *epoch.Document) (epoch.Request, error) {
 	next := file.WithSizes(file.Sizes.Raised(nil)).Clone()
 	next.KeyLimits = slices.Clone(next.KeyLimits)
-	for _, replaced := range present.Notes.Overridden {
-		written, _ := file.ValueOf(replaced)
-		inForce, exists := present.ValueOf(replaced)
-		if !exists || !written.Equivalent(replaced) {
+	overridden, values := slices.Clone(file.Notes.Overridden), present.LimitValues()
+	for _, written := range file.LimitValues() {
+		inForce, exists := epoch.FindLimit(values, written)
+		earlier, keeps := present.KeepsValue(source, written)
+		if !exists || !keeps || inForce.Unit != written.Unit || len(earlier) == 0 && inForce.Equivalent(written) {
 			continue
 		}
-		if written.Period != replaced.Period { // the period sets the burst, so the file asks for another burst
-			inForce.Period = written.Period
+		if i := slices.IndexFunc(present.Notes.Overridden, written.Equivalent); i >= 0 && present.Notes.Overridden[i].Period != written.Period {
+			inForce.Period = written.Period // the period sets the burst, so the file asks for another burst
 		}
 		if err := setValue(next, inForce); err != nil {
-			return nil, fmt.Errorf("the cells of %s do not fit the %v that subak limit set", inForce.Subject(), inForce)
+			return epoch.Request{}, fmt.Errorf("the cells of %s do not fit the %v that subak limit or another source has set", inForce.Subject(), inForce)
+		}
+		if _, noted := epoch.FindLimit(file.Notes.Overridden, written); !noted && len(earlier) > 0 && !earlier[0].Equal(inForce) {
+			overridden = append(overridden, earlier...)
 		}
 	}
 	keepTenantPeriods(next, file, present)
-	next.NoteOverrides(file)
-	return next, nil
+	next.Notes.Overridden = overridden
+	return epoch.Request{Source: source, Declared: file.Declarations(), Asked: next}, nil
 }
 
 // keepTenantPeriods copies from present the periods of the tenants' limits that follow an overridden limit. A

@@ -25,11 +25,11 @@ func overridden(t *testing.T, d *epoch.Document, commands ...string) *epoch.Docu
 
 func wantAfterReload(t *testing.T, file, present, want *epoch.Document) {
 	t.Helper()
-	got, err := KeepOverrides(file, present)
+	got, err := RequestOf(epoch.Operators, file, present.WithSource(epoch.Operators, file))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := epoch.Diff(want, got); len(diff) > 0 {
+	if diff := epoch.Diff(want, got.Asked); len(diff) > 0 {
 		t.Errorf("the result differs in %v", diff)
 	}
 }
@@ -43,7 +43,7 @@ func TestAFileKeepsTheOverridesWhoseValuesItStillHas(t *testing.T) {
 	wantAfterReload(t, &epoch.Document{}, present, &epoch.Document{})
 
 	first.Budgets[0].Spec.Floors[0][0] *= 100
-	if _, err := KeepOverrides(first, present); !strings.Contains(fmt.Sprint(err), "do not fit the 7/min") {
+	if _, err := RequestOf(epoch.Operators, first, present); !strings.Contains(fmt.Sprint(err), "do not fit the 7/min") {
 		t.Errorf("floors above the overridden limit: %v", err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/core/chunked"
+	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -93,6 +94,9 @@ func (c *Core) ReserveKnown(now int64, former map[string]FormerQuotas, ttl time.
 // Chunked returns the transport for messages that are too large for a gossip row. The next call of
 // Turn sends the queued messages.
 func (c *Core) Chunked() *chunked.Transport { return c.chunks }
+
+// Attach adds an extension field to this node's gossip rows.
+func (c *Core) Attach(tag ledger.Tag, write local.PartWriter) { c.node.Attach(tag, write) }
 
 // TryDisk saves the state now and reports whether that worked.
 func (c *Core) TryDisk() bool { return c.disk.Save() }

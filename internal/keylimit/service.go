@@ -2,6 +2,7 @@ package keylimit
 
 import (
 	"encoding/binary"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -90,6 +91,7 @@ type Environment struct {
 	Registry  *Registry       // may be nil
 	Files     []*keyfile.List // each limit takes the first that fits it
 	Wall      func() time.Time
+	Foreign   []string // see [Entry.Foreign]
 }
 
 // Entry is one configured key limit, prepared for serving requests.
@@ -165,6 +167,9 @@ func NewLimits(limits []policy.Limit, s Environment) *Limits {
 	}
 	return l
 }
+
+// Foreign reports whether the limit belongs to another program, and so applies only to calls that name it.
+func (e *Entry) Foreign() bool { return slices.Contains(e.env.Foreign, e.Name) }
 
 // Hash hashes the complete text of a key, and looks it up in the limit's file.
 func (e *Entry) Hash(text []byte) (key Key) {

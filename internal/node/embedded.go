@@ -9,6 +9,14 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
+// source returns who declares the limits of the node's configuration.
+func (o *Options) source() epoch.Source {
+	if o.Program == "" {
+		return epoch.Operators
+	}
+	return epoch.Program(o.Program)
+}
+
 // handleLimits returns the limiters for the handles of a program that embeds the node. Call it on the main loop.
 func (n *Node) handleLimits() enforce.Limits {
 	budgets, expected := n.inForce.Load().budgets, n.rollout.Expected(n.turn())

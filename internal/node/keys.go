@@ -103,6 +103,9 @@ func (n *Node) followKeys(t loop.Turn) {
 	if from.expected != nil && !from.trial { // a program that serves before it is ready must not lack its new key limits
 		s.Limits = from.expected.KeyLimits
 	}
+	if source := n.opts.source(); source.IsProgram() {
+		s.Foreign = from.doc.ForeignKeyLimits(source, n.reloader.Document().KeyLimits)
+	}
 	s.Sums = from.sums
 	s.Stated = from.stated
 	s.Members = n.keys.Members()

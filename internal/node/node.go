@@ -114,9 +114,9 @@ type Options struct {
 	Level *slog.LevelVar
 	// NoAdmin disables the admin interface, regardless of the configuration.
 	NoAdmin bool
-	// Embedded is set if the node runs inside another program. It then applies that program's limits as
-	// [changes.Rollout] describes, and [Node.Metrics] omits the metrics of the process.
-	Embedded bool
+	// Program names the program inside which the node runs, or is "" for the binary. The node then applies that
+	// program's limits as [changes.Rollout] describes, and [Node.Metrics] omits the metrics of the process.
+	Program string
 	// Baseline selects an alternative algorithm for comparison with Subak's; see core.Config. It is
 	// "" in normal use.
 	Baseline string

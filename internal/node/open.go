@@ -77,7 +77,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 		Limit:   func(budget string) allocator.Rate { return n.inForce.Load().limits[budget] },
 	})
 	n.changes = changes.New(changes.Deps{
-		Config: cfg, Log: n.log, Calls: n.calls, CheckFrontends: n.frontends.CheckChange, Peers: func() []gossip.Member { return n.gossip.Members() },
+		Config: cfg, Source: opts.source(), Log: n.log, Calls: n.calls, CheckFrontends: n.frontends.CheckChange, Peers: func() []gossip.Member { return n.gossip.Members() },
 		CheckKeysFiles:    n.keyFiles.CheckChange,
 		HasFrontendLimits: func() bool { return len(n.RateLimits()) > 0 || n.frontends.HasLimitAPI() },
 	})
@@ -86,8 +86,8 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 		Changes: n.changes, ReloadTLS: n.frontends.ReloadTLS, LoadKeysFiles: n.keyFiles.Load, SetSecrets: n.setSecrets, Swap: n.swapFile, Done: n.refreshStatus,
 		CheckSeeds: n.checkSeeds, SetSeeds: n.setSeeds,
 	})
-	if opts.Embedded {
-		n.rollout = changes.NewRollout(changes.RolloutDeps{Log: n.log, Changes: n.changes, Code: n.reloader.Accepted, Tick: cfg.Gossip.Tick, Term: cfg.Gossip.Term})
+	if opts.Replica == nil {
+		n.rollout = changes.NewRollout(changes.RolloutDeps{Log: n.log, Changes: n.changes, File: n.reloader, Tick: cfg.Gossip.Tick, Term: cfg.Gossip.Term})
 	}
 	n.network = netcheck.New()
 	n.joining = joining.New(joining.Deps{
@@ -153,7 +153,7 @@ func (n *Node) openParts(secrets config.Secrets) error {
 // /metrics. An embedded node keeps them out of its own registry, because its program already exports them.
 func (n *Node) withProcessMetrics() (all prometheus.Gatherer, err error) {
 	all, process := n.reg, n.reg
-	if n.opts.Embedded {
+	if n.opts.Program != "" {
 		process = prometheus.NewRegistry()
 		all = prometheus.Gatherers{n.reg, process}
 	}

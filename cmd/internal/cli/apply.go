@@ -167,7 +167,7 @@ func (p *program) changeCommand() *cobra.Command {
 	c := p.newChangeRunner()
 	cmd := &cobra.Command{
 		Use:   "change [EPOCH]",
-		Short: "Show the values and progress of the latest configuration change, or of version EPOCH",
+		Short: "List the latest changes and how to undo each, and show the progress of the newest or of version EPOCH",
 		Args:  cobra.MaximumNArgs(1),
 		RunE: c.runWithClient(func(ctx context.Context, client *api.Client, args []string) error {
 			now, err := client.Progress(ctx, strings.Join(args, ""))
@@ -426,5 +426,18 @@ func statePage(now *api.Change) *page {
 	if len(rows) > 0 {
 		p.table("  ", []string{"node", "adopted", "acknowledged", "in force", ">age", "waits for"}, rows)
 	}
+	writeHistory(p, now.History)
 	return p
+}
+
+// writeHistory lists past changes, newest first.
+func writeHistory(p *page, history []api.PastChange) {
+	for _, c := range history {
+		p.line("\n%s  %s at %s", c.Time.UTC().Format("2006-01-02 15:04:05 MST"), c.By, c.Node)
+		p.lines("  ", c.Changes)
+		if c.Concurrent {
+			p.line("  it was merged with a concurrent change; subak status names any part that is not in force")
+		}
+		p.lines("  undo: ", c.Undo)
+	}
 }

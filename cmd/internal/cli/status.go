@@ -281,6 +281,9 @@ func configWords(s *api.Status) []string {
 	for _, limit := range s.Overridden {
 		words = append(words, limit+" (set by subak limit; it stays until the file's value changes)")
 	}
+	for _, limit := range s.SetElsewhere {
+		words = append(words, limit+" (another source declares it too; see subak change)")
+	}
 	if len(s.FileDiffers) == 0 {
 		return words
 	}

@@ -123,7 +123,7 @@ func compileLimit(e *keylimit.Entry, style answer.Style) limit {
 	l.onlyEnvoy, l.direct = e.OnlyEnvoy(), e.Direct()
 	l.readsClearance = slices.Contains(e.Per, policy.Source{From: policy.Clearance})
 	l.readsPath = slices.Contains(e.Per, policy.Source{From: policy.Path}) || slices.ContainsFunc(e.Per, policy.Source.IsHost)
-	if e.OnlyCallers() {
+	if e.OnlyCallers() || e.Foreign() {
 		return l
 	}
 	l.definesLines = definesLines(&e.Limit)

@@ -2,7 +2,6 @@ package change
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/subak-io/subak/allocator/ledger"
@@ -45,15 +44,12 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 		p.Differences = append(p.Differences, firstSizes)
 		same = false
 	}
-	if ended := epoch.EndedOverrides(c.Document(), doc); len(ended) > 0 {
-		p.Differences = append(p.Differences, ended...)
-		same = same && c.onTrial() != nil // that alone is no reason to disturb a trial
-	}
+	p.Differences = append(p.Differences, epoch.EndedOverrides(c.Document(), doc)...)
+	same = same && (c.onTrial() != nil || doc.Notes.SameRecords(&c.Document().Notes)) // notes alone are no reason to disturb a trial
 	if same && ch.AcceptDropped && len(c.Dropped()) > 0 {
 		p.Differences = append(p.Differences, droppedAccepted)
 		same = false
 	}
-	same = same && maps.Equal(doc.Notes.Deployed, c.Document().Notes.Deployed)
 	if same && len(dead) == 0 && (c.onTrial() == nil || !ch.Replace) {
 		if !c.hasContent(top, doc, content) { // the newest epoch is on trial at another node
 			p.Parent = c.node.Epoch.ID
@@ -65,10 +61,12 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	if ch.Document != nil && !ch.Revert && !present && (top.HadContent(content) || c.lineage.cur.HadContent(content) || c.hadFile(&ch, doc, content)) {
 		return p, ErrOlder
 	}
-	doc.Notes.Amended = c.Document().Notes.Amended
-	doc.Notes.Amend(p.Differences)
+	doc.Journal = c.Document().Journal
+	if ch.Author != nil {
+		doc.Journal = doc.Journal.With(*ch.Author, c.sized(c.Wanted()), doc.WithModes(c.node.File.Sizes))
+	}
 	edit := epoch.Edit{Document: doc, Forced: dead, Canary: ch.Canary, Replaces: c.pending()}
-	c.stage(now, &edit)
+	c.postponer.stage(now, &edit)
 	c.noteFile(&ch, edit.Document, content)
 	if ch.AcceptDropped {
 		for _, l := range c.lost { // the alarm has named them
@@ -87,7 +85,7 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	}
 	c.complete(&p, r)
 	p.Outlook = c.outlook(now, r, p.MustAck)
-	p.Postponed = c.postponement(now, r)
+	p.Postponed = c.postponer.describe(now, r)
 	if ch.DryRun {
 		return p, nil
 	}
@@ -116,9 +114,8 @@ func (c *Tracker) requested(now int64, ch *Change, dead map[string]uint64, p *Pl
 	if ch.AcceptDropped {
 		doc.Notes.Dropped = nil
 	}
-	doc.Notes.Deployed = c.Document().Notes.Deployed
-	if ch.Deployed != nil {
-		doc.Notes.Deployed = ch.Deployed
+	if present := c.Document().Notes; doc.Notes.Sources == nil {
+		doc.Notes.Sources, doc.Notes.Deployed = present.Sources, present.Deployed
 	}
 	return doc
 }
@@ -182,15 +179,6 @@ func (c *Tracker) declaredDead(now int64, names map[string]uint64) (map[string]u
 	return dead, nil
 }
 
-// concerns reports whether id is a member, or a node that a pending change may be waiting for.
-func (c *Tracker) concerns(id ledger.NodeID) bool {
-	top := c.lineage.top.Epoch
-	if top.Position(id) >= 0 || c.node.Ledger.Active() == top.ID {
-		return top.Position(id) >= 0
-	}
-	return slices.Contains(top.ParentRoster, id) || slices.Contains(c.node.Ledger.Concerned(), id)
-}
-
 // derive creates the config epoch for an edit. The new epoch is a child of the epoch that this node
 // activated last (rule "active-parent"), and its version is above that of every known epoch. If
 // another change is pending, derive fails unless mayReplace is set.
@@ -208,13 +196,12 @@ func (c *Tracker) derive(now int64, e epoch.Edit, mayReplace bool) (*epoch.Recor
 	case c.missedActivation():
 		return nil, fmt.Errorf("%w; another node can make the change", ErrNotReady)
 	}
-	if cur.Epoch.ID == active {
-		e.Document.Notes.Amended = nil
-	}
 	parent := c.lineage.known[active]
-	e.Document.Notes.Values = nil
+	e.Document.Notes.Amended, e.Document.Notes.Values = nil, nil
 	if parent != nil && parent != cur && cur.Canary == "" {
-		e.Document.NoteValues(parent.Doc, cur.Doc)
+		e.Document.NoteReplacing(parent.Doc, cur.Doc)
+	} else if cur.Epoch.ID != active {
+		e.Document.Notes.Amended = cur.Doc.Notes.Amended
 	}
 	e.Above, e.Forced = max(e.Above, top.Epoch.ID.Version), c.stillDead(&e)
 	if len(e.Forced) > 0 && !c.node.Ledger.MayForce() {
@@ -234,28 +221,6 @@ func (c *Tracker) derive(now int64, e epoch.Edit, mayReplace bool) (*epoch.Recor
 		err = r.Epoch.Validate(c.node.Dir)
 	}
 	return r, err
-}
-
-// stillDead returns the nodes that the edit e declares dead, plus those declared dead by the
-// pending changes that e replaces. A node of the second kind is omitted if the new configuration
-// lists it again.
-func (c *Tracker) stillDead(e *epoch.Edit) map[string]uint64 {
-	dead := map[string]uint64{}
-	for _, r := range []*epoch.Record{c.lineage.top, c.lineage.cur} {
-		if r.Epoch.ID != c.node.Ledger.Active() && r.Epoch.Parent == c.node.Ledger.Active() {
-			maps.Copy(dead, r.Forced())
-		}
-	}
-	for _, n := range e.Document.Nodes {
-		delete(dead, n.Name)
-	}
-	if c.node.Epoch.Auto { // omit nodes that have restarted since, because only a minority of the roster can be declared dead
-		maps.DeleteFunc(dead, func(name string, incarnation uint64) bool {
-			return c.node.Ledger.HighestOf(c.node.Dir.Intern(name)) > incarnation
-		})
-	}
-	maps.Copy(dead, e.Forced)
-	return dead
 }
 
 // complete fills in the remaining fields of a plan from the new epoch r.
@@ -342,7 +307,7 @@ func (c *Tracker) endTrial(now int64, doc *epoch.Document, replaces ...*epoch.Re
 	}
 	edit := epoch.Edit{Document: doc.Clone(), Replaces: replaces}
 	if doc.Notes.Postponed == nil { // a node may have failed during the trial
-		c.stage(now, &edit)
+		c.postponer.stage(now, &edit)
 	}
 	r, err := c.derive(now, edit, true)
 	if err != nil {

@@ -31,14 +31,14 @@ import (
 type Change struct {
 	// Document is the desired configuration, with its lists in any order; nil keeps the current
 	// one. If Document has no Sizes (the budgets' periods, costs, adapt settings and modes), the
-	// current ones are kept.
+	// current ones are kept. Of its notes, those on sources and overrides are used.
 	Document *epoch.Document
 	// File is the content hash of the reloaded file from which Document was derived, or 0.
 	File uint64
 	// Adds lists the nodes that the operator has just added to the file. They join even if they were forgotten earlier.
 	Adds []string
-	// Deployed, unless it is nil, replaces [epoch.Notes].Deployed. That alone counts as a change.
-	Deployed epoch.Digests
+	// Author, unless it is nil, adds the change to the journal.
+	Author *epoch.Author
 	// Forget declares nodes dead up to an incarnation (rule "force-one-incarnation"); 0 means the highest
 	// incarnation known here. The nodes lose their base and are removed from the roster. They must
 	// be fewer than half of the roster, and must not have sent a row recently.

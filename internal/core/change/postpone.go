@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -13,9 +12,12 @@ import (
 // begin (rule "finish-or-postpone"). Its epoch keeps the present nodes, and has the wanted ones in its notes.
 // Every member then begins the change as soon as it can finish; those that do so at once create the same epoch.
 
+// postponer decides how much of a change of nodes can finish. It only reads the node's state.
+type postponer struct{ view }
+
 // stage turns an edit that has the wanted nodes into one that has as much of their change as can finish.
-func (c *Tracker) stage(now int64, e *epoch.Edit) {
-	wanted, present := e.Document, c.Document()
+func (c postponer) stage(now int64, e *epoch.Edit) {
+	wanted, present := e.Document, c.lineage.cur.Doc
 	if active := c.lineage.known[c.node.Ledger.Active()]; active != nil && c.lineage.cur.Canary != "" {
 		present = active.Doc // only this node has the trial's nodes
 	}
@@ -46,9 +48,9 @@ func (c *Tracker) stage(now int64, e *epoch.Edit) {
 
 // declarations returns the members that an operator has declared dead, now or for the postponed change, and
 // that wanted omits. A declaration ends when its node returns, which can then acknowledge its removal itself.
-func (c *Tracker) declarations(now int64, wanted *epoch.Document, fresh map[string]uint64) map[string]uint64 {
+func (c postponer) declarations(now int64, wanted *epoch.Document, fresh map[string]uint64) map[string]uint64 {
 	dead := map[string]uint64{}
-	if p := c.Document().Notes.Postponed; p != nil {
+	if p := c.lineage.cur.Doc.Notes.Postponed; p != nil {
 		maps.Copy(dead, p.Dead)
 	}
 	maps.Copy(dead, fresh)
@@ -62,7 +64,7 @@ func (c *Tracker) declarations(now int64, wanted *epoch.Document, fresh map[stri
 
 // withRetired adds to the declarations the members that wanted omits and that have handed over (rule
 // "retire-after-handover"), unless that would be half of the members.
-func (c *Tracker) withRetired(wanted *epoch.Document, declared map[string]uint64) map[string]uint64 {
+func (c postponer) withRetired(wanted *epoch.Document, declared map[string]uint64) map[string]uint64 {
 	dead := maps.Clone(declared)
 	for _, m := range c.node.Epoch.Roster {
 		name := c.node.Dir.Name(m.ID)
@@ -79,7 +81,7 @@ func (c *Tracker) withRetired(wanted *epoch.Document, declared map[string]uint64
 // formerMembersAwaited returns declarations for the stopped nodes that a new node of wanted waits for, although
 // no member does. The new node knows them from an earlier epoch, and would make all members wait for them (rule
 // "wait-set"). They have no base, because an epoch that gave them one would have needed this node's acknowledgement.
-func (c *Tracker) formerMembersAwaited(now int64, wanted *epoch.Document) map[string]uint64 {
+func (c postponer) formerMembersAwaited(now int64, wanted *epoch.Document) map[string]uint64 {
 	led, dead := c.node.Ledger, map[string]uint64{}
 	concerned := led.Concerned()
 	for _, name := range wanted.NodeNames() {
@@ -96,14 +98,8 @@ func (c *Tracker) formerMembersAwaited(now int64, wanted *epoch.Document) map[st
 	return dead
 }
 
-// runs reports whether a node is reachable, and has not handed over in order to stop.
-func (c *Tracker) runs(now int64, id ledger.NodeID) bool {
-	left, _ := c.node.Ledger.HasLeft(id)
-	return !left && c.node.Ledger.Live(now, id)
-}
-
 // absent returns the nodes that any change must wait for, and that neither run nor are declared dead.
-func (c *Tracker) absent(now int64, dead map[string]uint64) (names []string) {
+func (c postponer) absent(now int64, dead map[string]uint64) (names []string) {
 	for _, id := range c.node.Ledger.Concerned() {
 		name := c.node.Dir.Name(id)
 		if !c.runs(now, id) && dead[name] == 0 && c.node.Epoch.Forced[id] == 0 {
@@ -116,7 +112,7 @@ func (c *Tracker) absent(now int64, dead map[string]uint64) (names []string) {
 
 // missing returns the nodes of doc that cannot acknowledge a change. A new node must first have been confirmed
 // by the present members, because they may be too few to confirm it in the new roster.
-func (c *Tracker) missing(now int64, doc *epoch.Document) []string {
+func (c postponer) missing(now int64, doc *epoch.Document) []string {
 	return slices.DeleteFunc(doc.NodeNames(), func(name string) bool {
 		id, known := c.node.Dir.Lookup(name)
 		return known && c.runs(now, id) && (c.node.Epoch.Position(id) >= 0 || !c.unconfirmed(id))
@@ -132,8 +128,8 @@ type Postponement struct {
 	MayForget bool
 }
 
-// postponement describes the change of nodes that r postpones.
-func (c *Tracker) postponement(now int64, r *epoch.Record) (p Postponement) {
+// describe returns the change of nodes that r postpones.
+func (c postponer) describe(now int64, r *epoch.Record) (p Postponement) {
 	doc, wanted := r.Doc, r.Wanted
 	if doc.Notes.Postponed == nil {
 		return p
@@ -147,23 +143,16 @@ func (c *Tracker) postponement(now int64, r *epoch.Record) (p Postponement) {
 	return p
 }
 
-// beginPostponed creates the epoch for as much of the postponed change as can now finish. After an error it
-// tries again at the next tick.
-func (c *Tracker) beginPostponed(now int64) {
+// due returns the edit for as much of the postponed change as can now finish, if there is any.
+func (c postponer) due(now int64) (edit epoch.Edit, ok bool) {
 	cur := c.lineage.cur
-	if cur.Doc.Notes.Postponed == nil || c.lineage.top != cur || c.OnTrial() || len(c.lost) > 0 {
-		return
+	if cur.Doc.Notes.Postponed == nil {
+		return edit, false
 	}
-	edit := epoch.Edit{Document: cur.Wanted.Clone(), Replaces: c.pending()}
+	edit = epoch.Edit{Document: cur.Wanted.Clone(), Replaces: c.pending()}
 	c.stage(now, &edit)
-	if len(edit.Forced) == 0 && slices.Equal(edit.Document.Nodes, cur.Doc.Nodes) {
-		return
-	}
 	if edit.Replaces != nil {
 		edit.Amends = cur
 	}
-	// Without dead nodes, a pending epoch is about to be activated, and all members should build on it.
-	if r, err := c.derive(now, edit, len(edit.Forced) > 0); err == nil {
-		_ = c.commit(now, r)
-	}
+	return edit, len(edit.Forced) > 0 || !slices.Equal(edit.Document.Nodes, cur.Doc.Nodes)
 }

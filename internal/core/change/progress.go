@@ -46,7 +46,7 @@ type NodeProgress struct {
 // Progress returns how far the newest configuration change has come.
 func (c *Tracker) Progress(now int64) Progress {
 	r := c.lineage.cur
-	p := Progress{Epoch: c.node.Epoch.ID, Active: c.node.Ledger.Active(), Postponed: c.postponement(now, r)}
+	p := Progress{Epoch: c.node.Epoch.ID, Active: c.node.Ledger.Active(), Postponed: c.postponer.describe(now, r)}
 	p.InForce = p.Active == p.Epoch && c.node.Ledger.Usable()
 	if trial := c.onTrial(); trial != nil {
 		r = trial
@@ -181,16 +181,6 @@ func (c *Tracker) awaitsAdoption(r *epoch.Record) bool {
 		row := c.node.Ledger.PeerRow(m.ID)
 		return m.ID != c.node.ID && (row == nil || row.Epoch != e.ID)
 	})
-}
-
-// unconfirmed reports whether a node started without persisted state and has not yet been confirmed
-// by its peers.
-func (c *Tracker) unconfirmed(id ledger.NodeID) bool {
-	if id == c.node.ID {
-		return c.node.Ledger.Standing().Recovering
-	}
-	row := c.node.Ledger.PeerRow(id)
-	return row != nil && row.Recovering
 }
 
 // waiting lists the nodes that the pending change is waiting for.

@@ -32,8 +32,8 @@ const (
 	BillResponses
 	SharedBucket
 	FileDigests
-	CodeRequests
-	CodeResponses
+	_ // v0.7.0 uses these two for the rollouts of programs
+	_
 )
 
 const (

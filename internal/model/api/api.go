@@ -45,7 +45,10 @@ type Status struct {
 	// Overridden lists the limits of this node's file that `subak limit` has replaced. A reload leaves
 	// them alone.
 	Overridden []string `json:"overridden,omitempty"`
-	Reload     Reload   `json:"reload"`
+	// SetElsewhere lists the limits of this node's file or code whose values another source has set: a program, or
+	// the operators' file. A reload leaves them alone.
+	SetElsewhere []string `json:"set_elsewhere,omitempty"`
+	Reload       Reload   `json:"reload"`
 	// Change describes a configuration change that is not active on this node yet, or is being
 	// tried on a canary node.
 	Change     string  `json:"change,omitempty"`

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net/url"
+	"time"
 )
 
 // ChangeRequest asks a node to apply the nodes and budgets of a file to the cluster, to
@@ -83,6 +84,9 @@ type Change struct {
 	// Changed lists the old and new values at the responding node, in a response to a request for progress.
 	// It may be empty if the node has restarted since the change.
 	Changed []string `json:"changed,omitempty"`
+	// History lists the latest changes that somebody asked for, newest first, in a response to a request for
+	// progress. A change made by v0.7.0 or older empties it.
+	History []PastChange `json:"history,omitempty"`
 	// Disrupts is set if the change is known to stop some traffic, or to take a rule's class away.
 	// The warnings say how.
 	Disrupts bool `json:"disrupts,omitempty"`
@@ -94,6 +98,19 @@ type Change struct {
 	// Canary is the node that is trying the change, if any.
 	Canary  string  `json:"canary,omitempty"`
 	Seconds float64 `json:"seconds"` // time since this node received the change
+}
+
+// PastChange is one entry of a cluster's history of changes.
+type PastChange struct {
+	Time time.Time `json:"time"` // by the clock of Node
+	Node string    `json:"node"` // at which the change was made
+	// By is the command, the reload or the rollout, such as "subak limit" or "reload of the file".
+	By      string   `json:"by"`
+	Changes []string `json:"changes"` // the old and new values
+	Undo    []string `json:"undo"`    // the commands that undo the change
+	// Concurrent is set if the change was merged with others that were made at the same time, so that parts of it
+	// may not be in force.
+	Concurrent bool `json:"concurrent,omitempty"`
 }
 
 // ChangeNode is one node's progress with a change.

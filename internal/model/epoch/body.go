@@ -97,7 +97,10 @@ func (c *content) pack() (body []byte, hash uint64, err error) {
 	if b.Len() > BodyMax {
 		return nil, 0, fmt.Errorf("epoch: budgets and nodes take %d bytes when packed, at most %d are allowed", b.Len(), BodyMax)
 	}
-	return b.Bytes(), hashOf(plain), nil
+	if extension == nil { // a reader would take the journal for the extension
+		return b.Bytes(), hashOf(plain), nil
+	}
+	return c.Document.Journal.appendTo(b.Bytes()), hashOf(plain), nil
 }
 
 func deflate(to io.Writer, plain []byte) error {

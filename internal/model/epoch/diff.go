@@ -3,9 +3,11 @@ package epoch
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
@@ -21,6 +23,33 @@ type Difference struct {
 	// Before and After, with units, for people; empty where there is none.
 	Before string `json:"before,omitempty"`
 	After  string `json:"after,omitempty"`
+}
+
+// The differences that a new value of a limit causes.
+const (
+	whatLimit        = "limit"
+	whatReservation  = "reservation"
+	whatPeriod       = "period"
+	whatDefaultBurst = "default burst"
+	whatAllowances   = "allowances"
+)
+
+// followsLimit reports whether a new value of a limit can cause the difference.
+func (d Difference) followsLimit() bool {
+	return d.part() == limitPart || d.part() == reservesPart || d.What == whatPeriod || d.What == whatDefaultBurst
+}
+
+// part returns the part of the subject that differs. It only selects what is reported.
+func (d Difference) part() part {
+	switch {
+	case d.What == whatLimit:
+		return limitPart
+	case d.What == whatAllowances:
+		return allowancesPart
+	case strings.HasSuffix(d.What, ": "+whatReservation):
+		return reservesPart
+	}
+	return otherPart
 }
 
 // String is the difference in one line.
@@ -76,11 +105,11 @@ func Diff(old, fresh *Document) []Difference {
 	union(old.Budgets, fresh.Budgets, func(b Budget) string { return b.Name }, func(a, b *Budget) {
 		switch {
 		case a == nil:
-			out = append(out, Difference{"budget " + b.Name, "added", "", b.limitWords()})
+			out = append(out, Difference{budgetSubject(b.Name), "added", "", b.limitWords(fresh.periodOf(b))})
 		case b == nil:
-			out = append(out, Difference{"budget " + a.Name, "removed", a.limitWords(), ""})
+			out = append(out, Difference{budgetSubject(a.Name), "removed", a.limitWords(old.periodOf(a)), ""})
 		default:
-			c := comparison{subject: "budget " + a.Name, unit: b.Unit, out: out}
+			c := comparison{subject: budgetSubject(a.Name), unit: b.Unit, periods: [2]time.Duration{old.periodOf(a), fresh.periodOf(b)}, out: out}
 			c.budget(a, b)
 			sized := old.Sizes != nil && fresh.Sizes != nil
 			if sized || (a.Spec.Mode == allocator.Paper) != (b.Spec.Mode == allocator.Paper) {
@@ -121,6 +150,7 @@ func union[T any](a, b []T, key func(T) string, visit func(x, y *T)) {
 // comparison collects what differs in one budget.
 type comparison struct {
 	subject, unit string
+	periods       [2]time.Duration // in which the old and the new limit are written
 	out           []Difference
 }
 
@@ -131,7 +161,9 @@ func (c *comparison) note(what, before, after string) {
 }
 
 func (c *comparison) budget(a, b *Budget) {
-	c.note("limit", a.limitWords(), b.limitWords())
+	if a.Spec.Budget != b.Spec.Budget || a.Unit != b.Unit {
+		c.note(whatLimit, a.limitWords(c.periods[0]), b.limitWords(c.periods[1]))
+	}
 	c.note("burst", a.Burst.String(), b.Burst.String())
 	c.note("revocable", yes(a.Revocable), yes(b.Revocable))
 	c.note("takeover", takeover(a.TakeoverPPM), takeover(b.TakeoverPPM))
@@ -164,7 +196,9 @@ func (c *comparison) budget(a, b *Budget) {
 
 func (c *comparison) class(a, b *allocator.ClassSpec, unit string) {
 	at := "class " + a.Name + ": "
-	c.note(at+"reservation", rate(a.Reservation, unit), rate(b.Reservation, c.unit))
+	if a.Reservation != b.Reservation || unit != c.unit {
+		c.note(at+whatReservation, ratePer(a.Reservation, unit, c.periods[0]), ratePer(b.Reservation, c.unit, c.periods[1]))
+	}
 	c.note(at+"lend", share(a.Lend), share(b.Lend))
 	c.note(at+"borrow", share(a.Borrow), share(b.Borrow))
 	c.note(at+"protect", share(a.Protect), share(b.Protect))
@@ -206,6 +240,17 @@ func rate(r allocator.Rate, unit string) string {
 		s += "." + strings.TrimRight(fmt.Sprintf("%06d", part), "0")
 	}
 	return s + unit
+}
+
+// ratePer writes a rate for the period in which it was written, such as 40/min, if that is a whole amount.
+func ratePer(r allocator.Rate, unit string, period time.Duration) string {
+	amount := float64(r) / float64(allocator.Unit) * period.Seconds()
+	whole := math.Round(amount)
+	if whole < 1 || math.Abs(amount-whole) > period.Seconds()/float64(allocator.Unit) { // the rate was rounded to a micro-unit
+		return rate(r, unit)
+	}
+	name := map[time.Duration]string{time.Minute: "min", time.Hour: "h"}[period]
+	return fmt.Sprintf("%.0f%s/%s", whole, strings.TrimSuffix(unit, "/s"), cmp.Or(name, period.String()))
 }
 
 func share(ppm int64) string {

@@ -4,7 +4,8 @@
 // Package config produces a [Document] from a file. This package turns it into the ledger's Epoch,
 // and decodes epochs received from peers or loaded from disk. See epoch.go for documents, record.go
 // for epochs and their ancestry, body.go and extension.go for the encoding, diff.go for change
-// plans, and reconcile.go for changes that competed.
+// plans, sources.go for who has declared each limit, journal.go for the history that operators see, and
+// reconcile.go for changes that competed.
 //
 // # Model
 //
@@ -59,6 +60,8 @@ type Document struct {
 	Sizes Sizes `json:"-"`
 	// Notes are encoded like Sizes.
 	Notes Notes `json:"-"`
+	// Journal is only shown to operators, and is no part of the epoch's ID.
+	Journal Journal `json:"-"`
 }
 
 // Node is one member of the roster.

@@ -28,8 +28,8 @@ type Notes struct {
 	// Dropped describes, in sorted order, the parts of accepted changes that lost against a concurrent
 	// change. An operator clears it by applying a file.
 	Dropped []string `json:"dropped,omitempty"`
-	// Amended names, in sorted order, the settings that have been changed again while a change was pending.
-	// A setting that has returned to its value in the active epoch is visible nowhere else.
+	// Amended names, in sorted order, the settings that the replaced changes since the active epoch have changed.
+	// A setting that has returned to its value in the active epoch is visible nowhere else (see settings.go).
 	Amended []string `json:"amended,omitempty"`
 	// Forgotten lists the nodes that an operator has declared dead and has not added again, oldest first.
 	Forgotten []string `json:"forgotten,omitempty"`
@@ -39,12 +39,14 @@ type Notes struct {
 	Values map[string][]string `json:"values,omitempty"`
 	// Postponed is the change of nodes that waits until it can finish, or nil.
 	Postponed *Postponed `json:"postponed,omitempty"`
-	// Overridden has the files' values of the limits that `subak limit` has set (see override.go).
+	// Overridden has the earlier values of the limits that `subak limit` has set (see override.go).
 	Overridden []LimitValue `json:"overridden,omitempty"`
 	// Files has the content hashes of reloaded files that resulted in another content, newest first.
 	Files []uint64 `json:"files,omitempty"`
-	// Deployed has the limits in the code of the programs that embed the nodes (see deployed.go).
-	Deployed Digests `json:"deployed,omitempty"`
+	// Sources records who has declared each limit (see sources.go).
+	Sources Sources `json:"sources,omitempty"`
+	// Deployed is the form in which v0.7.0 records a program's limits (see deployed.go).
+	Deployed map[string]uint64 `json:"deployed,omitempty"`
 }
 
 // seal encodes the record's extension and appends its hash to the history. It returns nil if no
@@ -79,7 +81,7 @@ func (c *content) readExtension(rest *bytes.Reader) error {
 		return fmt.Errorf("epoch: decode the extension: %w", err)
 	}
 	c.Document, c.sealed = *c.Document.WithSizes(a.Sizes), true
-	c.Document.Notes = a.Notes
+	c.Document.Notes, c.Document.Journal = a.Notes, readJournal(rest)
 	return nil
 }
 

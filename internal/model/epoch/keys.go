@@ -37,7 +37,7 @@ func (d *Document) validateKeyLimits() error {
 func diffKeyLimits(old, fresh []policy.Limit) (out []Difference) {
 	words := func(l *policy.Limit) string { return l.DescribeDefault() + " per " + l.DescribeKey() }
 	union(old, fresh, func(l policy.Limit) string { return l.Name }, func(a, b *policy.Limit) {
-		c := comparison{subject: "key limit " + cmp.Or(a, b).Name, out: out}
+		c := comparison{subject: keyLimitSubject(cmp.Or(a, b).Name), out: out}
 		switch {
 		case b == nil:
 			c.note("removed", words(a), "")
@@ -58,7 +58,7 @@ func diffKeyLimits(old, fresh []policy.Limit) (out []Difference) {
 func (c *comparison) keyLimit(a, b *policy.Limit) {
 	c.note("per", a.DescribeKey(), b.DescribeKey())
 	c.note("match", a.DescribeMatch(), b.DescribeMatch())
-	c.note("limit", a.Default.Format(a.Unit), b.Default.Format(b.Unit))
+	c.note(whatLimit, a.Default.Format(a.Unit), b.Default.Format(b.Unit))
 	c.note("concurrent", orNone(a.Concurrent), orNone(b.Concurrent))
 	c.note("count_status", cmp.Or(a.DescribeStatuses(), "all"), cmp.Or(b.DescribeStatuses(), "all"))
 	c.note("ban", orNone(a.Ban), orNone(b.Ban))

@@ -59,11 +59,19 @@ const BlockedRate allocator.Rate = 1
 // Blocks reports whether the budget is the limit of a blocked tenant.
 func (b *Budget) Blocks() bool { return b.Tenant != nil && b.Spec.Budget == BlockedRate }
 
-func (b *Budget) limitWords() string {
+// periodOf returns the period in which the limit of b, a budget of d, was written, or 0.
+func (d *Document) periodOf(b *Budget) time.Duration {
+	if b.Tenant != nil {
+		return b.Tenant.Period
+	}
+	return d.Sizes[b.Name].Period
+}
+
+func (b *Budget) limitWords(period time.Duration) string {
 	if b.Blocks() {
 		return "blocked"
 	}
-	return rate(b.Spec.Budget, b.Unit)
+	return ratePer(b.Spec.Budget, b.Unit, period)
 }
 
 // LimitOf returns the name of the budget that limits one tenant of a budget. The name contains a
@@ -114,10 +122,10 @@ func (b *Budget) cloneLimits() {
 
 func (c *comparison) limits(a, b *Budget) {
 	c.note("credits", a.Credits.String(), b.Credits.String())
-	c.note("allowances", a.allowanceWords(), b.allowanceWords())
+	c.note(whatAllowances, a.allowanceWords(), b.allowanceWords())
 	if a.Tenant != nil && b.Tenant != nil {
 		c.note("applies in", strings.Join(a.Tenant.Classes, ", "), strings.Join(b.Tenant.Classes, ", "))
-		c.note("period", max(a.Tenant.Period, time.Second).String(), max(b.Tenant.Period, time.Second).String())
+		c.note(whatPeriod, max(a.Tenant.Period, time.Second).String(), max(b.Tenant.Period, time.Second).String())
 	}
 }
 

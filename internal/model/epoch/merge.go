@@ -5,7 +5,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
@@ -15,30 +14,22 @@ import (
 type merge struct {
 	base, lost *Document
 	out        *Document // at first a copy of the winner
-	// The maps are by the subject of a [Difference], and empty if base is unknown.
+	// lostAmended and winnerAmended have the settings that each side has changed, perhaps back to their values in base.
+	lostAmended, winnerAmended map[setting]bool
+	// The other maps are by subject, and empty if base is unknown.
 	onlyLost map[string]bool
 	later    map[string]side
 	movedOn  map[string]bool // both sides have set the limit, and one of them later
 }
 
-// subjectsChanged returns the subjects that d has changed since base, even if back to what they were.
-func (d *Document) subjectsChanged(base *Document) map[string]bool {
-	subjects := map[string]bool{}
-	for _, x := range Diff(base, d) {
-		subjects[x.Subject] = true
-	}
-	for _, setting := range d.Notes.Amended {
-		subject, _, _ := strings.Cut(setting, ": ")
-		subjects[subject] = true
-	}
-	return subjects
-}
-
 // compareWith determines which side has changed what.
 func (m *merge) compareWith(winner *Document) {
-	m.onlyLost = m.lost.subjectsChanged(m.base)
-	for subject := range winner.subjectsChanged(m.base) {
-		delete(m.onlyLost, subject)
+	m.onlyLost = map[string]bool{}
+	for s := range m.lost.changedSince(m.base) {
+		m.onlyLost[s.subject] = true
+	}
+	for s := range winner.changedSince(m.base) {
+		delete(m.onlyLost, s.subject)
 	}
 	ofLost, ofWinner := m.lost.valuesSince(m.base), winner.valuesSince(m.base)
 	m.later, m.movedOn = map[string]side{}, map[string]bool{}
@@ -57,14 +48,14 @@ func (m *merge) run() {
 	m.out.Canonical()
 }
 
-// winnerAmended reports whether the winner has changed a setting with this prefix, perhaps back to its value in base.
-func (m *merge) winnerAmended(prefix string) bool {
-	return slices.ContainsFunc(m.out.Notes.Amended, func(setting string) bool { return strings.HasPrefix(setting, prefix) })
+// lostRestored reports whether the lost change may have removed a limit and added it again. That amends all its parts.
+func (m *merge) lostRestored(subject string) bool {
+	return m.lostAmended[setting{subject, limitPart}] && m.lostAmended[setting{subject, otherPart}]
 }
 
 // nodes takes the lost change's nodes if the winner has not changed them.
 func (m *merge) nodes() {
-	untouched := slices.Equal(m.base.Nodes, m.out.Nodes) && !m.winnerAmended("node ")
+	untouched := slices.Equal(m.base.Nodes, m.out.Nodes) && !m.winnerAmended[setting{nodesSubject, otherPart}]
 	if untouched && m.lost.Auto == nil && m.out.Auto == nil && !slices.Equal(m.lost.Nodes, m.out.Nodes) {
 		m.out = m.out.withCells(m.lost.Nodes, m.lost.cellsOutside(m.out))
 		m.out.Notes.Forgotten = m.lost.Notes.Forgotten
@@ -75,9 +66,9 @@ func (m *merge) nodes() {
 func (m *merge) removals() {
 	d := m.out
 	d.KeyLimits = slices.DeleteFunc(d.KeyLimits, func(l policy.Limit) bool {
-		return m.onlyLost["key limit "+l.Name] && m.lost.keyLimit(l.Name) == nil
+		return m.onlyLost[keyLimitSubject(l.Name)] && m.lost.keyLimit(l.Name) == nil
 	})
-	removed := func(b Budget) bool { return m.onlyLost["budget "+b.Name] && m.lost.budget(b.Name) == nil }
+	removed := func(b Budget) bool { return m.onlyLost[budgetSubject(b.Name)] && m.lost.budget(b.Name) == nil }
 	needed := map[string]bool{}
 	for _, l := range d.KeyLimits {
 		needed[l.CostOf] = true
@@ -92,7 +83,7 @@ func (m *merge) removals() {
 
 // isOutdated reports whether x is about a value of a limit from which a side has knowingly moved on.
 func (m *merge) isOutdated(x Difference) bool {
-	return m.movedOn[x.Subject] && (x.What == "limit" || strings.HasSuffix(x.What, ": reservation"))
+	return m.movedOn[x.Subject] && (x.part() == limitPart || x.part() == reservesPart)
 }
 
 func (d *Document) budget(name string) *Budget {
@@ -112,30 +103,30 @@ func (m *merge) budgets() {
 		switch {
 		case b.Tenant != nil && d.budget(b.Tenant.Budget) == nil:
 		case ours == nil:
-			if before == nil || b.enforcesLess(before) || !slices.Equal(lowerAllowances(before.Allowances, nil, b.Allowances), before.Allowances) {
+			if before == nil || m.lostRestored(budgetSubject(b.Name)) || b.enforcesLess(before) || !slices.Equal(lowerAllowances(before.Allowances, nil, b.Allowances), before.Allowances) {
 				d.Budgets = append(d.Budgets, *b)
-				d.copySizes(lost, b)
+				d.copySizes(lost, *b)
 			}
-		case m.onlyLost["budget "+b.Name] && b.Unit == ours.Unit:
+		case m.onlyLost[budgetSubject(b.Name)] && b.Unit == ours.Unit:
 			*ours = *b
-			d.copySizes(lost, b)
+			d.copySizes(lost, *b)
 		default:
 			var former []Allowance
-			changed := before == nil || slices.Contains(lost.Notes.Amended, Difference{Subject: "budget " + b.Name, What: "limit"}.setting())
+			changed := before == nil || m.lostAmended[setting{budgetSubject(b.Name), limitPart}]
 			if before != nil {
 				former = before.Allowances
 				changed = changed || b.enforcesLess(before) || before.enforcesLess(b)
 			}
 			allowances := lowerAllowances(ours.Allowances, former, b.Allowances)
-			if before != nil && slices.Equal(ours.Allowances, former) && !m.winnerAmended("budget "+b.Name+": allowance") {
+			if before != nil && slices.Equal(ours.Allowances, former) && !m.winnerAmended[setting{budgetSubject(b.Name), allowancesPart}] {
 				allowances = b.Allowances
 			}
 			//mutant:lower-stays set false
 			lower := changed && b.enforcesLess(ours)
-			later := m.later["budget "+b.Name]
+			later := m.later[budgetSubject(b.Name)]
 			if later == lostSide || later == neither && lower {
 				*ours = *b
-				d.copySizes(lost, b)
+				d.copySizes(lost, *b)
 			}
 			ours.Allowances = allowances
 		}
@@ -163,19 +154,21 @@ func lowerAllowances(ours, former, lost []Allowance) []Allowance {
 	return ours
 }
 
-// copySizes gives d the sizes that the budget b has in the document from.
-func (d *Document) copySizes(from *Document, b *Budget) {
-	if from.Sizes == nil {
+// copySizes gives d the sizes that the budgets have in the document from.
+func (d *Document) copySizes(from *Document, budgets ...Budget) {
+	if from.Sizes == nil || len(budgets) == 0 {
 		return
 	}
 	sizes := maps.Clone(d.Sizes)
 	if sizes == nil {
 		sizes = maps.Clone(from.Sizes)
 	}
-	sizes[b.Name] = from.Sizes[b.Name]
-	for _, t := range b.Tenants {
-		each := EachOf(b.Name, t.Class)
-		sizes[each] = from.Sizes[each]
+	for _, b := range budgets {
+		sizes[b.Name] = from.Sizes[b.Name]
+		for _, t := range b.Tenants {
+			each := EachOf(b.Name, t.Class)
+			sizes[each] = from.Sizes[each]
+		}
 	}
 	d.Sizes = sizes
 }
@@ -198,8 +191,10 @@ func (m *merge) keyLimits() {
 		}
 		switch {
 		case l.CostOf != "" && l.CostOf != policy.Priced && d.budget(l.CostOf) == nil:
-		case ours != nil && m.onlyLost["key limit "+l.Name]:
+		case ours != nil && m.onlyLost[keyLimitSubject(l.Name)]:
 			*ours = l
+		case ours == nil && m.lostRestored(keyLimitSubject(l.Name)):
+			d.KeyLimits = append(d.KeyLimits, l)
 		case before != nil && !before.AllowsMoreThan(&l) && !m.setsLowerDefault(&l, ours):
 		case ours == nil:
 			d.KeyLimits = append(d.KeyLimits, l)
@@ -214,7 +209,7 @@ func (m *merge) keyLimits() {
 // and fits the other settings.
 func (m *merge) shareLaterDefault(lost, winner *policy.Limit) {
 	from, to := lost, winner
-	switch m.later["key limit "+lost.Name] {
+	switch m.later[keyLimitSubject(lost.Name)] {
 	case neither:
 		return
 	case winningSide:
@@ -231,6 +226,6 @@ func (m *merge) shareLaterDefault(lost, winner *policy.Limit) {
 // setsLowerDefault reports whether the lost change has set a key limit's default amounts below the
 // winner's. Both may have raised them.
 func (m *merge) setsLowerDefault(lost, winner *policy.Limit) bool {
-	_, set := m.later["key limit "+lost.Name]
+	_, set := m.later[keyLimitSubject(lost.Name)]
 	return set && winner != nil && winner.Default.Raises(lost.Default)
 }

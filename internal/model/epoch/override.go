@@ -3,17 +3,17 @@ package epoch
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// `subak limit` overrides a limit without changing any file. Notes.Overridden keeps the value that the files
-// have, so that a reload can distinguish a file that asks for another limit from one that was edited elsewhere.
+// `subak limit` overrides a limit without changing any source, and only a later request ends the override. Clocks
+// cannot order requests, because one deploy reaches its hosts at different times. So Notes.Overridden lists the
+// values that are known to be earlier. For each limit, the first is the one that was replaced. The others were
+// waiting in a member's file or code when that member learned of the override.
 
 // LimitValue is the value of something that `subak limit` can set: a budget's limit, or a key limit's default
 // amount for one period.
@@ -33,9 +33,9 @@ type LimitValue struct {
 // Subject names the limit as a [Difference] does.
 func (v LimitValue) Subject() string {
 	if v.Budget == "" {
-		return "key limit " + v.KeyLimit
+		return keyLimitSubject(v.KeyLimit)
 	}
-	return "budget " + v.Budget
+	return budgetSubject(v.Budget)
 }
 
 // String returns the value with its unit.
@@ -43,27 +43,28 @@ func (v LimitValue) String() string {
 	if v.Budget == "" {
 		return v.Amount.Format(v.Unit)
 	}
-	perPeriod := math.Round(float64(v.Rate) / float64(allocator.Unit) * v.Period.Seconds())
-	if perPeriod < 1 {
-		return rate(v.Rate, v.Unit)
-	}
-	name := map[time.Duration]string{time.Minute: "min", time.Hour: "h"}[v.Period]
-	return fmt.Sprintf("%.0f%s/%s", perPeriod, strings.TrimSuffix(v.Unit, "/s"), cmp.Or(name, v.Period.String()))
+	return ratePer(v.Rate, v.Unit, v.Period)
 }
 
-func (v LimitValue) sameLimit(o LimitValue) bool {
-	return v.Budget == o.Budget && v.KeyLimit == o.KeyLimit && v.Amount.Compare(o.Amount) == 0
+func (v LimitValue) compareLimit(o LimitValue) int {
+	return cmp.Or(cmp.Compare(v.KeyLimit, o.KeyLimit), cmp.Compare(v.Budget, o.Budget), v.Amount.Compare(o.Amount))
 }
+
+func (v LimitValue) sameLimit(o LimitValue) bool { return v.compareLimit(o) == 0 }
+
+// digest is the same for equivalent values of one budget or key limit.
+func (v LimitValue) digest() uint32 { return uint32(digestOf(v.Rate, v.Amount, v.Unit)) }
 
 // Equivalent reports whether both give the same limit the same value, in whichever period a rate is written.
 func (v LimitValue) Equivalent(o LimitValue) bool {
 	return v.sameLimit(o) && v.Rate == o.Rate && v.Amount == o.Amount && v.Unit == o.Unit
 }
 
-func (v LimitValue) equal(o LimitValue) bool { return v.Equivalent(o) && v.Period == o.Period }
+// Equal is like Equivalent, and also requires the same period.
+func (v LimitValue) Equal(o LimitValue) bool { return v.Equivalent(o) && v.Period == o.Period }
 
-// limitValues lists everything in d that `subak limit` can set.
-func (d *Document) limitValues() (values []LimitValue) {
+// LimitValues lists everything in d that `subak limit` can set.
+func (d *Document) LimitValues() (values []LimitValue) {
 	for _, b := range d.Budgets {
 		if b.Tenant == nil {
 			values = append(values, LimitValue{Budget: b.Name, Rate: b.Spec.Budget, Period: d.Sizes[b.Name].Period, Reserves: b.Reserves(), Unit: b.Unit})
@@ -77,15 +78,8 @@ func (d *Document) limitValues() (values []LimitValue) {
 	return values
 }
 
-// Reserves returns the reserves of b's classes, in their order.
-func (b *Budget) Reserves() (reserves []allocator.Rate) {
-	for _, c := range b.Spec.Classes {
-		reserves = append(reserves, c.Reservation)
-	}
-	return reserves
-}
-
-func findLimit(values []LimitValue, limit LimitValue) (LimitValue, bool) {
+// FindLimit returns the first of the values that belongs to the same limit.
+func FindLimit(values []LimitValue, limit LimitValue) (LimitValue, bool) {
 	if i := slices.IndexFunc(values, limit.sameLimit); i >= 0 {
 		return values[i], true
 	}
@@ -94,38 +88,92 @@ func findLimit(values []LimitValue, limit LimitValue) (LimitValue, bool) {
 
 // ValueOf returns d's value of the given limit, if d has that limit.
 func (d *Document) ValueOf(limit LimitValue) (LimitValue, bool) {
-	return findLimit(d.limitValues(), limit)
+	return FindLimit(d.LimitValues(), limit)
 }
 
 // fileValueOf is like ValueOf, but returns the files' value of an overridden limit.
 func (d *Document) fileValueOf(limit LimitValue) (LimitValue, bool) {
-	return findLimit(slices.Concat(d.Notes.Overridden, d.limitValues()), limit)
+	return FindLimit(slices.Concat(d.Notes.Overridden, d.LimitValues()), limit)
 }
 
-// NoteOverrides records that `subak limit` has turned before into d. A limit that is back at the files' value is
+// earlierValues returns the entries of Notes.Overridden for one limit.
+func (d *Document) earlierValues(limit LimitValue) []LimitValue {
+	return slices.DeleteFunc(slices.Clone(d.Notes.Overridden), func(v LimitValue) bool { return !v.sameLimit(limit) })
+}
+
+// Overrides returns the values in force that `subak limit` has set.
+func (d *Document) Overrides() []LimitValue {
+	if len(d.Notes.Overridden) == 0 {
+		return nil
+	}
+	return slices.DeleteFunc(d.LimitValues(), func(v LimitValue) bool { return !slices.ContainsFunc(d.Notes.Overridden, v.sameLimit) })
+}
+
+// NoteOverrides records that `subak limit` has turned before into d. A limit that is back at the replaced value is
 // no longer overridden.
 func (d *Document) NoteOverrides(before *Document) {
 	d.Notes.Overridden = nil
-	inFiles := slices.Concat(before.Notes.Overridden, before.limitValues())
-	for _, v := range d.limitValues() {
-		if file, ok := findLimit(inFiles, v); ok && !file.equal(v) {
+	inFiles := slices.Concat(before.Notes.Overridden, before.LimitValues())
+	for _, v := range d.LimitValues() {
+		if file, ok := FindLimit(inFiles, v); ok && !file.Equal(v) {
 			d.Notes.Overridden = append(d.Notes.Overridden, file)
+		}
+	}
+	slices.SortStableFunc(d.Notes.Overridden, LimitValue.compareLimit)
+	d.NoteWaiting(before.Notes.Overridden...)
+}
+
+// IsUnknownToOverride reports whether the limit is overridden, and v is neither its value nor an earlier one.
+func (d *Document) IsUnknownToOverride(v LimitValue) bool {
+	earlier := d.earlierValues(v)
+	if len(earlier) == 0 || slices.ContainsFunc(earlier, v.Equivalent) {
+		return false
+	}
+	inForce, _ := d.ValueOf(v)
+	return v.Unit == inForce.Unit && !v.Equivalent(inForce)
+}
+
+// NoteWaiting records that the values were requested before the overrides of their limits, if there are any.
+func (d *Document) NoteWaiting(values ...LimitValue) {
+	for _, v := range values {
+		if d.IsUnknownToOverride(v) {
+			d.Notes.Overridden = append(slices.Clone(d.Notes.Overridden), v)
+			slices.SortStableFunc(d.Notes.Overridden, LimitValue.compareLimit)
 		}
 	}
 }
 
+// KeepsValue reports whether a limit keeps the value in force although the source has the value written. That is so
+// if the source has not changed its value, or has done so before an override. The list has the entries of
+// Notes.Overridden for that limit from then on.
+func (d *Document) KeepsValue(source Source, written LimitValue) (overridden []LimitValue, keeps bool) {
+	earlier := d.earlierValues(written)
+	if slices.ContainsFunc(earlier, written.Equivalent) {
+		// The written value becomes the replaced one, so that going back to its predecessor is a new request.
+		return append([]LimitValue{written}, slices.DeleteFunc(earlier[1:], written.Equivalent)...), true
+	}
+	subject := written.Subject()
+	before, declared := d.Notes.Sources[source][subject]
+	first := !declared || before.Pending
+	// As in WithChanges, the file of a limit that no program declares is compared with the cluster.
+	shared := source.IsProgram() || len(d.Notes.Sources.Declaring(subject)) > 1
+	if first && len(earlier) > 0 || shared && slices.Contains(before.Values, written.digest()) {
+		return earlier, true
+	}
+	return nil, false
+}
+
 // EndedOverrides describes the overrides of old that fresh lacks.
 func EndedOverrides(old, fresh *Document) (out []Difference) {
-	for _, file := range old.Notes.Overridden {
-		was, existed := old.ValueOf(file)
-		if !existed || slices.ContainsFunc(fresh.Notes.Overridden, file.sameLimit) {
+	for _, was := range old.Overrides() {
+		if slices.ContainsFunc(fresh.Notes.Overridden, was.sameLimit) {
 			continue
 		}
 		what := fmt.Sprintf("undoes the %v that subak limit set", was)
-		if is, _ := fresh.ValueOf(file); is.equal(was) {
+		if is, _ := fresh.ValueOf(was); is.Equal(was) {
 			what = fmt.Sprintf("the file now has the %v that subak limit set", was)
 		}
-		out = append(out, Difference{Subject: file.Subject(), What: what})
+		out = append(out, Difference{Subject: was.Subject(), What: what})
 	}
 	return out
 }
@@ -135,17 +183,22 @@ func EndedOverrides(old, fresh *Document) (out []Difference) {
 // deployed since base, because all nodes will get that file.
 func (d *Document) mergeOverrides(base, lost, winner *Document) {
 	d.Notes.Overridden = nil
-	for _, v := range d.limitValues() {
+	for _, v := range d.LimitValues() {
 		if !lost.overridesTo(v) && !winner.overridesTo(v) {
 			continue
 		}
 		file, inWinner := winner.fileValueOf(v)
 		before, _ := base.fileValueOf(v)
-		if other, inLost := lost.fileValueOf(v); inLost && (!inWinner || file.equal(before) && !other.equal(before)) {
+		if other, inLost := lost.fileValueOf(v); inLost && (!inWinner || file.Equal(before) && !other.Equal(before)) {
 			file = other
 		}
-		if !file.equal(v) {
+		if !file.Equal(v) {
 			d.Notes.Overridden = append(d.Notes.Overridden, file)
+		}
+		for _, side := range []*Document{winner, lost} {
+			if earlier := side.earlierValues(v); len(earlier) > 1 {
+				d.NoteWaiting(earlier[1:]...)
+			}
 		}
 	}
 	for _, content := range lost.Notes.Files {
@@ -154,7 +207,7 @@ func (d *Document) mergeOverrides(base, lost, winner *Document) {
 }
 
 func (d *Document) overridesTo(v LimitValue) bool {
-	return slices.ContainsFunc(d.Notes.Overridden, v.sameLimit) && slices.ContainsFunc(d.limitValues(), v.Equivalent)
+	return slices.ContainsFunc(d.Notes.Overridden, v.sameLimit) && slices.ContainsFunc(d.LimitValues(), v.Equivalent)
 }
 
 // AddFile adds a content hash to n.Files.

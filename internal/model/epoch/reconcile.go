@@ -2,6 +2,7 @@ package epoch
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 )
 
@@ -9,35 +10,16 @@ import (
 // about which change matters more, so the changes are merged. Where they conflict, the lower limit stays: it is
 // usually lowered because something is failing, whereas any other change can be repeated (rule "lower-stays").
 
-// notesMax bounds Notes.Dropped and Notes.Amended, which later epochs carry.
-const notesMax = 32
-
-// setting names what a difference is about, without its values.
-func (d Difference) setting() string { return d.Subject + ": " + d.What }
-
-// Amend records that a pending change is amended by these differences.
-func (n *Notes) Amend(differences []Difference) {
-	settings := slices.Clone(n.Amended)
-	for _, d := range differences {
-		settings = append(settings, d.setting())
-	}
-	n.Amended = bounded(settings)
-}
-
-// bounded sorts a list for Notes, and removes its repetitions and its excess.
-func bounded(list []string) []string {
-	slices.Sort(list)
-	list = slices.Compact(list)
-	return list[:min(len(list), notesMax)]
-}
+// droppedMax bounds Notes.Dropped, which is only reported.
+const droppedMax = 32
 
 // restored returns the differences from out to side in the settings that side has changed and then set back
 // to their values in base.
 func restored(base, side, out *Document) []Difference {
-	changed := Diff(base, side)
+	amended, changed := side.amended(), differing(base, side)
 	return slices.DeleteFunc(Diff(out, side), func(d Difference) bool {
-		return !slices.Contains(side.Notes.Amended, d.setting()) ||
-			slices.ContainsFunc(changed, func(x Difference) bool { return x.setting() == d.setting() })
+		s := parseSetting(setting{d.Subject, d.part()}.stored())
+		return !amended[s] || changed[s]
 	})
 }
 
@@ -51,7 +33,7 @@ func restored(base, side, out *Document) []Difference {
 func Reconcile(base, lost, winner *Document) *Document {
 	winner = winner.Wanted()
 	lost = lost.Wanted().Over(winner) // automatic changes of the members are not an operator's
-	m := merge{base: &Document{}, lost: lost, out: winner.Clone()}
+	m := merge{base: &Document{}, lost: lost, out: winner.Clone(), lostAmended: lost.amended(), winnerAmended: winner.amended()}
 	known := base != nil
 	if known {
 		m.base = base.Wanted().Over(winner)
@@ -60,6 +42,8 @@ func Reconcile(base, lost, winner *Document) *Document {
 	m.run()
 	base, out := m.base, m.out
 	out.mergeOverrides(base, lost, winner)
+	out.mergeSources(base, lost, winner)
+	out.Journal = winner.Journal.merged(lost.Journal)
 
 	var missing []Difference
 	if known {
@@ -96,5 +80,32 @@ func (d *Document) noteDropped(missing []Difference, base, lost *Document) {
 	for _, x := range missing {
 		dropped = append(dropped, x.String())
 	}
-	d.Notes.Dropped = bounded(dropped)
+	slices.Sort(dropped)
+	dropped = slices.Compact(dropped)
+	d.Notes.Dropped = dropped[:min(len(dropped), droppedMax)]
+}
+
+// mergeSources completes d, which reconciles the changes from base to lost and to winner. If the two sides
+// disagree about a declaration, it keeps the one whose values d has, and otherwise the one that has changed.
+func (d *Document) mergeSources(base, lost, winner *Document) {
+	exists, values := d.subjects(), d.requestedValues()
+	for _, source := range slices.Sorted(maps.Keys(lost.Notes.Sources)) {
+		before, theirs, merged := base.Notes.Sources[source], lost.Notes.Sources[source], Declarations{}
+		for subject := range exists {
+			x, ours := winner.Notes.Sources[source][subject], winner.Notes.Sources[source].has(subject)
+			fits, theirsFits := slices.Equal(x.Values, values[subject]), slices.Equal(theirs[subject].Values, values[subject])
+			switch {
+			case theirs[subject].equal(before[subject]):
+			case theirsFits && !fits, x.equal(before[subject]) && (theirsFits || !fits || !theirs.has(subject)):
+				x, ours = theirs[subject], theirs.has(subject)
+			}
+			if ours {
+				merged[subject] = x
+			}
+		}
+		// A winner from an older release has no sources, and each of them then records itself again.
+		if _, recorded := winner.Notes.Sources[source]; recorded || before == nil {
+			d.Notes.record(source, merged)
+		}
+	}
 }

@@ -31,7 +31,10 @@ func TestRuleLowerStays_WhicheverChangeWins(t *testing.T) {
 	}
 	remove := func(d *Document) { d.Budgets = d.Budgets[:1] }
 	forget := func(d *Document) { *d = *d.Without(func(name string) bool { return name == "sin" }) }
-	restore := func(d *Document) { d.Notes.Amend(Diff(scaled(10), scaled(50))) }
+	restore := func(d *Document) { // without the values, which would show the order
+		d.NoteReplacing(scaled(50), scaled(10))
+		d.Notes.Values = nil
+	}
 	made := func(edits ...edit) *Document {
 		d := scaled(50)
 		for _, e := range slices.Concat([]edit{keyLimit(60)}, edits) {
@@ -87,7 +90,7 @@ func TestWhatTheWinnerHasTakenBackStaysTakenBack(t *testing.T) {
 	pending := base.Without(func(name string) bool { return name == "sin" })
 	pending.budget("origin").Allowances = []Allowance{{5000, calendar.Month}}
 	winner := base.Clone()
-	winner.Notes.Amend(Diff(pending, winner))
+	winner.NoteReplacing(base, pending)
 	if differs := Diff(base, Reconcile(base, pending, winner)); len(differs) > 0 {
 		t.Errorf("the result differs in %v", differs)
 	}
@@ -104,8 +107,7 @@ func TestRuleLaterValueStays_WhicheverChangeWins(t *testing.T) {
 		d := made(50)
 		for _, units := range values {
 			next := made(units)
-			next.Notes.Amend(Diff(d, next))
-			next.NoteValues(made(50), d)
+			next.NoteReplacing(made(50), d)
 			d = next
 		}
 		return d

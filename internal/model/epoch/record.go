@@ -57,7 +57,7 @@ func ContentOf(d *Document) (uint64, error) {
 // a first epoch cannot carry.
 func Root(d *Document, dir *ledger.Directory) (*ledger.Epoch, error) {
 	d.Sizes = nil
-	d.Notes = Notes{}
+	d.Notes, d.Journal = Notes{}, nil
 	r, err := assemble(&content{Version: 1}, d, dir)
 	if err != nil {
 		return nil, err

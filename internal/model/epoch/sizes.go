@@ -176,9 +176,9 @@ func (c *comparison) tenantSizes(before, after Sizes, b *Budget) {
 }
 
 func (c *comparison) size(a, b Size, defaultBurst bool) {
-	c.note("period", max(a.Period, time.Second).String(), max(b.Period, time.Second).String())
+	c.note(whatPeriod, max(a.Period, time.Second).String(), max(b.Period, time.Second).String())
 	if defaultBurst {
-		c.note("default burst", enforce.DefaultBurstFor(a.Period).String(), enforce.DefaultBurstFor(b.Period).String())
+		c.note(whatDefaultBurst, enforce.DefaultBurstFor(a.Period).String(), enforce.DefaultBurstFor(b.Period).String())
 	}
 	c.note("adapt", a.Adapt.String(), b.Adapt.String())
 	c.note("shared bucket", yes(a.SharedBucket), yes(b.SharedBucket))

@@ -9,40 +9,45 @@ import "slices"
 // valuesMax bounds the values that are kept of one limit. The oldest are dropped first.
 const valuesMax = 32
 
-// limitsBySubject returns the value of each limit in words, by the subject that a [Difference] gives it.
-func (d *Document) limitsBySubject() map[string]string {
-	limits := map[string]string{}
+// storedValues returns the value of each limit as Notes.Values stores it, by subject. Older releases compare
+// these strings with their own.
+func (d *Document) storedValues() map[string]string {
+	values := map[string]string{}
 	for i := range d.Budgets {
 		b := &d.Budgets[i]
-		limits["budget "+b.Name] = b.limitWords()
-		if b.Shadow {
-			limits["budget "+b.Name] += " in shadow"
+		value := rate(b.Spec.Budget, b.Unit)
+		if b.Blocks() {
+			value = "blocked"
 		}
+		if b.Shadow {
+			value += " in shadow"
+		}
+		values[budgetSubject(b.Name)] = value
 	}
 	for _, l := range d.KeyLimits {
-		limits["key limit "+l.Name] = l.Default.Format(l.Unit)
+		values[keyLimitSubject(l.Name)] = l.Default.Format(l.Unit)
 	}
-	return limits
+	return values
 }
 
 // valuesSince returns, for each limit that has been set since base, its values in order.
 func (d *Document) valuesSince(base *Document) map[string][]string {
-	all, before := map[string][]string{}, base.limitsBySubject()
-	for subject, value := range d.limitsBySubject() {
+	all, before, amended := map[string][]string{}, base.storedValues(), d.amended()
+	for subject, value := range d.storedValues() {
 		values := d.Notes.Values[subject]
 		// The first change is not noted, and an older release notes at most that there was another.
-		if len(values) > 0 || value != before[subject] || slices.Contains(d.Notes.Amended, Difference{Subject: subject, What: "limit"}.setting()) {
+		if len(values) > 0 || value != before[subject] || amended[setting{subject, limitPart}] {
 			all[subject] = slices.Compact(slices.Concat(values, []string{value}))
 		}
 	}
 	return all
 }
 
-// NoteValues records that d takes the place of pending, a change of the active configuration.
-func (d *Document) NoteValues(active, pending *Document) {
+// noteValues sets Notes.Values for [Document.NoteReplacing].
+func (d *Document) noteValues(active, pending *Document) {
 	d.Notes.Values = nil
 	earlier := pending.valuesSince(active)
-	for subject, value := range d.limitsBySubject() {
+	for subject, value := range d.storedValues() {
 		values := slices.Compact(append(earlier[subject], value))
 		if len(values) < 2 {
 			continue

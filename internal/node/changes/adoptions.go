@@ -3,8 +3,6 @@ package changes
 import (
 	"log/slog"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/core"
@@ -53,14 +51,7 @@ func (a *adoptions) changedBy(c *core.Core, id ledger.EpochID) []string {
 	return describeValues(c.Record(r.Epoch.Parent).Doc, r.Doc)
 }
 
-// describeValues lists the old and new values of a change. It gives tenants' IDs instead of their names, which may be secrets.
-func describeValues(old, fresh *epoch.Document) (lines []string) {
-	for _, d := range slices.Concat(epoch.Diff(old, fresh), epoch.EndedOverrides(old, fresh)) {
-		class, quoted, _ := strings.Cut(d.What, ": tenant ")
-		if name, err := strconv.Unquote(quoted); err == nil {
-			d.What = class + ": tenant " + epoch.IDOf(name).String()
-		}
-		lines = append(lines, d.String())
-	}
-	return lines
+// describeValues lists the old and new values of a change.
+func describeValues(old, fresh *epoch.Document) []string {
+	return epoch.DescribeAll(slices.Concat(epoch.Diff(old, fresh), epoch.EndedOverrides(old, fresh)))
 }

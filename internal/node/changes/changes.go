@@ -5,6 +5,7 @@
 // submits it to the core, and reports the result:
 //
 //	changes.go      Manager, which serves `subak apply`
+//	apply_file.go   what such a file asks for
 //	limit.go        changing one limit, for `subak limit`
 //	disrupt.go      warning of traffic that a change stops
 //	progress.go     how far a change has spread
@@ -14,6 +15,10 @@
 //	versions.go     rejecting settings that older members cannot read
 //	reload.go       Reloader, which reloads the file on SIGHUP or when it changes
 //	loaded_file.go  how that file differs from the cluster's configuration
+//	rollout.go      Rollout, which deploys the limits of a program that embeds the node
+//	members.go      which programs the members run
+//	recorder.go     completing the cluster's notes on sources and overrides
+//	history.go      who made each change, and how to undo it
 //
 // Methods that take a [loop.Turn] run on the node's main loop, which owns the state. The other
 // methods of Manager wait for the loop, and are safe for concurrent use.
@@ -43,6 +48,7 @@ import (
 // Deps holds the dependencies of a Manager on the node.
 type Deps struct {
 	Config *config.Config // the configuration at startup
+	Source epoch.Source   // of the limits in Config
 	Log    *slog.Logger
 	Calls  loop.Calls
 	// CheckFrontends returns warnings about what this node's frontends would lack after a change, and
@@ -61,6 +67,7 @@ type Deps struct {
 // Manager submits configuration changes to the core, and reports their progress.
 type Manager struct {
 	deps      Deps
+	recorder  recorder
 	trial     trial
 	logged    loggedEpoch
 	adoptions adoptions
@@ -68,7 +75,9 @@ type Manager struct {
 }
 
 // New returns a manager with no change in progress.
-func New(deps Deps) *Manager { return &Manager{deps: deps, firstSeen: map[ledger.EpochID]int64{}} }
+func New(deps Deps) *Manager {
+	return &Manager{deps: deps, recorder: recorder{source: deps.Source}, firstSeen: map[ledger.EpochID]int64{}}
+}
 
 // UnderWay reports whether err rejects a change because another one is in progress. With an
 // automatic roster, this is common and brief.
@@ -85,6 +94,7 @@ func (d *Manager) Change(r api.ChangeRequest) (api.Change, error) {
 		return api.Change{}, err
 	}
 	ch := core.Change{Canary: r.Canary, Revert: r.Revert, DryRun: r.DryRun, Replace: r.Replace, AcceptDropped: r.File != "", Forget: map[string]uint64{}}
+	ch.Author = d.commandAuthor(&r)
 	for _, name := range r.Forget {
 		ch.Forget[name] = 0
 	}
@@ -127,27 +137,27 @@ var errEpochChanged = errors.New("the configuration in force has changed in the 
 // change parses the request's file, with defaults from the current configuration. It submits the
 // result to the core, unless the configuration has changed meanwhile.
 func (d *Manager) change(r *api.ChangeRequest, ch core.Change, span time.Duration) (api.Change, error) {
-	present, err := loop.Query(d.deps.Calls, func(t loop.Turn) (*epoch.Document, error) {
+	file, err := loop.Query(d.deps.Calls, func(t loop.Turn) (*appliedFile, error) {
 		if t.Provisional {
 			return nil, change.ErrNotReady
 		}
-		return t.Core.Wanted(), nil
+		return &appliedFile{present: t.Core.Wanted(), running: runningPrograms(t, d.deps.Source), keepOverrides: r.KeepOverrides}, nil
 	})
 	if err != nil {
 		return api.Change{}, changeError(err)
 	}
-	var warnings []string
+	present := file.present
+	var warnings, ofPrograms []string
 	if r.File != "" {
 		cfg, err := config.Values(r.Values).ParseChange(r.Name, []byte(r.File), config.RosterOf(present))
 		if err != nil {
 			return api.Change{}, fmt.Errorf("%w:\n%w", web.ErrInvalid, err)
 		}
-		ch.Document = cfg.Over(present)
-		if r.KeepOverrides && len(present.Notes.Overridden) > 0 {
-			if err := keepOverrides(&ch, present); err != nil {
-				return api.Change{}, fmt.Errorf("%w: %w", web.ErrInvalid, err)
-			}
+		file.cfg = cfg
+		if err := file.fill(&ch); err != nil {
+			return api.Change{}, fmt.Errorf("%w: %w", web.ErrInvalid, err)
 		}
+		ofPrograms = file.describe(ch.Document)
 		if warnings, err = d.deps.CheckKeysFiles(cfg, ch.Document.KeyLimits); err != nil {
 			return api.Change{}, fmt.Errorf("%w: %w", web.ErrInvalid, err)
 		}
@@ -168,6 +178,7 @@ func (d *Manager) change(r *api.ChangeRequest, ch core.Change, span time.Duratio
 	case err != nil:
 		return api.Change{}, changeError(err)
 	}
+	out.Plan = append(out.Plan, ofPrograms...)
 	d.warnOfDisruption(&out, present, ch.Document)
 	out.Warnings = append(out.Warnings, warnings...)
 	return out, nil

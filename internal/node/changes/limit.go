@@ -12,7 +12,6 @@ import (
 	"github.com/subak-io/subak/internal/core/change"
 	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/model/api"
-	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // changeLimit changes one limit in the configuration that this node has adopted, which includes a
@@ -78,14 +77,4 @@ func (d *Manager) fileSetsShortBurst(name string) bool {
 	return slices.ContainsFunc(d.deps.Config.Budgets, func(b config.Budget) bool {
 		return b.Name == name && b.Limit.Period > 0 && b.Burst == enforce.DefaultBurst
 	})
-}
-
-// keepOverrides turns the change to a file into one that leaves the limits from `subak limit` alone.
-func keepOverrides(ch *core.Change, present *epoch.Document) (err error) {
-	file := ch.Document.Clone()
-	if ch.File, err = epoch.ContentOf(file); err != nil {
-		return err
-	}
-	ch.Document, err = config.KeepOverrides(file, present)
-	return err
 }

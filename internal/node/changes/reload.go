@@ -76,7 +76,7 @@ type Reloader struct {
 
 // fileChange is a reload's request to change the cluster.
 type fileChange struct {
-	doc *epoch.Document
+	file, former *loadedFile
 	// edited is false if the cluster-wide sections are as before the reload, as when logs or certificates are rotated.
 	edited bool
 	// revert allows a configuration that was in force earlier.
@@ -91,7 +91,7 @@ var errAtStart = errors.New("the cluster had a different configuration when this
 
 // NewReloader returns a reloader that holds the configuration from startup.
 func NewReloader(deps ReloadDeps) *Reloader {
-	r := &Reloader{deps: deps, reader: newConfigReader(deps), file: newLoadedFile(deps.Config)}
+	r := &Reloader{deps: deps, reader: newConfigReader(deps), file: newLoadedFile(deps.Changes.deps.Source, deps.Config)}
 	r.accepted = r.file.doc
 	if r.watching() { // with node.watch, operators expect the file to be in force, so report any difference
 		r.sharedErr = errAtStart
@@ -225,9 +225,9 @@ func (r *Reloader) apply(t loop.Turn, cfg *config.Config, restart []string) {
 		r.deps.Log.Warn("reload: these settings take effect at the next start", "settings", strings.Join(restart, ", "))
 	}
 	former, before := r.file, r.compare(t)
-	r.file = newLoadedFile(cfg)
+	r.file = newLoadedFile(former.source, cfg)
 	doc := r.file.doc
-	ch := fileChange{doc: doc.WithSizes(doc.Sizes.Reloaded(former.doc.Sizes, t.Core.Wanted().Sizes)), edited: !r.file.sameAs(former)}
+	ch := fileChange{file: r.file, former: former, edited: !r.file.sameAs(former)}
 	// If the file matched the cluster's configuration before this reload, then a change of the file
 	// to older content is a deliberate revert. If the file already differed, it may merely be out
 	// of date, and must not revert the cluster.
@@ -283,19 +283,27 @@ func (r *Reloader) applyFile(t loop.Turn, ch fileChange) {
 	}
 }
 
-// submit applies a file, except for the limits that `subak limit` overrides.
+// submit applies what the file's source has changed.
 func (r *Reloader) submit(t loop.Turn, ch fileChange) (api.Change, error) {
-	present := t.Core.Wanted()
-	doc, err := config.KeepOverrides(ch.doc, present)
+	if t.Provisional {
+		return api.Change{}, change.ErrNotReady
+	}
+	present, changes := t.Core.Wanted(), r.deps.Changes
+	doc, err := ch.file.reloaded(changes.recorder.recorded(present, ch.former.doc))
 	if err != nil {
 		return api.Change{}, err
 	}
-	// An outdated file has the limit in force if `subak limit` has taken back a rollout that is still under way.
-	// The override must outlast the rest of that rollout.
+	doc = doc.WithSizes(doc.Sizes.Reloaded(ch.former.doc.Sizes, present.Sizes))
+	// An outdated file has the limit in force if `subak limit` has taken back a deploy that is still under way.
+	// The override must outlast the rest of that deploy.
 	if !ch.edited && r.file.wasInForce {
-		doc.Notes.Overridden = present.Notes.Overridden
+		doc.Notes = present.Notes
 	}
-	return r.deps.Changes.Apply(t, core.Change{Document: doc, File: epoch.FileOf(ch.doc.Clone()).Content, Adds: ch.adds, Revert: ch.revert}, 0)
+	by := "reload of the " + string(ch.file.source)
+	return changes.Apply(t, core.Change{
+		Document: doc, File: epoch.FileOf(ch.file.doc.Clone()).Content, Adds: ch.adds, Revert: ch.revert,
+		Author: changes.authorOf(by, rollbackOf(ch.file.source)),
+	}, 0)
 }
 
 // FollowUp clears the error of a rejected change once the cluster's configuration matches the file,
@@ -303,7 +311,7 @@ func (r *Reloader) submit(t loop.Turn, ch fileChange) (api.Change, error) {
 func (r *Reloader) FollowUp(t loop.Turn) {
 	switch {
 	case r.sharedErr == nil || t.Provisional:
-	case len(r.Differs(t)) == 0:
+	case len(r.compare(t).differs) == 0:
 		r.sharedErr, r.pending = nil, nil
 	case r.pending == nil:
 	// Another change, such as `subak forget`, was made while this one was pending. Applying the
@@ -329,7 +337,7 @@ func (r *Reloader) Status(t loop.Turn) api.Reload {
 	if r.frontendsErr != nil {
 		s.Problems = append(s.Problems, "the file's listeners are not in force, the last good ones stay: "+r.frontendsErr.Error())
 	}
-	if r.sharedErr != nil && len(r.Differs(t)) > 0 {
+	if r.sharedErr != nil && len(r.compare(t).differs) > 0 {
 		s.Problems = append(s.Problems, "the file's nodes and budgets are not in force: "+r.sharedProblem())
 	}
 	return s
@@ -357,8 +365,14 @@ func (r *Reloader) sharedProblem() string {
 }
 
 // Differs describes how the file differs from the config epoch that this node has adopted, apart from
-// the limits that [Reloader.Overridden] lists.
-func (r *Reloader) Differs(t loop.Turn) []string { return r.compare(t).differs }
+// the limits of programs, and those that [Reloader.Overridden] and [Reloader.Shared] list.
+func (r *Reloader) Differs(t loop.Turn) []string {
+	c := r.compare(t)
+	return slices.Concat(c.differs, c.unowned)
+}
+
+// Shared describes the file's limits whose values another source has set.
+func (r *Reloader) Shared(t loop.Turn) []string { return r.compare(t).shared }
 
 // Overridden describes the file's limits that `subak limit` has replaced.
 func (r *Reloader) Overridden(t loop.Turn) []string { return r.compare(t).overridden }
@@ -378,4 +392,11 @@ func (r *Reloader) WarnIfDiffers(t loop.Turn) {
 	}
 	r.deps.Log.Warn("the file differs from the epoch in force and is not applied; update the file and reload, or apply it: `subak apply -f FILE` (an older one needs --revert)",
 		"epoch", t.Core.Epoch().ID.String(), "differs", strings.Join(words, "; "))
+}
+
+// warnIfShared logs the file's values that are not in force because of another source.
+func (r *Reloader) warnIfShared(t loop.Turn) {
+	for _, limit := range api.Abbreviate(r.Shared(t), 5) {
+		r.deps.Log.Warn("another source has a limit of the same name, and its value stays until either changes; rename the limit if it should not be shared", "limit", limit)
+	}
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"time"
 
@@ -20,42 +19,66 @@ import (
 type RolloutDeps struct {
 	Log        *slog.Logger
 	Changes    *Manager
-	Code       func(loop.Turn) *epoch.Document // the program's configuration, from its start or its last accepted reload
+	File       *Reloader
 	Tick, Term time.Duration
 }
 
-// Rollout applies the limits of a program that embeds the node. What the program's code adds is applied by the
-// first replica that has it. What it changes or removes is applied once all members have the same code. So no
+// Rollout makes the changes that follow from starting a node. Every node completes the cluster's notes (see
+// recorder.go). A program that embeds the node also deploys its limits. What its code adds is applied by the first
+// replica that has it. What it changes or removes is applied once all of its replicas have the same code. So no
 // replica needs to know which of two releases is newer, and a rollback is just another rollout.
 //
 // Its methods must be called on the main loop. They do nothing on a nil Rollout.
 type Rollout struct {
 	deps RolloutDeps
 	plan rolloutPlan
+	// serving means that the replica has started, and its additions have been in force. From then on, it stays ready.
+	serving bool
 
 	core         *core.Core // to which the fields below belong
-	poll         *codePoll
 	started, due int64
 	lastMissing  int64 // when the cluster last lacked an addition; 0 once the additions are in force
-	lastChange   int64 // when an epoch was last new or pending
-	epochID      ledger.EpochID
 	err          error // why the last change was rejected
+}
+
+// rolloutPlan compares a node's own limits with the cluster's configuration.
+type rolloutPlan struct {
+	present, code *epoch.Document
+	own           announcement
+	announces     bool
+	next          *epoch.Document // present, with this node's notes and the code's additions
+	missing       bool            // present lacks some of the additions
+	early         bool            // next must be applied before the rollout ends
+	finished      bool
 }
 
 // NewRollout returns the Rollout of a node that has no core yet.
 func NewRollout(deps RolloutDeps) *Rollout { return &Rollout{deps: deps} }
 
 func (r *Rollout) planFor(t loop.Turn) *rolloutPlan {
-	present, code := t.Core.Wanted(), r.deps.Code(t)
-	if r.plan.present != present || r.plan.code != code {
-		r.plan.update(t.Core.Record(t.Core.Epoch().ID), present, code)
+	present, code, notes := t.Core.Wanted(), r.deps.File.Accepted(t), &r.deps.Changes.recorder
+	if r.plan.present == present && r.plan.code == code {
+		return &r.plan
+	}
+	notes.observe(present, r.deps.File.Document())
+	source := notes.source
+	r.plan = rolloutPlan{
+		present: present, code: code, own: announcement{source: source.Digest()},
+		announces: len(present.Notes.Sources.Programs()) > 0, finished: true,
+	}
+	if source.IsProgram() {
+		p, inCode := &r.plan, code.Declarations()
+		declared, known := present.Notes.Sources[source]
+		p.next, p.missing = notes.recorded(present, code).WithAdditions(source, code)
+		p.early = p.missing || known && !declared.Equal(p.next.Notes.Sources[source])
+		p.own.code, p.finished = inCode.Digest(), known && declared.Equal(inCode)
 	}
 	return &r.plan
 }
 
 // Expected returns the configuration with the code's additions while the cluster lacks them, and otherwise nil.
 func (r *Rollout) Expected(t loop.Turn) *epoch.Document {
-	if !r.UnderWay(t) || !r.plan.missing {
+	if r == nil || t.Provisional || !r.planFor(t).missing {
 		return nil
 	}
 	return r.plan.next
@@ -70,7 +93,7 @@ func (r *Rollout) UnderWay(t loop.Turn) bool {
 func (r *Rollout) Unready(t loop.Turn) string {
 	const reason = "the cluster does not have this program's new limits yet"
 	switch {
-	case r == nil, r.plan.serving, r.Expected(t) == nil && r.lastMissing == 0:
+	case r == nil, r.serving, r.Expected(t) == nil && r.lastMissing == 0:
 		return ""
 	case r.err != nil:
 		return fmt.Sprintf("%s: %v", reason, r.err)
@@ -83,11 +106,10 @@ func (r *Rollout) Turn(t loop.Turn) {
 	if r == nil || t.Provisional {
 		return
 	}
+	p := r.planFor(t)
 	if r.core != t.Core {
 		r.begin(t)
 	}
-	p := r.planFor(t)
-	r.poll.own = p.sum
 	switch {
 	case p.missing:
 		r.lastMissing = t.Now
@@ -95,31 +117,35 @@ func (r *Rollout) Turn(t loop.Turn) {
 		r.lastMissing = 0
 	}
 	if r.lastMissing == 0 && t.Now-r.started > int64(r.deps.Term) {
-		p.serving = true
+		r.serving = true
 	}
-	if id := t.Core.Epoch().ID; id != r.epochID || id != t.Core.Active() {
-		r.epochID, r.lastChange = id, t.Now
-	}
-	if p.guessed && t.Now-r.lastChange <= int64(r.deps.Term) {
-		return // a replica that has seen the record restores it meanwhile
-	}
-	if p.finished || t.Now < r.due || !r.knowsCluster(t) {
+	notes := &r.deps.Changes.recorder
+	if t.Now < r.due || p.finished && !p.early && !notes.isDue(t) || !r.knowsCluster(t) {
 		return
 	}
 	r.due = t.Now + int64(r.deps.Tick)
 	switch {
-	case r.poll.unanimous(t):
-		r.report(r.finish(t, p))
 	case p.early:
 		r.report(r.submit(t, p.next))
+	case notes.isDue(t):
+		r.report(r.submit(t, notes.recorded(p.present, p.code)))
+	case !p.finished && p.announces && replicasAgree(t, p.own):
+		r.report(r.finish(t, p))
 	}
 }
 
 func (r *Rollout) begin(t loop.Turn) {
 	r.core, r.started = t.Core, t.Now
-	r.poll = newCodePoll(t.Core)
-	if p := r.planFor(t); !maps.Equal(p.next.Notes.Deployed, p.inCode) {
-		r.deps.Log.Info("rollout: this program changes or removes limits; that applies once all members run with the same limits")
+	t.Core.Attach(tagSource, func(_ int64, dst []byte) []byte {
+		if !r.plan.announces {
+			return dst
+		}
+		return r.plan.own.append(dst)
+	})
+	r.deps.File.warnIfShared(t)
+	source := r.deps.Changes.recorder.source
+	if p := &r.plan; p.next != nil && !p.next.Notes.Sources[source].Equal(p.code.Declarations()) {
+		r.deps.Log.Info("rollout: this program changes or removes limits; that applies once all of its replicas have the same limits", "source", source)
 	}
 }
 
@@ -130,18 +156,23 @@ func (r *Rollout) knowsCluster(t loop.Turn) bool {
 }
 
 func (r *Rollout) finish(t loop.Turn, p *rolloutPlan) error {
-	asked, err := config.KeepOverrides(p.code, p.present)
+	request, err := config.RequestOf(r.deps.Changes.recorder.source, p.code, p.next)
 	if err != nil {
 		return err
 	}
-	return r.submit(t, p.next.AfterRollout(asked, p.inCode))
+	return r.submit(t, p.next.WithChanges(request))
 }
 
 func (r *Rollout) submit(t loop.Turn, doc *epoch.Document) error {
-	ch := core.Change{Document: doc, Deployed: doc.Notes.Deployed, Revert: true, Expect: new(t.Core.Epoch().ID)}
+	ch := automatic(t, doc, r.plan.code)
+	source := r.deps.Changes.recorder.source
+	if !source.IsProgram() { // the file has not been applied, and must not count as outdated at its reload
+		ch.File = 0
+	}
+	ch.Author = r.deps.Changes.authorOf("rollout of "+string(source), rollbackOf(source))
 	c, err := r.deps.Changes.Apply(t, ch, 0)
-	if err == nil {
-		r.deps.Log.Info("rollout: the program's limits are applied", "epoch", c.Epoch)
+	if err == nil && !doc.SameSettings(r.plan.present) {
+		r.deps.Log.Info("rollout: the program's limits are applied", "epoch", c.Epoch, "source", source)
 	}
 	return err
 }
@@ -150,7 +181,7 @@ func (r *Rollout) submit(t loop.Turn, doc *epoch.Document) error {
 func (r *Rollout) report(err error) {
 	usual := UnderWay(err) || errors.Is(err, change.ErrNotReady) || errors.Is(err, change.ErrNotMember) || errors.Is(err, change.ErrConflict)
 	if err != nil && !usual && fmt.Sprint(r.err) != err.Error() {
-		r.deps.Log.Error("rollout: the program's limits cannot be applied", "err", err)
+		r.deps.Log.Error("rollout: this node's limits cannot be applied", "err", err)
 	}
 	r.err = err
 }

@@ -58,6 +58,8 @@ type Setting struct {
 	Limits []policy.Limit
 	// Outgoing has the old versions of the limits whose change is pending. See [InForce].
 	Outgoing []policy.Limit
+	// Foreign names the limits of other programs. This node counts for them, but applies them to no request.
+	Foreign  []string
 	Calendar calendar.Spec
 	// Tags is set if a listener of this node may tag the IDs of objects, which needs the hash secret.
 	// Such a listener also keeps the notes of its jobs in the counter.
@@ -211,7 +213,7 @@ func (k *Keys) Apply(s Setting) {
 	k.publishTagKeysLocked()
 	k.publishClearanceKeysLocked()
 	if (s.Members == nil) != (before.Members == nil) || !reflect.DeepEqual(s.Limits, before.Limits) || s.Calendar != before.Calendar ||
-		!reflect.DeepEqual(s.Outgoing, before.Outgoing) || s.Tags != before.Tags || s.Sums != before.Sums || s.Stated != before.Stated || s.Sums && s.Wait != before.Wait {
+		!reflect.DeepEqual(s.Outgoing, before.Outgoing) || !slices.Equal(s.Foreign, before.Foreign) || s.Tags != before.Tags || s.Sums != before.Sums || s.Stated != before.Stated || s.Sums && s.Wait != before.Wait {
 		k.publishLocked()
 	}
 }
@@ -269,7 +271,7 @@ func (k *Keys) publishLocked() {
 	default:
 		s.Counter = r.counter
 	}
-	s.Files = k.files
+	s.Files, s.Foreign = k.files, k.setting.Foreign
 	k.service.Set(keylimit.NewLimits(k.setting.Limits, s).AddOutgoing(k.setting.Outgoing))
 }
 

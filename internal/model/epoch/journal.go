@@ -1,0 +1,156 @@
+package epoch
+
+import (
+	"bytes"
+	"cmp"
+	"compress/zlib"
+	"encoding/json"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// The journal is encoded as a third stream of an epoch's body, which the ID does not cover and older releases
+// forward without reading. So nodes that make the same change at different times still create the same epoch.
+// Nothing is decided from it.
+
+const (
+	journalMax      = 10       // entries
+	journalLinesMax = 10       // of changes, and of commands, in one entry
+	journalBytesMax = 64 << 10 // of JSON
+)
+
+// Journal lists the latest changes that somebody asked for, newest first. It is never modified in place.
+type Journal []Entry
+
+// Author says who made a change.
+type Author struct {
+	Millis int64  `json:"millis"` // Unix time by the node's clock
+	Node   string `json:"node"`
+	// By is the command, or the source whose limits were loaded.
+	By string `json:"by"`
+	// Rollback says how to undo a change that `subak limit` cannot.
+	Rollback string `json:"-"`
+}
+
+// Entry describes one change for operators.
+type Entry struct {
+	Author
+	Changes []string `json:"changes"`
+	Undo    []string `json:"undo"`
+	// Concurrent marks a change that was merged with others that its author had not seen.
+	Concurrent bool `json:"concurrent,omitempty"`
+}
+
+// With returns j with an entry for the change from old to fresh, unless that changes no setting.
+func (j Journal) With(by Author, old, fresh *Document) Journal {
+	if fresh.Auto != nil && old.Auto != nil {
+		old = old.Over(fresh)
+	}
+	differences := Diff(old, fresh)
+	e := Entry{Author: by, Undo: limitCommands(old, fresh)}
+	if slices.ContainsFunc(differences, func(d Difference) bool { return !d.followsLimit() }) || !onlyValuesDiffer(differences, e.Undo) {
+		e.Undo = []string{by.Rollback}
+	} else {
+		differences = slices.DeleteFunc(differences, func(d Difference) bool { return d.What != whatLimit })
+	}
+	if e.Changes = DescribeAll(slices.Concat(differences, EndedOverrides(old, fresh))); len(e.Changes) == 0 {
+		return j
+	}
+	if more := len(e.Changes) - journalLinesMax; more > 0 {
+		e.Changes = append(e.Changes[:journalLinesMax], fmt.Sprintf("and %d more", more))
+	}
+	return append(Journal{e}, j[:min(len(j), journalMax-1)]...)
+}
+
+// onlyValuesDiffer reports whether the commands undo every difference, given that each is about a limit.
+func onlyValuesDiffer(differences []Difference, commands []string) bool {
+	subjects := map[string]bool{}
+	for _, d := range differences {
+		subjects[d.Subject] = true
+	}
+	return len(commands) == len(subjects) && 0 < len(commands) && len(commands) <= journalLinesMax
+}
+
+// limitCommands returns, for each limit whose values have changed, the command that restores those of old.
+func limitCommands(old, fresh *Document) (commands []string) {
+	var last string
+	values := fresh.LimitValues()
+	for _, was := range old.LimitValues() {
+		is, ok := FindLimit(values, was)
+		if !ok || is.Equal(was) || is.Unit != was.Unit || was.KeyLimit != "" && fresh.budget(was.KeyLimit) != nil {
+			continue
+		}
+		if was.Subject() != last {
+			last, commands = was.Subject(), append(commands, "subak limit "+shellWord(cmp.Or(was.Budget, was.KeyLimit)))
+		}
+		commands[len(commands)-1] += " " + shellWord(was.String())
+	}
+	return commands
+}
+
+var plainWord = regexp.MustCompile(`^[\w./-]+$`)
+
+func shellWord(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
+
+// DescribeAll returns a line for each difference. It gives tenants' IDs instead of their names, which may be secrets.
+func DescribeAll(differences []Difference) (lines []string) {
+	for _, d := range differences {
+		class, quoted, _ := strings.Cut(d.What, ": tenant ")
+		if name, err := strconv.Unquote(quoted); err == nil {
+			d.What = class + ": tenant " + IDOf(name).String()
+		}
+		lines = append(lines, d.String())
+	}
+	return lines
+}
+
+// merged returns j with the entries that only the lost change has.
+func (j Journal) merged(lost Journal) Journal {
+	out := slices.Clone(j)
+	for _, e := range lost {
+		if !slices.ContainsFunc(j, func(o Entry) bool { return o.By == e.By && slices.Equal(o.Changes, e.Changes) }) {
+			e.Concurrent = true
+			out = append(out, e)
+		}
+	}
+	slices.SortStableFunc(out, func(a, b Entry) int { return cmp.Compare(b.Millis, a.Millis) })
+	return out[:min(len(out), journalMax)]
+}
+
+// appendTo adds as many entries to a body as fit.
+func (j Journal) appendTo(body []byte) []byte {
+	for ; len(j) > 0; j = j[:len(j)-1] {
+		plain, _ := json.Marshal(j) // cannot fail for these types
+		var packed bytes.Buffer
+		w := zlib.NewWriter(&packed)
+		_, _ = w.Write(plain) // a Buffer does not fail
+		_ = w.Close()
+		if len(plain) <= journalBytesMax && len(body)+packed.Len() <= BodyMax {
+			return append(body, packed.Bytes()...)
+		}
+	}
+	return body
+}
+
+// readJournal decodes the rest of a body. A body that was assembled from the packets of several nodes may
+// mix their journals. The stream's checksum then fails, and the epoch has no journal.
+func readJournal(rest io.Reader) (j Journal) {
+	r, err := zlib.NewReader(rest)
+	if err != nil {
+		return nil
+	}
+	plain, err := io.ReadAll(io.LimitReader(r, journalBytesMax+1))
+	if err != nil || json.Unmarshal(plain, &j) != nil {
+		return nil
+	}
+	return j[:min(len(j), journalMax)]
+}

@@ -1,0 +1,41 @@
+package changes
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/model/epoch"
+)
+
+// authorOf returns the author of a change that this node makes now.
+func (d *Manager) authorOf(by, rollback string) *epoch.Author {
+	return &epoch.Author{Millis: time.Now().UnixMilli(), Node: d.deps.Config.Node.Name, By: by, Rollback: rollback}
+}
+
+// commandAuthor returns the author of a request to the admin API.
+func (d *Manager) commandAuthor(r *api.ChangeRequest) *epoch.Author {
+	switch {
+	case r.Limit != nil:
+		return d.authorOf("subak limit", rollbackOf(epoch.Operators))
+	case r.File == "":
+		return d.authorOf("subak forget", "start the node, and run subak apply -f FILE --revert with a file that lists it")
+	}
+	return d.authorOf("subak apply", rollbackOf(epoch.Operators))
+}
+
+// rollbackOf says how to undo any change by a source.
+func rollbackOf(source epoch.Source) string {
+	if source.IsProgram() {
+		return "deploy the previous release of the " + string(source)
+	}
+	return "subak apply -f PREVIOUS_FILE --revert"
+}
+
+func historyOf(journal epoch.Journal) (history []api.PastChange) {
+	for _, e := range journal {
+		history = append(history, api.PastChange{
+			Time: time.UnixMilli(e.Millis).UTC(), Node: e.Node, By: e.By, Changes: e.Changes, Undo: e.Undo, Concurrent: e.Concurrent,
+		})
+	}
+	return history
+}

@@ -1,0 +1,82 @@
+package changes
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/model/epoch"
+)
+
+// Once a cluster has recorded a program, each node announces in its gossip rows what it runs.
+
+// tagSource is the row's extension field for an [announcement]. It is defined here because package ledger is public.
+const tagSource ledger.Tag = 14
+
+// announcement has the digests of a node's source and, for a program, of the limits in its code. On the wire it is
+// two big-endian 32-bit integers, and a receiver ignores further bytes.
+type announcement struct{ source, code uint32 }
+
+const announcementBytes = 8
+
+func (a announcement) append(dst []byte) []byte {
+	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(dst, a.source), a.code)
+}
+
+// peerAnnouncements returns those of the other members. complete is false if one of them has not announced
+// itself to this process, and so may be a replica of any program.
+func peerAnnouncements(t loop.Turn) (all []announcement, complete bool) {
+	complete = true
+	for i, m := range t.Core.Epoch().Roster {
+		if i == t.Core.Position() {
+			continue
+		}
+		var part []byte
+		if row := t.Core.Ledger().PeerRow(m.ID); row != nil {
+			part = row.Tagged.Part(tagSource)
+		}
+		if len(part) < announcementBytes {
+			complete = false
+			continue
+		}
+		all = append(all, announcement{binary.BigEndian.Uint32(part), binary.BigEndian.Uint32(part[4:])})
+	}
+	return all, complete
+}
+
+// allPresent reports whether every other member is reachable, and could activate a change at once.
+func allPresent(t loop.Turn) bool {
+	led := t.Core.Ledger()
+	for i, m := range t.Core.Epoch().Roster {
+		if i != t.Core.Position() && (!led.Live(t.Now, m.ID) || led.PeerRow(m.ID).Recovering) {
+			return false
+		}
+	}
+	return true
+}
+
+// replicasAgree reports whether the rollout of a program has ended. All of its replicas must have the same code. A
+// member that is down may return as an old replica, and one whose source is not recorded yet may declare a limit
+// that the rollout would remove.
+func replicasAgree(t loop.Turn, own announcement) bool {
+	recorded := map[uint32]bool{}
+	for source := range t.Core.Wanted().Notes.Sources {
+		recorded[source.Digest()] = true
+	}
+	peers, complete := peerAnnouncements(t)
+	if slices.ContainsFunc(peers, func(a announcement) bool { return !recorded[a.source] || a.source == own.source && a != own }) {
+		return false
+	}
+	//mutant:rollout-needs-all set true
+	return complete && allPresent(t)
+}
+
+// runningPrograms returns the recorded programs that a member may be running. An unreachable member counts with what
+// it last announced.
+func runningPrograms(t loop.Turn, own epoch.Source) []epoch.Source {
+	peers, complete := peerAnnouncements(t)
+	return slices.DeleteFunc(t.Core.Wanted().Notes.Sources.Programs(), func(program epoch.Source) bool {
+		return complete && program != own && !slices.ContainsFunc(peers, func(a announcement) bool { return a.source == program.Digest() })
+	})
+}
