@@ -15,7 +15,7 @@ func TestAWatchFollowsTheFileOfAValueAndLogsNewWarnings(t *testing.T) {
 	p.deploy(limited("${file:" + value + "}"))
 	p.await(p.status, `BUDGET origin: 200/s`)
 	p.must(os.WriteFile(value, []byte("60k/m\n"), 0o600))
-	p.await(p.log, `reload: [^\n]*m means a minute.*limit 200/s -> 1000/s`)
+	p.await(p.log, `reload: [^\n]*m means a minute.*limit 200/s -> 60000/min`)
 }
 
 func TestApplyReadsReferencesWhereItRuns(t *testing.T) {
