@@ -9,8 +9,9 @@
 // # Model
 //
 // A refusal has status 429, Retry-After in whole seconds, the configured quota headers, and a
-// problem document (RFC 9457) of the RateLimit draft's type quota-exceeded. It names the limit that
-// refused. A gRPC call gets the same information as a gRPC status.
+// problem document (RFC 9457) of the RateLimit draft's type quota-exceeded, or
+// temporary-reduced-capacity if the node is at fault. It names the limit that refused. A gRPC call
+// gets the same information as a gRPC status.
 //
 // # Units
 //

@@ -24,7 +24,7 @@ func escape(text string) string {
 // AppendDocument appends the problem document of a refusal. Its member retry_after equals the
 // Retry-After header, including jitter.
 func (c *Class) AppendDocument(dst []byte, b *enforce.Binding, jitter time.Duration) []byte {
-	dst = append(dst, `{"type":"`+QuotaExceeded+`","title":"Request cannot be satisfied as assigned quota has been exceeded","status":429,"detail":"`...)
+	dst = append(append(dst, documentHead(b.Cause)...), `,"status":429,"detail":"`...)
 	from := len(dst)
 	dst = appendDetail(dst, &c.escaped, b, jitter)
 	detail := dst[from:]
@@ -43,6 +43,17 @@ func (c *Class) AppendDocument(dst []byte, b *enforce.Binding, jitter time.Durat
 		dst = appendError(dst, detail, b)
 	}
 	return append(dst, "}\n"...)
+}
+
+// documentHead returns the beginning of a problem document, with the type and title that the RateLimit
+// draft registers. A node that has no share, or cannot count, refuses although no quota is exceeded.
+func documentHead(why cause.Cause) string {
+	switch why {
+	case cause.NoShare, cause.NoMajority, cause.NoOwner, cause.TableFull:
+		return `{"type":"https://iana.org/assignments/http-problem-types#temporary-reduced-capacity",` +
+			`"title":"Request cannot be satisfied due to temporary server capacity constraints"`
+	}
+	return `{"type":"` + QuotaExceeded + `","title":"Request cannot be satisfied as assigned quota has been exceeded"`
 }
 
 // hasFigures reports whether the amount and window in b are the configured ones, and so may be
