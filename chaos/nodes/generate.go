@@ -44,6 +44,10 @@ func Generate(seed uint64) *Plan {
 	} else if p.Nodes > 1 && seed%skewEvery == skewEvery-1 { // at the end of a month, a skew would put a request into either month
 		p.Skew = []time.Duration{-15 * time.Minute, 15 * time.Minute, -26 * time.Hour}[seed/skewEvery%3]
 	}
+	if seed%machinesEvery == 0 && seed%votersEvery != 0 {
+		g.machines()
+		return p
+	}
 	g.faults = g.kinds()
 	g.mostDown = p.Nodes
 	g.members = p.All()

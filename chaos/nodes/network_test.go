@@ -1,6 +1,7 @@
 package nodes
 
 import (
+	"cmp"
 	"net/netip"
 	"time"
 
@@ -19,12 +20,20 @@ type network struct {
 	cut   map[[2]string]bool // by the gossip addresses of sender and receiver
 	loss  int                // percent of the datagrams
 	delay time.Duration      // added to each datagram's time in transit
+
+	noUDP, noTCP map[string]bool // by the gossip address of the receiver
+	// first maps the later addresses of a machine to its first one, which the other maps use.
+	first map[string]string
 }
 
 func newNetwork(seed uint64) *network {
-	n := &network{Network: memnet.New(seed), cut: map[[2]string]bool{}}
+	n := &network{Network: memnet.New(seed), cut: map[[2]string]bool{}, noUDP: map[string]bool{}, noTCP: map[string]bool{}, first: map[string]string{}}
 	n.SetLinks(func(from, to string) memnet.Link {
-		return memnet.Link{Delay: latency + n.delay, Jitter: latency, Loss: float64(n.loss) / 100, InstantStreams: true, Cut: n.cut[[2]string{from, to}]}
+		from, to = cmp.Or(n.first[from], from), cmp.Or(n.first[to], to)
+		return memnet.Link{
+			Delay: latency + n.delay, Jitter: latency, Loss: float64(n.loss) / 100, InstantStreams: true,
+			Cut: n.cut[[2]string{from, to}], NoDatagrams: n.noUDP[to], NoDials: n.noTCP[to],
+		}
 	})
 	return n
 }

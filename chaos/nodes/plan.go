@@ -21,6 +21,8 @@ type Plan struct {
 	MonthEndsIn time.Duration
 	// Mixed runs some nodes on a release, and uses only the features that all releases have.
 	Mixed bool
+	// Measured adds the budget that the step [Measure] floods.
+	Measured bool
 	// Lasts, unless it is zero, ends the run at the first step [Settle] after that time. The
 	// clients then stop, and the operator reads everything once more.
 	Lasts time.Duration
@@ -63,6 +65,12 @@ const (
 	FreeDisk        Action = "free the disk"
 	HangDisk        Action = "hang the disk"
 	ThawDisk        Action = "thaw the disk"
+	Replace         Action = "replace" // kill the nodes, and start others with new names and addresses
+	Move            Action = "change the address of"
+	MoveBack        Action = "restore the first address of"
+	BlockUDP        Action = "block UDP into"
+	BlockTCP        Action = "block TCP into"
+	Unblock         Action = "unblock"
 	LoseDisk        Action = "lose the disk"
 	OldDisk         Action = "put back an old disk"
 	DamageDisk      Action = "damage the disk"
@@ -73,6 +81,11 @@ const (
 	// Settle waits until all nodes are ready together, and then reads the counts, the exports, the bill
 	// and the alarms.
 	Settle Action = "settle"
+	// Measure floods a budget at all members, of which Nodes are sick, and records what they admit.
+	Measure Action = "measure the limit; sick:"
+	// ExpectDiskAlarm and ExpectNetworkAlarm wait until the status of Nodes names that cause.
+	ExpectDiskAlarm    Action = "expect the alarm disk at"
+	ExpectNetworkAlarm Action = "expect the alarm network at"
 )
 
 func (p *Plan) String() string {
@@ -157,15 +170,21 @@ func (p *Plan) config(keys []string, backend string, bootstrap bool) string {
 	add(`budgets:
   - {name: rate, limit: %d/s, burst: 1s}
   - {name: allowance, limit: 100000/s, allowances: [%d/month]}
-  - {name: tokens, limit: 1G tokens/s}
-listeners:
+  - {name: tokens, limit: 1G tokens/s}`, history.RatePerSecond, history.Allowance.Amount())
+	if p.Measured {
+		add("  - {name: flood, limit: %d/s, burst: 1s}", floodLimit)
+	}
+	add(`listeners:
   - name: web
     listen: "$LISTENER"
     backends: [{url: %q}]
     on_unknown: allow
     rules:
       - {match: {path: /rate}, budget: rate}
-      - {match: {path: /allowance}, budget: allowance}`, history.RatePerSecond, history.Allowance.Amount(), backend)
+      - {match: {path: /allowance}, budget: allowance}`, backend)
+	if p.Measured {
+		add("      - {match: {path: /flood}, budget: flood}")
+	}
 	if !p.Mixed {
 		add("      - {match: {path: /dollars}, budget: tokens, charges: [{budget: tokens, measure: llm-tokens}]}")
 		add("      - {match: {path: /v1/*}, budget: tokens, charges: [{budget: tokens, measure: llm-tokens}]}")

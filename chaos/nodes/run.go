@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/chaos/nodes/history"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // Cluster controls the machines on which a plan runs. Only Transport and the methods that return
@@ -34,6 +35,12 @@ type Cluster interface {
 	// HangDisk makes all writes to a running node's data directory block, until it is called with false
 	// or the node ends. The writes then take effect.
 	HangDisk(machine int, hangs bool)
+	// Replace gives a machine on which no node runs a new node name and a new address.
+	Replace(machine int)
+	// Move gives a machine a new address, or with back its first one. A running node keeps running.
+	Move(machine int, back bool)
+	// Block sets the protocols that a firewall blocks on the way to a machine's gossip port.
+	Block(machine int, udp, tcp bool)
 	// DataDir returns the path of a machine's data directory. The path may change when the node is
 	// killed.
 	DataDir(machine int) string
@@ -142,6 +149,18 @@ func (r *run) step(s Step) error {
 		r.fillDisk(s.Nodes, s.Action == FillDisk)
 	case HangDisk, ThawDisk:
 		r.hangDisk(s.Nodes, s.Action == HangDisk)
+	case Replace:
+		r.replace(s.Nodes)
+	case Move, MoveBack:
+		r.move(s.Nodes, s.Action == MoveBack)
+	case BlockUDP, BlockTCP, Unblock:
+		r.block(s)
+	case Measure:
+		r.measure(s.Nodes)
+	case ExpectDiskAlarm:
+		r.operator.expectCause(s.Nodes, api.AlarmDisk)
+	case ExpectNetworkAlarm:
+		r.operator.expectCause(s.Nodes, api.AlarmNetwork)
 	case Pause, Resume:
 		r.pause(s.Nodes, s.Action == Pause)
 	case Cut, CutOut, CutIn, Heal:

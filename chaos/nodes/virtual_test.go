@@ -41,11 +41,14 @@ type virtual struct {
 	name      func(machine int) string
 
 	dirs      []string   // by machine
+	replaced  []int      // by machine: how often it got a new name
 	processes []*process // each machine's most recent process
 	starts    int
 	exited    sync.WaitGroup
 
-	mu sync.Mutex
+	mu        sync.Mutex
+	addresses []string // each machine's gossip address; written under mu
+	moves     int
 }
 
 type process struct {
@@ -61,11 +64,13 @@ type process struct {
 }
 
 func newVirtual(t *testing.T, p *Plan, root string, log slog.Handler) *virtual {
-	v := &virtual{t: t, plan: p, root: root, log: log, net: newNetwork(p.Seed), began: time.Now(), name: history.Name, processes: make([]*process, p.Nodes)}
+	v := &virtual{t: t, plan: p, root: root, log: log, net: newNetwork(p.Seed), began: time.Now(), processes: make([]*process, p.Nodes)}
+	v.name, v.replaced = v.currentName, make([]int, p.Nodes)
 	v.transport = &http.Transport{DialContext: v.net.Dial, DisableCompression: true, MaxIdleConnsPerHost: 4}
 	v.kube = &apiServer{pods: v.pods, objects: map[string]object{}}
 	for machine := range p.Nodes {
 		v.dirs = append(v.dirs, filepath.Join(root, history.Name(machine)))
+		v.addresses = append(v.addresses, gossipAddress(machine))
 	}
 	v.check(os.WriteFile(filepath.Join(root, "token"), []byte("token"), 0o600))
 	return v
@@ -104,6 +109,9 @@ func (v *virtual) parse(machine int, text string) *config.Config {
 	if v.plan.Disks {
 		text = strings.Replace(text, "cluster: {", fmt.Sprintf("cluster: {data_dir: %q, ", v.dirs[machine]), 1)
 	}
+	if v.replaced[0] > 0 {
+		text = strings.Replace(text, "founder: a", "founder: "+v.name(0), 1)
+	}
 	text = strings.Replace(text, "$LIMIT_API", v.LimitAPI(machine), 1)
 	text = strings.Replace(text, "$LISTENER", v.Listener(machine), 1) + fmt.Sprintf("node: {name: %s}\nadmin: {listen: %q}\n", v.name(machine), v.Admin(machine))
 	cfg, err := config.Parse("subak.yaml", []byte(text))
@@ -116,7 +124,7 @@ func (v *virtual) Start(machine int, text string) {
 	cfg := v.parse(machine, text)
 	p := &process{pod: fmt.Sprintf("%s-%d", v.name(machine), v.starts), reload: make(chan os.Signal, 1), done: make(chan struct{}), file: cfg}
 	v.mu.Lock()
-	p.Endpoint, v.processes[machine] = v.net.Attach(gossipAddress(machine)), p
+	p.Endpoint, v.processes[machine] = v.net.Attach(v.addresses[machine]), p
 	v.mu.Unlock()
 	started := make(chan struct{})
 	options := node.Options{
@@ -259,6 +267,37 @@ func (v *virtual) Cut(from, to int, cut bool) {
 
 func (v *virtual) Drop(percent int) { v.net.Change(func() { v.net.loss = percent }) }
 
+func (v *virtual) currentName(machine int) string {
+	if n := v.replaced[machine]; n > 0 {
+		return fmt.Sprint(history.Name(machine), n)
+	}
+	return history.Name(machine)
+}
+
+func (v *virtual) Replace(machine int) {
+	v.replaced[machine]++
+	v.Move(machine, false)
+}
+
+func (v *virtual) Move(machine int, back bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	address := gossipAddress(machine)
+	if !back {
+		v.moves++
+		address = fmt.Sprintf("10.%d.0.%d:%d", v.moves, 1+machine, gossipPort)
+		v.net.Change(func() { v.net.first[address] = gossipAddress(machine) })
+	}
+	v.addresses[machine] = address
+	if p := v.processes[machine]; !p.Killed() {
+		p.Move(address)
+	}
+}
+
+func (v *virtual) Block(machine int, udp, tcp bool) {
+	v.net.Change(func() { v.net.noUDP[gossipAddress(machine)], v.net.noTCP[gossipAddress(machine)] = udp, tcp })
+}
+
 // close stops all processes, and waits for their remaining goroutines to exit.
 func (v *virtual) close() {
 	for _, p := range v.processes {
@@ -272,9 +311,11 @@ func (v *virtual) close() {
 // lookup simulates the DNS of a headless Kubernetes Service: it returns the addresses of all
 // running nodes.
 func (v *virtual) lookup(context.Context, string) (addresses []netip.Addr, _ error) {
-	for machine := range v.plan.Nodes {
-		if v.net.Endpoint(gossipAddress(machine)) != nil {
-			addresses = append(addresses, addressOf(machine))
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, address := range v.addresses {
+		if v.net.Endpoint(address) != nil {
+			addresses = append(addresses, netip.MustParseAddrPort(address).Addr())
 		}
 	}
 	return addresses, nil

@@ -135,6 +135,12 @@ func (c *processes) FillDisk(int, bool) { c.t.Fatal("the processes share one fil
 
 func (c *processes) HangDisk(int, bool) { c.t.Fatal("the processes share one file system") }
 
+func (c *processes) Replace(int) { c.t.Fatal("the processes share one address") }
+
+func (c *processes) Move(int, bool) { c.t.Fatal("the processes share one address") }
+
+func (c *processes) Block(int, bool, bool) { c.t.Fatal("loopback has no firewall") }
+
 func (c *processes) LimitAPI(machine int) string  { return c.limitAPIs[machine] }
 func (c *processes) DataDir(machine int) string   { return c.nodes[machine].DataDir }
 func (c *processes) Transport() http.RoundTripper { return c.transport }

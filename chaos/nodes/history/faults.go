@@ -30,9 +30,11 @@ type damage struct {
 	mostAway    int // the maximum number of nodes that were not serving at the same time
 	ended       Set // stopped or killed
 	crashed     Set
-	left        Set // stopped gracefully
-	emptied     Set // stopped or killed, and their disk is absent, lost, outdated or corrupted
-	destroyed   Set // in emptied, and did not hand their state over to a peer
+	replaced    Set
+	otherFault  bool // something else than a replacement has happened
+	left        Set  // stopped gracefully
+	emptied     Set  // stopped or killed, and their disk is absent, lost, outdated or corrupted
+	destroyed   Set  // in emptied, and did not hand their state over to a peer
 	damaged     Set
 	old         Set // their disk was replaced by an old copy
 	oldDisk     bool
@@ -55,7 +57,10 @@ func (d *damage) erased() bool { return d.crashed|d.destroyed != 0 }
 
 func (d *damage) apply(e Event, s Setup) {
 	d.at = e.At
+	d.otherFault = d.otherFault || e.Kind != Replaced && (e.Nodes&^d.replaced != 0 || !slices.Contains([]EventKind{Killed, Started, Ready}, e.Kind))
 	switch e.Kind {
+	case Replaced:
+		d.replaced |= e.Nodes
 	case Started:
 		d.running, d.unready = d.running|e.Nodes, d.unready|e.Nodes
 	case Ready:
@@ -153,7 +158,7 @@ func newFaults(h *History) *faults {
 	var calmSince time.Time
 	for _, e := range h.Events {
 		switch e.Kind {
-		case Noted, LossAlarm, LossAccepted, SnapshotFailed, ExportFailed, NoClockAlarm:
+		case Noted, LossAlarm, LossAccepted, SnapshotFailed, ExportFailed, NoClockAlarm, CauseNotNamed:
 		case Settled:
 			if open != nil {
 				open.end = e.At
@@ -349,14 +354,14 @@ func (e *episode) onlyCopyDestroyed(d *damage, made Span) bool {
 		d.destroyed&^d.damaged&^d.old&last != 0 && then.left&^d.emptied != 0
 }
 
-// removeAfter is the value of membership.remove_after in the plans with "nodes: auto".
-const removeAfter = 3 * time.Second
+// RemoveAfter is the value of membership.remove_after in the plans with "nodes: auto".
+const RemoveAfter = 3 * time.Second
 
 // allMembersMayHaveCrashed reports whether a majority has crashed or stopped after it could have
 // removed all other nodes from the roster as unreachable. The restarted members do not wait for
 // removed nodes, so until those return, the effect is that of a crash of all nodes.
 func (f *faults) allMembersMayHaveCrashed(e *episode, d *damage) bool {
-	removable := d.lastErasure.Add(-removeAfter)
+	removable := d.lastErasure.Add(-RemoveAfter)
 	return f.Auto && 2*d.ended.Len() > d.members.Len() && removable.After(e.begin) && d.ended|e.until(removable).separated == d.members
 }
 
@@ -412,7 +417,8 @@ const requestMax = 4 * time.Second
 
 // checkService checks that the cluster settles after the faults end. The exception is
 // "without_majority: refuse" after at least half of the nodes have lost their state: the cluster
-// may then need an operator. It also checks that snapshots and exports fail only during faults.
+// may then need an operator, unless the machines were only replaced one by one. It also checks that
+// snapshots and exports fail only during faults.
 func (c *checker) checkService() {
 	for _, e := range c.Events {
 		if e.Kind == SnapshotFailed && c.faults.calm(Span{e.At, e.At}) {
@@ -429,7 +435,7 @@ func (c *checker) checkService() {
 		if c.Auto {
 			members -= (d.touched &^ d.emptied).Len() // these nodes may have been removed from the membership before the loss
 		}
-		if c.Mode != Refuse || 2*d.emptied.Len() < members || d.emptied == 0 {
+		if c.Mode != Refuse || 2*d.emptied.Len() < members || d.emptied == 0 || !d.otherFault {
 			c.fail(Violation{Rule: "service returns", At: e.At}, "the faults have ended, but %s", e.Note)
 		}
 	}

@@ -259,6 +259,7 @@ const (
 	ScaledIn     EventKind = "scaled in"  // the stopped nodes are no longer expected to return
 	ScaledOut    EventKind = "scaled out" // the nodes are about to start and join
 	DiskFull     EventKind = "disk full"  // until the episode ends or the node stops
+	Replaced     EventKind = "replaced"   // the nodes are about to be killed, and to start with new names and addresses
 	DiskLost     EventKind = "disk lost"
 	DiskOld      EventKind = "disk replaced by an old copy"
 	DiskDamaged  EventKind = "disk damaged"
@@ -274,6 +275,7 @@ const (
 	LossAlarm      EventKind = "alarm loss" // in the status of these nodes
 	SnapshotFailed EventKind = "snapshot failed"
 	NoClockAlarm   EventKind = "no node raises the alarm clock"
+	CauseNotNamed  EventKind = "cause not named" // by the status of these sick nodes
 	ExportFailed   EventKind = "export failed"
 	LossAccepted   EventKind = "loss accepted" // by the operator
 )
@@ -282,18 +284,26 @@ const (
 // restored.
 type Restore struct{ Saved, Restored Span }
 
+// Measurement is the percentage of a flooded budget that the members admitted together.
+type Measurement struct {
+	Span
+	Members, Sick Set
+	Percent       int
+}
+
 // History is the complete record of one run. Each list is in order of completion.
 type History struct {
 	Setup
-	Events    []Event
-	Requests  []Request
-	Readings  []Reading
-	Overrides []Override
-	Holds     []Hold
-	Bills     []Bill
-	Exports   []Export
-	Losses    []Loss
-	Restores  []Restore
+	Events       []Event
+	Requests     []Request
+	Readings     []Reading
+	Overrides    []Override
+	Holds        []Hold
+	Bills        []Bill
+	Exports      []Export
+	Losses       []Loss
+	Restores     []Restore
+	Measurements []Measurement
 	// Served holds the time of each call that the model provider served.
 	Served []time.Time
 	// Stalls are pauses of real processes that were observed from outside, and not planned.
@@ -317,6 +327,7 @@ func (h *History) Check() []Violation {
 	c := &checker{History: h, faults: newFaults(h)}
 	c.checkService()
 	c.checkRate()
+	c.checkMachines()
 	c.checkCounts()
 	c.checkSliding()
 	c.checkBlocks()
