@@ -184,10 +184,13 @@ func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
 }
 
 // takeDatagram handles an untrusted datagram without memberlist if it can, and reports whether it
-// did.
+// did. It may change b into what memberlist expects.
 func (d delegate) takeDatagram(b []byte, from netip.AddrPort) bool {
 	if b[0] == expressMark {
 		d.g.express.receive(b, from)
+		return true
+	}
+	if b[0] == namedMark && !d.g.sender.shortcut.names.acceptDatagram(b) {
 		return true
 	}
 	frame := d.g.sender.shortcut.open(b)

@@ -36,6 +36,9 @@
 // Message.Fingerprint. A provisional node relays nothing, so it cannot bridge two lineages. Only
 // greetings (Greet) pass between any two nodes.
 //
+// Traffic to a member names its receiver, and any other node at that address drops it (named.go). So
+// two clusters with one label and key make contact only through their seeds.
+//
 // # Membership
 //
 // memberlist never heals a partition once both sides have declared each other dead. So every 5 to

@@ -112,10 +112,11 @@ const (
 	flagProves  = 8  // the node responds to challenges, see express_session.go
 	flagStreams = 16 // the node accepts streams, see stream.go
 	flagRelays  = 32 // the node responds to path probes and acts as a relay, see express_route.go
+	flagNamed   = 64 // the node accepts traffic that names its receiver, see named.go
 )
 
 func encodeMeta(fingerprint uint64) []byte {
-	return append(binary.BigEndian.AppendUint64([]byte{metaVersion}, fingerprint), flagGreets|flagExpress|flagProves|flagStreams|flagRelays)
+	return append(binary.BigEndian.AppendUint64([]byte{metaVersion}, fingerprint), flagGreets|flagExpress|flagProves|flagStreams|flagRelays|flagNamed)
 }
 
 func metaGreets(b []byte) bool { return metaHas(b, flagGreets) }

@@ -151,7 +151,7 @@ func sample[T any](s *sharedState, items []T, n int) (chosen []T) {
 
 // rejoinLost contacts one member that is marked dead, if a node of that name responds at its address.
 // The address may have passed to a node of another cluster with the same label and key, and a
-// push/pull, which names no receiver, would connect the two clusters.
+// push/pull with a member of an older release cannot name its receiver (see named.go).
 func (k *joiner) rejoinLost() {
 	names, addrs := k.peers.lostAddresses()
 	if len(addrs) == 0 {
@@ -159,8 +159,16 @@ func (k *joiner) rejoinLost() {
 	}
 	i := k.shuffled(len(addrs))[0]
 	if n, ok := k.peers.nodeOf(names[i]); ok && k.anyResponds(holderWait, holderPings, n) {
-		k.contact(names[i], addrs[i:i+1])
+		k.contactMember(names[i], addrs[i])
 	}
+}
+
+// contactMember is contact for an address at which only the named node may respond.
+func (k *joiner) contactMember(name, addr string) bool {
+	if !strings.Contains(name, "/") { // memberlist splits at the first slash
+		addr = name + "/" + addr
+	}
+	return k.contact(name, []string{addr})
 }
 
 // contact does a push/pull with the given addresses and says whether it worked.
@@ -220,7 +228,7 @@ func (k *joiner) requestReconnect(name string) {
 // peer sees that it was declared dead, and refutes that with a higher memberlist incarnation.
 func (k *joiner) reconnectLoop() {
 	consume(k.ctx, k.reconnects, func(name string) {
-		if addr, ok := k.peers.address(name); ok && !k.leaving.Load() && !k.contact(name, []string{addr}) {
+		if addr, ok := k.peers.address(name); ok && !k.leaving.Load() && !k.contactMember(name, addr) {
 			k.peers.reconnectFailed(name, time.Now())
 		}
 	})

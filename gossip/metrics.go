@@ -27,6 +27,7 @@ const (
 	reasonName        = "name"        // node name that cannot be accepted
 	reasonTable       = "table_full"  // peer table at its bound
 	reasonLabel       = "label"       // from a cluster with another name
+	reasonReceiver    = "receiver"    // for another node, which has had this address
 	reasonKey         = "key"         // cannot be decrypted
 	reasonReplay      = "replay"      // an express packet that was seen before, or is older than the replay window
 	reasonUnproven    = "unproven"    // an express packet of a process that has not yet passed the replay challenge

@@ -68,7 +68,7 @@ func (n *network) start() error {
 		inner = nt
 		n.bound = bound
 		if n.adv, err = n.addressToAdvertise(); err != nil {
-			_ = newTransport(nt, bound, n.metrics).Shutdown()
+			_ = newTransport(nt, bound, n.metrics, nil).Shutdown()
 			return err
 		}
 		mc.BindPort = int(bound.Port())
@@ -84,7 +84,7 @@ func (n *network) start() error {
 	mc.Ping = d
 	mc.Conflict = d
 	mc.Merge = d
-	tr := newTransport(inner, n.adv, n.metrics)
+	tr := newTransport(inner, n.adv, n.metrics, n.delegate.g.sender.shortcut.names)
 	tr.serveStream.Store(new(n.streams.serveStream))
 	n.transport.Store(tr)
 	mc.Transport = tr

@@ -98,7 +98,7 @@ func (k *joiner) introduce() {
 		all.Go(func() {
 			defer func() { <-slots }()
 			if !k.leaving.Load() {
-				k.contact(t.name, []string{t.node.Address()})
+				k.contactMember(t.name, t.node.Address())
 			}
 		})
 	}

@@ -31,6 +31,7 @@ type shortcut struct {
 	*sharedState
 	head   []byte // the bytes before the nonce
 	label  []byte
+	names  *naming
 	cipher atomic.Pointer[sealKey]
 
 	mu  sync.Mutex // guards out
@@ -40,7 +41,7 @@ type shortcut struct {
 
 func newShortcut(s *sharedState) *shortcut {
 	label := []byte(s.cfg.Cluster)
-	return &shortcut{sharedState: s, label: label, head: slices.Concat([]byte{labelMark, byte(len(label))}, label, []byte{sealVersion})}
+	return &shortcut{sharedState: s, label: label, names: newNaming(s), head: slices.Concat([]byte{labelMark, byte(len(label))}, label, []byte{sealVersion})}
 }
 
 // aead returns the cipher of the key in use, or nil without encryption.
@@ -74,6 +75,9 @@ func (s *shortcut) send(to *memberlist.Node, frame []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.out = s.seal(s.out[:0], aead, frame)
+	if metaHas(to.Meta, flagNamed) {
+		nameDatagram(s.out, to.Name)
+	}
 	return s.sendDatagram(s.out, to)
 }
 

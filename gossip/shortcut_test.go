@@ -14,7 +14,8 @@ import (
 // because released versions read and write that format.
 func TestTheShortcutAndMemberlistReadEachOther(t *testing.T) {
 	a, b := expressPair(t)
-	to, _ := a.peers.nodeOf("b")
+	peer, _ := a.peers.nodeOf("b")
+	to := &memberlist.Node{Name: "released", Addr: peer.Addr, Port: peer.Port, Meta: peer.Meta[:metaBytes]}
 	frame := a.encodeFrame(kindUnicast, []byte("hello"))
 
 	opened := make(chan []byte, 1)

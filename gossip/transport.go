@@ -9,6 +9,7 @@ import (
 	"math"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,6 +37,7 @@ type transport struct {
 	inner   memberlist.Transport
 	adv     netip.AddrPort // if invalid, the inner transport supplies the address
 	metrics *metrics
+	names   *naming // nil if no traffic is named
 
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -68,10 +70,10 @@ func listen(bind netip.AddrPort, logger *log.Logger) (*sockets, netip.AddrPort, 
 	return nil, netip.AddrPort{}, fmt.Errorf("gossip listen on %v: %w", bind, err)
 }
 
-func newTransport(inner memberlist.Transport, adv netip.AddrPort, m *metrics) *transport {
+func newTransport(inner memberlist.Transport, adv netip.AddrPort, m *metrics, names *naming) *transport {
 	ctx, cancel := context.WithCancel(context.Background())
 	t := &transport{
-		inner: inner, adv: adv, metrics: m,
+		inner: inner, adv: adv, metrics: m, names: names,
 		ctx: ctx, cancel: cancel,
 		streams: make(chan net.Conn),
 		conns:   make(map[*trackedConn]struct{}),
@@ -97,6 +99,14 @@ func (t *transport) dispatch(c *trackedConn) {
 	timeout := time.AfterFunc(handshakeTimeout, func() { _ = c.Close() })
 	first := make([]byte, 1)
 	n, _ := io.ReadFull(c, first) // after an error, memberlist gets the same error and reports it
+	if first[0] == namedMark && t.names != nil {
+		if !t.names.acceptStream(c) {
+			timeout.Stop()
+			_ = c.Close()
+			return
+		}
+		n = 0
+	}
 	timeout.Stop()
 	if serve := t.serveStream.Load(); serve != nil && first[0] == streamMark {
 		(*serve)(c)
@@ -126,6 +136,10 @@ func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
 
 func (t *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	t.metrics.wireBytes.WithLabelValues("out", "udp").Add(float64(len(b)))
+	if len(b) > 0 && b[0] == labelMark && t.names.applies(a) {
+		b = slices.Clone(b)
+		nameDatagram(b, a.Name)
+	}
 	if n, ok := t.inner.(*customTransport); ok {
 		return n.WriteToAddress(b, a)
 	}
@@ -141,7 +155,17 @@ func (t *transport) DialAddressTimeout(a memberlist.Address, timeout time.Durati
 	if err != nil {
 		return nil, err
 	}
-	return t.track(c, false)
+	tracked, err := t.track(c, false)
+	if err != nil {
+		return nil, err
+	}
+	if t.names.applies(a) {
+		if err := nameStream(tracked, a.Name, timeout); err != nil {
+			_ = tracked.Close()
+			return nil, err
+		}
+	}
+	return tracked, nil
 }
 
 // dialStream connects for OpenStream. A custom transport cannot cancel a dial, so it runs in the background.

@@ -498,7 +498,7 @@ func TestMetricsGoAwayWithTheNode(t *testing.T) {
 
 func TestStreamsAreBoundedInNumberAndLength(t *testing.T) {
 	fake := memnet.New(1).Attach(addrOf(0))
-	tr := newTransport(fake, netip.AddrPort{}, newMetrics())
+	tr := newTransport(fake, netip.AddrPort{}, newMetrics(), nil)
 	var open []net.Conn
 	for range maxInbound + 5 {
 		near, far := net.Pipe()

@@ -14,9 +14,9 @@ import (
 
 // withStaging runs a test on a production cluster of a, b and c, and a staging cluster of d
 // with the same name and key, its own seed, and a lower limit. file returns production's
-// configuration with the given machine as the seed.
+// configuration with the given machine as the seed. Machines e and f are spare.
 func withStaging(t *testing.T, test func(t *testing.T, cluster *virtual, file func(seed int) string)) {
-	plan, root := &Plan{Setup: history.Setup{Nodes: 4, Auto: true, Mode: history.Refuse}}, memoryDir(t)
+	plan, root := &Plan{Setup: history.Setup{Nodes: 6, Auto: true, Mode: history.Refuse}}, memoryDir(t)
 	synctest.Test(t, func(t *testing.T) {
 		cluster := newVirtual(t, plan, root, nodeLog())
 		defer cluster.close()
@@ -57,14 +57,37 @@ func TestAMergeThatChangesALimitRaisesAnAlarm(t *testing.T) {
 	})
 }
 
+// Production goes on sending to a dead member for most of a minute. Its replacement makes production
+// announce a node without a lineage, which every cluster accepts.
 func TestAClusterDoesNotMergeWithOneThatGetsADeadMembersAddress(t *testing.T) {
-	withStaging(t, func(t *testing.T, cluster *virtual, _ func(int) string) {
-		cluster.Kill(nodeC)
-		time.Sleep(45 * time.Second) // until memberlist itself sends nothing more to c
-		cluster.processes[3].Move(gossipAddress(2))
-		time.Sleep(30 * time.Second)
-		if a, d := statusAt(cluster, 0), statusAt(cluster, 3); a.Epoch.Fingerprint == d.Epoch.Fingerprint || !a.Ready || !d.Ready {
-			t.Errorf("the clusters have merged; production says %q, and staging %q", a.Reason, d.Reason)
-		}
-	})
+	for name, tc := range map[string]struct {
+		after   time.Duration
+		newNode bool
+	}{
+		"a running node, at once":    {0, false},
+		"a new node, at once":        {0, true},
+		"a running node, after 45 s": {45 * time.Second, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withStaging(t, func(t *testing.T, cluster *virtual, file func(int) string) {
+				production, staging := statusAt(cluster, 0).Epoch.Fingerprint, statusAt(cluster, 3).Epoch.Fingerprint
+				want := map[int]string{0: production, 1: production, 3: staging, 5: production}
+				cluster.Kill(nodeC)
+				time.Sleep(tc.after)
+				if tc.newNode {
+					cluster.addresses[4], want[4] = gossipAddress(2), staging
+					cluster.Start(4, file(3))
+				} else {
+					cluster.processes[3].Move(gossipAddress(2))
+				}
+				cluster.Start(5, file(0))
+				time.Sleep(20 * time.Second)
+				for machine, lineage := range want {
+					if s := statusAt(cluster, machine); s.Epoch.Fingerprint != lineage || !s.Ready || alarmAt(cluster, machine, api.AlarmSplit) != "" {
+						t.Errorf("%s has the lineage %s, want %s; it says %q, with the alarms %v", history.Name(machine), s.Epoch.Fingerprint, lineage, s.Reason, s.Alarms)
+					}
+				}
+			})
+		})
+	}
 }
