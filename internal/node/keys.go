@@ -95,6 +95,12 @@ func (n *Node) followKeys(t loop.Turn) {
 	if unsaved, _ := t.Core.Unsaved(); n.opts.Replica == nil && !from.provisional && (from.starting || unsaved) {
 		members = t.Core.RosterInForce()
 	}
+	rosterUnknown := members == nil && (from.provisional || from.starting && newLineage)
+	if rosterUnknown && n.keys.Served() {
+		// The node is between two lineages. Its stop protects the sum of the budgets, on which key limits
+		// do not depend. So they keep the last roster and limits, and treat the peers as unreachable.
+		return
+	}
 	if from == n.keysFrom && (members == nil || slices.Equal(members, n.keys.Members())) {
 		return
 	}
@@ -120,7 +126,7 @@ func (n *Node) followKeys(t loop.Turn) {
 		s.Members = members
 		s.Lineage = replicaLineage
 		s.Unconfirmed = false
-	case members != nil || from.provisional || from.starting && newLineage:
+	case members != nil || rosterUnknown:
 		s.Members = members
 	case from.active == from.adopted:
 		s.Members = t.Core.RosterInForce()

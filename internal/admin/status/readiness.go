@@ -18,25 +18,45 @@ import (
 
 // readiness reports whether this node should receive traffic, and why.
 func (v *view) readiness(join api.JoinState) (bool, string) {
+	o := v.Core.Obstacle(v.Now)
+	blocked := v.Provisional || o != core.NoObstacle
 	switch {
 	case v.Leaving:
 		return false, v.obstacleWords(core.Leaving)
-	case v.Provisional:
-		return false, v.Lineage.Stopped
-	}
-	if o := v.Core.Obstacle(v.Now); o != core.NoObstacle {
-		if v.NetworkFault != "" { // it comes first, because the obstacle's advice assumes that nodes are down
-			return false, v.NetworkFault + ". Meanwhile: " + v.obstacleWords(o)
-		}
-		return false, v.obstacleWords(o)
-	}
-	if v.Unready != "" {
+	case blocked && !v.readyForKeys(o):
+		return false, v.blockedWords(o)
+	case v.Unready != "":
 		return false, v.Unready
-	}
-	if join == api.LostPeers && !v.Config.Admin.ReadyWhenIsolated {
+	case join == api.LostPeers && !v.Config.Admin.ReadyWhenIsolated:
 		return false, "lost all peers, and admin.ready_when_isolated is off"
+	case blocked:
+		return true, "serving only key limits; for budgets, " + v.blockedWords(o)
 	}
 	return true, v.servingWords(join)
+}
+
+// readyForKeys reports whether a node without capacity should still get traffic, for its key limits.
+// A node reports that it is unready so that requests go to a node that has capacity. Nodes that regroup
+// know of no such node, and a cluster without budgets needs none.
+func (v *view) readyForKeys(o core.Obstacle) bool {
+	switch {
+	case !v.ServesKeys, o == core.Yielded, o == core.Superseded:
+		return false
+	case v.Lineage.Regrouping:
+		return true
+	}
+	return !v.Provisional && o == core.Fenced && len(v.Core.Budgets()) == 0
+}
+
+// blockedWords explains why the node has no capacity.
+func (v *view) blockedWords(o core.Obstacle) string {
+	switch {
+	case v.Provisional:
+		return v.Lineage.Stopped
+	case v.NetworkFault != "": // it comes first, because the obstacle's advice assumes that nodes are down
+		return v.NetworkFault + ". Meanwhile: " + v.obstacleWords(o)
+	}
+	return v.obstacleWords(o)
 }
 
 func (v *view) obstacleWords(o core.Obstacle) string {

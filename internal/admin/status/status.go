@@ -46,6 +46,8 @@ type Facts struct {
 	// Alarms are the alarms raised by the node's other components.
 	Alarms  []api.Alarm
 	Awaited Awaited
+	// ServesKeys means that the node enforces key limits which need no majority.
+	ServesKeys bool
 	// NetworkFault describes a fault that the node's own test of the network has found, or is "".
 	NetworkFault string
 	// Prefilled has the status fields that the caller fills in: Version, Baseline, Uptime, Dropped,
@@ -59,6 +61,8 @@ type Lineage struct {
 	Stopped   string // why a provisional node is not ready
 	Regroup   string // when the nodes without a majority will form a new cluster
 	Duplicate string // a clause to append if peers have seen this node's name at another address
+	// Regrouping means that the node is forming a new cluster with its peers, or only waits for the time to do so.
+	Regrouping bool
 }
 
 // Change describes the configuration change in progress. It is the zero value if there is none.

@@ -46,6 +46,9 @@ type Status struct {
 	Pledged    bool
 	Yielded    bool // the process has stopped in order to join another lineage
 	DiskUnused bool // the process has not used its data directory, because that lineage may have been replaced
+	// Regrouping means that nothing but time keeps the process from serving in a new lineage. It lasts until
+	// the processes of the group have had time to join that lineage.
+	Regrouping bool
 	// MetCluster means that the process has seen a running cluster, so it ignores a request to
 	// bootstrap one.
 	MetCluster bool
@@ -66,6 +69,9 @@ func (a *Agent) Status(now int64) Status {
 	if n := a.neighbours.byName[s.Leader]; n != nil && n.Obstacle != nil {
 		s.Obstacle = *n.Obstacle
 	}
+	unhindered := s.Obstacle.Kind == NoObstacle || s.Obstacle.Kind == Waiting || s.Obstacle.Kind == NoWitness && a.witness.err == nil
+	justRegrouped := s.Regroups > 0 && now-s.RegroupedAt < inviteTerms*int64(a.cfg.Term)
+	s.Regrouping = (s.Leader != "" || s.Pledged) && unhindered || justRegrouped
 	if w := &a.witness; w.err != nil {
 		s.WitnessErr, s.WitnessFor = w.err, time.Duration(now-w.failingFrom)
 	}

@@ -152,7 +152,7 @@ func (l *Manager) duplicateHint() string {
 
 // Status returns the messages about joining that the node's status shows.
 func (l *Manager) Status(now int64) status.Lineage {
-	w := status.Lineage{Regroup: l.regroupReason(now), Duplicate: l.duplicateHint()}
+	w := status.Lineage{Regroup: l.regroupReason(now), Duplicate: l.duplicateHint(), Regrouping: l.agent.Status(now).Regrouping}
 	if l.joiner != nil {
 		w.Stopped = l.provisionalReason(now)
 	}

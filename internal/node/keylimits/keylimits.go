@@ -68,7 +68,7 @@ type Setting struct {
 	Sums bool
 	// Stated is set if this node serves the limit API, whose callers may state their own limits.
 	Stated bool
-	// Members is the membership roster, or nil while the node has not joined a cluster. Every
+	// Members is the membership roster, or nil until the node has first joined a cluster. Every
 	// request that a key limit applies to is then refused.
 	Members []string
 	// Lineage identifies the cluster that Members belongs to, and changes when the cluster is
@@ -223,6 +223,15 @@ func (k *Keys) CanCount() bool {
 	counts, starts := k.canCountLocked(), !k.served && len(k.setting.Limits) > 0
 	k.mu.Unlock()
 	return counts && (!starts || k.admin == nil || k.admin.Ready())
+}
+
+// ServesAlone reports whether the node has been ready, and has key limits that it enforces without a
+// majority.
+func (k *Keys) ServesAlone() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	lenient := func(l policy.Limit) bool { return !l.Strict && !l.Shadow }
+	return k.served && k.canCountLocked() && (k.setting.Stated || k.setting.Sums || slices.ContainsFunc(k.setting.Limits, lenient))
 }
 
 // Suspend makes the key limits refuse requests, as on a node that has not joined a cluster, while
