@@ -10,7 +10,8 @@ import (
 func TestANodeDropsTrafficForTheFormerHolderOfItsAddress(t *testing.T) {
 	a, b := expressPair(t)
 	holder, _ := a.peers.nodeOf("b")
-	former := &memberlist.Node{Name: "former", Addr: holder.Addr, Port: holder.Port, Meta: holder.Meta}
+	former := copyNode(holder)
+	former.Name = "former"
 	a.peers.joined(former, a.Fingerprint(), time.Now())
 
 	for _, to := range []*memberlist.Node{former, holder} {

@@ -15,7 +15,8 @@ import (
 func TestTheShortcutAndMemberlistReadEachOther(t *testing.T) {
 	a, b := expressPair(t)
 	peer, _ := a.peers.nodeOf("b")
-	to := &memberlist.Node{Name: "released", Addr: peer.Addr, Port: peer.Port, Meta: peer.Meta[:metaBytes]}
+	to := copyNode(peer)
+	to.Name, to.Meta = "released", to.Meta[:metaBytes]
 	frame := a.encodeFrame(kindUnicast, []byte("hello"))
 
 	opened := make(chan []byte, 1)
