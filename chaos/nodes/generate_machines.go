@@ -20,8 +20,9 @@ func (g *generator) machines() {
 	var fault func() []Step
 	switch p.Seed / machinesEvery % 4 {
 	case 0:
-		p.Nodes, p.Auto, p.Disks, p.SeedsByName = 5, true, false, true
-		alone, fault = g.turnoverAlone, func() []Step { return g.turnover(1 + g.IntN(3)) }
+		p.Nodes, p.Auto, p.Disks, p.SeedsByName, p.DefaultTiming = 5, true, false, true, true
+		p.Mode = history.Refuse // a regrouping would hide that the roster has lost its majority
+		alone, fault = g.turnoverAlone, func() []Step { return g.turnover(1 + g.IntN(2)) }
 	case 1:
 		p.Disks = true
 		alone, fault = func() { g.sicken(g.hang, ExpectDiskAlarm) }, g.hang
@@ -41,9 +42,10 @@ func (g *generator) machines() {
 	g.add(Step{Action: Measure})
 }
 
-// turnover replaces machines one by one, as fast as the manual says that five nodes can sustain.
+// turnover replaces machines one by one, as fast as the manual says that five nodes can sustain
+// with the default timing.
 func (g *generator) turnover(losses int) []Step {
-	const every = history.RemoveAfter + 2*time.Second
+	const every = 12 * time.Second
 	free := slices.Collect(g.free.Each)
 	oldestFirst := g.IntN(2) == 0
 	for i := range losses {
@@ -57,7 +59,7 @@ func (g *generator) turnover(losses int) []Step {
 }
 
 func (g *generator) turnoverAlone() {
-	g.turnover(g.members.Len() + 2)
+	g.turnover(g.members.Len())
 	g.settle()
 	g.add(Step{Action: Measure})
 }

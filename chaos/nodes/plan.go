@@ -21,6 +21,8 @@ type Plan struct {
 	MonthEndsIn time.Duration
 	// Mixed runs some nodes on a release, and uses only the features that all releases have.
 	Mixed bool
+	// DefaultTiming keeps the product's own tick, term and remove_after, instead of shorter ones.
+	DefaultTiming bool
 	// Measured adds the budget that the step [Measure] floods.
 	Measured bool
 	// Lasts, unless it is zero, ends the run at the first step [Settle] after that time. The
@@ -136,8 +138,11 @@ func (p *Plan) config(keys []string, backend string, bootstrap bool) string {
 	default:
 		add("cluster: {name: campaign}")
 	}
-	term := p.term()
-	add("gossip: {profile: lan, tick: %v, term: %v, keys: [%s]}", term/4, term, strings.Join(keys, ", "))
+	tick, term, removeAfter := p.term()/4, p.term(), 3*p.term()
+	if p.DefaultTiming {
+		tick, term, removeAfter = 200*time.Millisecond, 3*time.Second, 10*time.Second
+	}
+	add("gossip: {profile: lan, tick: %v, term: %v, keys: [%s]}", tick, term, strings.Join(keys, ", "))
 	if p.Auto {
 		add("nodes: auto")
 	} else {
@@ -145,9 +150,9 @@ func (p *Plan) config(keys []string, backend string, bootstrap bool) string {
 	}
 	switch {
 	case p.Mode != history.Refuse:
-		add("membership: {remove_after: %v, without_majority: %s}", 3*term, p.Mode)
+		add("membership: {remove_after: %v, without_majority: %s}", removeAfter, p.Mode)
 	case p.Auto:
-		add("membership: {remove_after: %v, founder: a}", 3*term)
+		add("membership: {remove_after: %v, founder: a}", removeAfter)
 	}
 	keyLimit := func(l history.Limit, unit, more string) {
 		add("  - {name: %s, match: {path: /%[1]s}, per: {header: X-Key}, limit: %s%d/month%s}", l, unit, l.Amount(), more)

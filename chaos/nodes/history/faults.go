@@ -57,7 +57,7 @@ func (d *damage) erased() bool { return d.crashed|d.destroyed != 0 }
 
 func (d *damage) apply(e Event, s Setup) {
 	d.at = e.At
-	d.otherFault = d.otherFault || e.Kind != Replaced && (e.Nodes&^d.replaced != 0 || !slices.Contains([]EventKind{Killed, Started, Ready}, e.Kind))
+	d.otherFault = d.otherFault || !d.partOfTurnover(e)
 	switch e.Kind {
 	case Replaced:
 		d.replaced |= e.Nodes
@@ -97,6 +97,17 @@ func (d *damage) apply(e Event, s Setup) {
 	default:
 	}
 	d.mostAway = max(d.mostAway, (d.members &^ d.serving()).Len())
+}
+
+func (d *damage) partOfTurnover(e Event) bool {
+	switch e.Kind {
+	case Replaced, Stuck:
+		return true
+	case Killed, Started, Ready:
+		return e.Nodes&^d.replaced == 0
+	default:
+		return false
+	}
 }
 
 func (d *damage) serving() Set { return d.running &^ d.unready &^ d.leaving }
@@ -354,14 +365,14 @@ func (e *episode) onlyCopyDestroyed(d *damage, made Span) bool {
 		d.destroyed&^d.damaged&^d.old&last != 0 && then.left&^d.emptied != 0
 }
 
-// RemoveAfter is the value of membership.remove_after in the plans with "nodes: auto".
-const RemoveAfter = 3 * time.Second
+// removeAfter is the lowest value of membership.remove_after in the plans with "nodes: auto".
+const removeAfter = 3 * time.Second
 
 // allMembersMayHaveCrashed reports whether a majority has crashed or stopped after it could have
 // removed all other nodes from the roster as unreachable. The restarted members do not wait for
 // removed nodes, so until those return, the effect is that of a crash of all nodes.
 func (f *faults) allMembersMayHaveCrashed(e *episode, d *damage) bool {
-	removable := d.lastErasure.Add(-RemoveAfter)
+	removable := d.lastErasure.Add(-removeAfter)
 	return f.Auto && 2*d.ended.Len() > d.members.Len() && removable.After(e.begin) && d.ended|e.until(removable).separated == d.members
 }
 

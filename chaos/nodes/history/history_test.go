@@ -327,7 +327,7 @@ func TestTheCheckerAcceptsWhatIsDocumentedAndNothingElse(t *testing.T) {
 		{"which no other mode allows", Refuse, func(h *script) { h.serveAloneAfterLeaving(); h.bill(0, true) }, "a complete bill is whole (dollars)"},
 		{"an unsaved count may have been at the node that kept its disk", Witness, func(h *script) { h.crashAllAndLoseTwoDisks(0) }, ""},
 		{"but a saved one needs the alarm", Witness, func(h *script) { h.crashAllAndLoseTwoDisks(saveLag) }, "loss is reported (plain)"},
-		{"a short window is only at a removed node", Refuse, func(h *script) { h.crashAfterPartition(RemoveAfter) }, ""},
+		{"a short window is only at a removed node", Refuse, func(h *script) { h.crashAfterPartition(removeAfter) }, ""},
 		{"or at a node that is still a member", Refuse, func(h *script) { h.crashAfterPartition(0) }, "no excess (sliding)"},
 		{"a cluster is stuck after one crash", Refuse, func(h *script) { h.event(Killed, a); h.event(Started, a); h.event(Stuck) }, "service returns"},
 		{"a burst is above the budget", Refuse, func(h *script) {
