@@ -42,17 +42,11 @@ func (g *generator) machines() {
 	g.add(Step{Action: Measure})
 }
 
-// turnover replaces machines one by one, as fast as the manual says that five nodes can sustain
-// with the default timing.
+// turnover replaces different machines one by one, as fast as the manual says that five nodes can
+// sustain with the default timing.
 func (g *generator) turnover(losses int) []Step {
 	const every = 12 * time.Second
-	free := slices.Collect(g.free.Each)
-	oldestFirst := g.IntN(2) == 0
-	for i := range losses {
-		machine := pick(g.Rand, free...)
-		if oldestFirst {
-			machine = free[i%len(free)]
-		}
+	for _, machine := range some(g.Rand, slices.Collect(g.free.Each), losses) {
 		g.add(Step{Action: Replace, Nodes: history.One(machine), Wait: every})
 	}
 	return nil

@@ -36,7 +36,7 @@ func (n *Node) facts(t loop.Turn) status.Facts {
 	}
 	return status.Facts{
 		Turn: t, Config: n.cfg, File: n.loadedConfig, Gossip: n.gossip, Replica: n.opts.Replica != nil, Leaving: n.leaving.Load(), Unready: cmp.Or(n.frontends.Unready(), n.durable.Unready(), n.checkpointer.Waiting(), n.rollout.Unready(t), n.opts.Replica.unready(n.keys)), Lineage: n.joining.Status(t.Now), Change: n.changes.Summary(t),
-		Alarms:  slices.Concat(n.network.Alarms(), n.accounts.Alarms(t), n.bills.Alarms(), n.joining.Alarms(t.Now), n.mergeWatch.limits.alarms(t.Now, t.Core.Document()), n.checkpointAlarms(), lossAlarms, n.incidents.Alarms(t.Now), t.Core.Steering().Alarms(t.Now), n.frontends.Alarms(), n.digests.alarms(), n.clocks.Alarms(), n.frontends.KeyEntryAlarms(), n.keyFiles.Alarms(), keyAlarms, n.opts.Replica.alarms()),
+		Alarms:     slices.Concat(n.network.Alarms(), n.accounts.Alarms(t), n.bills.Alarms(), n.joining.Alarms(t.Now), n.mergeWatch.limits.alarms(t.Now, t.Core.Document()), n.checkpointAlarms(), lossAlarms, n.incidents.Alarms(t.Now), t.Core.Steering().Alarms(t.Now), n.frontends.Alarms(), n.digests.alarms(), n.clocks.Alarms(), n.frontends.KeyEntryAlarms(), n.keyFiles.Alarms(), keyAlarms, n.opts.Replica.alarms()),
 		ServesKeys: n.keys.ServesAlone(), Awaited: awaited, NetworkFault: n.network.Finding().Fault,
 		Prefilled: api.Status{
 			Version: n.opts.Version, Baseline: n.opts.Baseline, Uptime: time.Since(n.started).Seconds(), Dropped: n.drops.Counts(),
