@@ -101,7 +101,7 @@ func (d *damage) apply(e Event, s Setup) {
 
 func (d *damage) partOfTurnover(e Event) bool {
 	switch e.Kind {
-	case Replaced, Stuck:
+	case Replaced:
 		return true
 	case Killed, Started, Ready:
 		return e.Nodes&^d.replaced == 0
@@ -441,12 +441,14 @@ func (c *checker) checkService() {
 		if e.Kind != Stuck {
 			continue
 		}
-		d := c.faults.during(Span{e.At, e.At}).until(e.At)
+		episode := c.faults.during(Span{e.At, e.At})
+		d := episode.until(e.At)
+		onlyTurnover := !episode.until(e.At.Add(-time.Nanosecond)).otherFault // the operator's new bootstrap has the same time as e
 		members := d.members.Len()
 		if c.Auto {
 			members -= (d.touched &^ d.emptied).Len() // these nodes may have been removed from the membership before the loss
 		}
-		if c.Mode != Refuse || 2*d.emptied.Len() < members || d.emptied == 0 || !d.otherFault {
+		if c.Mode != Refuse || 2*d.emptied.Len() < members || d.emptied == 0 || onlyTurnover {
 			c.fail(Violation{Rule: "service returns", At: e.At}, "the faults have ended, but %s", e.Note)
 		}
 	}
