@@ -14,7 +14,9 @@ import (
 // because released versions read and write that format.
 func TestTheShortcutAndMemberlistReadEachOther(t *testing.T) {
 	a, b := expressPair(t)
-	to, _ := a.peers.nodeOf("b")
+	peer, _ := a.peers.nodeOf("b")
+	to := copyNode(peer)
+	to.Name, to.Meta = "released", to.Meta[:metaBytes]
 	frame := a.encodeFrame(kindUnicast, []byte("hello"))
 
 	opened := make(chan []byte, 1)
