@@ -212,6 +212,10 @@ suite_scaling() { ## 3 to 20 to 2 nodes under load; FLAGS='-nodes 30 -limit 300 
     go_test -tags slow -count 1 -v ./testbed/scaling -nodes 20 -limit 150
 }
 
+suite_cpu() { ## CPU time of 22 nodes under light traffic, beside that of afb79ce0; FLAGS='-rate 0' for idle nodes
+    tagged
+}
+
 suite_wait() { ## batches of 1,000 wait at three nodes beside a small team
     go_test -tags slow -count 1 -v -run BatchThatWaits ./internal/node -batch
 }

@@ -1,2 +1,3 @@
-// Package scaling tests automatic membership on real processes. It has only tests.
+// Package scaling tests automatic membership on real processes, and measures the CPU time of a large
+// cluster. It has only tests.
 package scaling

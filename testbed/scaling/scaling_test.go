@@ -20,8 +20,6 @@ var (
 	stay  = flag.Duration("stay", 0, "stay at each size for this long, and check the use of the budget; needs an idle machine")
 )
 
-func TestMain(m *testing.M) { fleet.Main(m) }
-
 // The nodes have random names and no disks, and all get the same command line.
 func TestScalingOutAndInKeepsTheLimit(t *testing.T) {
 	// The generous timeouts keep a stalled machine from looking like a node crash.
