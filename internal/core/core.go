@@ -151,6 +151,7 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	c.quotas = newQuotaGuard(node, source, now+cfg.DelegatedBefore.Nanoseconds())
 	c.shares = share.New(node, cfg.CoarseClock, source, c.quotas)
 	c.shares.Sampler.Wakeup.Wake = cfg.Wake
+	c.shares.Sampler.Used.Wake = cfg.Wake
 	c.shares.Sizing.Begin(now, cfg.initialClaims(now))
 	c.agreement = newAgreementTracker(node, c.shares.Set, c.shares.Planner)
 	c.steering = steering.New(node, c.shares.Set)

@@ -16,7 +16,7 @@ func (c *Core) Turn(now int64, wallMillis uint64, hasInput bool) (next int64) {
 	if tick || hasInput || jumped || now >= min(c.wakeDue, c.node.Until) {
 		c.wakeDue = c.pass(now, wallMillis, tick)
 	}
-	return min(c.timing.sampleDue, c.timing.tickDue, c.wakeDue, c.chunks.Flush(now))
+	return min(c.timing.nextSample(now), c.timing.tickDue, c.wakeDue, c.chunks.Flush(now))
 }
 
 // pass runs one iteration of the control loop, and returns when the next one is due.
@@ -51,6 +51,9 @@ func (c *Core) pass(now int64, wallMillis uint64, tick bool) (wake int64) {
 	//     gossip row is due immediately.
 	c.shares.Planner.Settle(now)
 
+	if tick {
+		c.rows.ObserveCalm(now, !c.hasReports() && c.shares.Set.Calm(now))
+	}
 	due, wake := c.timing.rowDue(now, tick, c.hasReports())
 	if due {
 		c.publish(now, wallMillis)

@@ -34,6 +34,7 @@ type timing struct {
 	standing ledger.Standing // as of the last iteration of the control loop
 
 	sampleDue, tickDue int64
+	deferredUntil      int64 // the tick until which the readings are deferred
 	busyAt             int64 // when the node last had any demand
 	published          int64 // when the last row was built
 	listenEnd          int64 // deadline for delaying the first row; see listening
@@ -49,12 +50,49 @@ func (t *timing) takeTick(now int64) bool {
 }
 
 func (t *timing) sampleIfDue(now int64, tick, leaving bool) (jumped bool) {
-	if t.sampler.Wakeup.Triggered() || now >= t.sampleDue || tick && t.sampleGap(now) > sampleEvery { // an idle node samples at the tick, to save a wake-up
-		jumped = t.sample(now, leaving)
-		t.sampleDue = now + t.sampleGap(now)
-		t.sampler.Wakeup.Arm(t.sampleGap(now) > sampleEvery)
+	deferring := t.sampler.Deferring()
+	if deferring {
+		if !tick && !t.sampler.Used.Triggered() {
+			return false
+		}
+		t.catchUp(now)
+	}
+	// A node that is idle or defers its readings samples at the tick, to save a wake-up.
+	due := t.sampler.Wakeup.Triggered() || now >= t.sampleDue || tick && (deferring || t.sampleGap(now) > sampleEvery)
+	if !due {
+		return false
+	}
+	jumped = t.sample(now, leaving)
+	gap := t.sampleGap(now)
+	t.sampleDue = now + gap
+	t.sampler.Wakeup.Arm(gap > sampleEvery)
+	if gap == sampleEvery && t.rows.Calm() && !leaving {
+		t.deferredUntil = t.tickDue
+		t.sampler.Defer(now)
 	}
 	return jumped
+}
+
+// catchUp gives the meters the readings that were deferred. It gives none for the time by which the
+// loop is late, so that the meters can detect a stall of the process.
+func (t *timing) catchUp(now int64) {
+	for ; t.sampleDue <= min(now, t.deferredUntil); t.sampleDue += sampleEvery {
+		t.sampler.ReadEmpty(t.sampleDue)
+	}
+	t.sampler.StopDeferring()
+}
+
+// nextSample returns when the meters must be read next. It stops deferring the readings if a peer's
+// message or a command has given the meters work.
+func (t *timing) nextSample(now int64) int64 {
+	if !t.sampler.Deferring() {
+		return t.sampleDue
+	}
+	if t.rows.Calm() && t.sampler.MayDefer() && t.shares.Calm(now) {
+		return t.deferredUntil
+	}
+	t.catchUp(now)
+	return t.sampleDue
 }
 
 func (t *timing) sample(now int64, leaving bool) (jumped bool) {

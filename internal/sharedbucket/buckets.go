@@ -89,8 +89,7 @@ type WaitLimit struct {
 	Wakeup  *Wakeup // is triggered when a request begins to wait; may be nil
 }
 
-// Wakeup lets a waiting request wake the control loop of an idle node, which otherwise reads its
-// meters only ten times a second.
+// Wakeup lets a request wake the control loop while that reads its meters less often than usual.
 type Wakeup struct {
 	Wake      func() // must not block; may be nil
 	armed     atomic.Bool

@@ -13,8 +13,8 @@ type Signals []atomic.Uint64
 // NewSignals returns n flags, none of which is raised.
 func NewSignals(n int) Signals { return make(Signals, (n+63)/64) }
 
-// Of returns flag i.
-func (s Signals) Of(i int) *Signal { return &Signal{&s[i/64], 1 << (i % 64)} }
+// Of returns flag i. Raising it also triggers wakeup, which may be nil.
+func (s Signals) Of(i int, wakeup *Wakeup) *Signal { return &Signal{&s[i/64], 1 << (i % 64), wakeup} }
 
 // Take clears the raised flags, and yields their numbers. The caller must not stop early.
 func (s Signals) Take() iter.Seq[int] {
@@ -34,13 +34,15 @@ func (s Signals) Take() iter.Seq[int] {
 
 // Signal is one flag of [Signals].
 type Signal struct {
-	word *atomic.Uint64
-	bit  uint64
+	word   *atomic.Uint64
+	bit    uint64
+	wakeup *Wakeup
 }
 
 // Raise sets the flag. s may be nil.
 func (s *Signal) Raise() {
 	if s != nil {
 		s.word.Or(s.bit)
+		s.wakeup.Trigger()
 	}
 }

@@ -49,7 +49,7 @@ func TestEveryUseOfAWatchedLimiterRaisesItsSignal(t *testing.T) {
 		"fetch for a tenant's limit": {empty, func(l limiter) { waiting(limitOfTenant(l)).BeginFetch(&admit.Fetch{}, time.Second) }},
 	} {
 		l, signals := c.watched(), sharedbucket.NewSignals(100)
-		if !l.Savings().Watch(signals.Of(70)) {
+		if !l.Savings().Watch(signals.Of(70, nil)) {
 			t.Fatalf("%s: an unused limiter cannot be watched", name)
 		}
 		l.Quota(now, 0)
@@ -69,7 +69,7 @@ func TestALimiterCannotBeWatchedWhileCoresHoldItsTokens(t *testing.T) {
 	for range 10_000 {
 		l.Decide(now, 0, 1)
 	}
-	if l.Savings().Watch(sharedbucket.NewSignals(1).Of(0)) {
+	if l.Savings().Watch(sharedbucket.NewSignals(1).Of(0, nil)) {
 		t.Error("the limiter is watched, although its fastest path raises no signal")
 	}
 }

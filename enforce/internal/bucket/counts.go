@@ -17,8 +17,12 @@ func (g *Group) Watch(s *sharedbucket.Signal) bool {
 }
 
 // Notify must be called after every change to a value from which demand is measured. The control
-// loop does not read those values while the budget sleeps.
-func (g *Group) Notify() { g.signal.Load().Raise() }
+// loop does not read those values while the budget sleeps, or its readings are deferred.
+func (g *Group) Notify() {
+	if s := g.signal.Load(); s != nil { // checked here, so that a busy limiter makes no call
+		s.Raise()
+	}
+}
 
 // CountAdmitted counts admitted units. again means that the units were already counted as demand.
 // borrowed means that another class's tokens paid for them.

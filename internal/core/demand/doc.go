@@ -124,7 +124,7 @@
 // demand.go has the [Meter], class.go the estimates of one class, and rules.go the rules for demand.
 // waitlimit.go decides who waits, burst.go what is fetched, and level.go has the rules for the bucket level.
 // withheld.go counts paused connections, and stall.go compensates for a pause of the process. idle.go
-// and sleep.go save work for budgets without traffic.
+// and sleep.go save work for budgets without traffic, and deferred.go between rare requests.
 //
 // A request counts with its cost in units. Times are nanoseconds of the lease clock, and a tick is the
 // gossip interval, 200 ms by default. One goroutine owns a Meter.

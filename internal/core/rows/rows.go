@@ -1,8 +1,8 @@
 // Package rows sends and receives a node's rows (its periodic gossip messages) and config epochs.
 // It sits between package core and the network, and uses package wire for the encoding.
 //
-// send.go chooses which peer gets which row, receive.go requests missing data, and state.go keeps
-// the newest rows for push/pull. The package never writes to the ledger, and losing any packet is
+// send.go and calm.go choose which peer gets which row, receive.go requests missing data, and state.go
+// keeps the newest rows for push/pull. The package never writes to the ledger, and losing any packet is
 // safe.
 package rows
 
@@ -61,6 +61,12 @@ type Exchange struct {
 	toAll, relayed int64       // when a row was last sent to every peer, and when one was last relayed
 	activeAt       int64       // when the node last had an update or a loan
 	incarnations   map[ledger.NodeID]incarnation
+
+	calm   bool  // as of the last tick; see ObserveCalm
+	lateAt int64 // when a calm node last found that rows were missing
+	// fieldsChanged means that the last row's extension fields differ from those before. They carry
+	// what demand does not show, such as the tenants' usage, so the node is then not calm.
+	fieldsChanged bool
 
 	packets map[ledger.NodeID][]byte      // each node's newest full row
 	rebuilt map[ledger.NodeID]*ledger.Row // newer rows that came as deltas, not yet encoded

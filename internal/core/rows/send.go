@@ -1,6 +1,7 @@
 package rows
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/subak-io/subak/allocator/ledger"
@@ -11,6 +12,8 @@ import (
 // recipients depend on the node's activity:
 //
 //   - A node with loans or an urgent change sends each row to every peer.
+//   - A calm node has loans, but no request depends on them (calm.go). It sends a row to all peers
+//     every calmEvery ticks, without relay.
 //   - A quiet node has no loans. It sends each row to a fifth of the peers in rotation, and to the
 //     peers on lossy paths. Every fullEvery-th row goes to all peers and is relayed. In a liveness
 //     window of 15 ticks, each peer gets three rows directly and one more by relay.
@@ -58,6 +61,7 @@ func (x *Exchange) Send(now int64, row *ledger.Row, changed, quiet bool) {
 		x.node.CountDrop("row-" + wire.ReasonOf(err).String())
 		return
 	}
+	x.fieldsChanged = x.own == nil || !bytes.Equal(row.Tagged, x.own.Tagged)
 	x.own = row
 	x.size = len(packet)
 	x.at = now
@@ -68,6 +72,11 @@ func (x *Exchange) Send(now int64, row *ledger.Row, changed, quiet bool) {
 		x.activeAt = now
 	}
 	each, ok := x.out.(EachNetwork)
+	if x.calm && !changed && !x.fieldsChanged {
+		x.toAll = now
+		each.PublishEach(changed, func(string, bool) []byte { return packet })
+		return
+	}
 	copies, idle := len(ep.Roster) >= copiesFrom, x.idle(now)
 	inTurn := (row.Seq+uint64(x.node.Pos+1))%fullEvery == 0
 	if idle && !copies {
@@ -115,12 +124,22 @@ func (x *Exchange) Last() *ledger.Row { return x.own }
 // Wake records that the node has an update to publish, so that it does not count as idle.
 func (x *Exchange) Wake(now int64) { x.activeAt = now }
 
-// MaySkip reports whether this tick's row can be skipped, because the node is idle and no peer
-// needs a row yet.
+// MaySkip reports whether this tick's row can be skipped, because the node is calm or idle, and no
+// peer needs a row yet.
 func (x *Exchange) MaySkip(now int64) bool {
+	switch {
+	case x.node.Urgent:
+		return false
+	case x.calm:
+		return x.ticksSince(now, x.toAll) < calmEvery
+	}
+	return x.idle(now) && x.ticksSince(now, x.toAll) < quietEvery && x.node.Ledger.Quiet() && x.maySkipTicks(now)
+}
+
+// maySkipTicks reports whether the network and the state of the cluster allow ticks without a row.
+func (x *Exchange) maySkipTicks(now int64) bool {
 	each, ok := x.out.(EachNetwork)
-	if !ok || x.node.Urgent || len(x.node.Epoch.Roster) >= copiesFrom || !x.maySendLess() || !x.idle(now) ||
-		each.Lossy() || x.ticksSince(now, x.toAll) >= quietEvery || x.changing(now) || !x.node.Ledger.Quiet() {
+	if !ok || len(x.node.Epoch.Roster) >= copiesFrom || !x.maySendLess() || each.Lossy() || x.changing(now) {
 		return false
 	}
 	return !slices.ContainsFunc(x.node.Epoch.Roster, func(m ledger.Member) bool {
@@ -131,7 +150,7 @@ func (x *Exchange) MaySkip(now int64) bool {
 // idle reports whether the node has had no update and no loan for a liveness window.
 func (x *Exchange) idle(now int64) bool { return now-x.activeAt >= x.node.Live.Nanoseconds() }
 
-// maySendLess reports whether a node without loans may gossip less often. The timeout after which
+// maySendLess reports whether a node may gossip less often. The timeout after which
 // peers consider the node down must be long enough to cover three messages at the lower frequency.
 func (x *Exchange) maySendLess() bool { return x.node.Live >= 3*quietEvery*x.node.Tick }
 

@@ -23,7 +23,7 @@ type Plane struct {
 	leaseEnd    int64                // schedules end at this time; see cut
 	byWatchdog  bool                 // the static share is in force
 	retired     bool                 // nothing is admitted any more
-	signal      *sharedbucket.Signal // nil unless the budget sleeps
+	signal      *sharedbucket.Signal // nil unless the budget sleeps, or its readings are deferred
 }
 
 // set installs the control loop's schedule.

@@ -15,9 +15,12 @@ type Sampler struct {
 	sizing   *Sizing
 	exchange *Exchange
 	sleepers demand.Sleepers
+	deferred []*Budget // the budgets whose readings are being deferred; see deferred.go
 
 	// Wakeup is triggered by requests that begin to wait for tokens from peers.
 	Wakeup sharedbucket.Wakeup
+	// Used is triggered by any request while readings are deferred.
+	Used sharedbucket.Wakeup
 	// NeverSleep keeps all budgets awake. Tests use it to check that sleeping changes no result.
 	NeverSleep bool
 }
@@ -35,6 +38,7 @@ const PressuresFull = "pressures-full"
 
 // Sample reads the meters and gives the demand to the ledger.
 func (s *Sampler) Sample(now int64, leaving bool) (r Sampled) {
+	s.StopDeferring()
 	pos, pressures := s.node.Pos, 0
 	s.sizing.leaving = leaving
 	if leaving {

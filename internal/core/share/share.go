@@ -17,7 +17,8 @@
 //	Traffic   gossips measured traffic, for display                   (traffic.go)
 //
 // Other files adjust the targets: for tenants (curve.go), for overloaded origins (shed.go), and for
-// nodes that return after a takeover (takeover.go). plane.go has the watchdog's fallback.
+// nodes that return after a takeover (takeover.go). plane.go has the watchdog's fallback. calm.go finds
+// out whether any request depends on the loans, and deferred.go saves readings while none does.
 //
 // There are two hooks: [Source] for the comparison builds, and [Quotas] for Envoy.
 //

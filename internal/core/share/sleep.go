@@ -6,6 +6,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // A node may have a thousand budgets, of which few are in use. A budget sleeps while no node has demand
@@ -35,12 +36,14 @@ func (s *Sampler) trySleep(now int64, b *Budget) {
 	}
 	// A request updates its counter and then looks for a signal. Here the order is the reverse. So a
 	// concurrent request either raises the signal, or is seen by the check that follows.
-	if b.Plane.watch(s.set.signals.Of(b.Index)) && b.Unchanged(now, b.Limiter) && !b.Limiter.Carving() {
+	if b.Plane.watch(s.signalOf(b)) && b.Unchanged(now, b.Limiter) && !b.Limiter.Carving() {
 		b.Sleep(&s.sleepers)
 	} else {
 		b.Plane.unwatch()
 	}
 }
+
+func (s *Sampler) signalOf(b *Budget) *sharedbucket.Signal { return s.set.signals.Of(b.Index, &s.Used) }
 
 // unused reports whether the budget has no demand at any node, and nothing that changes with time:
 // no loan, takeover vote, proxy quota, exchange of tokens, or pending change of the configuration.
