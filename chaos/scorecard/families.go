@@ -28,7 +28,8 @@ func families() []family {
 	}
 	return append(all,
 		family{"per-minute", 60, perMinute}, family{"per-hour", 24, perHour}, family{"deadlines", 60, withDeadline},
-		family{"large-costs", 60, withLargeCosts}, family{"50-nodes", 8, fiftyNodes})
+		family{"large-costs", 60, withLargeCosts},
+		family{"22-distant", 24, distantNodes}, family{"50-nodes", 8, fiftyNodes})
 }
 
 func perMinute(c *testCase, r *rand.Rand) {
@@ -64,6 +65,12 @@ func withLargeCosts(c *testCase, r *rand.Rand) {
 			c.flows = append(c.flows, f)
 		}
 	}
+}
+
+// distantNodes has the size of the paper's evaluation: 22 nodes in distant cities.
+func distantNodes(c *testCase, r *rand.Rand) {
+	c.weights, c.far = equal(22), true
+	c.draw(r)
 }
 
 func fiftyNodes(c *testCase, r *rand.Rand) {
