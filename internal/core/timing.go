@@ -88,7 +88,7 @@ func (t *timing) nextSample(now int64) int64 {
 	if !t.sampler.Deferring() {
 		return t.sampleDue
 	}
-	if t.rows.Calm() && t.sampler.MayDefer() && t.shares.Calm(now) {
+	if t.rows.Calm() && t.sampler.KeepDeferring(now) && t.shares.Calm(now) {
 		return t.deferredUntil
 	}
 	t.catchUp(now)

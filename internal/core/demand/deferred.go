@@ -12,10 +12,11 @@ func (m *Meter) CanDefer() bool {
 
 // ReadEmpty is Read for a past time, until which the limiter was not used. CanDefer must have been true.
 func (m *Meter) ReadEmpty(at int64) {
-	if at <= m.stalls.last {
+	if m.stalls.last == 0 || at <= m.stalls.last { // the meter is new, or has a later reading
 		return
 	}
 	m.stalls = stalls{last: at}
+	m.recent.note(at, m.counts, m.cfg.Pace)
 	if m.Idle() {
 		m.idle.to, m.idle.readings = at, m.idle.readings+1
 		return

@@ -13,18 +13,20 @@ func (s *Sampler) Defer(now int64) {
 	if slices.ContainsFunc(s.set.awake, (*Budget).needsReadings) {
 		return
 	}
-	// As in trySleep, a concurrent request either raises the signal, or is seen by the checks that follow.
 	s.Used.Arm(true)
-	s.deferred = append(s.deferred, s.set.awake...)
-	for _, b := range s.deferred {
-		if !b.Plane.watch(s.signalOf(b)) || !b.Unchanged(now, b.Limiter) {
-			s.StopDeferring()
-			return
-		}
-	}
-	if !s.MayDefer() { // a sleeping budget was used before the wakeup was armed
+	if !s.watchAwake(now) {
 		s.StopDeferring()
 	}
+}
+
+// watchAwake makes a request to any budget that is awake trigger the wakeup, as one to a sleeping budget
+// does. It reports false if a request may have been missed. As in trySleep, a concurrent request either
+// raises the signal, or is seen by the check that follows.
+func (s *Sampler) watchAwake(now int64) bool {
+	s.deferred = append(s.deferred[:0], s.set.Awake()...)
+	return !slices.ContainsFunc(s.deferred, func(b *Budget) bool {
+		return !b.Plane.watch(s.signalOf(b)) || !b.Unchanged(now, b.Limiter)
+	})
 }
 
 // needsReadings reports whether the budget has recent requests, an exchange of tokens, or proxies with
@@ -36,16 +38,22 @@ func (b *Budget) needsReadings() bool {
 // Deferring reports whether the readings are being deferred.
 func (s *Sampler) Deferring() bool { return len(s.deferred) > 0 }
 
-// MayDefer reports whether the deferral may continue. It may not once a budget needs readings, or the
-// budgets that are awake have changed, because a request might then not trigger the wakeup.
-func (s *Sampler) MayDefer() bool {
-	return slices.Equal(s.deferred, s.set.Awake()) && !slices.ContainsFunc(s.deferred, (*Budget).needsReadings)
+// KeepDeferring reports whether the deferral may continue. It may not once a budget needs readings, or
+// the budgets have been replaced. A budget that has merely been woken joins the deferral, because sleeping
+// must change no result.
+func (s *Sampler) KeepDeferring(now int64) bool {
+	awake := s.set.Awake()
+	replaced := len(awake) == 0 || awake[0] != s.deferred[0] // the first budget never sleeps
+	if replaced || slices.ContainsFunc(awake, (*Budget).needsReadings) {
+		return false
+	}
+	return len(awake) == len(s.deferred) || s.watchAwake(now)
 }
 
 // ReadEmpty gives the meters a deferred reading. Call it before StopDeferring.
 func (s *Sampler) ReadEmpty(at int64) {
 	s.sleepers.Skip(at, s.node.Tick)
-	for _, b := range s.deferred {
+	for _, b := range s.set.awake {
 		b.ReadEmpty(at)
 	}
 }
