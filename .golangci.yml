@@ -52,7 +52,7 @@ linters:
           list-mode: strict
         accesslog:
           files: ["**/internal/accesslog/*.go", "!$test"]
-          allow: [$gostd, github.com/subak-io/subak/internal/keylimit/policy]
+          allow: [$gostd, github.com/subak-io/subak/internal/base/volume, github.com/subak-io/subak/internal/keylimit/policy]
           list-mode: strict
         tlsfiles:
           files: ["**/enforce/tlsfiles/*.go", "!$test"]
