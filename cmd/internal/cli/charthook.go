@@ -6,12 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/subak-io/subak/internal/base/clock"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/model/api"
 )
@@ -41,7 +44,9 @@ func (p *program) chartHookCommand() *cobra.Command {
 			case "check":
 				return nil
 			case "shrink":
-				return c.shrinkRoster(cmd.Context(), cfg.Nodes)
+				ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM) // so that a deleted Job takes its change back
+				defer stop()
+				return c.shrinkRoster(ctx, cfg.Nodes)
 			case "apply":
 				// Apply the file through the admin API instead of relying on the pods' file
 				// watching. A pod that restarts during the upgrade never sees the file change, and
@@ -80,7 +85,13 @@ func (c *changeRunner) shrinkRoster(ctx context.Context, nodes []config.Node) er
 	if refused, ok := errors.AsType[*api.Refused](err); ok && refused.Status == http.StatusUnauthorized {
 		return &failure{exitRefused, err, "the pods use an older admin-token: wait a minute until they have the Secret, or upgrade with --no-hooks"}
 	}
-	present := len(slices.DeleteFunc(status.Members, func(m api.Member) bool { return !m.Listed }))
+	var former []config.Node
+	for _, m := range status.Members {
+		if m.Listed {
+			former = append(former, config.Node{Name: m.Name, Weight: m.Weight})
+		}
+	}
+	present := len(former)
 	if err != nil || present == 0 {
 		return err
 	}
@@ -91,11 +102,61 @@ func (c *changeRunner) shrinkRoster(ctx context.Context, nodes []config.Node) er
 	case len(nodes) >= present:
 		return nil
 	}
-	var roster strings.Builder
-	for _, n := range nodes {
-		fmt.Fprintf(&roster, "- {name: %q, weight: %d}\n", n.Name, n.Weight)
+	if err := c.awaitAllPods(ctx, rosterFile(nodes)); err != nil {
+		return err
 	}
-	return c.applyWithRetries(ctx, "nodes:\n"+roster.String(), true)
+	if err := c.applyWithRetries(ctx, rosterFile(nodes), true); err != nil {
+		return c.restoreRoster(ctx, former, err)
+	}
+	return nil
+}
+
+func rosterFile(nodes []config.Node) string {
+	var file strings.Builder
+	file.WriteString("nodes:\n")
+	for _, n := range nodes {
+		fmt.Fprintf(&file, "- {name: %q, weight: %d}\n", n.Name, n.Weight)
+	}
+	return file.String()
+}
+
+// awaitAllPods waits until the pods would begin a change of nodes at once. A postponed change would outlast
+// a hook that is killed.
+func (c *changeRunner) awaitAllPods(ctx context.Context, file string) error {
+	return retry(ctx, c.waitMax, func() error {
+		plan, err := c.propose(ctx, api.ChangeRequest{File: file, Replace: true, DryRun: true})
+		// Released pods report a postponement only in this warning.
+		i := slices.IndexFunc(plan.Warnings, func(w string) bool { return strings.Contains(w, " is postponed") })
+		if i < 0 {
+			return err
+		}
+		_, fix, _ := strings.Cut(plan.Warnings[i], "; fix: ")
+		return &failure{exitRefused, errors.New("a pod is down, so the roster is left as it is"), cmp.Or(fix, "see subak status") + "; then upgrade again"}
+	})
+}
+
+// restoreMax is below the 30 s for which Kubernetes lets a terminated pod run.
+const restoreMax = 20 * time.Second
+
+// restoreRoster takes back a change of nodes that has failed for the given cause, because Helm then keeps all
+// pods. It does not wait for the pod that is down, which gets the former roster when it returns.
+func (c *changeRunner) restoreRoster(ctx context.Context, former []config.Node, cause error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), restoreMax)
+	defer cancel()
+	// Each request may reach another pod, which may not have either change yet. So a later one must confirm the first.
+	sent := false
+	err := retry(ctx, restoreMax, func() error {
+		made, err := c.propose(ctx, api.ChangeRequest{File: rosterFile(former), Replace: true})
+		if err == nil && (!sent || made.State != api.ChangeNone) {
+			sent, err = true, errors.New("no pod has confirmed it")
+		}
+		return err
+	})
+	if err != nil {
+		return &failure{exitBroken, fmt.Errorf("%w; the former roster may not be restored: %w", cause, err),
+			"run kubectl exec POD -- subak apply -f /etc/subak/subak.yaml --revert"}
+	}
+	return &failure{exitRefused, fmt.Errorf("%w; the change of nodes was taken back", cause), "upgrade again when all pods are ready"}
 }
 
 // applyWithRetries applies a configuration file, even one that reverts to an earlier configuration.
@@ -103,19 +164,42 @@ func (c *changeRunner) shrinkRoster(ctx context.Context, nodes []config.Node) er
 // to start the change or to report its progress. If another change is in progress, it replaces that
 // change if replace is set, and otherwise waits for it.
 func (c *changeRunner) applyWithRetries(ctx context.Context, file string, replace bool) error {
-	for deadline := time.Now().Add(c.waitMax); ; time.Sleep(time.Second) {
-		r := api.ChangeRequest{File: file, Revert: true, Replace: replace, KeepOverrides: true}
-		err := c.change(ctx, r)
-		if err != nil && strings.Contains(err.Error(), `unknown field "keep_overrides"`) { // the pod runs v0.6.0 or older
-			r.KeepOverrides = false
-			err = c.change(ctx, r)
+	err := retry(ctx, c.waitMax, func() error {
+		return asHook(api.ChangeRequest{File: file, Replace: replace}, func(r api.ChangeRequest) error { return c.change(ctx, r) })
+	})
+	if _, down := errors.AsType[*api.Unreachable](err); down {
+		return &failure{exitUnreachable, err, "no pod is ready or reachable: see why with kubectl exec POD -- subak status, then upgrade again"}
+	}
+	return err
+}
+
+// propose submits a change without following it.
+func (c *changeRunner) propose(ctx context.Context, r api.ChangeRequest) (made api.Change, err error) {
+	err = c.withClient(ctx, func(ctx context.Context, client *api.Client) error {
+		return asHook(r, func(r api.ChangeRequest) (err error) {
+			made, err = client.Change(ctx, r)
+			return refusedChange(err)
+		})
+	})
+	return made, err
+}
+
+// asHook sends a request that may revert to an earlier configuration, and keeps the values of subak limit.
+func asHook(r api.ChangeRequest, send func(api.ChangeRequest) error) error {
+	r.Revert, r.KeepOverrides = true, true
+	err := send(r)
+	if err != nil && strings.Contains(err.Error(), `unknown field "keep_overrides"`) { // the pod runs v0.6.0 or older
+		r.KeepOverrides = false
+		err = send(r)
+	}
+	return err
+}
+
+// retry calls attempt once a second until it succeeds, the time is over or ctx ends. It returns the last error.
+func retry(ctx context.Context, limit time.Duration, attempt func() error) error {
+	for deadline := time.Now().Add(limit); ; {
+		if err := attempt(); err == nil || !time.Now().Before(deadline) || !clock.Sleep(ctx, time.Second) {
+			return err
 		}
-		if err != nil && ctx.Err() == nil && time.Now().Before(deadline) {
-			continue
-		}
-		if _, down := errors.AsType[*api.Unreachable](err); down {
-			return &failure{exitUnreachable, err, "no pod is ready or reachable: see why with kubectl exec POD -- subak status, then upgrade again"}
-		}
-		return err
 	}
 }
