@@ -26,8 +26,7 @@ func (r *recorder) observe(present, file *epoch.Document) {
 	if r.seen != nil {
 		known := r.seen.Overrides()
 		for _, inForce := range present.Overrides() {
-			written, ok := file.ValueOf(inForce)
-			if _, keeps := present.KeepsValue(r.source, written); ok && !keeps && !slices.ContainsFunc(known, inForce.Equivalent) {
+			if written, ok := file.ValueOf(inForce); ok && !slices.ContainsFunc(known, inForce.Equivalent) {
 				r.waiting = append(r.waiting, written)
 			}
 		}
