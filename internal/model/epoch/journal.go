@@ -7,10 +7,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"math"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/subak-io/subak/allocator"
 )
 
 // The journal is encoded as a third stream of an epoch's body, which the ID does not cover and older releases
@@ -55,7 +58,7 @@ func (j Journal) With(by Author, old, fresh *Document) Journal {
 	if slices.ContainsFunc(differences, func(d Difference) bool { return !d.followsLimit() }) || !onlyValuesDiffer(differences, e.Undo) {
 		e.Undo = []string{by.Rollback}
 	} else {
-		differences = slices.DeleteFunc(differences, func(d Difference) bool { return d.What != whatLimit })
+		differences = withoutConsequences(differences)
 	}
 	if e.Changes = DescribeAll(slices.Concat(differences, EndedOverrides(old, fresh))); len(e.Changes) == 0 {
 		return j
@@ -64,6 +67,15 @@ func (j Journal) With(by Author, old, fresh *Document) Journal {
 		e.Changes = append(e.Changes[:journalLinesMax], fmt.Sprintf("and %d more", more))
 	}
 	return append(Journal{e}, j[:min(len(j), journalMax-1)]...)
+}
+
+// withoutConsequences omits what follows from a new limit, such as its reserves and its period.
+func withoutConsequences(differences []Difference) []Difference {
+	newLimit := map[string]bool{}
+	for _, d := range differences {
+		newLimit[d.Subject] = newLimit[d.Subject] || d.What == whatLimit
+	}
+	return slices.DeleteFunc(differences, func(d Difference) bool { return d.What != whatLimit && newLimit[d.Subject] })
 }
 
 // onlyValuesDiffer reports whether the commands undo every difference, given that each is about a limit.
@@ -81,7 +93,7 @@ func limitCommands(old, fresh *Document) (commands []string) {
 	values := fresh.LimitValues()
 	for _, was := range old.LimitValues() {
 		is, ok := FindLimit(values, was)
-		if !ok || is.Equal(was) || is.Unit != was.Unit || was.KeyLimit != "" && fresh.budget(was.KeyLimit) != nil {
+		if !ok || is.Equal(was) || is.Unit != was.Unit || !sameParts(is, was) || was.KeyLimit != "" && fresh.budget(was.KeyLimit) != nil {
 			continue
 		}
 		if was.Subject() != last {
@@ -90,6 +102,14 @@ func limitCommands(old, fresh *Document) (commands []string) {
 		commands[len(commands)-1] += " " + shellWord(was.String())
 	}
 	return commands
+}
+
+// sameParts reports whether the classes have the same parts of both values, which `subak limit` cannot change.
+func sameParts(a, b LimitValue) bool {
+	const rounding = 1e-4
+	return slices.EqualFunc(a.Reserves, b.Reserves, func(x, y allocator.Rate) bool {
+		return math.Abs(float64(x)/float64(a.Rate)-float64(y)/float64(b.Rate)) < rounding
+	})
 }
 
 var plainWord = regexp.MustCompile(`^[\w./-]+$`)

@@ -37,6 +37,12 @@ func TestAnEntrySaysHowToUndoItsChange(t *testing.T) {
 	old, by := withBudgets(1, 40), Author{Rollback: "roll back"}
 	mistyped := old.Clone()
 	mistyped.Budgets[0].Spec.Budget, mistyped.Sizes = 40*allocator.Unit/60, Sizes{"b0000": {Period: time.Minute}}
+	if e := (Journal{}).With(by, old, mistyped)[0]; !slices.Equal(e.Undo, []string{by.Rollback}) {
+		t.Errorf("a limit with other parts for its classes gives %+v", e)
+	}
+	for k := range mistyped.Budgets[0].Spec.Classes {
+		mistyped.Budgets[0].Spec.Classes[k].Reservation /= 60
+	}
 	e := Journal{}.With(by, old, mistyped)[0]
 	if !slices.Equal(e.Changes, []string{"budget b0000: limit 40/s -> 40/min"}) || !slices.Equal(e.Undo, []string{"subak limit b0000 40/s"}) {
 		t.Errorf("a mistyped limit gives %+v", e)
@@ -44,6 +50,9 @@ func TestAnEntrySaysHowToUndoItsChange(t *testing.T) {
 	mistyped.Budgets[0].Revocable = !mistyped.Budgets[0].Revocable
 	if e := (Journal{}).With(by, old, mistyped)[0]; !slices.Equal(e.Undo, []string{by.Rollback}) {
 		t.Errorf("a change of another setting gives %+v", e)
+	}
+	if j := (Journal{}).With(by, old, old.WithSizes(mistyped.Sizes)); len(j) != 1 {
+		t.Errorf("the same rate for another period gives %+v", j)
 	}
 	if j := (Journal{}).With(by, old, old); len(j) > 0 {
 		t.Errorf("no change gives %+v", j)
