@@ -52,6 +52,9 @@ func (d *Manager) applyLimit(t loop.Turn, l *api.LimitChange, ch core.Change) (a
 	if present.Sizes == nil { // each node still uses those of its own file
 		present = present.WithSizes(d.deps.Config.Sizes())
 	}
+	if len(present.Notes.Sources) == 0 && !d.deps.Source.IsProgram() { // an override without sources counts as an older release's
+		present = present.WithSource(d.deps.Source, newLoadedFile(d.deps.Source, d.deps.Config).doc)
+	}
 	next, warnings, err := config.WithLimit(present, l.Name, l.Amounts)
 	if err != nil {
 		return api.Change{}, err

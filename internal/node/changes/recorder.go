@@ -23,6 +23,9 @@ func (r *recorder) observe(present, file *epoch.Document) {
 	if present == r.seen {
 		return
 	}
+	if r.seen == nil && len(present.Notes.Sources) == 0 && !r.source.IsProgram() {
+		r.seen = &epoch.Document{} // the overrides are from v0.7.0, which does not record what was waiting
+	}
 	if r.seen != nil {
 		known := r.seen.Overrides()
 		for _, inForce := range present.Overrides() {
