@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -22,6 +23,8 @@ import (
 
 	"github.com/goccy/go-yaml"
 
+	"github.com/subak-io/subak/enforce/limit"
+	"github.com/subak-io/subak/enforce/limit/httplimit"
 	"github.com/subak-io/subak/enforce/limit/keylimit"
 	"github.com/subak-io/subak/internal/base/clock"
 	"github.com/subak-io/subak/internal/base/memnet"
@@ -48,6 +51,7 @@ func release(limits string) (c Config) {
 type service struct {
 	*testing.T
 	auto     bool
+	program  string // of later starts
 	disks    string // "" if each replica starts without its data
 	network  *memnet.Network
 	clock    *clock.Boot
@@ -114,7 +118,7 @@ func (s *service) start(i int, c Config) *Node {
 		}
 		return next, identify(next, name)
 	}
-	n, err := start(s.Context(), cfg, node.Options{Load: reload, Log: slog.New(slog.NewTextHandler(s.Output(), nil)).With("at", name), Host: host})
+	n, err := start(s.Context(), cfg, node.Options{Program: s.program, Load: reload, Log: slog.New(slog.NewTextHandler(s.Output(), nil)).With("at", name), Host: host})
 	s.must(err)
 	s.replicas[i] = n
 	return n
@@ -336,6 +340,37 @@ func TestALimitExistsWhileTheCodeOrTheOperatorsDeclareIt(t *testing.T) {
 		s.expect("code without the other", "api=200/s mail=90/s")
 		s.operate(applying("mail=90/s"))
 		s.expect("its removal by both", "mail=90/s")
+	})
+}
+
+// visits returns how many of a visitor's 20 requests a replica's middleware admits.
+func (s *service) visits(i int, user string) (admitted int) {
+	s.Helper()
+	limited, err := httplimit.New(httplimit.Config{
+		Keys: s.replicas[i].Keys(), ClassOptional: true,
+		Classify: func(*http.Request) (*limit.Class, limit.Call) { return nil, limit.Call{Tenant: user} },
+	})
+	s.must(err)
+	handler := limited(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { admitted++ }))
+	for range 20 {
+		handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/", nil))
+	}
+	return admitted
+}
+
+func TestEachProgramAppliesAndDeploysItsOwnKeyLimits(t *testing.T) {
+	forEachService(t, "auto-kept", "api=300/s", func(s *service) {
+		s.program = "accounts"
+		for _, perUser := range []int{10, 5} {
+			accounts := release(fmt.Sprintf("api=300/s user=%d/min", perUser))
+			accounts.KeyLimits[0].Per = []string{"tenant"}
+			s.deploy(accounts, 1, 2)
+			time.Sleep(4 * time.Second)
+			user := fmt.Sprint("user", perUser)
+			if own, other := s.visits(1, user), s.visits(0, user); own != perUser || other != 20 {
+				s.Errorf("a limit of %d admits %d of 20 requests in its program, and %d in the other", perUser, own, other)
+			}
+		}
 	})
 }
 

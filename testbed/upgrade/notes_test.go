@@ -4,7 +4,6 @@ package upgrade
 
 import (
 	"fmt"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -94,33 +93,56 @@ func TestUpgradeFinishesThePostponedChangeOfTheOtherVersion(t *testing.T) {
 	})
 }
 
-// Only the note shows which of two differences from the cluster is the code's, and which an operator's.
-func TestUpgradeOfAProgramDeploysItsLimitAndKeepsTheOperators(t *testing.T) {
+// Only the notes show which difference from the cluster is the code's, and which an operator's. The release's
+// rollout of 80/s has reached one replica when the incident begins.
+func TestUpgradeOfAProgramKeepsItsLimitsAndAnEmergencyLimit(t *testing.T) {
 	since(t, v070, func(t *testing.T, old release) {
-		released, current := buildService(t, old.source), buildService(t, "../..")
-		f := fleet.New(t, "")
-		n := f.Node("ams")
-		n.Start(fleet.Options{Disk: true, Binary: released, Env: []string{"LIMIT=200/s"}})
-		awaitLimits(f, 200, 100)
-		for round, program := range []string{current, released} {
-			deployed, operated := float64(201+round), float64(50+round)
-			file := fmt.Sprintf("budgets: [{name: deployed, limit: %g/s}, {name: operated, limit: %g/s}]", deployed-1, operated)
-			_, err := n.Admin.Change(t.Context(), api.ChangeRequest{File: file})
-			must(t, err)
-			awaitLimits(f, deployed-1, operated)
-
-			n.Stop(patience)
-			n.Start(fleet.Options{Disk: true, Binary: program, Env: []string{fmt.Sprint("LIMIT=", deployed, "/s")}})
-			awaitLimits(f, deployed, operated)
+		const code = "api=80/s, mail=%d/s, operated=80/s, key login=5/hour"
+		s := newShop(t, old, "service", "api=40/s, mail=20/s, operated=80/s")
+		s.operate("a", s.applying("api=40/s, mail=20/s, operated=20/s"))
+		s.deploy("service", fmt.Sprintf(code, 20), "a")
+		s.operate("b", "subak limit api 10/s")
+		for round, version := range []release{thisTree, old} {
+			mail := []int{40, 20}[round]
+			s.version = version
+			s.deploy("service", fmt.Sprintf(code, mail), abc...)
+			s.expectRate("mail", float64(mail), abc...)
+			s.expectRate("api", 10, abc...)
+			s.expectRate("operated", 20, abc...)
+			s.expectLogins(5, "c")
 		}
 	})
 }
 
-// buildService builds testdata/service.go with the library in a source tree.
-func buildService(t *testing.T, tree string) (program string) {
-	source, err := filepath.Abs("testdata/service.go")
-	must(t, err)
-	program = filepath.Join(t.TempDir(), "service")
-	run(t, "env", "CGO_ENABLED=0", "go", "-C", tree, "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w", "-o", program, source)
-	return program
+// The release does not record that 80/s was waiting in a file.
+func TestUpgradeKeepsAnEmergencyLimitOverAFileThatWasWaiting(t *testing.T) {
+	since(t, v070, func(t *testing.T, old release) {
+		s := newShop(t, old, noProgram, "api=40/s")
+		s.deploy(noProgram, "api=80/s", "a")
+		s.operate("b", "subak limit api 10/s")
+		for _, version := range []release{thisTree, old} {
+			s.version = version
+			s.deploy(noProgram, "api=80/s", abc...)
+			s.reload("api=80/s", "c", "b", "a")
+			s.expectRate("api", 10, abc...)
+		}
+	})
+}
+
+// Only the note shows that the pending revert has set the limit, because its value is that of the active epoch.
+func TestUpgradeKeepsAPendingRevertOfTheOtherVersion(t *testing.T) {
+	since(t, v070, func(t *testing.T, old release) {
+		const good = "api=10/s, key login=5/hour"
+		s := newShop(t, old, noProgram, good)
+		for round, version := range []release{thisTree, old} {
+			s.cutOff("c")
+			s.reload(fmt.Sprint("api=", 80+round, "/s"), "c")
+			s.reload(fmt.Sprint("api=", 90+round, "/s"), "a", "b")
+			s.reload(good, "a", "b")
+			s.version = version
+			s.deploy(noProgram, good, abc...)
+			s.expectRateToStay("api", 10, abc...)
+			s.expectLogins(5, "c")
+		}
+	})
 }
