@@ -5,6 +5,7 @@ package nodes
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -31,7 +32,8 @@ type driver struct {
 
 	git          repository
 	files        [routineMachines]revision // on each machine's disk
-	bootstrapped history.Set               // the processes of the cluster's first start
+	runs         [routineMachines]source
+	bootstrapped history.Set // the processes of the cluster's first start
 	last         *observation
 	trace        []string
 }
@@ -42,9 +44,13 @@ func runScript(t *testing.T, text string) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newVirtual(t, plan, root, nodeLog())
 		defer v.close()
-		d := &driver{virtual: v, model: newRoutineModel(s), operator: &operator{cluster: v}, git: repository{firstRevision()}, bootstrapped: firstNodes}
+		d := &driver{virtual: v, model: newRoutineModel(s), operator: &operator{cluster: v}, git: repository{firstRevision(s)}, bootstrapped: firstNodes}
 		d.meter = &meter{cluster: v, operator: d.operator, model: d.model}
 		defer func() { t.Logf("-script '%s'\n%s", text, strings.Join(d.trace, "\n")) }()
+		v.programs = map[int]string{}
+		for machine := range routineMachines {
+			d.assign(machine, s.founders)
+		}
 		for machine := range firstNodes.Each {
 			d.files[machine] = d.git.head()
 			d.Start(machine, d.fileOf(machine))
@@ -67,7 +73,9 @@ func (d *driver) step(op operation) {
 	}
 	d.perform(op)
 	switch {
-	case op.unchecked, op.verb == "restart", op.verb == "advice": // these two check each of their parts
+	case op.unchecked:
+		d.model.passedThrough()
+	case slices.Contains([]string{"restart", "reinstall", "become", "advice"}, op.verb): // these check each of their parts
 	case op.verb == "heal", d.model.auto():
 		d.expectLaws(reconnectWithin)
 	default:
@@ -83,6 +91,10 @@ func (d *driver) perform(op operation) {
 			do(machine)
 		}
 	}
+	if kind := slices.Index(limitVerbs(), op.verb); kind >= 0 {
+		each(up, func(machine int) { d.setLimit(machine, kind, op.value) })
+		return
+	}
 	switch op.verb {
 	case "wait":
 		d.meter.offer(time.Duration(op.value) * time.Second)
@@ -93,20 +105,30 @@ func (d *driver) perform(op operation) {
 		each(up, d.model.crashed)
 	case "start": // with the machine's old disk and file
 		each(down, d.start)
+	case "return": // with its old disk and the newest file
+		each(down, func(machine int) {
+			d.files[machine] = d.git.head()
+			d.start(machine)
+		})
 	case "install": // with an empty disk and the newest file
 		each(down, d.install)
 	case "cut", "heal":
 		d.partition(op.nodes)
 	case "forget":
 		d.forget(down)
-	case "limit":
-		each(up, func(machine int) { d.setLimit(machine, budgetLimit, op.value) })
-	case "quota":
-		each(up, func(machine int) { d.setLimit(machine, keyQuota, op.value) })
-	case "reload": // this and the next four use the newest file
-		each(hosts, d.reload)
+	case "hup": // a reload of the untouched file
+		each(up, func(machine int) { d.reload(machine, d.files[machine]) })
+	case "reload": // this and the next six use the newest file
+		each(hosts, func(machine int) { d.reload(machine, d.git.head()) })
 	case "restart":
-		each(hosts, d.deployByRestart)
+		each(hosts, func(machine int) { d.deployByRestart(machine, "return") })
+	case "reinstall":
+		each(hosts, func(machine int) { d.deployByRestart(machine, "install") })
+	case "become": // the machine runs another program, or the binary
+		each(hosts, func(machine int) {
+			d.assign(machine, op.source)
+			d.deployByRestart(machine, "return")
+		})
 	case "apply":
 		each(up, d.apply)
 	case "canary-promote", "canary-abandon":
@@ -141,8 +163,15 @@ func (d *driver) expectLaws(within time.Duration) {
 	d.meter.settled()
 }
 
+func (d *driver) assign(machine int, s source) {
+	d.runs[machine] = s
+	d.programs[machine] = [sources]string{programP: "example.com/p", programQ: "example.com/q"}[s]
+}
+
+func (d *driver) releaseAt(machine int) release { return d.files[machine].of(d.runs[machine]) }
+
 func (d *driver) fileOf(machine int) string {
-	return d.files[machine].file(d.model.script, d.bootstrapped.Has(machine))
+	return d.files[machine].file(d.model.script, d.runs[machine], d.bootstrapped.Has(machine))
 }
 
 func (d *driver) stop(machine int) {
@@ -157,7 +186,7 @@ func (d *driver) start(machine int) {
 	d.files[machine].nodes |= history.One(machine) // a new node may start before the commit that adds it
 	d.bootstrapped &^= history.One(machine)
 	d.Start(machine, d.fileOf(machine))
-	d.model.started(machine)
+	d.model.started(machine, d.releaseAt(machine))
 }
 
 func (d *driver) install(machine int) {
@@ -167,10 +196,9 @@ func (d *driver) install(machine int) {
 	d.start(machine)
 }
 
-func (d *driver) deployByRestart(machine int) {
-	d.files[machine] = d.git.head()
+func (d *driver) deployByRestart(machine int, start string) {
 	d.step(operation{verb: "stop", nodes: history.One(machine), unchecked: true})
-	d.step(operation{verb: "start", nodes: history.One(machine)})
+	d.step(operation{verb: start, nodes: history.One(machine)})
 }
 
 func (d *driver) partition(side history.Set) {
@@ -215,33 +243,33 @@ func (d *driver) forget(nodes history.Set) {
 func (d *driver) setLimit(machine, kind, value int) {
 	change := &api.LimitChange{Name: limitName(kind), Amounts: []string{limitAmount(kind, value)}}
 	if _, accepted := d.submit(machine, api.ChangeRequest{Limit: change}); accepted {
-		d.model.askedFor(machine, kind, value, 0)
-	} else if d.model.accepts(machine) {
+		d.model.commanded(machine, kind, value, d.git.head().number)
+	} else if d.model.accepts(machine) && d.model.limits.allowed(kind, machine)[0] != 0 {
 		d.t.Fatal("limits: a serving node refuses subak limit")
 	}
 	d.meter.offer(offerEvery)
 }
 
-func (d *driver) reload(machine int) {
-	from := d.files[machine]
-	d.files[machine] = d.git.head()
-	d.meter.allow(d.git.head().limits[budgetLimit])
+func (d *driver) reload(machine int, to revision) {
+	from := d.releaseAt(machine)
+	d.files[machine] = to
+	d.meter.allow(d.releaseAt(machine).limits[budgetLimit])
 	d.Reload(machine, d.fileOf(machine))
 	d.meter.offer(time.Second)
-	seen := d.meter.report(machine)
+	seen := d.processes[machine].node.Status()
 	for _, problem := range seen.Reload.Problems {
 		d.note("  %s: %s", seen.Node, problem)
 	}
-	d.model.reloaded(machine, from, d.git.head(), seen)
+	d.model.reloaded(machine, from, d.releaseAt(machine), len(seen.Reload.Problems) > 0)
 }
 
 func (d *driver) newestFile() api.ChangeRequest {
-	return api.ChangeRequest{Name: "subak.yaml", File: d.git.head().shared(d.model.script), Revert: true}
+	return api.ChangeRequest{Name: "subak.yaml", File: d.git.head().of(operatorsFile).shared(d.model.script), Revert: true}
 }
 
 func (d *driver) apply(machine int) {
 	if _, accepted := d.submit(machine, d.newestFile()); accepted {
-		d.model.applied(machine, d.git.head())
+		d.model.applied(machine, d.git.head().of(operatorsFile))
 	}
 }
 
@@ -257,7 +285,7 @@ func (d *driver) try(machine int, verdict string) {
 	if _, err := d.operator.call(machine, "/v1/"+verdict, struct{}{}, nil); err != nil {
 		d.note("  refused: %v", err)
 	} else if verdict == "promote" {
-		d.model.applied(machine, d.git.head())
+		d.model.applied(machine, d.git.head().of(operatorsFile))
 	}
 }
 

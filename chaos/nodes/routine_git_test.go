@@ -4,75 +4,132 @@ package nodes
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/subak-io/subak/chaos/nodes/history"
 )
 
+// source is where limits come from. It is also what a machine runs: the subak binary, or one of two programs.
+type source int
+
+const (
+	operatorsFile source = iota
+	programP
+	programQ
+	sources
+)
+
+// sourceLetters name the sources in a script.
+const sourceLetters = "FPQ"
+
+func (s source) String() string { return sourceLetters[s : s+1] }
+
 // The limits that a routine changes.
 const (
-	budgetLimit = iota // of the budget api, per second
-	keyQuota           // of the key limit per-key, per month
+	budgetLimit = iota // the budget api, which every source declares, and whose requests are counted
+	keyQuota
+	bulkBudgets // [script.bulk] budgets, which always have the same value
+	poolOfP
+	loginOfP
+	poolOfQ
+	loginOfQ
 	limitKinds
 )
 
-func limitName(kind int) string { return [limitKinds]string{"api", "per-key"}[kind] }
+// limitVerbs name the limits in a script.
+func limitVerbs() []string {
+	return []string{"limit", "quota", "bulk", "p-pool", "p-login", "q-pool", "q-login"}
+}
+
+func isKeyLimit(kind int) bool { return kind == keyQuota || kind == loginOfP || kind == loginOfQ }
+
+func limitName(kind int) string {
+	return append([]string{"api", "per-key"}, limitVerbs()[bulkBudgets:]...)[kind]
+}
+
+func bulkName(i int) string { return fmt.Sprintf("bulk-%03d", i) }
 
 func limitAmount(kind, value int) string {
-	return fmt.Sprint(value, [limitKinds]string{"/s", "/month"}[kind])
+	if isKeyLimit(kind) {
+		return fmt.Sprint(value, "/month")
+	}
+	return fmt.Sprint(value, "/s")
 }
 
-// revision is one version of the configuration file.
+// limitValues has a value for each limit, or 0 for one that is absent.
+type limitValues [limitKinds]int
+
+// revision is one version of the operators' file and of both programs.
 type revision struct {
 	number  int
-	limits  [limitKinds]int
-	setIn   [limitKinds]int // the number of the revision that last changed each limit
-	nodes   history.Set     // also the seeds
-	backend int             // a setting of the listener, which is not cluster-wide
+	limits  [sources]limitValues
+	nodes   history.Set // also the seeds
+	backend int         // a setting of the listener, which is not cluster-wide
 }
 
-// repository is the history of the configuration file, oldest first.
+// repository is the history of the configuration, oldest first.
 type repository []revision
 
-func firstRevision() revision {
-	return revision{number: 1, limits: [limitKinds]int{50, 1000}, setIn: [limitKinds]int{1, 1}, nodes: firstNodes}
+func firstRevision(s script) revision {
+	return revision{number: 1, nodes: firstNodes, limits: [sources]limitValues{
+		operatorsFile: {budgetLimit: 50, keyQuota: 1000, bulkBudgets: 60 * min(s.bulk, 1)},
+		programP:      {budgetLimit: 50, poolOfP: 40, loginOfP: 500},
+		programQ:      {budgetLimit: 70, poolOfQ: 40, loginOfQ: 500},
+	}}
 }
 
 func (g *repository) head() revision { return (*g)[len(*g)-1] }
 
 // commit adds the revision that op describes, and reports whether op describes one.
 func (g *repository) commit(op operation) bool {
-	last := g.head()
-	next := last
-	switch op.verb {
-	case "commit-limit":
-		next.limits[budgetLimit] = op.value
-	case "commit-quota":
-		next.limits[keyQuota] = op.value
-	case "commit-listener":
-		next.backend++
-	case "commit-add":
-		next.nodes |= op.nodes
-	case "commit-remove":
-		next.nodes &^= op.nodes
-	case "commit-revert":
-		next = (*g)[max(0, len(*g)-2)]
-	default:
+	edit, ok := strings.CutPrefix(op.verb, "commit-")
+	if !ok {
 		return false
 	}
-	next.number, next.setIn = last.number+1, last.setIn
-	for kind := range limitKinds {
-		if next.limits[kind] != last.limits[kind] {
-			next.setIn[kind] = next.number
-		}
+	next := g.head()
+	switch edit {
+	case "listener":
+		next.backend++
+	case "add":
+		next.nodes |= op.nodes
+	case "remove":
+		next.nodes &^= op.nodes
+	case "revert":
+		next = (*g)[max(0, len(*g)-2)]
+	case "rollback":
+		next.limits[op.source] = g.previousLimits(op.source)
+	default:
+		next.limits[op.source][slices.Index(limitVerbs(), edit)] = op.value
 	}
+	next.number = len(*g) + 1
 	*g = append(*g, next)
 	return true
 }
 
+// previousLimits returns the limits that a source had before its last edit.
+func (g *repository) previousLimits(of source) limitValues {
+	for _, r := range slices.Backward(*g) {
+		if r.limits[of] != g.head().limits[of] {
+			return r.limits[of]
+		}
+	}
+	return g.head().limits[of]
+}
+
+// release is one source's part of a revision, as a machine has it.
+type release struct {
+	source source
+	number int
+	limits limitValues
+	nodes  history.Set
+}
+
+func (r revision) of(s source) release { return release{s, r.number, r.limits[s], r.nodes} }
+
 // shared returns the cluster-wide sections, as subak init writes them.
-func (r revision) shared(s script) string {
-	var nodes []string
+func (r release) shared(s script) string {
+	var nodes, budgets, keyLimits []string
 	for machine := range r.nodes.Each {
 		nodes = append(nodes, fmt.Sprintf("{name: %s, weight: %d}", history.Name(machine), s.weight(history.One(machine))))
 	}
@@ -84,14 +141,24 @@ func (r revision) shared(s script) string {
 	if s.takeover == "none" {
 		takeover = ""
 	}
-	return fmt.Sprintf(`nodes: %s
-budgets: [{name: api, limit: %d/s%s}]
-key_limits: [{name: per-key, per: {header: X-Api-Key}, limit: %d/month}]
-`, roster, r.limits[budgetLimit], takeover, r.limits[keyQuota])
+	for kind, value := range r.limits {
+		switch amount := limitAmount(kind, value); {
+		case value == 0:
+		case isKeyLimit(kind):
+			keyLimits = append(keyLimits, fmt.Sprintf("{name: %s, per: {header: X-Api-Key}, limit: %s}", limitName(kind), amount))
+		case kind == bulkBudgets:
+			for i := range s.bulk {
+				budgets = append(budgets, fmt.Sprintf("{name: %s, limit: %s%s}", bulkName(i), amount, takeover))
+			}
+		default:
+			budgets = append(budgets, fmt.Sprintf("{name: %s, limit: %s%s}", limitName(kind), amount, takeover))
+		}
+	}
+	return fmt.Sprintf("nodes: %s\nbudgets: [%s]\nkey_limits: [%s]\n", roster, strings.Join(budgets, ", "), strings.Join(keyLimits, ", "))
 }
 
 // file returns a node's whole file. The long tick and the short term make a run cheaper.
-func (r revision) file(s script, bootstrap bool) string {
+func (r revision) file(s script, of source, bootstrap bool) string {
 	var seeds []string
 	for machine := range r.nodes.Each {
 		seeds = append(seeds, fmt.Sprintf("%q", gossipAddress(machine)))
@@ -100,7 +167,7 @@ func (r revision) file(s script, bootstrap bool) string {
 	if bootstrap {
 		state = "new"
 	}
-	return r.shared(s) + fmt.Sprintf(`cluster: {name: routine, state: %s}
+	return r.of(of).shared(s) + fmt.Sprintf(`cluster: {name: routine, state: %s}
 gossip: {seeds: [%s], tick: 500ms, term: 2s}
 listeners: [{name: web, listen: "$LISTENER", budget: api, backends: [{url: "http://10.0.1.1:%d"}]}]
 `, state, strings.Join(seeds, ", "), 9000+r.backend)

@@ -17,7 +17,7 @@ const measureFor = 3 * time.Second
 // nodeReport is what a node shows its operator.
 type nodeReport struct {
 	api.Status
-	limits          [limitKinds]int
+	limits          limitValues
 	listed, reaches history.Set
 }
 
@@ -66,7 +66,7 @@ func (m *routineModel) judge(o *observation) error {
 // largestLimit returns the largest limit of the budget that a running member may have.
 func (m *routineModel) largestLimit() (largest int) {
 	for machine := range (m.running & m.members).Each {
-		largest = slices.Max(append(m.limits[budgetLimit].allowed(machine), largest))
+		largest = slices.Max(append(m.limits.allowed(budgetLimit, machine), largest))
 	}
 	return largest
 }
@@ -75,7 +75,7 @@ func (m *routineModel) largestLimit() (largest int) {
 func (m *routineModel) limitsWereAskedFor(group history.Set, o *observation) error {
 	for machine := range m.serving(group).Each {
 		for kind, got := range o.reports[machine].limits {
-			if want := m.limits[kind].allowed(machine); !slices.Contains(want, got) {
+			if want := m.limits.allowed(kind, machine); !slices.Contains(want, got) {
 				return fmt.Errorf("limits: %s is %d at %s, want %v", limitName(kind), got, history.Name(machine), want)
 			}
 		}

@@ -79,15 +79,36 @@ func (m *meter) observe() *observation {
 	return o
 }
 
+// limitAt returns the value of a limit, 0 if it is absent, or -1 if the bulk budgets differ from each other.
+func (m *meter) limitAt(machine int, s *api.Status, kind int) int {
+	budget := func(name string) int {
+		if b := s.Budget(name); b != nil {
+			return int(b.Limit)
+		}
+		return 0
+	}
+	switch {
+	case isKeyLimit(kind):
+		var k api.Key
+		if _, err := m.operator.call(machine, api.KeyShow.Path(), api.KeyRequest{Name: limitName(kind), Key: "k"}, &k); err != nil {
+			return 0
+		}
+		return int(k.Amounts[0].Units)
+	case kind == bulkBudgets:
+		for i := range m.model.bulk {
+			if budget(bulkName(i)) != budget(bulkName(0)) {
+				return -1
+			}
+		}
+		return budget(bulkName(0))
+	}
+	return budget(limitName(kind))
+}
+
 func (m *meter) report(machine int) nodeReport {
 	r := nodeReport{Status: m.cluster.processes[machine].node.Status()}
-	if b := r.Budget(limitName(budgetLimit)); b != nil {
-		r.limits[budgetLimit] = int(b.Limit)
-	}
-	var k api.Key
-	_, err := m.operator.call(machine, api.KeyShow.Path(), api.KeyRequest{Name: limitName(keyQuota), Key: "k"}, &k)
-	if err == nil {
-		r.limits[keyQuota] = int(k.Amounts[0].Units)
+	for kind := range limitKinds {
+		r.limits[kind] = m.limitAt(machine, &r.Status, kind)
 	}
 	for _, peer := range r.Members {
 		if peer.Listed {

@@ -10,8 +10,8 @@ import (
 )
 
 // routineModel is what an operator knows from the manual and from the steps so far. It shares no code
-// with the product. Where the manual leaves a choice, such as when a change of nodes finishes, the model
-// follows what the nodes report, within the choices that somebody asked for.
+// with the product. Where the manual leaves a choice, as to when a change of nodes finishes, the model
+// follows what the nodes report, within the choices that somebody asked for. It never does so for limits.
 type routineModel struct {
 	script
 	running, cutOff history.Set
@@ -35,14 +35,12 @@ type routineModel struct {
 	handedOver  history.Set // stopped gracefully within a majority, and has not met one since
 	maybeHanded history.Set // the same, but including ties, which one node's second vote decides
 
-	limits [limitKinds]limitHistory
+	limits outcomes
 }
 
 func newRoutineModel(s script) *routineModel {
 	m := &routineModel{script: s, running: firstNodes, members: firstNodes, wanted: firstNodes, emptyDisk: spareMachine}
-	for kind, value := range firstRevision().limits {
-		m.limits[kind].ask(firstNodes, value, 1)
-	}
+	m.limits = outcomes{newLimitsModel(firstRevision(s).of(s.founders))}
 	return m
 }
 
@@ -73,9 +71,7 @@ func (m *routineModel) communicate() {
 		if m.isMajority(group) {
 			m.voidRequestsOf(group & m.declaredDead)
 		}
-		for kind := range limitKinds {
-			m.limits[kind].spread(group, m.members)
-		}
+		m.limits.step(func(l *limitsModel) { l.spread(group, m.members) })
 		if m.isHalf(group) {
 			m.unconfirmed &^= group
 		}
@@ -91,14 +87,37 @@ func (m *routineModel) communicate() {
 			m.wanted = group
 		}
 	}
+	m.limits.step(m.rollOut)
+}
+
+// rollOut applies what the programs do by themselves.
+func (m *routineModel) rollOut(l *limitsModel) {
+	for _, group := range m.groups() {
+		for machine := range (group & m.members).Each {
+			l.add(group, machine, m.accepts(machine))
+		}
+		if m.members&^group == 0 {
+			l.endRollouts(group, m.members)
+		}
+	}
+}
+
+// passedThrough records a state that the next step ends at once, so the programs may or may not act on it.
+// With nodes: auto, a node that stops is no longer a member.
+func (m *routineModel) passedThrough() {
+	m.limits.step(func(l *limitsModel) {
+		for _, group := range m.groups() {
+			if m.auto() && m.isHalf(group) && l.either() {
+				l.endRollouts(group, group&m.members)
+			}
+		}
+	})
 }
 
 // voidRequestsOf discards what only forgotten nodes were asked for, even if their removal has not finished.
 func (m *routineModel) voidRequestsOf(nodes history.Set) {
 	for machine := range nodes.Each {
-		for kind := range limitKinds {
-			m.limits[kind].received[machine] = 0
-		}
+		m.limits.step(func(l *limitsModel) { l.lostState(machine) })
 	}
 	m.declaredDead &^= nodes
 }
@@ -120,7 +139,8 @@ func (m *routineModel) crashed(machine int) {
 	m.justFailed |= history.One(machine)
 }
 
-func (m *routineModel) started(machine int) {
+func (m *routineModel) started(machine int, with release) {
+	m.limits.step(func(l *limitsModel) { l.started(machine, with) })
 	node := history.One(machine)
 	if m.auto() || time.Since(m.downSince[machine]) > 55*time.Second { // a minute, less the time that a stop takes
 		m.unconfirmed |= node
@@ -135,9 +155,7 @@ func (m *routineModel) started(machine int) {
 
 func (m *routineModel) lostDisk(machine int) {
 	m.emptyDisk |= history.One(machine)
-	for kind := range limitKinds {
-		m.limits[kind].received[machine] = 0
-	}
+	m.limits.step(func(l *limitsModel) { l.lostState(machine) })
 }
 
 func (m *routineModel) forgot(nodes history.Set) {
@@ -182,35 +200,21 @@ func (m *routineModel) finished(group, listed history.Set) {
 // accepts reports whether a machine must accept changes.
 func (m *routineModel) accepts(machine int) bool { return m.serving(m.groupOf(machine)).Has(machine) }
 
-// askedFor records that a machine has accepted a value. To repeat the present one changes nothing.
-func (m *routineModel) askedFor(machine, kind, value, revision int) {
-	h := &m.limits[kind]
-	if !slices.Equal(h.allowed(machine), []int{value}) {
-		h.ask(m.groupOf(machine), value, revision)
-	} else if revision != 0 {
-		h.requests[h.latest(h.received[machine])[0]].revision = revision
-	}
+// commanded records an accepted subak limit.
+func (m *routineModel) commanded(machine, kind, value, newestRevision int) {
+	m.limits.step(func(l *limitsModel) { l.command(m.groupOf(machine), m.members, kind, value, newestRevision) })
 }
 
-// reloaded records that a machine has replaced the file from with the file to, and then reported seen.
-//
-// An edit of a limit is one request, however many hosts load it. It must take effect if this reload
-// brings it, unless the node reports that it refuses a value that was in force before. It may take effect if
-// the host has had it since a restart, or if it reverts an edit that never took effect.
-func (m *routineModel) reloaded(machine int, from, to revision, seen nodeReport) {
-	refused := len(seen.Reload.Problems) > 0
-	for kind, value := range to.limits {
-		h := &m.limits[kind]
-		received := h.received[machine]
-		if !m.members.Has(machine) || h.any(received, func(r limitRequest) bool { return r.revision >= to.setIn[kind] }) {
-			continue
+// reloaded records that a machine has replaced the file from with the file to. The list of nodes is not
+// binding if the node has reported a refusal.
+func (m *routineModel) reloaded(machine int, from, to release, refused bool) {
+	m.limits.step(func(l *limitsModel) {
+		if m.members.Has(machine) {
+			l.reloaded(m.groupOf(machine), machine, to, m.accepts(machine))
+		} else {
+			l.loaded[machine] = to
 		}
-		outdated := refused && h.any(received, func(r limitRequest) bool { return r.value == value })
-		binding := from.limits[kind] != value && h.lastFromFile(received) != value && m.accepts(machine) && !outdated
-		if binding || seen.limits[kind] == value {
-			m.askedFor(machine, kind, value, to.setIn[kind])
-		}
-	}
+	})
 	edited := from.nodes ^ to.nodes
 	if refused {
 		edited = 0
@@ -219,9 +223,7 @@ func (m *routineModel) reloaded(machine int, from, to revision, seen nodeReport)
 }
 
 // applied records an accepted subak apply, which asks for everything in the file.
-func (m *routineModel) applied(machine int, file revision) {
-	for kind, value := range file.limits {
-		m.askedFor(machine, kind, value, file.setIn[kind])
-	}
+func (m *routineModel) applied(machine int, file release) {
+	m.limits.step(func(l *limitsModel) { l.applied(m.groupOf(machine), m.members, file) })
 	m.askedForNodes(machine, file.nodes, firstNodes|spareMachine)
 }

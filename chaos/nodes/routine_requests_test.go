@@ -8,11 +8,19 @@ import (
 	"github.com/subak-io/subak/chaos/nodes/history"
 )
 
-// limitRequest records that somebody asked for a value of a limit.
+// limitRequest records that somebody asked for a value of a limit, or with the value 0 for its removal.
 type limitRequest struct {
-	value    int
-	revision int        // that put the value into the file, or 0 for a command
-	after    requestSet // the requests that its node had received before
+	value int
+	after requestSet // the requests that its node had received before
+
+	// The other fields are set only for subak limit.
+	command  bool
+	replaced int         // the value before this command, and before those that it has followed
+	waiting  []int       // the values that members had, and that the command's node could know of
+	earlier  []int       // these, and the values of the members that have learned of the command since
+	unsure   []int       // the values that the steps do not order with the command
+	learned  history.Set // the machines that have learned of it
+	at       int         // the number of the newest revision at its time
 }
 
 // requestSet has one bit for each index in [limitHistory.requests].
@@ -20,21 +28,21 @@ type requestSet uint64
 
 func (s requestSet) has(i int) bool { return s>>i&1 != 0 }
 
-// limitHistory models one limit: who asked for which value, and which machines can have received that.
+// limitHistory models one value: who asked for what, and which machines can have received that.
 type limitHistory struct {
 	requests []limitRequest
 	received [routineMachines]requestSet
 }
 
-func (h *limitHistory) ask(nodes history.Set, value, revision int) {
+func (h *limitHistory) ask(nodes history.Set, r limitRequest) {
 	if len(h.requests) == 64 {
 		panic("the script changes one limit too often")
 	}
-	after := h.received[firstOf(nodes)]
+	r.after = h.received[firstOf(nodes)]
 	for machine := range nodes.Each {
-		h.received[machine] = after | 1<<len(h.requests)
+		h.received[machine] = r.after | 1<<len(h.requests)
 	}
-	h.requests = append(h.requests, limitRequest{value, revision, after})
+	h.requests = append(h.requests, r)
 }
 
 // spread gives a group the requests that its members have. Those of its other nodes are void.
@@ -58,16 +66,6 @@ func (h *limitHistory) any(set requestSet, matches func(limitRequest) bool) bool
 	return false
 }
 
-// lastFromFile returns the last value in the set that came from a file, or 0.
-func (h *limitHistory) lastFromFile(set requestSet) int {
-	for i, r := range slices.Backward(h.requests) {
-		if set.has(i) && r.revision != 0 {
-			return r.value
-		}
-	}
-	return 0
-}
-
 // latest returns the indexes of the requests in the set that no other has followed.
 func (h *limitHistory) latest(set requestSet) (indexes []int) {
 	for i := range h.requests {
@@ -78,29 +76,51 @@ func (h *limitHistory) latest(set requestSet) (indexes []int) {
 	return indexes
 }
 
-// allowed returns the values that the limit may have at a machine. That is the latest request. If both
-// sides of a partition made one, it is the lower, unless the other side has had that value and moved on.
-func (h *limitHistory) allowed(machine int) []int {
+// unordered returns a machine's latest request, or that of each side of a partition. It leaves out a
+// request if the other side has had its value and moved on, unless that is true of both.
+func (h *limitHistory) unordered(machine int) (current []limitRequest, crossed bool) {
 	received := h.received[machine]
-	latest := h.latest(received)
-	var all, current []int
-	common := received
-	for _, i := range latest {
+	var all []limitRequest
+	for _, i := range h.latest(received) {
 		own := h.requests[i]
-		common &= own.after
-		all = append(all, own.value)
-		if !h.any(received&^own.after&^(1<<i), func(r limitRequest) bool { return r.value == own.value }) {
-			current = append(current, own.value)
+		all = append(all, own)
+		hadIt := func(r limitRequest) bool {
+			return r.value == own.value || !own.command && slices.Contains(r.waiting, own.value)
+		}
+		if !h.any(received&^own.after&^(1<<i), hadIt) {
+			current = append(current, own)
 		}
 	}
-	if len(current) == 0 {
-		return all
+	switch {
+	case len(all) == 0:
+		return []limitRequest{{}}, false
+	case len(current) == 0:
+		return all, true
 	}
-	lowest := slices.Min(current)
+	return current, false
+}
+
+// inForce returns the requests that may be in force at a machine. Of two unordered ones, that is the lower.
+// A removal is neither lower nor higher than a value.
+func (h *limitHistory) inForce(machine int) []limitRequest {
+	current, crossed := h.unordered(machine)
+	common := h.received[machine]
 	for _, i := range h.latest(common) {
-		if h.requests[i].value == lowest { // a side that went back to the common value may count as unchanged
-			return current
-		}
+		common &= h.requests[i].after
 	}
-	return []int{lowest}
+	lowest := slices.Min(valuesOf(current))
+	// A side that went back to the common value may count as unchanged.
+	wentBack := slices.ContainsFunc(h.latest(common), func(i int) bool { return h.requests[i].value == lowest })
+	if lowest == 0 || wentBack || crossed {
+		return current
+	}
+	return slices.DeleteFunc(current, func(r limitRequest) bool { return r.value != lowest })
+}
+
+func valuesOf(requests []limitRequest) (values []int) {
+	for _, r := range requests {
+		values = append(values, r.value)
+	}
+	slices.Sort(values)
+	return slices.Compact(values)
 }

@@ -21,11 +21,14 @@ const (
 //
 //	322211 0%: stop a; commit-limit 20; reload bcde; crash e & limit 30 b
 //
-// which begins with the machines' weights or "auto", and the budget's takeover or "none". The laws are
+// which begins with the machines' weights or "auto", and the budgets' takeover or "none". A number may follow
+// for [script.bulk], and a letter for [script.founders]. The laws are
 // checked at each semicolon, while a step after "&" follows before the nodes can react.
 type script struct {
 	weights  string // one digit for each machine, or "auto"
 	takeover string
+	bulk     int    // the number of further budgets in the operators' file
+	founders source // what the first nodes run at first
 	steps    []operation
 }
 
@@ -33,13 +36,16 @@ type script struct {
 type operation struct {
 	verb      string
 	value     int
+	source    source
 	nodes     history.Set
 	unchecked bool // the next step follows at once
 }
 
 func parseScript(text string) (s script) {
 	header, steps, _ := strings.Cut(text, ":")
-	s.weights, s.takeover, _ = strings.Cut(header, " ")
+	s.weights, header, _ = strings.Cut(header, " ")
+	rest := parseOperation(header)
+	s.takeover, s.bulk, s.founders = rest.verb, rest.value, rest.source
 	for together := range strings.SplitSeq(steps, ";") {
 		parts := strings.Split(together, "&")
 		for i, part := range parts {
@@ -57,6 +63,8 @@ func parseOperation(text string) operation {
 	for _, word := range words[1:] {
 		if value, err := strconv.Atoi(word); err == nil {
 			op.value = value
+		} else if i := strings.Index(sourceLetters, word); i >= 0 {
+			op.source = source(i)
 		} else {
 			op.nodes = machinesNamed(word)
 		}
@@ -68,6 +76,9 @@ func (op operation) String() string {
 	text := op.verb
 	if op.value != 0 {
 		text += fmt.Sprint(" ", op.value)
+	}
+	if op.source != operatorsFile {
+		text += fmt.Sprint(" ", op.source)
 	}
 	return strings.TrimSpace(text + " " + letters(op.nodes))
 }

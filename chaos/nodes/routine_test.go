@@ -11,17 +11,23 @@ import (
 	"github.com/subak-io/subak/internal/base/tier"
 )
 
-var oneScript = flag.String("script", "", "an operator's routine to run instead of the generated ones")
+var (
+	oneScript  = flag.String("script", "", "an operator's routine to run instead of the generated ones")
+	membership = flag.String("membership", "", "listed or auto: the nodes of all generated routines; by default both occur")
+)
 
 func TestGeneratedRoutinesKeepTheLaws(t *testing.T) {
 	if *oneScript != "" {
 		runScript(t, *oneScript)
 		return
 	}
+	if *membership != "" && *membership != "listed" && *membership != "auto" {
+		t.Fatalf("-membership %s: want listed or auto", *membership)
+	}
 	for seed := *from; seed < *from+cmp.Or(*seeds, tier.Pick[uint64](2, 6, 90)); seed++ {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			t.Parallel()
-			runScript(t, generateScript(seed))
+			runScript(t, generateScript(seed, *membership))
 		})
 	}
 }
@@ -39,6 +45,16 @@ func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
 		{"an old emergency limit returns", "111111 0%: cut e; limit 25 a & limit 10 ae; crash e & heal; limit 50 a; start e"},
 		{"a postponed node joins after a forget", "111111 0%: stop e; commit-add f; reload a; forget e; install f"},
 		{"deploys under an emergency limit", "111111 0%: limit 17 a; commit-listener; reload abcde; commit-quota 2000; reload abcde"},
+		{"a worker reloads its untouched file", "111111 0% P: become Q e; hup e; restart a"},
+		{"a reload beside a program's key limit", "111111 0%: become P e; commit-limit 80; reload ab; commit-quota; reload ab"},
+		{"a rollout ends after an emergency limit", "111111 0% P: crash e; commit-limit 80 P; restart abcd; limit 10 a; return e; reinstall b; commit-p-pool 20 P; reload abcde; commit-limit 30 P; reload abcde"},
+		{"a reload for a certificate after an emergency limit", "111111 0%: commit-limit 80; restart ab; limit 10 c; hup a; reinstall b; hup bc; commit-quota 2000; reload abcde"},
+		{"a cut-off node misses a revert", "111111 0% 20: cut e; commit-bulk 600; commit-quota; reload abcde; commit-bulk 60; commit-quota 1000; reload abcd; heal"},
+		{"a bad deploy reaches a cut-off node after its revert", "111111 0%: cut e; commit-limit 20; reload abcd; commit-revert; reload abcd; commit-revert; reload e; heal"},
+		{"a deploy reaches a cut-off node after an emergency limit", "111111 0%: cut e; commit-limit 30; reload abcd; limit 80 a; reload e; heal; hup abcde"},
+		{"a second program declares a budget during an incident", "auto 0% P: limit 10 a; p-pool 10 a; become Q e; commit-p-pool 30 Q; restart e; hup e"},
+		{"an unchanged file is applied over a program's value", "111111 0%: become P e; commit-limit 80 P; restart e; hup a; apply a; hup e; become F e; apply a"},
+		{"two programs deploy and roll back alone", "auto 0%: become P bc; become Q de; commit-p-login 20 P; restart b; commit-q-pool Q; restart de; restart c; commit-rollback Q; restart de"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()

@@ -39,6 +39,7 @@ type virtual struct {
 	kube      *apiServer
 	began     time.Time
 	name      func(machine int) string
+	programs  map[int]string // of the machines that embed their node
 
 	dirs      []string   // by machine
 	processes []*process // each machine's most recent process
@@ -120,7 +121,7 @@ func (v *virtual) Start(machine int, text string) {
 	v.mu.Unlock()
 	started := make(chan struct{})
 	options := node.Options{
-		Log: slog.New(v.log).With("process", p.pod), Reload: p.reload,
+		Log: slog.New(v.log).With("process", p.pod), Reload: p.reload, Program: v.programs[machine],
 		Started: func(n *node.Node) {
 			p.node = n
 			close(started)

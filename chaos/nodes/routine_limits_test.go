@@ -1,0 +1,294 @@
+//go:build slow
+
+package nodes
+
+import (
+	"slices"
+
+	"github.com/subak-io/subak/chaos/nodes/history"
+)
+
+// limitsModel is the manual's section "What is in force, and why", applied to the steps of a script.
+// It calls [choices.either] where the steps have more than one correct result.
+type limitsModel struct {
+	*choices
+	values [limitKinds]limitHistory
+	// declared has each source's own values. A program's addition is negative until it is requested.
+	declared [sources][limitKinds]limitHistory
+	loaded   [routineMachines]release // the file or code that each machine last read
+	code     [routineMachines]release // the same, unless the reload was refused
+	releases []requestedRelease
+}
+
+// requestedRelease is a release that a reload, a rollout or subak apply has given to the cluster.
+type requestedRelease struct {
+	release
+	knownTo history.Set
+}
+
+func newLimitsModel(first release) *limitsModel {
+	l := &limitsModel{releases: []requestedRelease{{first, firstNodes}}}
+	for kind, value := range first.limits {
+		l.values[kind].ask(firstNodes, limitRequest{value: value})
+		l.declared[first.source][kind].ask(firstNodes, limitRequest{value: value})
+	}
+	for machine := range firstNodes.Each {
+		l.started(machine, first)
+	}
+	return l
+}
+
+func (l *limitsModel) histories(yield func(*limitHistory) bool) {
+	for kind := range limitKinds {
+		yield(&l.values[kind])
+		for s := range sources {
+			yield(&l.declared[s][kind])
+		}
+	}
+}
+
+func (l *limitsModel) clone() *limitsModel {
+	c := *l
+	c.releases = slices.Clone(l.releases)
+	for h := range c.histories {
+		h.requests = slices.Clone(h.requests)
+	}
+	return &c
+}
+
+func (l *limitsModel) started(machine int, r release) { l.loaded[machine], l.code[machine] = r, r }
+
+func (l *limitsModel) lostState(machine int) {
+	for h := range l.histories {
+		h.received[machine] = 0
+	}
+}
+
+// spread lets the nodes of a group learn of each other's requests.
+func (l *limitsModel) spread(group, members history.Set) {
+	for h := range l.histories {
+		h.spread(group, members)
+	}
+	for i, r := range l.releases {
+		if r.knownTo&group&members != 0 {
+			l.releases[i].knownTo |= group
+		}
+	}
+	for kind := range limitKinds {
+		l.learnOfCommands(kind, group, members)
+	}
+}
+
+// learnOfCommands records the value that each node has when it learns of a subak limit. A node that was
+// absent cannot tell whether a release has reached it before or after the command.
+func (l *limitsModel) learnOfCommands(kind int, group, members history.Set) {
+	h := &l.values[kind]
+	for i := range h.requests {
+		r := &h.requests[i]
+		if !r.command || !h.received[firstOf(group)].has(i) {
+			continue
+		}
+		for machine := range (group &^ r.learned).Each {
+			if has := l.loaded[machine]; members.Has(machine) && has.number <= r.at {
+				r.earlier = withValue(r.earlier, has.limits[kind])
+			} else {
+				r.unsure = withValue(r.unsure, has.limits[kind])
+			}
+		}
+		r.learned |= group
+	}
+}
+
+func withValue(values []int, more ...int) []int {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(values, more))))
+}
+
+func (l *limitsModel) inForce(group history.Set, kind int) limitRequest {
+	requests := l.values[kind].inForce(firstOf(group))
+	return requests[l.choose(len(requests))]
+}
+
+func (l *limitsModel) declaration(group history.Set, s source, kind int) int {
+	requests, _ := l.declared[s][kind].unordered(firstOf(group))
+	values := valuesOf(requests)
+	return values[l.choose(len(values))]
+}
+
+// command records an accepted subak limit. To repeat the value in force changes nothing.
+func (l *limitsModel) command(group, members history.Set, kind, value, newestRevision int) {
+	last := l.inForce(group, kind)
+	if last.value == value || last.value == 0 {
+		return
+	}
+	r := limitRequest{value: value, command: true, replaced: last.value, at: newestRevision}
+	if last.command {
+		r.replaced, r.unsure = last.replaced, withValue(last.earlier, last.unsure...)
+	}
+	if value == r.replaced {
+		l.values[kind].ask(group, limitRequest{value: value})
+		return
+	}
+	for machine := range (group & members).Each {
+		r.waiting = withValue(r.waiting, l.loaded[machine].limits[kind])
+	}
+	r.unsure = withValue(r.unsure, r.replaced)
+	l.values[kind].ask(group, r)
+	l.learnOfCommands(kind, group, members)
+}
+
+// set puts a value in force, and ends any subak limit.
+func (l *limitsModel) set(group history.Set, kind, value int) {
+	if last := l.inForce(group, kind); last.value != value || last.command {
+		l.values[kind].ask(group, limitRequest{value: value})
+	}
+}
+
+// declare records a source's value. That is a request if the source has changed it.
+func (l *limitsModel) declare(group history.Set, s source, kind, value int) {
+	before := l.declaration(group, s, kind)
+	if before == value {
+		return
+	}
+	l.declared[s][kind].ask(group, limitRequest{value: value})
+	if value == 0 {
+		l.removeIfUndeclared(group, kind)
+		return
+	}
+	last := l.inForce(group, kind)
+	isEarlier := last.command && (before <= 0 || slices.Contains(last.earlier, value) || slices.Contains(last.unsure, value) && l.either())
+	if !isEarlier {
+		l.set(group, kind, value)
+	}
+}
+
+func (l *limitsModel) removeIfUndeclared(group history.Set, kind int) {
+	for s := range sources {
+		if l.declaration(group, s, kind) != 0 {
+			return
+		}
+	}
+	l.set(group, kind, 0)
+}
+
+func (l *limitsModel) requested(group history.Set, r release) {
+	if !slices.ContainsFunc(l.releases, func(old requestedRelease) bool { return old.release == r && old.knownTo&group == group }) {
+		l.releases = append(l.releases, requestedRelease{r, group})
+	}
+}
+
+// reloaded records a reload, which a node that does not have to accept changes may refuse.
+func (l *limitsModel) reloaded(group history.Set, machine int, to release, mustAccept bool) {
+	from := l.loaded[machine]
+	l.loaded[machine] = to
+	if !l.isNews(group, from, to) || !mustAccept && l.either() {
+		return
+	}
+	l.code[machine] = to
+	for kind, value := range to.limits {
+		if value != 0 || to.source == operatorsFile { // a program's removals wait for the end of its rollout
+			l.declare(group, to.source, kind, value)
+		}
+	}
+	l.requested(group, to)
+}
+
+// isNews reports whether a reloaded file is a request. A file has no version number, so an outdated one
+// that the cluster has never seen looks like an edit. And a revert looks like an outdated file, except at
+// a node that had the newest file before.
+func (l *limitsModel) isNews(group history.Set, from, to release) bool {
+	var newest release
+	var sameLimits, sameFile bool
+	for _, r := range l.releases {
+		if r.source != to.source || r.knownTo&group == 0 {
+			continue
+		}
+		if r.number >= newest.number {
+			newest = r.release
+		}
+		sameLimits = sameLimits || r.limits == to.limits
+		sameFile = sameFile || r.limits == to.limits && r.nodes == to.nodes
+	}
+	switch outdated := to.number < newest.number; {
+	case to.limits == newest.limits:
+		return true
+	case outdated && sameFile:
+		return false
+	case !outdated && (!sameLimits || from.limits == newest.limits):
+		return true
+	}
+	return l.either()
+}
+
+// applied records an accepted subak apply, which asks for everything in the file.
+func (l *limitsModel) applied(group, members history.Set, file release) {
+	for _, program := range []source{programP, programQ} {
+		// Nobody knows what an absent member runs by now.
+		if l.replicas(program, members) != 0 || !l.isKnown(group, program) || members&^group != 0 && l.either() {
+			continue
+		}
+		for kind := range limitKinds {
+			l.declare(group, program, kind, 0)
+		}
+	}
+	for kind, value := range file.limits {
+		l.declare(group, operatorsFile, kind, value)
+		if value != 0 {
+			l.set(group, kind, value)
+		}
+	}
+	l.requested(group, file)
+}
+
+func (l *limitsModel) replicas(program source, among history.Set) (nodes history.Set) {
+	for machine := range among.Each {
+		if l.code[machine].source == program {
+			nodes |= history.One(machine)
+		}
+	}
+	return nodes
+}
+
+func (l *limitsModel) isKnown(group history.Set, program source) bool {
+	return l.declaration(group, program, budgetLimit) != 0
+}
+
+// add declares the limits that a replica's code has and its program lacks, and creates those that do not
+// exist. The others are requested when the rollout ends, unless the program is new to the cluster.
+func (l *limitsModel) add(group history.Set, machine int, mustAccept bool) {
+	code := l.code[machine]
+	if code.source == operatorsFile || !mustAccept && l.either() {
+		return
+	}
+	known := l.isKnown(group, code.source)
+	for kind, value := range code.limits {
+		if value == 0 || l.declaration(group, code.source, kind) != 0 {
+			continue
+		}
+		if l.inForce(group, kind).value == 0 {
+			l.set(group, kind, value)
+		} else if known {
+			value = -value
+		}
+		l.declared[code.source][kind].ask(group, limitRequest{value: value})
+	}
+	if !known {
+		l.requested(group, code)
+	}
+}
+
+// endRollouts requests the code of each program whose replicas agree. All members must be in the group.
+func (l *limitsModel) endRollouts(group, members history.Set) {
+	for _, program := range []source{programP, programQ} {
+		var versions []release
+		for machine := range l.replicas(program, members).Each {
+			versions = append(versions, l.code[machine])
+		}
+		if len(versions) == 0 || slices.ContainsFunc(versions, func(r release) bool { return r.limits != versions[0].limits }) {
+			continue
+		}
+		for kind, value := range versions[0].limits {
+			l.declare(group, program, kind, value)
+		}
+		l.requested(group, slices.MaxFunc(versions, func(a, b release) int { return a.number - b.number }))
+	}
+}
