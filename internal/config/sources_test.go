@@ -160,7 +160,7 @@ func TestOnlyALaterRequestEndsAnOverride(t *testing.T) {
 		wantLimits(t, "a first declaration", loaded(t, d.WithSource(worker, &epoch.Document{}), worker, api("70/s")), "budgets: [{name: api, limit: 10/s}]")
 		d = loaded(t, d, source, api("80/s"))
 		wantLimits(t, "a waiting value", d, "budgets: [{name: api, limit: 10/s}]")
-		wantLimits(t, "its rollback", loaded(t, d, source, api("50/s")), "budgets: [{name: api, limit: 50/s}]")
+		wantLimits(t, "its rollback", loaded(t, d, source, api("50/s")), "budgets: [{name: api, limit: 10/s}]")
 	}
 }
 

@@ -28,9 +28,9 @@ func (d *Document) WithAdditions(program Source, code *Document) (out *Document,
 	inCode := code.Declarations()
 	out = d.taking(code, func(subject string) bool { return !exists[subject] })
 	for subject, x := range inCode {
-		before, recorded := declared[subject]
+		before := declared[subject]
 		if exists[subject] {
-			before.Pending = before.Pending || !recorded
+			before.Unowned = before.Unowned || !d.Notes.Sources.declare(subject)
 			before.Classes = joined(before.Classes, x.Classes)
 			x = before
 		}
@@ -60,7 +60,7 @@ func (d *Document) WithChanges(r Request) *Document {
 		return r.Declared.has(subject) && (alone || !exists[subject] || !before[subject].sameSettings(r.Declared[subject]))
 	})
 	out = out.withoutLimits(func(subject string) bool {
-		return before.has(subject) && !before[subject].Pending && !r.Declared.has(subject) && !others.declare(subject)
+		return before.has(subject) && !before[subject].Unowned && !r.Declared.has(subject) && !others.declare(subject)
 	})
 	out.keepClasses(d, others)
 	for i := range out.Budgets {
@@ -107,16 +107,12 @@ func (d *Document) Applied(r Request, running []Source) *Document {
 	out.keepClasses(d, programs)
 	out.Canonical()
 
-	// A stopped program's record of the remaining limits keeps its old values from counting as new when it returns.
-	exists := out.subjects()
-	out.Notes.Sources, out.Notes.Deployed = d.Notes.Sources, d.Notes.Deployed
-	for _, program := range d.Notes.Sources.Programs() {
-		declared := maps.Clone(d.Notes.Sources[program])
-		maps.DeleteFunc(declared, func(subject string, _ Declaration) bool { return !exists[subject] })
+	out.Notes.Sources, out.Notes.Deployed = programs, d.Notes.Deployed
+	if len(programs) < len(d.Notes.Sources.Programs()) {
+		out.Notes.Deployed = nil // it may be that of a program that has gone
+	}
+	for program, declared := range programs {
 		out.Notes.record(program, declared)
-		if len(declared) == 0 && !slices.Contains(running, program) {
-			out.Notes.Sources = out.Notes.Sources.without(program)
-		}
 	}
 	out.Notes.record(r.Source, r.Declared)
 	return out

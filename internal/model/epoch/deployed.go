@@ -9,7 +9,7 @@ import "slices"
 func deployedOf(declared Declarations) map[string]uint64 {
 	deployed := map[string]uint64{}
 	for subject, x := range declared {
-		if x.Pending {
+		if x.isPending() {
 			continue
 		}
 		deployed[subject] = x.Version

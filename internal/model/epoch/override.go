@@ -148,19 +148,15 @@ func (d *Document) NoteWaiting(values ...LimitValue) {
 // Notes.Overridden for that limit from then on.
 func (d *Document) KeepsValue(source Source, written LimitValue) (overridden []LimitValue, keeps bool) {
 	earlier := d.earlierValues(written)
-	if slices.ContainsFunc(earlier, written.Equivalent) {
-		// The written value becomes the replaced one, so that going back to its predecessor is a new request.
-		return append([]LimitValue{written}, slices.DeleteFunc(earlier[1:], written.Equivalent)...), true
+	before := d.Notes.Sources[source][written.Subject()]
+	first := before.isPending()
+	// Without programs, the record of the operators' file may be outdated (see [Notes.SameRecords]).
+	unchanged := len(d.Notes.Sources.Programs()) > 0 && slices.Contains(before.Values, written.digest())
+	// A value that would be in force without the override becomes the replaced one.
+	if i := slices.IndexFunc(earlier, written.Equivalent); i == 0 || i > 0 && !first && !unchanged {
+		return slices.Insert(slices.Delete(earlier, i, i+1), 0, written), true
 	}
-	subject := written.Subject()
-	before, declared := d.Notes.Sources[source][subject]
-	first := !declared || before.Pending
-	// As in WithChanges, the file of a limit that no program declares is compared with the cluster.
-	shared := source.IsProgram() || len(d.Notes.Sources.Declaring(subject)) > 1
-	if first && len(earlier) > 0 || shared && slices.Contains(before.Values, written.digest()) {
-		return earlier, true
-	}
-	return nil, false
+	return earlier, unchanged || first && len(earlier) > 0
 }
 
 // EndedOverrides describes the overrides of old that fresh lacks.

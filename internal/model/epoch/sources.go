@@ -36,16 +36,20 @@ type Declaration struct {
 	Values  []uint32 `json:"values,omitempty"`  // a hash of each value that `subak limit` can set
 	// Classes also has those of other releases while a program is being rolled out.
 	Classes []string `json:"classes,omitempty"`
-	// Pending marks a limit that the cluster had before, and that a rollout has yet to change.
-	Pending bool `json:"pending,omitempty"`
+	// Unowned marks a pending declaration of a limit whose source was unknown. An aborted rollout leaves such a limit.
+	Unowned bool `json:"unowned,omitempty"`
 }
+
+// isPending reports whether the source has yet to request the limit. A rollout declares a limit that the cluster
+// already has at its start, and requests it at its end.
+func (d Declaration) isPending() bool { return d.Version == 0 }
 
 func (d Declaration) equal(o Declaration) bool {
 	return d.sameSettings(o) && slices.Equal(d.Classes, o.Classes)
 }
 
 func (d Declaration) sameSettings(o Declaration) bool {
-	return d.Version == o.Version && d.Pending == o.Pending && slices.Equal(d.Values, o.Values)
+	return d.Version == o.Version && slices.Equal(d.Values, o.Values)
 }
 
 // Declarations has the limits of one source, by subject. It is never modified in place.
@@ -209,6 +213,9 @@ func (d *Document) WithSource(source Source, own *Document) *Document {
 			declared[subject] = x
 		}
 		maps.Copy(declared, before)
+		if !recorded && len(d.Notes.Sources) > 0 { // the file is new to a cluster of programs
+			out.NoteWaiting(own.LimitValues()...)
+		}
 	case d.Notes.Deployed != nil && len(d.Notes.Sources.Programs()) == 0:
 		declared = d.migrateDeployed(declared)
 		out.NoteWaiting(own.LimitValues()...) // v0.7.0 has not recorded whether they came before an override

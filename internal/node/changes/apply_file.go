@@ -41,13 +41,13 @@ func (a *appliedFile) fill(ch *core.Change) (err error) {
 
 // describe says what happens to the limits of programs that the file lacks. next is the result of the change.
 func (a *appliedFile) describe(next *epoch.Document) (lines []string) {
-	inFile := a.cfg.Over(a.present).Declarations()
+	inFile, remaining := a.cfg.Over(a.present).Declarations(), next.Declarations()
 	for _, program := range a.present.Notes.Sources.Programs() {
 		var stay, removed []string
 		for subject := range a.present.Notes.Sources[program] {
 			_, listed := inFile[subject]
-			switch _, declared := next.Notes.Sources[program][subject]; {
-			case !declared:
+			switch _, exists := remaining[subject]; {
+			case !exists:
 				removed = append(removed, subject)
 			case !listed && slices.Contains(a.running, program):
 				stay = append(stay, subject)

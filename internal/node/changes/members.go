@@ -45,11 +45,12 @@ func peerAnnouncements(t loop.Turn) (all []announcement, complete bool) {
 	return all, complete
 }
 
-// allPresent reports whether every other member is reachable, and could activate a change at once.
+// allPresent reports whether every other member is reachable and has this node's epoch, so that its row describes
+// it as of the latest change.
 func allPresent(t loop.Turn) bool {
 	led := t.Core.Ledger()
 	for i, m := range t.Core.Epoch().Roster {
-		if i != t.Core.Position() && (!led.Live(t.Now, m.ID) || led.PeerRow(m.ID).Recovering) {
+		if i != t.Core.Position() && (!led.Live(t.Now, m.ID) || led.PeerRow(m.ID).Recovering || led.PeerRow(m.ID).Epoch != t.Core.Epoch().ID) {
 			return false
 		}
 	}

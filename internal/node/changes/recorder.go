@@ -3,7 +3,6 @@ package changes
 import (
 	"slices"
 
-	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -26,8 +25,7 @@ func (r *recorder) observe(present, file *epoch.Document) {
 	if r.seen != nil {
 		known := r.seen.Overrides()
 		for _, inForce := range present.Overrides() {
-			written, ok := file.ValueOf(inForce)
-			if _, keeps := present.KeepsValue(r.source, written); ok && !keeps && !slices.ContainsFunc(known, inForce.Equivalent) {
+			if written, ok := file.ValueOf(inForce); ok && !slices.ContainsFunc(known, inForce.Equivalent) {
 				r.waiting = append(r.waiting, written)
 			}
 		}
@@ -54,9 +52,4 @@ func (r *recorder) isDue(t loop.Turn) bool {
 	}
 	// A new cluster must keep its first epoch until all of its nodes have bootstrapped.
 	return !t.Core.Record(t.Core.Epoch().ID).IsRoot() || allPresent(t)
-}
-
-// automatic returns the change to doc that a node makes by itself, for a source whose limits are own.
-func automatic(t loop.Turn, doc, own *epoch.Document) core.Change {
-	return core.Change{Document: doc, File: epoch.FileOf(own.Clone()).Content, Revert: true, Expect: new(t.Core.Epoch().ID)}
 }

@@ -140,7 +140,11 @@ func (r *Rollout) begin(t loop.Turn) {
 		if !r.plan.announces {
 			return dst
 		}
-		return r.plan.own.append(dst)
+		own := r.plan.own
+		if r.plan.present != r.core.Wanted() { // the row's epoch may come from a reload that has replaced the code
+			own.code = 0
+		}
+		return own.append(dst)
 	})
 	r.deps.File.warnIfShared(t)
 	source := r.deps.Changes.recorder.source
@@ -164,10 +168,11 @@ func (r *Rollout) finish(t loop.Turn, p *rolloutPlan) error {
 }
 
 func (r *Rollout) submit(t loop.Turn, doc *epoch.Document) error {
-	ch := automatic(t, doc, r.plan.code)
-	source := r.deps.Changes.recorder.source
-	if !source.IsProgram() { // the file has not been applied, and must not count as outdated at its reload
-		ch.File = 0
+	ch := core.Change{Document: doc, Revert: true, Expect: new(t.Core.Epoch().ID)}
+	source, code := r.deps.Changes.recorder.source, r.plan.code
+	// Code counts as outdated at a later reload only if all of it has been deployed.
+	if source.IsProgram() && doc.Notes.Sources[source].Equal(code.Declarations()) {
+		ch.File = epoch.FileOf(code.Clone()).Content
 	}
 	ch.Author = r.deps.Changes.authorOf("rollout of "+string(source), rollbackOf(source))
 	c, err := r.deps.Changes.Apply(t, ch, 0)
