@@ -135,6 +135,7 @@ func Mutants() []Mutant {
 		{"later-value-stays", "a returning node brings back a limit that was lifted", Adversary{Tests: "internal/model/epoch"}},
 		{"active-stays", "the higher epoch of a removed node wins", Adversary{Tests: "chaos/scenarios"}},
 		{"active-stays/reconciled", "the lost change of a removed node is merged", Adversary{Tests: "chaos/scenarios"}},
+		{"rollout-needs-all", "a rollout ends while a member is down", Adversary{Tests: "chaos/nodes"}},
 		{"finish-or-postpone", "a change of nodes begins while a member is unreachable", Adversary{Tests: "chaos/scenarios"}},
 		{"steady", "a node that has adopted a forced removal counts as steady", outage(2000)},
 		{"steady/parent", "a node that has missed an activation counts as steady", outage(2000)},

@@ -45,7 +45,7 @@ func runScript(t *testing.T, text string) {
 		v := newVirtual(t, plan, root, nodeLog())
 		defer v.close()
 		d := &driver{virtual: v, model: newRoutineModel(s), operator: &operator{cluster: v}, git: repository{firstRevision(s)}, bootstrapped: firstNodes}
-		d.meter = &meter{cluster: v, operator: d.operator, model: d.model}
+		d.meter = &meter{cluster: v, model: d.model}
 		defer func() { t.Logf("-script '%s'\n%s", text, strings.Join(d.trace, "\n")) }()
 		v.programs = map[int]string{}
 		for machine := range routineMachines {

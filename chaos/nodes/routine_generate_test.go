@@ -256,7 +256,8 @@ func (g *routineGenerator) repeat() task {
 func (g *routineGenerator) badDeploy() task {
 	node := g.victim()
 	others := letters(firstNodes &^ machinesNamed(node))
-	steps := task{"cut " + node, "commit-bulk 600; commit-quota; reload " + others}
+	// After another change on either side, the same deploy makes different epochs on the two sides.
+	steps := task{"cut " + node, g.commands(g.anyNode(), 1), "commit-bulk 600; commit-quota; reload " + others}
 	revert := "commit-bulk 60; commit-quota 1000; reload " + others
 	if g.IntN(2) == 0 {
 		return append(steps, revert, "commit-bulk 600; commit-quota; reload "+node+"; commit-bulk 60; commit-quota 1000", "heal")

@@ -3,6 +3,7 @@
 package nodes
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/subak-io/subak/chaos/nodes/history"
@@ -13,11 +14,13 @@ import (
 type limitsModel struct {
 	*choices
 	values [limitKinds]limitHistory
-	// declared has each source's own values. A program's addition is negative until it is requested.
-	declared [sources][limitKinds]limitHistory
-	loaded   [routineMachines]release // the file or code that each machine last read
-	code     [routineMachines]release // the same, unless the reload was refused
-	releases []requestedRelease
+	// declared has each source's own values. One that a start has declared is negative until it is requested.
+	declared  [sources][limitKinds]limitHistory
+	loaded    [routineMachines]release // the file or code that each machine last read
+	code      [routineMachines]release // the same, unless the reload was refused
+	releases  []requestedRelease
+	stateless history.Set      // has lost its state, and met no other node since
+	unowned   [limitKinds]bool // see staysUnowned
 }
 
 // requestedRelease is a release that a reload, a rollout or subak apply has given to the cluster.
@@ -59,6 +62,7 @@ func (l *limitsModel) clone() *limitsModel {
 func (l *limitsModel) started(machine int, r release) { l.loaded[machine], l.code[machine] = r, r }
 
 func (l *limitsModel) lostState(machine int) {
+	l.stateless |= history.One(machine)
 	for h := range l.histories {
 		h.received[machine] = 0
 	}
@@ -75,12 +79,15 @@ func (l *limitsModel) spread(group, members history.Set) {
 		}
 	}
 	for kind := range limitKinds {
-		l.learnOfCommands(kind, group, members)
+		l.learnOfCommands(kind, group, members&^l.stateless)
+	}
+	if group&members&^l.stateless != 0 {
+		l.stateless &^= group
 	}
 }
 
 // learnOfCommands records the value that each node has when it learns of a subak limit. A node that was
-// absent cannot tell whether a release has reached it before or after the command.
+// absent cannot tell whether a release has reached it before or after the command, nor can one without state.
 func (l *limitsModel) learnOfCommands(kind int, group, members history.Set) {
 	h := &l.values[kind]
 	for i := range h.requests {
@@ -155,10 +162,16 @@ func (l *limitsModel) declare(group history.Set, s source, kind, value int) {
 		return
 	}
 	last := l.inForce(group, kind)
-	isEarlier := last.command && (before <= 0 || slices.Contains(last.earlier, value) || slices.Contains(last.unsure, value) && l.either())
-	if !isEarlier {
-		l.set(group, kind, value)
+	switch {
+	case !last.command:
+	case before == 0, before == -value, before < 0 && l.either(): // the source's first declaration
+		return
+	case value == last.value:
+	case slices.Contains(last.earlier, value), slices.Contains(last.unsure, value) && l.either():
+		l.values[kind].requests[last.index].replaced = value
+		return
 	}
+	l.set(group, kind, value)
 }
 
 func (l *limitsModel) removeIfUndeclared(group history.Set, kind int) {
@@ -185,11 +198,27 @@ func (l *limitsModel) reloaded(group history.Set, machine int, to release, mustA
 	}
 	l.code[machine] = to
 	for kind, value := range to.limits {
-		if value != 0 || to.source == operatorsFile { // a program's removals wait for the end of its rollout
+		// A program's removals wait for the end of its rollout.
+		if value != 0 || to.source == operatorsFile && !l.staysUnowned(group, kind, from) {
 			l.declare(group, to.source, kind, value)
 		}
 	}
 	l.requested(group, to)
+}
+
+// staysUnowned reports whether a limit that a reloaded file lacks has an unknown source. A cluster of binaries
+// need not record who declared its first limits before a file is reloaded or applied, and a node that has
+// restarted without such a limit cannot tell.
+func (l *limitsModel) staysUnowned(group history.Set, kind int, from release) bool {
+	if from.limits[kind] != 0 || l.declaration(group, operatorsFile, kind) == 0 {
+		l.unowned[kind] = false
+		return false
+	}
+	isLater := func(r requestedRelease) bool {
+		return r.source == operatorsFile && r.number > 1 && r.knownTo&group != 0
+	}
+	l.unowned[kind] = l.unowned[kind] || !slices.ContainsFunc(l.releases, isLater) && l.either()
+	return l.unowned[kind]
 }
 
 // isNews reports whether a reloaded file is a request. A file has no version number, so an outdated one
@@ -248,18 +277,22 @@ func (l *limitsModel) replicas(program source, among history.Set) (nodes history
 	return nodes
 }
 
-func (l *limitsModel) isKnown(group history.Set, program source) bool {
-	return l.declaration(group, program, budgetLimit) != 0
+func (l *limitsModel) isKnown(group history.Set, s source) bool {
+	return l.declaration(group, s, budgetLimit) != 0
 }
 
 // add declares the limits that a replica's code has and its program lacks, and creates those that do not
 // exist. The others are requested when the rollout ends, unless the program is new to the cluster.
 func (l *limitsModel) add(group history.Set, machine int, mustAccept bool) {
 	code := l.code[machine]
-	if code.source == operatorsFile || !mustAccept && l.either() {
+	known := l.isKnown(group, code.source)
+	if code.source == operatorsFile && known || !mustAccept && l.either() {
 		return
 	}
-	known := l.isKnown(group, code.source)
+	if code.source == operatorsFile {
+		l.addFile(group, code)
+		return
+	}
 	for kind, value := range code.limits {
 		if value == 0 || l.declaration(group, code.source, kind) != 0 {
 			continue
@@ -273,6 +306,20 @@ func (l *limitsModel) add(group history.Set, machine int, mustAccept bool) {
 	}
 	if !known {
 		l.requested(group, code)
+	}
+}
+
+// addFile records that the first binary in a cluster of programs declares the limits that exist. It requests nothing.
+func (l *limitsModel) addFile(group history.Set, file release) {
+	for kind, value := range file.limits {
+		last := l.inForce(group, kind)
+		if value == 0 || last.value == 0 {
+			continue
+		}
+		if value != cmp.Or(last.replaced, last.value) {
+			value = -value
+		}
+		l.declared[operatorsFile][kind].ask(group, limitRequest{value: value})
 	}
 }
 

@@ -3,6 +3,9 @@
 package nodes
 
 import (
+	"cmp"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/subak-io/subak/internal/model/api"
@@ -17,9 +20,8 @@ const (
 // meter offers requests to the running nodes, counts those that they admit, and reads their reports. It
 // makes the calls of a program that embeds a node, because HTTP would multiply the cost of a run.
 type meter struct {
-	cluster  *virtual
-	operator *operator
-	model    *routineModel
+	cluster *virtual
+	model   *routineModel
 
 	largest int     // the largest limit in use since the laws last held
 	excess  float64 // the most by which any window that ends now has exceeded that limit
@@ -79,8 +81,8 @@ func (m *meter) observe() *observation {
 	return o
 }
 
-// limitAt returns the value of a limit, 0 if it is absent, or -1 if the bulk budgets differ from each other.
-func (m *meter) limitAt(machine int, s *api.Status, kind int) int {
+// limitIn returns the value of a limit, 0 if it is absent, or -1 if the bulk budgets differ from each other.
+func (m *meter) limitIn(s *api.Status, kind int) int {
 	budget := func(name string) int {
 		if b := s.Budget(name); b != nil {
 			return int(b.Limit)
@@ -89,11 +91,14 @@ func (m *meter) limitAt(machine int, s *api.Status, kind int) int {
 	}
 	switch {
 	case isKeyLimit(kind):
-		var k api.Key
-		if _, err := m.operator.call(machine, api.KeyShow.Path(), api.KeyRequest{Name: limitName(kind), Key: "k"}, &k); err != nil {
-			return 0
+		for _, l := range cmp.Or(s.Keys, &api.KeyCounter{}).Limits {
+			if l.Name == limitName(kind) {
+				value, err := strconv.Atoi(strings.TrimSuffix(l.Default, "/month"))
+				m.cluster.check(err)
+				return value
+			}
 		}
-		return int(k.Amounts[0].Units)
+		return 0
 	case kind == bulkBudgets:
 		for i := range m.model.bulk {
 			if budget(bulkName(i)) != budget(bulkName(0)) {
@@ -108,7 +113,7 @@ func (m *meter) limitAt(machine int, s *api.Status, kind int) int {
 func (m *meter) report(machine int) nodeReport {
 	r := nodeReport{Status: m.cluster.processes[machine].node.Status()}
 	for kind := range limitKinds {
-		r.limits[kind] = m.limitAt(machine, &r.Status, kind)
+		r.limits[kind] = m.limitIn(&r.Status, kind)
 	}
 	for _, peer := range r.Members {
 		if peer.Listed {

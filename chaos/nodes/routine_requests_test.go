@@ -11,11 +11,12 @@ import (
 // limitRequest records that somebody asked for a value of a limit, or with the value 0 for its removal.
 type limitRequest struct {
 	value int
+	index int        // in [limitHistory.requests]
 	after requestSet // the requests that its node had received before
 
 	// The other fields are set only for subak limit.
 	command  bool
-	replaced int         // the value before this command, and before those that it has followed
+	replaced int         // the value that would be in force without any command
 	waiting  []int       // the values that members had, and that the command's node could know of
 	earlier  []int       // these, and the values of the members that have learned of the command since
 	unsure   []int       // the values that the steps do not order with the command
@@ -38,7 +39,7 @@ func (h *limitHistory) ask(nodes history.Set, r limitRequest) {
 	if len(h.requests) == 64 {
 		panic("the script changes one limit too often")
 	}
-	r.after = h.received[firstOf(nodes)]
+	r.index, r.after = len(h.requests), h.received[firstOf(nodes)]
 	for machine := range nodes.Each {
 		h.received[machine] = r.after | 1<<len(h.requests)
 	}

@@ -22,8 +22,8 @@ const (
 //	322211 0%: stop a; commit-limit 20; reload bcde; crash e & limit 30 b
 //
 // which begins with the machines' weights or "auto", and the budgets' takeover or "none". A number may follow
-// for [script.bulk], and a letter for [script.founders]. The laws are
-// checked at each semicolon, while a step after "&" follows before the nodes can react.
+// for [script.bulk], and one of [sourceLetters] for [script.founders]. The laws are checked at each semicolon,
+// while a step after "&" follows before the nodes can react. A commit without a value removes its limit.
 type script struct {
 	weights  string // one digit for each machine, or "auto"
 	takeover string

@@ -32,6 +32,10 @@ func TestGeneratedRoutinesKeepTheLaws(t *testing.T) {
 	}
 }
 
+func TestRuleRolloutNeedsAll_AReplicaThatIsDownKeepsItsLimits(t *testing.T) {
+	runScript(t, "111111 0%: become P de; crash e; commit-p-pool P; commit-p-login 20 P; restart d; start e; restart e")
+}
+
 func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
 	for _, tc := range []struct{ name, script string }{
 		{"retire a stopped node", "111111 0%: stop e; commit-remove e; reload abcd; advice abcd; restart abcd"},
@@ -49,11 +53,17 @@ func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
 		{"a reload beside a program's key limit", "111111 0%: become P e; commit-limit 80; reload ab; commit-quota; reload ab"},
 		{"a rollout ends after an emergency limit", "111111 0% P: crash e; commit-limit 80 P; restart abcd; limit 10 a; return e; reinstall b; commit-p-pool 20 P; reload abcde; commit-limit 30 P; reload abcde"},
 		{"a reload for a certificate after an emergency limit", "111111 0%: commit-limit 80; restart ab; limit 10 c; hup a; reinstall b; hup bc; commit-quota 2000; reload abcde"},
-		{"a cut-off node misses a revert", "111111 0% 20: cut e; commit-bulk 600; commit-quota; reload abcde; commit-bulk 60; commit-quota 1000; reload abcd; heal"},
-		{"a bad deploy reaches a cut-off node after its revert", "111111 0%: cut e; commit-limit 20; reload abcd; commit-revert; reload abcd; commit-revert; reload e; heal"},
-		{"a deploy reaches a cut-off node after an emergency limit", "111111 0%: cut e; commit-limit 30; reload abcd; limit 80 a; reload e; heal; hup abcde"},
+		{"a cut-off node misses a revert", "111111 0% 20: cut e; limit 30 a; commit-bulk 600; commit-quota; reload abcde; commit-bulk 60; commit-quota 1000; reload abcd; heal"},
+		{"a bad deploy reaches a cut-off node after its revert", "111111 0%: cut e; quota 900 a; commit-limit 20; reload abcd; commit-revert; reload abcd; commit-revert; reload e; heal"},
+		{"a deploy reaches a cut-off node after an emergency limit", "111111 0%: cut e; quota 900 a; commit-limit 30; reload abcd; limit 80 a; reload e; heal; hup abcde"},
 		{"a second program declares a budget during an incident", "auto 0% P: limit 10 a; p-pool 10 a; become Q e; commit-p-pool 30 Q; restart e; hup e"},
 		{"an unchanged file is applied over a program's value", "111111 0%: become P e; commit-limit 80 P; restart e; hup a; apply a; hup e; become F e; apply a"},
+		{"a program's value outlasts its declaration", "111111 0%: become P e; commit-quota 700 P; restart e; commit-quota P; restart e; commit-limit 80; reload a"},
+		{"a replica that has added a limit reloads", "111111 0%: become P de; commit-q-pool 30 P; commit-p-pool 80 P; restart d; hup d"},
+		{"a retired program declares nothing", "111111 0%: become P e; commit-quota 1000 P; restart e; become F e; apply a; commit-quota; reload a"},
+		{"a binary joins programs during an incident", "111111 0% P: commit-limit 80; limit 10 a; become F e; hup e"},
+		{"a rollback during an incident", "111111 0%: become P de; commit-limit 80 P; restart d; limit 10 a; restart e; commit-rollback P; restart de"},
+		{"an aborted rollout was the last to declare a limit", "111111 0%: become P de; commit-quota 700 P; restart d; commit-quota; reload a; commit-rollback P; restart d"},
 		{"two programs deploy and roll back alone", "auto 0%: become P bc; become Q de; commit-p-login 20 P; restart b; commit-q-pool Q; restart de; restart c; commit-rollback Q; restart de"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
