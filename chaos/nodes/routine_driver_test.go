@@ -156,7 +156,7 @@ func (d *driver) expectLaws(within time.Duration) {
 				r := d.last.reports[machine]
 				d.note("  %s admitted %d, has %v for %v in epoch %d: %s. %s", r.Node, d.last.admitted[machine], r.limits, r.listed, r.Epoch.Version, r.Reason, r.Change)
 			}
-			d.t.Fatal(err)
+			d.t.Fatalf(`checker "routine" objects at a peak of 0 ppm: %v`, err) // in the form that chaos/mutants reads
 		}
 	}
 	d.model.justFailed = 0

@@ -222,11 +222,11 @@ func (l *limitsModel) staysUnowned(group history.Set, kind int, from release) bo
 }
 
 // isNews reports whether a reloaded file is a request. A file has no version number, so an outdated one
-// that the cluster has never seen looks like an edit. And a revert looks like an outdated file, except at
-// a node that had the newest file before.
+// that the cluster has never seen looks like an edit. And a return to former values looks like an outdated
+// file, which a node refuses, unless it had the newest file before.
 func (l *limitsModel) isNews(group history.Set, from, to release) bool {
 	var newest release
-	var sameLimits, sameFile bool
+	var sameFile bool
 	for _, r := range l.releases {
 		if r.source != to.source || r.knownTo&group == 0 {
 			continue
@@ -234,7 +234,6 @@ func (l *limitsModel) isNews(group history.Set, from, to release) bool {
 		if r.number >= newest.number {
 			newest = r.release
 		}
-		sameLimits = sameLimits || r.limits == to.limits
 		sameFile = sameFile || r.limits == to.limits && r.nodes == to.nodes
 	}
 	switch outdated := to.number < newest.number; {
@@ -242,10 +241,27 @@ func (l *limitsModel) isNews(group history.Set, from, to release) bool {
 		return true
 	case outdated && sameFile:
 		return false
-	case !outdated && (!sameLimits || from.limits == newest.limits):
+	case !outdated && (from.limits == newest.limits || l.hasNewValue(group, newest.limits, to.limits)):
 		return true
 	}
 	return l.either()
+}
+
+// hasNewValue reports whether an edit has a value that the group has never had, in force or from a source.
+func (l *limitsModel) hasNewValue(group history.Set, from, to limitValues) bool {
+	for kind, value := range to {
+		had := func(h limitHistory) bool {
+			return h.any(h.received[firstOf(group)], func(r limitRequest) bool { return r.value == value })
+		}
+		histories := []limitHistory{l.values[kind]}
+		for s := range sources {
+			histories = append(histories, l.declared[s][kind])
+		}
+		if value != from[kind] && !slices.ContainsFunc(histories, had) {
+			return true
+		}
+	}
+	return false
 }
 
 // applied records an accepted subak apply, which asks for everything in the file.

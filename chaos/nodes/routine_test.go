@@ -32,8 +32,14 @@ func TestGeneratedRoutinesKeepTheLaws(t *testing.T) {
 	}
 }
 
-func TestRuleRolloutNeedsAll_AReplicaThatIsDownKeepsItsLimits(t *testing.T) {
-	runScript(t, "111111 0%: become P de; crash e; commit-p-pool P; commit-p-login 20 P; restart d; start e; restart e")
+func TestRuleRolloutNeedsAll_LimitsStayWhileAMemberIsDown(t *testing.T) {
+	const release = "commit-p-pool P; commit-p-login 20 P"
+	for name, script := range map[string]string{
+		"no node remembers its old code": "111111 0% P: crash e; " + release + "; crash abcd & return abcd; start e; restart e",
+		"it ran the binary":              "111111 0%: become P d; crash e; " + release + "; restart d; start e",
+	} {
+		t.Run(name, func(t *testing.T) { runScript(t, script) })
+	}
 }
 
 func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
