@@ -36,6 +36,16 @@ func newLoadedFile(source epoch.Source, cfg *config.Config) *loadedFile {
 	return &loadedFile{source: source, doc: doc}
 }
 
+// fileHash identifies a file among those that the cluster has applied. A program's file does not make an
+// equal file of another source outdated.
+func fileHash(source epoch.Source, file *epoch.Document) uint64 {
+	hash := epoch.FileOf(file.Clone()).Content
+	if source.IsProgram() {
+		hash ^= uint64(source.Digest())
+	}
+	return hash
+}
+
 // sameAs reports whether both files have the same cluster-wide sections. It ignores request costs, which come
 // from the listeners.
 func (f *loadedFile) sameAs(o *loadedFile) bool {

@@ -299,9 +299,11 @@ func (r *Reloader) submit(t loop.Turn, ch fileChange) (api.Change, error) {
 	if !ch.edited && r.file.wasInForce {
 		doc.Notes = present.Notes
 	}
+	// A file that is in force is not outdated. It can still remove a limit that only the former file shows to be its own.
+	revert := ch.revert || ch.edited && len(ch.file.compare(present).differs) == 0
 	by := "reload of the " + string(ch.file.source)
 	return changes.Apply(t, core.Change{
-		Document: doc, File: epoch.FileOf(ch.file.doc.Clone()).Content, Adds: ch.adds, Revert: ch.revert,
+		Document: doc, File: fileHash(ch.file.source, ch.file.doc), Adds: ch.adds, Revert: revert,
 		Author: changes.authorOf(by, rollbackOf(ch.file.source)),
 	}, 0)
 }

@@ -172,7 +172,7 @@ func (r *Rollout) submit(t loop.Turn, doc *epoch.Document) error {
 	source, code := r.deps.Changes.recorder.source, r.plan.code
 	// Code counts as outdated at a later reload only if all of it has been deployed.
 	if source.IsProgram() && doc.Notes.Sources[source].Equal(code.Declarations()) {
-		ch.File = epoch.FileOf(code.Clone()).Content
+		ch.File = fileHash(source, code)
 	}
 	ch.Author = r.deps.Changes.authorOf("rollout of "+string(source), rollbackOf(source))
 	c, err := r.deps.Changes.Apply(t, ch, 0)
