@@ -3,6 +3,9 @@
 package nodes
 
 import (
+	"cmp"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/subak-io/subak/internal/model/api"
@@ -17,9 +20,8 @@ const (
 // meter offers requests to the running nodes, counts those that they admit, and reads their reports. It
 // makes the calls of a program that embeds a node, because HTTP would multiply the cost of a run.
 type meter struct {
-	cluster  *virtual
-	operator *operator
-	model    *routineModel
+	cluster *virtual
+	model   *routineModel
 
 	largest int     // the largest limit in use since the laws last held
 	excess  float64 // the most by which any window that ends now has exceeded that limit
@@ -79,15 +81,39 @@ func (m *meter) observe() *observation {
 	return o
 }
 
+// limitIn returns the value of a limit, 0 if it is absent, or -1 if the bulk budgets differ from each other.
+func (m *meter) limitIn(s *api.Status, kind int) int {
+	budget := func(name string) int {
+		if b := s.Budget(name); b != nil {
+			return int(b.Limit)
+		}
+		return 0
+	}
+	switch {
+	case isKeyLimit(kind):
+		for _, l := range cmp.Or(s.Keys, &api.KeyCounter{}).Limits {
+			if l.Name == limitName(kind) {
+				value, err := strconv.Atoi(strings.TrimSuffix(l.Default, "/month"))
+				m.cluster.check(err)
+				return value
+			}
+		}
+		return 0
+	case kind == bulkBudgets:
+		for i := range m.model.bulk {
+			if budget(bulkName(i)) != budget(bulkName(0)) {
+				return -1
+			}
+		}
+		return budget(bulkName(0))
+	}
+	return budget(limitName(kind))
+}
+
 func (m *meter) report(machine int) nodeReport {
 	r := nodeReport{Status: m.cluster.processes[machine].node.Status()}
-	if b := r.Budget(limitName(budgetLimit)); b != nil {
-		r.limits[budgetLimit] = int(b.Limit)
-	}
-	var k api.Key
-	_, err := m.operator.call(machine, api.KeyShow.Path(), api.KeyRequest{Name: limitName(keyQuota), Key: "k"}, &k)
-	if err == nil {
-		r.limits[keyQuota] = int(k.Amounts[0].Units)
+	for kind := range limitKinds {
+		r.limits[kind] = m.limitIn(&r.Status, kind)
 	}
 	for _, peer := range r.Members {
 		if peer.Listed {

@@ -3,7 +3,6 @@ package changes
 import (
 	"slices"
 
-	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -56,9 +55,4 @@ func (r *recorder) isDue(t loop.Turn) bool {
 	}
 	// A new cluster must keep its first epoch until all of its nodes have bootstrapped.
 	return !t.Core.Record(t.Core.Epoch().ID).IsRoot() || allPresent(t)
-}
-
-// automatic returns the change to doc that a node makes by itself, for a source whose limits are own.
-func automatic(t loop.Turn, doc, own *epoch.Document) core.Change {
-	return core.Change{Document: doc, File: epoch.FileOf(own.Clone()).Content, Revert: true, Expect: new(t.Core.Epoch().ID)}
 }
