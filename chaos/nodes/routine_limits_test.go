@@ -136,7 +136,9 @@ func (l *limitsModel) command(group, members history.Set, kind, value, newestRev
 		return
 	}
 	for machine := range (group & members).Each {
-		r.waiting = withValue(r.waiting, l.loaded[machine].limits[kind])
+		if has := l.loaded[machine].limits[kind]; has != r.replaced {
+			r.waiting = withValue(r.waiting, has)
+		}
 	}
 	r.unsure = withValue(r.unsure, r.replaced)
 	l.values[kind].ask(group, r)

@@ -17,8 +17,8 @@ type limitRequest struct {
 	// The other fields are set only for subak limit.
 	command  bool
 	replaced int         // the value that would be in force without any command
-	waiting  []int       // the values that members had, and that the command's node could know of
-	earlier  []int       // these, and the values of the members that have learned of the command since
+	waiting  []int       // the other values of the members that the command's node could reach
+	earlier  []int       // the values that members had when they learned of the command
 	unsure   []int       // the values that the steps do not order with the command
 	learned  history.Set // the machines that have learned of it
 	at       int         // the number of the newest revision at its time

@@ -71,6 +71,7 @@ func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
 		{"a rollback during an incident", "111111 0%: become P de; commit-limit 80 P; restart d; limit 10 a; restart e; commit-rollback P; restart de"},
 		{"an aborted rollout was the last to declare a limit", "111111 0%: become P de; commit-quota 700 P; restart d; commit-quota; reload a; commit-rollback P; restart d"},
 		{"a removal reaches the first hosts by restart", "111111 0%: commit-quota; restart a; commit-limit 80; reload ab"},
+		{"a cut-off node reloads a value that was waiting", "111111 0%: commit-limit 30; restart ac; cut c; limit 80 b; hup c; heal"},
 		{"two programs deploy and roll back alone", "auto 0%: become P bc; become Q de; commit-p-login 20 P; restart b; commit-q-pool Q; restart de; restart c; commit-rollback Q; restart de"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -35,6 +35,13 @@ func (m *merge) compareWith(winner *Document) {
 	m.later, m.movedOn = map[string]side{}, map[string]bool{}
 	for subject, values := range ofLost {
 		m.later[subject] = laterSide(values, ofWinner[subject])
+		switch {
+		case m.later[subject] != neither:
+		case winner.overridesDeploy(subject, m.base, m.lost):
+			m.later[subject] = winningSide
+		case m.lost.overridesDeploy(subject, m.base, winner):
+			m.later[subject] = lostSide
+		}
 		m.movedOn[subject] = m.later[subject] != neither && ofWinner[subject] != nil
 	}
 }

@@ -174,6 +174,21 @@ func EndedOverrides(old, fresh *Document) (out []Difference) {
 	return out
 }
 
+// overridesDeploy reports whether other has deployed values of a limit since base, and all of them were already
+// waiting when d overrode that limit.
+func (d *Document) overridesDeploy(subject string, base, other *Document) bool {
+	deployed := slices.DeleteFunc(other.LimitValues(), func(v LimitValue) bool {
+		if v.Subject() != subject {
+			return true
+		}
+		before, _ := base.fileValueOf(v)
+		return v.Equivalent(before)
+	})
+	return len(deployed) > 0 && !slices.ContainsFunc(deployed, func(v LimitValue) bool {
+		return other.overridesTo(v) || !slices.ContainsFunc(d.Notes.Overridden, v.Equivalent)
+	})
+}
+
 // mergeOverrides completes d, which reconciles the changes from base to lost and to winner. A limit stays
 // overridden if d has its value from a side that overrode it. The files' value is the one that either side has
 // deployed since base, because all nodes will get that file.
