@@ -142,7 +142,8 @@ func (r release) shared(s script) string {
 		takeover = ""
 	}
 	for kind, value := range r.limits {
-		switch amount := limitAmount(kind, value); {
+		amount := limitAmount(kind, value)
+		switch {
 		case value == 0:
 		case isKeyLimit(kind):
 			keyLimits = append(keyLimits, fmt.Sprintf("{name: %s, per: {header: X-Api-Key}, limit: %s}", limitName(kind), amount))

@@ -114,7 +114,8 @@ func (c *Tracker) requested(now int64, ch *Change, dead map[string]uint64, p *Pl
 	if ch.AcceptDropped {
 		doc.Notes.Dropped = nil
 	}
-	if present := c.Document().Notes; doc.Notes.Sources == nil {
+	present := c.Document().Notes
+	if doc.Notes.Sources == nil {
 		doc.Notes.Sources, doc.Notes.Deployed = present.Sources, present.Deployed
 	}
 	return doc
