@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -22,6 +23,8 @@ import (
 
 	"github.com/goccy/go-yaml"
 
+	"github.com/subak-io/subak/enforce/limit"
+	"github.com/subak-io/subak/enforce/limit/httplimit"
 	"github.com/subak-io/subak/enforce/limit/keylimit"
 	"github.com/subak-io/subak/internal/base/clock"
 	"github.com/subak-io/subak/internal/base/memnet"
@@ -48,6 +51,7 @@ func release(limits string) (c Config) {
 type service struct {
 	*testing.T
 	auto     bool
+	program  string // of later starts
 	disks    string // "" if each replica starts without its data
 	network  *memnet.Network
 	clock    *clock.Boot
@@ -114,7 +118,7 @@ func (s *service) start(i int, c Config) *Node {
 		}
 		return next, identify(next, name)
 	}
-	n, err := start(s.Context(), cfg, node.Options{Load: reload, Log: slog.New(slog.NewTextHandler(s.Output(), nil)).With("at", name), Host: host})
+	n, err := start(s.Context(), cfg, node.Options{Program: s.program, Load: reload, Log: slog.New(slog.NewTextHandler(s.Output(), nil)).With("at", name), Host: host})
 	s.must(err)
 	s.replicas[i] = n
 	return n
@@ -278,12 +282,12 @@ func TestARolloutLeavesAnOperatorsChangesToOtherLimits(t *testing.T) {
 		s.operate(applying("api=300/s extra=3/s mail=60/s"))
 		s.operate(api.ChangeRequest{Limit: &api.LimitChange{Name: "api", Amounts: []string{"17/s"}}})
 		s.deploy(release(code), 0, 1, 2)
-		s.expect("a restart", "api=17/s extra=3/s mail=60/s login=5/min")
+		s.expect("a restart", "api=17/s extra=3/s gone=30/s mail=60/s login=5/min")
 
 		next := release("api=300/s gone=30/s mail=90/s login=9/min")
 		next.Budgets[0].Burst = 2 * time.Second
 		s.deploy(next, 0, 1, 2)
-		s.expect("a rollout of other settings", "api=17/s extra=3/s mail=60/s login=9/min")
+		s.expect("a rollout of other settings", "api=17/s extra=3/s gone=30/s mail=60/s login=9/min")
 		s.deploy(release("api=400/s mail=120/s"), 0, 1, 2)
 		s.expect("a rollout of other values", "api=400/s extra=3/s mail=120/s")
 	})
@@ -328,15 +332,45 @@ func TestAReloadCountsAsDeployedOnlyOnceItIsInForce(t *testing.T) {
 	})
 }
 
-func TestARemovedLimitReturnsWhenAReplicaStartsWithAnotherVersion(t *testing.T) {
+func TestALimitExistsWhileTheCodeOrTheOperatorsDeclareIt(t *testing.T) {
 	forEachService(t, "listed-kept", "api=300/s mail=90/s", func(s *service) {
-		s.operate(applying("api=300/s"))
-		s.expect("the removal", "api=300/s")
-		s.deploy(release("api=300/s mail=120/s"), 0)
-		s.expectServed(s.replicas[0], "mail", "default")
-		s.expect("the first new replica", "api=300/s mail=120/s")
 		s.operate(applying("api=200/s"))
-		s.expect("a removal during the rollout", "api=200/s")
+		s.expect("a file without the limit", "api=200/s mail=90/s")
+		s.deploy(release("mail=90/s"), 0, 1, 2)
+		s.expect("code without the other", "api=200/s mail=90/s")
+		s.operate(applying("mail=90/s"))
+		s.expect("its removal by both", "mail=90/s")
+	})
+}
+
+// visits returns how many of a visitor's 20 requests a replica's middleware admits.
+func (s *service) visits(i int, user string) (admitted int) {
+	s.Helper()
+	limited, err := httplimit.New(httplimit.Config{
+		Keys: s.replicas[i].Keys(), ClassOptional: true,
+		Classify: func(*http.Request) (*limit.Class, limit.Call) { return nil, limit.Call{Tenant: user} },
+	})
+	s.must(err)
+	handler := limited(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { admitted++ }))
+	for range 20 {
+		handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/", nil))
+	}
+	return admitted
+}
+
+func TestEachProgramAppliesAndDeploysItsOwnKeyLimits(t *testing.T) {
+	forEachService(t, "auto-kept", "api=300/s", func(s *service) {
+		s.program = "accounts"
+		for _, perUser := range []int{10, 5} {
+			accounts := release(fmt.Sprintf("api=300/s user=%d/min", perUser))
+			accounts.KeyLimits[0].Per = []string{"tenant"}
+			s.deploy(accounts, 1, 2)
+			time.Sleep(4 * time.Second)
+			user := fmt.Sprint("user", perUser)
+			if own, other := s.visits(1, user), s.visits(0, user); own != perUser || other != 20 {
+				s.Errorf("a limit of %d admits %d of 20 requests in its program, and %d in the other", perUser, own, other)
+			}
+		}
 	})
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/subak-io/subak/internal/core/change"
 	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/model/api"
-	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // changeLimit changes one limit in the configuration that this node has adopted, which includes a
@@ -53,6 +52,9 @@ func (d *Manager) applyLimit(t loop.Turn, l *api.LimitChange, ch core.Change) (a
 	if present.Sizes == nil { // each node still uses those of its own file
 		present = present.WithSizes(d.deps.Config.Sizes())
 	}
+	if len(present.Notes.Sources) == 0 && !d.deps.Source.IsProgram() { // an override without sources counts as an older release's
+		present = present.WithSource(d.deps.Source, newLoadedFile(d.deps.Source, d.deps.Config).doc)
+	}
 	next, warnings, err := config.WithLimit(present, l.Name, l.Amounts)
 	if err != nil {
 		return api.Change{}, err
@@ -78,14 +80,4 @@ func (d *Manager) fileSetsShortBurst(name string) bool {
 	return slices.ContainsFunc(d.deps.Config.Budgets, func(b config.Budget) bool {
 		return b.Name == name && b.Limit.Period > 0 && b.Burst == enforce.DefaultBurst
 	})
-}
-
-// keepOverrides turns the change to a file into one that leaves the limits from `subak limit` alone.
-func keepOverrides(ch *core.Change, present *epoch.Document) (err error) {
-	file := ch.Document.Clone()
-	if ch.File, err = epoch.ContentOf(file); err != nil {
-		return err
-	}
-	ch.Document, err = config.KeepOverrides(file, present)
-	return err
 }

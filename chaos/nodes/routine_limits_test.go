@@ -1,0 +1,359 @@
+//go:build slow
+
+package nodes
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/subak-io/subak/chaos/nodes/history"
+)
+
+// limitsModel is the manual's section "What is in force, and why", applied to the steps of a script.
+// It calls [choices.either] where the steps have more than one correct result.
+type limitsModel struct {
+	*choices
+	values [limitKinds]limitHistory
+	// declared has each source's own values. One that a start has declared is negative until it is requested.
+	declared  [sources][limitKinds]limitHistory
+	loaded    [routineMachines]release // the file or code that each machine last read
+	code      [routineMachines]release // the same, unless the reload was refused
+	releases  []requestedRelease
+	stateless history.Set      // has lost its state, and met no other node since
+	unowned   [limitKinds]bool // see staysUnowned
+}
+
+// requestedRelease is a release that a reload, a rollout or subak apply has given to the cluster.
+type requestedRelease struct {
+	release
+	knownTo history.Set
+}
+
+func newLimitsModel(first release) *limitsModel {
+	l := &limitsModel{releases: []requestedRelease{{first, firstNodes}}}
+	for kind, value := range first.limits {
+		l.values[kind].ask(firstNodes, limitRequest{value: value})
+		l.declared[first.source][kind].ask(firstNodes, limitRequest{value: value})
+	}
+	for machine := range firstNodes.Each {
+		l.started(machine, first)
+	}
+	return l
+}
+
+func (l *limitsModel) histories(yield func(*limitHistory) bool) {
+	for kind := range limitKinds {
+		yield(&l.values[kind])
+		for s := range sources {
+			yield(&l.declared[s][kind])
+		}
+	}
+}
+
+func (l *limitsModel) clone() *limitsModel {
+	c := *l
+	c.releases = slices.Clone(l.releases)
+	for h := range c.histories {
+		h.requests = slices.Clone(h.requests)
+	}
+	return &c
+}
+
+func (l *limitsModel) started(machine int, r release) { l.loaded[machine], l.code[machine] = r, r }
+
+func (l *limitsModel) lostState(machine int) {
+	l.stateless |= history.One(machine)
+	for h := range l.histories {
+		h.received[machine] = 0
+	}
+}
+
+// spread lets the nodes of a group learn of each other's requests.
+func (l *limitsModel) spread(group, members history.Set) {
+	for h := range l.histories {
+		h.spread(group, members)
+	}
+	for i, r := range l.releases {
+		if r.knownTo&group&members != 0 {
+			l.releases[i].knownTo |= group
+		}
+	}
+	for kind := range limitKinds {
+		l.learnOfCommands(kind, group, members&^l.stateless)
+	}
+	if group&members&^l.stateless != 0 {
+		l.stateless &^= group
+	}
+}
+
+// learnOfCommands records the value that each node has when it learns of a subak limit. A node that was
+// absent cannot tell whether a release has reached it before or after the command, nor can one without state.
+func (l *limitsModel) learnOfCommands(kind int, group, members history.Set) {
+	h := &l.values[kind]
+	for i := range h.requests {
+		r := &h.requests[i]
+		if !r.command || !h.received[firstOf(group)].has(i) {
+			continue
+		}
+		for machine := range (group &^ r.learned).Each {
+			if has := l.loaded[machine]; members.Has(machine) && has.number <= r.at {
+				r.earlier = withValue(r.earlier, has.limits[kind])
+			} else {
+				r.unsure = withValue(r.unsure, has.limits[kind])
+			}
+		}
+		r.learned |= group
+	}
+}
+
+func withValue(values []int, more ...int) []int {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(values, more))))
+}
+
+func (l *limitsModel) inForce(group history.Set, kind int) limitRequest {
+	requests := l.values[kind].inForce(firstOf(group))
+	return requests[l.choose(len(requests))]
+}
+
+func (l *limitsModel) declaration(group history.Set, s source, kind int) int {
+	requests, _ := l.declared[s][kind].unordered(firstOf(group))
+	values := valuesOf(requests)
+	return values[l.choose(len(values))]
+}
+
+// command records an accepted subak limit. To repeat the value in force changes nothing.
+func (l *limitsModel) command(group, members history.Set, kind, value, newestRevision int) {
+	last := l.inForce(group, kind)
+	if last.value == value || last.value == 0 {
+		return
+	}
+	r := limitRequest{value: value, command: true, replaced: last.value, at: newestRevision}
+	if last.command {
+		r.replaced, r.unsure = last.replaced, withValue(last.earlier, last.unsure...)
+	}
+	if value == r.replaced {
+		l.values[kind].ask(group, limitRequest{value: value})
+		return
+	}
+	for machine := range (group & members).Each {
+		if has := l.loaded[machine].limits[kind]; has != r.replaced {
+			r.waiting = withValue(r.waiting, has)
+		}
+	}
+	r.unsure = withValue(r.unsure, r.replaced)
+	l.values[kind].ask(group, r)
+	l.learnOfCommands(kind, group, members)
+}
+
+// set puts a value in force, and ends any subak limit.
+func (l *limitsModel) set(group history.Set, kind, value int) {
+	if last := l.inForce(group, kind); last.value != value || last.command {
+		l.values[kind].ask(group, limitRequest{value: value})
+	}
+}
+
+// declare records a source's value. That is a request if the source has changed it.
+func (l *limitsModel) declare(group history.Set, s source, kind, value int) {
+	before := l.declaration(group, s, kind)
+	if before == value {
+		return
+	}
+	l.declared[s][kind].ask(group, limitRequest{value: value})
+	if value == 0 {
+		l.removeIfUndeclared(group, kind)
+		return
+	}
+	last := l.inForce(group, kind)
+	switch {
+	case !last.command:
+	case before == 0, before == -value, before < 0 && l.either(): // the source's first declaration
+		return
+	case value == last.value:
+	case slices.Contains(last.earlier, value), slices.Contains(last.unsure, value) && l.either():
+		l.values[kind].requests[last.index].replaced = value
+		return
+	}
+	l.set(group, kind, value)
+}
+
+func (l *limitsModel) removeIfUndeclared(group history.Set, kind int) {
+	for s := range sources {
+		if l.declaration(group, s, kind) != 0 {
+			return
+		}
+	}
+	l.set(group, kind, 0)
+}
+
+func (l *limitsModel) requested(group history.Set, r release) {
+	if !slices.ContainsFunc(l.releases, func(old requestedRelease) bool { return old.release == r && old.knownTo&group == group }) {
+		l.releases = append(l.releases, requestedRelease{r, group})
+	}
+}
+
+// reloaded records a reload, which a node that does not have to accept changes may refuse.
+func (l *limitsModel) reloaded(group history.Set, machine int, to release, mustAccept bool) {
+	from := l.loaded[machine]
+	l.loaded[machine] = to
+	if !l.isNews(group, from, to) || !mustAccept && l.either() {
+		return
+	}
+	l.code[machine] = to
+	for kind, value := range to.limits {
+		// A program's removals wait for the end of its rollout.
+		if value != 0 || to.source == operatorsFile && !l.staysUnowned(group, kind, from) {
+			l.declare(group, to.source, kind, value)
+		}
+	}
+	l.requested(group, to)
+}
+
+// staysUnowned reports whether a limit that a reloaded file lacks has an unknown source. A cluster of binaries
+// need not record who declared its first limits before a file is reloaded or applied, and a node that has
+// restarted without such a limit cannot tell.
+func (l *limitsModel) staysUnowned(group history.Set, kind int, from release) bool {
+	if from.limits[kind] != 0 || l.declaration(group, operatorsFile, kind) == 0 {
+		l.unowned[kind] = false
+		return false
+	}
+	isLater := func(r requestedRelease) bool {
+		return r.source == operatorsFile && r.number > 1 && r.knownTo&group != 0
+	}
+	l.unowned[kind] = l.unowned[kind] || !slices.ContainsFunc(l.releases, isLater) && l.either()
+	return l.unowned[kind]
+}
+
+// isNews reports whether a reloaded file is a request. A file has no version number, so an outdated one
+// that the cluster has never seen looks like an edit. And a return to former values looks like an outdated
+// file, which a node refuses, unless it had the newest file before.
+func (l *limitsModel) isNews(group history.Set, from, to release) bool {
+	var newest release
+	var sameFile bool
+	for _, r := range l.releases {
+		if r.source != to.source || r.knownTo&group == 0 {
+			continue
+		}
+		if r.number >= newest.number {
+			newest = r.release
+		}
+		sameFile = sameFile || r.limits == to.limits && r.nodes == to.nodes
+	}
+	switch outdated := to.number < newest.number; {
+	case to.limits == newest.limits:
+		return true
+	case outdated && sameFile:
+		return false
+	case !outdated && (from.limits == newest.limits || l.hasNewValue(group, newest.limits, to.limits)):
+		return true
+	}
+	return l.either()
+}
+
+// hasNewValue reports whether an edit has a value that the group has never had, in force or from a source.
+func (l *limitsModel) hasNewValue(group history.Set, from, to limitValues) bool {
+	for kind, value := range to {
+		had := func(h limitHistory) bool {
+			return h.any(h.received[firstOf(group)], func(r limitRequest) bool { return r.value == value })
+		}
+		histories := []limitHistory{l.values[kind]}
+		for s := range sources {
+			histories = append(histories, l.declared[s][kind])
+		}
+		if value != from[kind] && !slices.ContainsFunc(histories, had) {
+			return true
+		}
+	}
+	return false
+}
+
+// applied records an accepted subak apply, which asks for everything in the file.
+func (l *limitsModel) applied(group, members history.Set, file release) {
+	for _, program := range []source{programP, programQ} {
+		// Nobody knows what an absent member runs by now.
+		if l.replicas(program, members) != 0 || !l.isKnown(group, program) || members&^group != 0 && l.either() {
+			continue
+		}
+		for kind := range limitKinds {
+			l.declare(group, program, kind, 0)
+		}
+	}
+	for kind, value := range file.limits {
+		l.declare(group, operatorsFile, kind, value)
+		if value != 0 {
+			l.set(group, kind, value)
+		}
+	}
+	l.requested(group, file)
+}
+
+func (l *limitsModel) replicas(program source, among history.Set) (nodes history.Set) {
+	for machine := range among.Each {
+		if l.code[machine].source == program {
+			nodes |= history.One(machine)
+		}
+	}
+	return nodes
+}
+
+func (l *limitsModel) isKnown(group history.Set, s source) bool {
+	return l.declaration(group, s, budgetLimit) != 0
+}
+
+// add declares the limits that a replica's code has and its program lacks, and creates those that do not
+// exist. The others are requested when the rollout ends, unless the program is new to the cluster.
+func (l *limitsModel) add(group history.Set, machine int, mustAccept bool) {
+	code := l.code[machine]
+	known := l.isKnown(group, code.source)
+	if code.source == operatorsFile && known || !mustAccept && l.either() {
+		return
+	}
+	if code.source == operatorsFile {
+		l.addFile(group, code)
+		return
+	}
+	for kind, value := range code.limits {
+		if value == 0 || l.declaration(group, code.source, kind) != 0 {
+			continue
+		}
+		if l.inForce(group, kind).value == 0 {
+			l.set(group, kind, value)
+		} else if known {
+			value = -value
+		}
+		l.declared[code.source][kind].ask(group, limitRequest{value: value})
+	}
+	if !known {
+		l.requested(group, code)
+	}
+}
+
+// addFile records that the first binary in a cluster of programs declares the limits that exist. It requests nothing.
+func (l *limitsModel) addFile(group history.Set, file release) {
+	for kind, value := range file.limits {
+		last := l.inForce(group, kind)
+		if value == 0 || last.value == 0 {
+			continue
+		}
+		if value != cmp.Or(last.replaced, last.value) {
+			value = -value
+		}
+		l.declared[operatorsFile][kind].ask(group, limitRequest{value: value})
+	}
+}
+
+// endRollouts requests the code of each program whose replicas agree. All members must be in the group.
+func (l *limitsModel) endRollouts(group, members history.Set) {
+	for _, program := range []source{programP, programQ} {
+		var versions []release
+		for machine := range l.replicas(program, members).Each {
+			versions = append(versions, l.code[machine])
+		}
+		if len(versions) == 0 || slices.ContainsFunc(versions, func(r release) bool { return r.limits != versions[0].limits }) {
+			continue
+		}
+		for kind, value := range versions[0].limits {
+			l.declare(group, program, kind, value)
+		}
+		l.requested(group, slices.MaxFunc(versions, func(a, b release) int { return a.number - b.number }))
+	}
+}
