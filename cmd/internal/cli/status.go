@@ -189,7 +189,7 @@ func readyWords(s *api.Status) []string {
 	}
 	switch s.Join {
 	case api.NeverJoined:
-		words = append(words, "it has never met a peer: check gossip.seeds, keys and firewalls")
+		words = append(words, "it has never met a peer: check gossip.seeds, the keys, and that firewalls pass both UDP and TCP")
 	case api.LostPeers:
 		words = append(words, "it has lost all its peers: check the network and the other nodes")
 	case api.Alone:

@@ -92,6 +92,9 @@ func (v *view) adviseOnAbsence(b *core.Budget, idle *api.Idle) {
 		return
 	}
 	switch _, remedy := v.silent(); {
+	case v.NetworkFault != "" && idle.Cause.Silent(): // the peers may be well, and must not be forgotten
+		idle.Fix = "Repair this node's network first"
+		return
 	case remedy == core.Removal:
 		idle.Fix = v.remedyWords()
 		return

@@ -59,11 +59,11 @@ func (c Cause) phrases() (state, fix string) {
 	case CauseDown:
 		return DownWords, "Start NODE, or check the network: a node that is only cut off still serves its own part. " + forget
 	case CauseStopped:
-		return "stopped", "Start NODE again. " + forget
+		return "stopped", "Start NODE again; if it runs, subak status there says why it cannot join. " + forget
 	case CauseUnheard:
 		return "missing", "Start NODE, or run subak doctor there: no data has come since this node started. " + forget
 	case CauseOneWay:
-		return "not receiving from this node", "Open the gossip port of NODE for UDP and TCP; then run subak doctor there"
+		return "not receiving from this node", "Run subak doctor on NODE: its address may have changed, or its gossip port may be closed for UDP or TCP"
 	case CauseRefused:
 		return "not accepted by this node", "To see why: subak members"
 	case CauseStarting:
