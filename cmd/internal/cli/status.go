@@ -279,16 +279,20 @@ func labelledList(label string, names []string) string {
 func configWords(s *api.Status) []string {
 	words := []string{epochWords(s), reloadWords(s), labelledList("these changes need a restart", s.Reload.NeedRestart)}
 	for _, limit := range s.Overridden {
-		words = append(words, limit+" (set by subak limit; it stays until the file's value changes)")
+		words = append(words, limit+" (set by subak limit; it stays until a new value is deployed or applied)")
 	}
 	for _, limit := range s.SetElsewhere {
-		words = append(words, limit+" (another source declares it too; see subak change)")
+		words = append(words, limit+" (set by another program or by an operator; it stays until a new value is deployed or applied)")
 	}
 	if len(s.FileDiffers) == 0 {
 		return words
 	}
 	words = append(words, "as it was last loaded, this node's file differs from the cluster's configuration: "+strings.Join(api.Abbreviate(s.FileDiffers, 5), "; "))
-	if len(s.Reload.Problems) == 0 { // reload errors come with their own suggested fix
+	switch {
+	case len(s.Reload.Problems) > 0: // reload errors come with their own suggested fix
+	case s.RollingOut:
+		words = append(words, "this program's rollout applies its limits once all of its replicas have the same ones, and no member is down")
+	default:
 		words = append(words, "give this node your newest file and reload it; a restart does not apply nodes, budgets or key limits")
 	}
 	return words

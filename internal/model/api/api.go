@@ -48,7 +48,9 @@ type Status struct {
 	// SetElsewhere lists the limits of this node's file or code whose values another source has set: a program, or
 	// the operators' file. A reload leaves them alone.
 	SetElsewhere []string `json:"set_elsewhere,omitempty"`
-	Reload       Reload   `json:"reload"`
+	// RollingOut is set if this node runs inside a program whose limits are not all deployed yet.
+	RollingOut bool   `json:"rolling_out,omitempty"`
+	Reload     Reload `json:"reload"`
 	// Change describes a configuration change that is not active on this node yet, or is being
 	// tried on a canary node.
 	Change     string  `json:"change,omitempty"`
