@@ -179,16 +179,20 @@ func TestAnEmergencyLimitNeverRisesWhenAPartitionHeals(t *testing.T) {
 }
 
 func TestAbandoningATrialKeepsAnEmergencyLimitThatWasPending(t *testing.T) {
-	withOutage(t, fiveListed, origin, outage.crash, func(c outage) {
-		c.applyAt(0, api.ChangeRequest{}, lowerOrigin)
-		time.Sleep(time.Second)
-		c.applyAt(0, api.ChangeRequest{Canary: "b", CanarySeconds: 60, Replace: true}, "{name: origin, limit: 50/s, burst: 2s}")
-		time.Sleep(time.Second)
-		_, err := c.operator.call(0, "/v1/abandon", struct{}{}, nil)
-		c.check(err)
-		time.Sleep(time.Second)
-		c.expectRate("origin", reachable, 40)
-	})
+	for name, machine := range map[string]int{"at another node": 0, "at the canary": 1} {
+		t.Run(name, func(t *testing.T) {
+			withOutage(t, fiveListed, origin, outage.crash, func(c outage) {
+				c.applyAt(0, api.ChangeRequest{}, lowerOrigin)
+				time.Sleep(time.Second)
+				c.applyAt(0, api.ChangeRequest{Canary: "b", CanarySeconds: 60, Replace: true}, "{name: origin, limit: 50/s, burst: 2s}")
+				time.Sleep(time.Second)
+				_, err := c.operator.call(machine, "/v1/abandon", struct{}{}, nil)
+				c.check(err)
+				time.Sleep(time.Second)
+				c.expectRate("origin", reachable, 40)
+			})
+		})
+	}
 }
 
 func TestACutOffNodeThatWasStoppedForAMinuteWaitsForItsPeers(t *testing.T) {

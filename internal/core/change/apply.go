@@ -198,11 +198,14 @@ func (c *Tracker) derive(now int64, e epoch.Edit, mayReplace bool) (*epoch.Recor
 		return nil, fmt.Errorf("%w; another node can make the change", ErrNotReady)
 	}
 	parent := c.lineage.known[active]
-	e.Document.Notes.Amended, e.Document.Notes.Values = nil, nil
-	if parent != nil && parent != cur && cur.Canary == "" {
+	switch notes := &e.Document.Notes; {
+	case cur.Epoch.ID == active:
+		notes.Amended, notes.Values = nil, nil
+	case !slices.Contains(e.Replaces, cur): // the end of a trial takes back no other change
+	case parent != nil && cur.Canary == "":
 		e.Document.NoteReplacing(parent.Doc, cur.Doc)
-	} else if cur.Epoch.ID != active {
-		e.Document.Notes.Amended = cur.Doc.Notes.Amended
+	default:
+		notes.Amended, notes.Values = cur.Doc.Notes.Amended, nil
 	}
 	e.Above, e.Forced = max(e.Above, top.Epoch.ID.Version), c.stillDead(&e)
 	if len(e.Forced) > 0 && !c.node.Ledger.MayForce() {
@@ -293,7 +296,9 @@ func (c *Tracker) Abandon(now int64) (Plan, error) {
 	if parent == nil {
 		return Plan{}, fmt.Errorf("%w: this node does not have the configuration from before the trial", ErrNotReady)
 	}
-	return c.endTrial(now, parent.Doc)
+	restored := parent.Doc.Clone()
+	restored.Notes.Amended, restored.Notes.Values = nil, nil // they describe how the parent came about
+	return c.endTrial(now, restored)
 }
 
 // endTrial creates the epoch with the configuration doc that follows a trial. Only a promotion replaces
