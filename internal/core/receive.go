@@ -22,6 +22,9 @@ func (c *Core) Receive(now int64, from string, packet []byte) {
 	case wire.KindEpoch:
 		if m.Epoch != nil {
 			c.changes.Receive(now, m.Epoch)
+			for _, row := range c.rows.TakeHeld(m.Epoch.ID) {
+				c.Receive(now, from, row)
+			}
 		}
 	case wire.KindRowWanted:
 		c.rows.ServeRow(now, from, m.Inc, m.Have)
@@ -44,6 +47,7 @@ func (c *Core) ReceiveState(now int64, from string, blob []byte) {
 			c.node.CountDrop("state-" + wire.ReasonOf(err).String())
 			return
 		}
+		c.rows.HoldIfEarly(p)
 		c.Receive(now, from, p)
 	}
 }

@@ -71,6 +71,7 @@ type Exchange struct {
 	packets map[ledger.NodeID][]byte      // each node's newest full row
 	rebuilt map[ledger.NodeID]*ledger.Row // newer rows that came as deltas, not yet encoded
 	early   map[ledger.NodeID]earlyDelta
+	held    heldRows
 
 	// When requests were last sent and served, for rate limiting.
 	requestedAt    map[uint64]int64 // for vectors and epochs; at most maxRequested

@@ -74,3 +74,33 @@ func (x *Exchange) encodeFull(row *ledger.Row) []byte {
 	}
 	return slices.Clone(packet)
 }
+
+// heldRows are rows from a peer's state that belong to an epoch which this node does not have yet.
+type heldRows struct {
+	epoch   ledger.EpochID
+	packets [][]byte
+}
+
+// HoldIfEarly keeps a packet from a peer's state if it is a row under an unknown epoch. A returning node gets
+// that state before the epoch. Reachable peers soon send new rows, but the last row of an unreachable one, which
+// may acknowledge the epoch, would otherwise arrive only with the next state, up to a minute later.
+func (x *Exchange) HoldIfEarly(packet []byte) {
+	h, err := wire.Peek(packet)
+	if err != nil || h.Kind != wire.KindRow || x.epochs.Epoch(h.Epoch) != nil || h.Epoch.Less(x.held.epoch) {
+		return
+	}
+	if h.Epoch != x.held.epoch {
+		x.held = heldRows{epoch: h.Epoch}
+	}
+	if len(x.held.packets) < wire.MaxNodes {
+		x.held.packets = append(x.held.packets, slices.Clone(packet))
+	}
+}
+
+// TakeHeld returns and discards the held rows of an epoch that has arrived.
+func (x *Exchange) TakeHeld(id ledger.EpochID) (packets [][]byte) {
+	if id == x.held.epoch {
+		packets, x.held = x.held.packets, heldRows{}
+	}
+	return packets
+}
