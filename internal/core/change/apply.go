@@ -198,7 +198,8 @@ func (c *Tracker) derive(now int64, e epoch.Edit, mayReplace bool) (*epoch.Recor
 		return nil, fmt.Errorf("%w; another node can make the change", ErrNotReady)
 	}
 	parent := c.lineage.known[active]
-	switch notes := &e.Document.Notes; {
+	notes := &e.Document.Notes
+	switch {
 	case cur.Epoch.ID == active:
 		notes.Amended, notes.Values = nil, nil
 	case !slices.Contains(e.Replaces, cur): // the end of a trial takes back no other change
