@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -32,6 +33,18 @@ func addedLines(root, diff string) map[line]bool {
 		}
 	}
 	return added
+}
+
+var listedFault = regexp.MustCompile(`(?m)^(\S+):\d+: (.*) \([^()]*\)$`)
+
+// listedIn keeps the faults that a report names. It ignores line numbers, which an edit since then may have moved.
+func listedIn(report, root string, faults []*fault) []*fault {
+	type entry struct{ file, change string }
+	listed := map[entry]bool{}
+	for _, match := range listedFault.FindAllStringSubmatch(report, -1) {
+		listed[entry{filepath.Join(root, match[1]), match[2]}] = true
+	}
+	return slices.DeleteFunc(faults, func(f *fault) bool { return !listed[entry{f.place.file, f.change}] })
 }
 
 // sample draws up to n lines, and one fault in each. faults must be sorted by place.

@@ -1,6 +1,6 @@
 // Command faults puts small faults into Go code, and lists those that no test notices. make faults runs it.
 //
-//	faults [-since COMMIT] [-sample N -seed S] [-distance D] [PACKAGE...]
+//	faults [-since COMMIT] [-among LIST] [-sample N -seed S] [-distance D] [PACKAGE...]
 //
 // A fault makes a condition false, takes the effect from one operand of && or ||, or swaps min and max.
 // Checks for nil and for errors get none. All faults are compiled once, behind a switch, by an overlay,
@@ -27,6 +27,7 @@ type options struct {
 	dir      string
 	patterns []string
 	since    string
+	among    string
 	sample   int
 	seed     uint64
 	distance int
@@ -36,6 +37,7 @@ type options struct {
 func main() {
 	o := options{dir: "."}
 	flag.StringVar(&o.since, "since", "", "take only the lines that differ from this `commit`")
+	flag.StringVar(&o.among, "among", "", "take only the faults that an earlier run has listed in this `file`")
 	flag.IntVar(&o.sample, "sample", 0, "draw this many lines, and one fault in each")
 	flag.Uint64Var(&o.seed, "seed", 1, "the seed of the sample")
 	flag.IntVar(&o.distance, "distance", 1, "whose tests run: 0 for a fault's own package, 1 also for those that import it, 2 for all that depend on it")
@@ -94,11 +96,21 @@ func chooseFaults(ctx context.Context, m *module, o options) ([]*fault, error) {
 		})
 	}
 	faults, err := m.faultsIn(ctx, paths)
+	if err != nil {
+		return nil, err
+	}
 	faults = slices.DeleteFunc(faults, func(f *fault) bool { return !isChosen(f.place) })
+	if o.among != "" {
+		list, err := os.ReadFile(o.among)
+		if err != nil {
+			return nil, err
+		}
+		faults = listedIn(string(list), m.root, faults)
+	}
 	if o.sample > 0 {
 		faults = sample(faults, o.sample, rand.New(rand.NewPCG(o.seed, 0)))
 	}
-	return faults, err
+	return faults, nil
 }
 
 func report(out io.Writer, root string, faults []*fault, verdicts map[*fault]*verdict) {

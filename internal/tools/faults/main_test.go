@@ -135,6 +135,23 @@ func TestSinceTakesChangedLinesAndNewFiles(t *testing.T) {
 	}
 }
 
+func TestAnEarlierListSelectsItsFaultsAfterTheLinesHaveMoved(t *testing.T) {
+	o := newModule(t)
+	writeFile(t, o.dir, "list", `shop/shop.go:3: min(n, most) takes the other extreme (tests that pass: 2)
+till/till.go:20: n == 7 is false (it changes no value in any test)
+faults: the tests notice 8 of 10
+`)
+	o.among = filepath.Join(o.dir, "list")
+	m, err := readModule(t.Context(), o.dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	faults, err := chooseFaults(t.Context(), m, o)
+	if err != nil || len(faults) != 1 || faults[0].change != "min(n, most) takes the other extreme" {
+		t.Errorf("got %v and the error %v, want the one listed fault of shop.go", faults, err)
+	}
+}
+
 func TestASampleHasOneFaultOfEachLineThatItDraws(t *testing.T) {
 	var faults []*fault
 	for i := range 300 {
