@@ -171,9 +171,13 @@ func (b *Reporter) logAlarms(v *view) {
 		}
 		key := alarmKey{a.Kind, a.Peer, a.Kind == api.AlarmDuplicateNode && v.Core.Duplicate().Yielded}
 		at, known := b.alarmed[key]
-		if !known || v.Now-at >= alarmEvery {
+		if !known || !a.MayBeNormal && v.Now-at >= alarmEvery {
 			at = v.Now
-			b.log.Error("alarm", "kind", string(a.Kind), "peer", a.Peer, "what", a.Words)
+			log := b.log.Error
+			if a.MayBeNormal {
+				log = b.log.Warn
+			}
+			log("alarm", "kind", string(a.Kind), "peer", a.Peer, "what", a.Words)
 		}
 		active[key] = at
 	}

@@ -15,6 +15,8 @@ type Alarm struct {
 	Words string `json:"words"`
 	// Fault has the parts of Words.
 	Fault fault.Fault `json:"-"`
+	// MayBeNormal is set if a healthy cluster has the same symptom. The log then has one warning, and no errors.
+	MayBeNormal bool `json:"-"`
 	// The remaining fields are set for the alarm unreachable. Side lists this node and the members that it
 	// reaches, and Unreachable those that it does not reach.
 	Side        []string `json:"side,omitempty"`

@@ -61,9 +61,11 @@ func (l *Manager) Alarms(now int64) (list []api.Alarm) {
 		if s.FromFile {
 			what = "no reachable node had a stored configuration (epoch), so the cluster started from the file. Unless this is the first start, changes since the file and the allowances' counts are lost"
 		}
-		list = append(list, api.NewAlarm(api.AlarmRegrouped, fault.New(
+		alarm := api.NewAlarm(api.AlarmRegrouped, fault.New(
 			"%s ago %s. If other nodes still run behind a partition, they have a second limit until the partition heals", status.Seconds(now-s.RegroupedAt), what).
-			WithFix("check that they are gone").WithID(what)))
+			WithFix("check that they are gone").WithID(what))
+		alarm.MayBeNormal = s.FromFile // a first start looks the same as the loss of all nodes
+		list = append(list, alarm)
 	}
 	if s.WitnessErr != nil && s.WitnessFor >= witnessAlarmAfter {
 		list = append(list, api.NewAlarm(api.AlarmWitness, fault.Of(s.WitnessErr).After(
