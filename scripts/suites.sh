@@ -64,9 +64,13 @@ suite_golden() { ## golden hashes on amd64 v1, amd64 v3, 386 and arm64
     scripts/golden.sh
 }
 
-suite_macos() { ## go vet for macOS
-    # The code never runs, so it needs neither optimization nor debugging information.
-    GOOS=darwin GOARCH=arm64 GOGC=400 "$go" vet -gcflags='all=-N -l -dwarf=false' ./...
+suite_macos() { ## go vet for macOS; TIER=ci only checks the types
+    if [[ $tier == ci ]]; then
+        "$go" -C internal/tools run ./typecheck darwin arm64 "$PWD"
+    else
+        # The code never runs, so it needs neither optimization nor debugging information.
+        GOOS=darwin GOARCH=arm64 GOGC=400 "$go" vet -gcflags='all=-N -l -dwarf=false' ./...
+    fi
     echo "macos: ok"
 }
 
