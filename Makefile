@@ -59,7 +59,7 @@ faults: ## list the faults that no test notices: SINCE=commit, PACKAGES=./a/... 
 
 # Some systems set NAME in the environment.
 NAME =
-suite: ## run the suite NAME; without NAME, list the suites
+suite: ## run the suite NAME; without NAME, list the suites with their times and last passes
 	@scripts/suite.sh $(NAME)
 
 # The manual gives these as the commands behind its figures.
@@ -77,9 +77,10 @@ ci: ## the checks for every change; installs what they need, and prints the time
 LANE_1 = suite/campaigns,suite/mutants,suite/explore,suite/explore-voting,suite/hour
 LANE_2 = suite/macos,suite/slow-pure,suite/seeded,suite/adapt-claims,suite/tables
 
-ci-full: ## all suites; continues after a failure, resumes on the same commit, and ends with one table
+ci-full: setup build ## all suites; continues after a failure, records passes in .ci/passed and resumes from there, and ends with one table
+	@scripts/suite.sh
 	@others=$$(scripts/suite.sh --names | sed 's|^|suite/|' | grep -vxFf <(tr , '\n' <<<$(LANE_1),$(LANE_2))); \
-	    MAKEFLAGS= TIER= RUN= FLAGS= STEPS_NAME=$@ STEPS_PASSED=bin/ci-full MAKE='$(MAKE)' scripts/steps.sh setup build lint test beside:$(LANE_1) beside:$(LANE_2) $$others
+	    CI=true MAKEFLAGS= TIER= RUN= FLAGS= STEPS_NAME=$@ STEPS_RESUME=1 MAKE='$(MAKE)' scripts/steps.sh lint test beside:$(LANE_1) beside:$(LANE_2) $$others
 
 setup: ## install the programs that suites need (as root on Debian; elsewhere it lists what is missing)
 	@scripts/setup.sh
@@ -89,6 +90,8 @@ $(GOLANGCI): internal/tools/go.mod
 
 HIDDEN_STEPS = $(GO) run $(filter-out %_test.go,$(wildcard internal/tools/hiddensteps/*.go))
 
+TOOLS = ./faults/... ./hiddensteps ./steps ./testnames ./typecheck
+
 # The tag baseline replaces shipped files, so its suite lints it separately.
 LINT_TAGS = $$(scripts/suite.sh --tags | grep -vx baseline | paste -sd , -)
 
@@ -97,13 +100,13 @@ lint: $(GOLANGCI) ## check formatting, vet, hidden steps, import direction, cloc
 	@scripts/layers.sh
 	@scripts/lint-paths.sh
 	@scripts/citations.sh
-	@cd internal/tools && ../../scripts/check.sh lint-tools $(GO) test ./faults/... ./hiddensteps ./testnames
+	@cd internal/tools && ../../scripts/check.sh lint-tools $(GO) test $(TOOLS)
 	@git ls-files '*.go' | $(HIDDEN_STEPS) || { echo "lint: FAILED, make fmt moves these statements"; exit 1; }
 	@pure=$$($(GO) list ./... | sed 's|.*subak/||' | grep -xEf scripts/pure.txt | sed 's|^|:(glob)|; s|$$|/*.go|'); \
 	    ! git grep -nE '^\s*go [a-zA-Z]|\.Go\(|sim\.Parallel\(' -- $$pure \
 	    ':!allocator/ledger/explore_test.go' ':!chaos/scorecard/main.go' \
 	    || { echo "lint: FAILED, a pure package starts a goroutine: take it out of scripts/pure.txt"; exit 1; }
-	@cd internal/tools && ../../$(GOLANGCI) run ./faults/... ./hiddensteps ./testnames
+	@cd internal/tools && ../../$(GOLANGCI) run $(TOOLS)
 	@$(GOLANGCI) run --build-tags "$(LINT_TAGS)" ./... && echo "lint: ok"
 
 reference: ## regenerate the reference pages, the JSON Schema and the OpenAPI description

@@ -6,21 +6,15 @@
 # The argument beside:A,B starts a background lane that makes A and then B, which must not depend on timing. A lane gets
 # only the CPU that the other steps leave idle, and its output comes last.
 #
-# With STEPS_PASSED=DIR, it continues after a failure, and records in DIR what has passed. A later run on the same commit,
-# without uncommitted changes, leaves those targets out. With SINCE=commit, so does a run on any later commit.
+# With STEPS_RESUME=1, it continues after a failure. Unless there are uncommitted changes, it also records each pass with
+# passed.sh, and leaves out the targets whose record holds.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 name=${STEPS_NAME:-ci}
 make=("${MAKE:-make}" --no-print-directory)
 lanes=() work=$(mktemp -d) failed=0
 table=${STEPS_TABLE:-$work/table} # a lane adds its rows to the table of the whole run
-passed='' trusted=''
-variant=${CI:+-ci}${TIER:+-$TIER} # in CI a skipped test fails
-if [[ -n ${STEPS_PASSED:-} && -z $(git status --porcelain) ]]; then
-    passed=$STEPS_PASSED/$(git rev-parse HEAD)$variant
-    trusted=$(git rev-list HEAD --not "${SINCE:-HEAD}^@") || exit 2
-    mkdir -p "$passed"
-fi
+commit=$([[ -z ${STEPS_RESUME:-} ]] || scripts/passed.sh commit)
 trap 'for lane in "${lanes[@]}"; do kill -- "-$lane" 2>/dev/null; done; rm -rf "$work"' EXIT
 
 start_lane() {
@@ -55,23 +49,22 @@ conclude() {
     exit $failed
 }
 
-# earlier_pass FILE prints the row of a step that has passed on this commit, or on one since SINCE.
-earlier_pass() {
-    local commit record
-    for commit in $trusted; do
-        record=$STEPS_PASSED/$commit$variant/$1
-        if [[ -s $record ]]; then
-            echo "$(cat "$record") (in an earlier run, on ${commit:0:8})"
-            return
-        fi
-    done
-    return 1
+# row VERDICT SECONDS CPU TEXT adds a row to the table.
+row() {
+    printf '%-7s %5d s, %4d s of CPU  %s\n' "$@" >>"$table"
+}
+
+# passed_earlier NAME adds the row of a step whose record holds, and fails for any other step.
+passed_earlier() {
+    local on seconds cpu
+    [[ -n $commit ]] && read -r on seconds cpu < <(scripts/passed.sh holds "$1") || return 1
+    row ok "$seconds" "$cpu" "$1 (in an earlier run, on $on)"
 }
 
 # step NAME COMMAND...
 step() {
-    local start=$SECONDS verdict row user system TIMEFORMAT='%0U %0S' record=$passed/${1//\//-}
-    if earlier_pass "${record##*/}" >>"$table"; then return; fi
+    local start=$SECONDS verdict user system TIMEFORMAT='%0U %0S'
+    if passed_earlier "$1"; then return; fi
     # In a subshell, or the CPU time of a lane that ends meanwhile would count.
     (time "${@:2}" 2>&3 3>&-) 3>&2 2>"$work/cpu"
     case $? in
@@ -80,14 +73,13 @@ step() {
     *) verdict=FAILED ;;
     esac
     read -r user system <"$work/cpu"
-    row=$(printf '%-7s %5d s, %4d s of CPU  %s' "$verdict" $((SECONDS - start)) $((user + system)) "$1")
-    echo "$row" >>"$table"
+    row "$verdict" $((SECONDS - start)) $((user + system)) "$1"
     echo "$name: $1 took $((SECONDS - start)) s"
     if [[ $verdict == FAILED ]]; then
         failed=1
-        if [[ -z ${STEPS_PASSED:-} ]]; then conclude; fi
-    elif [[ $verdict == ok && -n $passed ]]; then
-        echo "$row" >"$record"
+        if [[ -z ${STEPS_RESUME:-} ]]; then conclude; fi
+    elif [[ $verdict == ok && -n $commit && $commit == "$(scripts/passed.sh commit)" ]]; then # nobody has edited meanwhile
+        scripts/passed.sh record "$1" "$commit" $((SECONDS - start)) $((user + system))
     fi
 }
 

@@ -67,8 +67,9 @@ elif [[ $name == --tags ]]; then
     test_names | tr - '\n' | sort -u
 elif [[ -z $name ]]; then
     echo "make suite NAME=name [RUN=regexp] [FLAGS='flags of the tests'] [TIER=ci]"
+    echo "Each suite has its time and the commit of its last pass in make ci-full. OVERDUE means none since the last release."
     for name in $names; do
-        printf '  %-16s %s\n' "$name" "$(sed -n "s/^suite_$name() { ## //p" scripts/suites.sh)"
+        printf '  %-15s %-18s  %s\n' "$name" "$(scripts/passed.sh describe "suite/$name")" "$(sed -n "s/^suite_$name() { ## //p" scripts/suites.sh)"
     done
 elif ! grep -qxF -- "$name" <<<"$names"; then
     echo "there is no suite \"$name\"; make suite lists them" >&2
