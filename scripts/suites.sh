@@ -260,9 +260,9 @@ suite_relaychoice() { ## the relays that serf's coordinates choose, beside rando
 
 # Clients
 
-suite_clients() { ## lint and build the Node.js and Python clients, and run them and those of each release beside Redis
+suite_clients() { ## lint and build the Node.js and Python clients, and run them and those of each release beside Redis; TIER=ci for the last release
     setup clients
-    scripts/clients-test.sh "$VERSION" -run "$run"
+    LAST_RELEASE=$([[ $tier == full ]] || echo 1) scripts/clients-test.sh "$VERSION" -run "$run"
 }
 
 suite_clients-burst() { ## compare the clients' stores with Redis at up to 10,000 simultaneous calls
