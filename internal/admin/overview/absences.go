@@ -40,12 +40,15 @@ func (a *absences) addMissingCapacity(in Input) {
 		b := &s.Budgets[i]
 		for _, idle := range b.Idle {
 			onlyFrozen := idle.Cause == api.CauseWithheld && !slices.ContainsFunc(idle.Nodes, func(node string) bool { return !slices.Contains(frozen, node) })
-			if !seen[idle.Cause] && !onlyFrozen {
+			if onlyFrozen { // they have a problem of their own
+				continue
+			}
+			if !seen[idle.Cause] {
 				a.problems = append(a.problems, missingCapacity(in, b, idle))
 			}
 			seen[idle.Cause] = true
 			for _, node := range idle.Nodes {
-				a.nodes[node] = a.nodes[node] || !onlyFrozen
+				a.nodes[node] = true
 			}
 		}
 	}
