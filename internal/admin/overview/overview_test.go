@@ -110,13 +110,42 @@ func textOf(o api.Overview) string {
 	return strings.Join(lines, "\n")
 }
 
+// scenario is a change to a calm cluster of five nodes.
+type scenario struct {
+	name string
+	edit func(*Input)
+	// want has a part of each line of [textOf], so that a line too many fails too.
+	want []string
+}
+
+func judgeEach(t *testing.T, scenarios []scenario) {
+	t.Helper()
+	for _, c := range scenarios {
+		t.Run(c.name, func(t *testing.T) {
+			in := calm(5)
+			c.edit(in)
+			wantLines(t, Judge(*in), c.want)
+		})
+	}
+}
+
+// wantLines takes a "$" at the end of a part for the end of its line.
+func wantLines(t *testing.T, o api.Overview, parts []string) {
+	t.Helper()
+	got := textOf(o)
+	lines := strings.Split(got, "\n")
+	if len(lines) != len(parts) {
+		t.Fatalf("want %d lines:\n%s", len(parts), got)
+	}
+	for i, want := range parts {
+		if !strings.Contains(lines[i]+"$", want) {
+			t.Errorf("got  %s\nwant %s", lines[i], want)
+		}
+	}
+}
+
 func TestJudge(t *testing.T) {
-	for _, c := range []struct {
-		name string
-		edit func(*Input)
-		// want has a part of each line, so that a line too many fails too.
-		want []string
-	}{
+	judgeEach(t, []scenario{
 		{"calm", func(*Input) {}, []string{"ok Nothing is refused.", "In the last 10 s, the 5 nodes together admitted 20/s and refused 0/s."}},
 		{"a flood elsewhere", func(in *Input) { in.flood(4, "free", 60) }, []string{
 			"warn 60/s refused (75 %): class free of budget api, at n4.", "refused 60/s",
@@ -281,22 +310,7 @@ func TestJudge(t *testing.T) {
 			in.suspect(2, "10.0.0.5", true)
 		}, []string{"warn", "", "all clients behind it share its limit.|Trust it.", "does not affect other keys"}},
 		{"a change without refusals", func(in *Input) { in.change(time.Minute, "budget api: limit 50/s -> 40/s", "subak limit api 50/s") }, []string{"ok", ""}},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			in := calm(5)
-			c.edit(in)
-			got := textOf(Judge(*in))
-			lines := strings.Split(got, "\n")
-			if len(lines) != len(c.want) {
-				t.Fatalf("want %d lines:\n%s", len(c.want), got)
-			}
-			for i, want := range c.want {
-				if !strings.Contains(lines[i], want) {
-					t.Errorf("got  %s\nwant %s", lines[i], want)
-				}
-			}
-		})
-	}
+	})
 }
 
 func TestARequestCountsOnce(t *testing.T) {
