@@ -29,3 +29,23 @@ func TestAFaultKeepsItsPartsAndItsMessage(t *testing.T) {
 		}
 	}
 }
+
+func TestAMessageHasEachPartOnceAndAJoinedFixBelongsToTheLastFault(t *testing.T) {
+	down := Fault{What: "n3 is down.", IfGone: "Forget it"}
+	stale := Fault{What: "the file is old", Fix: "go back", Command: "subak apply"}
+	for _, c := range []struct {
+		name                   string
+		got                    Fault
+		message, command, gone string
+	}{
+		{"a command", stale, "the file is old; fix: go back: subak apply", "subak apply", ""},
+		{"no addition", stale.Before(""), stale.String(), "subak apply", ""},
+		{"one of one", Join(". ", []Fault{down}), "n3 is down. If they run, repair the network. Forget it", "", "Forget it"},
+		{"the only fix is not last", Join(". ", []Fault{stale, down}), stale.String() + ". " + down.String(), "", ""},
+		{"none", Join(". ", nil), "", "", ""},
+	} {
+		if c.got.String() != c.message || c.got.Command != c.command || c.got.IfGone != c.gone {
+			t.Errorf("%s: got %#v", c.name, c.got)
+		}
+	}
+}

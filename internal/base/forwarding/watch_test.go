@@ -49,20 +49,27 @@ func TestABalancerIsFoundButNoFloodOrVisitor(t *testing.T) {
 		traffic  traffic
 		want     string // the address, and a part of the fix
 	}{
-		"a private balancer":           {Listener, from(private, hops+visitor), private + " trusted_hops: auto"},
-		"one with few of the requests": {Listener, every(60, from(private, hops+visitor), direct), private + " trusted_peers"},
-		"one in a pod network":         {Listener, every(9, from("100.64.0.1", hops+visitor), direct), "100.64.0.1 [100.64.0.1/32]"},
-		"one behind a trusted one":     {Listener, from(private, hops+visitor, hops+private), private + " trusted_peers"},
-		"a public balancer":            {Listener, every(20, direct, from(public, hops+"192.0.2.1, "+visitor)), public + " trusted_hops"},
-		"a CDN with several addresses": {Listener, every(2, from(public, "CF-Connecting-IP: "+visitor), from("192.0.2.%", "CF-Connecting-IP: "+visitor)), public + " client_header: CF-Connecting-IP"},
-		"nginx's check":                {Nginx, from(private, hops+private, "X-Subak-Forwarded-For: "+visitor), private + " set_real_ip_from 10.0.0.5 and real_ip_header X-Forwarded-For"},
-		"HAProxy":                      {HAProxy, from(private, "X-Real-IP: "+visitor), private + " req.hdr_ip(x-real-ip,-1) if { src 10.0.0.5 }"},
-		"an earlier Lua module":        {NginxOrHAProxy, from(private, hops+visitor), private + " to nginx, or put http-request"},
-		"Caddy":                        {Caddy, from(private, hops+private, "X-Subak-Forwarded-For: "+visitor), private + " trusted_proxies"},
-		"Caddy behind a CDN":           {Caddy, from(public, hops+public, "True-Client-IP: "+visitor), public + " client_header: True-Client-IP"},
-		"Traefik":                      {Traefik, from(private, hops+private, "User-Agent: browser %"), private + " forwardedHeaders.trustedIPs"},
-		"Traefik behind a CDN":         {Traefik, from(public, hops+public, "CF-Connecting-IP: "+visitor), public + " client_header"},
-		"a program":                    {Program, from(private, hops+visitor), private + " TrustedHops"},
+		"a private balancer":               {Listener, from(private, hops+visitor), private + " trusted_hops: auto"},
+		"one with few of the requests":     {Listener, every(60, from(private, hops+visitor), direct), private + " trusted_peers"},
+		"one in a pod network":             {Listener, every(9, from("100.64.0.1", hops+visitor), direct), "100.64.0.1 [100.64.0.1/32]"},
+		"one behind a trusted one":         {Listener, from(private, hops+visitor, hops+private), private + " trusted_peers"},
+		"a public balancer":                {Listener, every(20, direct, from(public, hops+"192.0.2.1, "+visitor)), public + " trusted_hops"},
+		"a CDN with several addresses":     {Listener, every(2, from(public, "CF-Connecting-IP: "+visitor), from("192.0.2.%", "CF-Connecting-IP: "+visitor)), public + " client_header: CF-Connecting-IP"},
+		"nginx's check":                    {Nginx, from(private, hops+private, "X-Subak-Forwarded-For: "+visitor), private + " set_real_ip_from 10.0.0.5 and real_ip_header X-Forwarded-For"},
+		"HAProxy":                          {HAProxy, from(private, "X-Real-IP: "+visitor), private + " req.hdr_ip(x-real-ip,-1) if { src 10.0.0.5 }"},
+		"an earlier Lua module":            {NginxOrHAProxy, from(private, hops+visitor), private + " to nginx, or put http-request"},
+		"Caddy":                            {Caddy, from(private, hops+private, "X-Subak-Forwarded-For: "+visitor), private + " trusted_proxies"},
+		"Caddy behind a CDN":               {Caddy, from(public, hops+public, "True-Client-IP: "+visitor), public + " client_header: True-Client-IP"},
+		"Traefik":                          {Traefik, from(private, hops+private, "User-Agent: browser %"), private + " forwardedHeaders.trustedIPs"},
+		"Traefik behind a CDN":             {Traefik, from(public, hops+public, "CF-Connecting-IP: "+visitor), public + " client_header"},
+		"a program":                        {Program, from(private, hops+visitor), private + " TrustedHops"},
+		"a program behind a CDN":           {Program, from(private, "X-Real-IP: "+visitor), private + " let it append the client"},
+		"one on loopback":                  {Listener, from("127.0.0.1", hops+visitor), "127.0.0.1 trusted_hops"},
+		"one on a link":                    {Listener, from("169.254.8.1", hops+visitor), "169.254.8.1 trusted_hops"},
+		"one that appends itself":          {Listener, from(private, hops+visitor+", "+private), private + " trusted_hops"},
+		"one that adds a line":             {Listener, from(private, hops+private, hops+visitor, hops+private), private + " trusted_hops"},
+		"a check with an empty list":       {Nginx, from(private, hops+private, "X-Subak-Forwarded-For: ", "X-Real-IP: "+visitor), private + " real_ip_header X-Real-IP"},
+		"the busiest of a CDN's addresses": {Listener, every(5, from("192.0.2.1", hops+visitor), from(public, hops+visitor)), public + " trusted_hops"},
 
 		"direct visitors":                    {Listener, direct, ""},
 		"a flood":                            {Listener, from(private), ""},
@@ -74,6 +81,12 @@ func TestABalancerIsFoundButNoFloodOrVisitor(t *testing.T) {
 		"trusted hops after the client":      {Nginx, from("10.1.0.1", "X-Subak-Forwarded-For: 10.1.0.1, 192.0.2.#", "X-Real-IP: 192.0.2.#"), ""},
 		"visitors who pass several edges":    {Nginx, every(8, from(public, "X-Real-IP: 192.0.2.#"), from(visitor, "X-Real-IP: 192.0.2.%")), ""},
 		"browsers where nothing is hidden":   {Caddy, from(private, hops+private, "User-Agent: browser %"), ""},
+		"Traefik's own address":              {Traefik, from(private, hops+private, "X-Real-IP: "+visitor), ""},
+		"a header with the counted client":   {Listener, from(private, "X-Real-IP: "+private+":40#"), ""},
+		"lies before a proxy's one client":   {Listener, from(private, hops+visitor+", 192.0.2.1, "+private), ""},
+		"visitors with a proxy each":         {Listener, from("10.1.0.#", hops+visitor), ""},
+		"a few proxies with one client each": {Listener, from("192.0.2.%", hops+"198.51.100.%"), ""},
+		"one client in two headers":          {Listener, every(3, from(private), every(2, from(private, hops+"192.0.2.1"), from(private, "X-Real-IP: 192.0.2.2"))), ""},
 		"a flood at Traefik":                 {Traefik, from(private, hops+private, "User-Agent: wrk"), ""},
 		"a public flood of browsers' names":  {Traefik, from(public, hops+public, "User-Agent: browser #"), ""},
 		"an office among Traefik's visitors": {Traefik, every(2, direct, from(private, hops+private, "User-Agent: browser #")), ""},
@@ -135,5 +148,64 @@ func TestAFloodCostsAFewSamplesAndNoAllocation(t *testing.T) {
 	}
 	if n := testing.AllocsPerRun(100, func() { w.Record(0, r) }); n > 0 {
 		t.Errorf("a sample takes %v allocations", n)
+	}
+}
+
+func TestAFindingSaysWhoSharesWhatAndWhichSettingEndsThat(t *testing.T) {
+	for _, c := range []struct {
+		request    func(i int) *Request
+		cause, fix string
+	}{
+		{
+			func(i int) *Request { return from("10.0.0.5", "X-Forwarded-For: 192.0.2.#").request(i, Nginx) },
+			"sends X-Forwarded-For for several clients, but that is ignored, so they all share one count of key limit each", "X-Forwarded-For to nginx",
+		},
+		{
+			func(i int) *Request { return from("10.0.0.5", "User-Agent: browser #").request(i, Traefik) },
+			"for several browsers, so they all share one count of key limit each", "run subak snippet traefik again",
+		},
+		{
+			func(i int) *Request {
+				return &Request{Frontend: Envoy, Client: netip.MustParseAddr("10.0.0.5"), Hops: fmt.Sprint("192.0.2.", i)}
+			},
+			"share the limit of one client address", "xff_num_trusted_hops by one",
+		},
+		{func(i int) *Request { return from("10.0.0.5", "X-Real-IP: 192.0.2.#").request(i, Caddy) }, "each", "Caddy's own address in trusted_peers"},
+		{func(i int) *Request { return from("10.0.0.5", "X-Client-IP: 192.0.2.#").request(i, Traefik) }, "each", "Traefik's own address in trusted_peers"},
+		{func(i int) *Request { return from("10.0.0.5", "X-Forwarded-For: 192.0.2.#").request(i, Program) }, "each", "CDN, raise the middleware's TrustedHops by one"},
+	} {
+		var w Watch
+		for i := range 9 {
+			w.Record(0, c.request(i))
+		}
+		if f, _ := w.Find(0); !strings.HasSuffix(f.Cause, c.cause) || !strings.HasSuffix(f.Fix, c.fix) {
+			t.Errorf("got %+v, want %q and %q", f, c.cause, c.fix)
+		}
+	}
+}
+
+func TestClientsThatWereNamedLongAgoAreNoEvidence(t *testing.T) {
+	for _, client := range []string{"10.0.0.5", "203.0.113.5"} {
+		var w Watch
+		for i := range 9 {
+			now := int64(i) * int64(reportPeriod) * 2 / 3
+			w.Record(now, from(client, "X-Forwarded-For: 192.0.2.#").request(i, Listener))
+			if f, found := w.Find(now); found {
+				t.Errorf("got %+v", f)
+			}
+		}
+	}
+}
+
+func TestRequestsWithoutAnAddressDoNotDisplaceTheEvidence(t *testing.T) {
+	var w Watch
+	for i := range 3 {
+		w.Record(0, from("203.0.113.5", "X-Forwarded-For: 192.0.2.#").request(i, Listener))
+	}
+	for range 1000 {
+		w.Record(0, &Request{})
+	}
+	if _, found := w.Find(0); !found {
+		t.Error("the balancer is no longer found")
 	}
 }

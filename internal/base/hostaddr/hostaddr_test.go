@@ -26,6 +26,7 @@ func TestChoose(t *testing.T) {
 		{name: "the seeds are on loopback", own: two, seeds: "127.0.0.1:1", want: "10.1.0.4"},
 		{name: "private before global", own: "127.0.0.1/8 203.0.113.1/24 10.0.0.4/8 fe80::1/64", want: "10.0.0.4"},
 		{name: "IPv6", own: "::1/128 fe80::1/64 2001:db8::5/64 fd00::5/64", wildcard: "::", want: "fd00::5"},
+		{name: "IPv4 before IPv6", own: "fd00::5/64 203.0.113.1/24", wildcard: "::", want: "203.0.113.1"},
 		{name: "failing DNS changes nothing", own: two, seeds: "unknown:1", current: "10.2.0.4", want: "10.2.0.4"},
 		{name: "the seeds have begun to resolve", own: two, seeds: "nodes.internal:1", current: "10.1.0.4", want: "10.2.0.4"},
 		{name: "the address has left", own: two, seeds: "10.2.0.5:1", current: "10.2.0.3", want: "10.2.0.4"},
@@ -61,5 +62,32 @@ func TestTheKernelNamesTheSourceOfARoute(t *testing.T) {
 	loopback := netip.MustParseAddr("127.0.0.1")
 	if got := source(loopback); got != loopback {
 		t.Errorf("got %v, want %v", got, loopback)
+	}
+}
+
+func TestTheMachineHasItsOwnAddressesAndAllOfLoopback(t *testing.T) {
+	own, err := list()
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := map[netip.Addr]bool{netip.MustParseAddr("127.1.2.3"): true, netip.MustParseAddr("2001:db8::dead"): false}
+	for _, p := range own {
+		want[p.Addr()] = true
+	}
+	for a, has := range want {
+		if Has(a) != has {
+			t.Errorf("%v: want %v", a, has)
+		}
+	}
+}
+
+func TestAMachineWithOneAddressDoesNotWaitForDNS(t *testing.T) {
+	only := netip.MustParsePrefix("10.1.0.4/24")
+	r := Request{Seeds: []string{"nodes.internal:1"}, Lookup: func(context.Context, string) ([]netip.Addr, error) {
+		t.Error("it looks up its seeds")
+		return nil, nil
+	}}
+	if got, err := choose(t.Context(), r, []netip.Prefix{only}, nil); got != only.Addr() || err != nil {
+		t.Errorf("got %v, %v", got, err)
 	}
 }

@@ -3,6 +3,7 @@ package volume
 import (
 	"errors"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -93,4 +94,68 @@ func TestStepsWithoutCPUAreNotBlamedOnTheDisk(t *testing.T) {
 	if w.total >= Prompt || w.latest >= noticeable {
 		t.Errorf("a throttled process has waited for its disk: %+v", w)
 	}
+}
+
+func TestAQuickDiskIsNeitherSlowNorHanging(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v, began := New("data", nil), time.Now()
+		if err := v.Lane(Prompt).Do(lasting(250 * time.Millisecond)); err != nil || v.Hangs() || v.SlowSince(began) {
+			t.Errorf("got %v; hangs: %t, slow: %t", err, v.Hangs(), v.SlowSince(began))
+		}
+	})
+}
+
+func TestReleaseWaitsForAWriteAndReturnsTheErrorOfUnlocking(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v, began, failed := New("data", nil), time.Now(), errors.New("failed")
+		v.Lane(Prompt).Go(lasting(time.Second))
+		if err := v.Release(func() error { return failed }); !errors.Is(err, failed) || time.Since(began) != time.Second {
+			t.Errorf("Release returns %v after %v", err, time.Since(began))
+		}
+	})
+}
+
+func TestAHangEndsTheWaitsOfOtherLanes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v, began := New("data", nil), time.Now()
+		v.Lane(Prompt).Go(lasting(time.Minute))
+		if err := v.Lane(Background).Do(lasting(time.Minute)); !errors.Is(err, ErrOverdue) || time.Since(began) > Prompt+step {
+			t.Errorf("got %v after %v", err, time.Since(began))
+		}
+		time.Sleep(time.Minute)
+	})
+}
+
+func TestOnlyASlowDiskExtendsTheDeadlineAndOnlyUpToABound(t *testing.T) {
+	for earlier, want := range map[time.Duration]time.Duration{3 * time.Second: 6 * time.Second, 7 * time.Second: slowMax, time.Minute: Prompt} {
+		synctest.Test(t, func(t *testing.T) {
+			lane := New("data", nil).Lane(Prompt)
+			lane.Go(lasting(earlier))
+			time.Sleep(earlier + time.Second)
+			began := time.Now()
+			if err := lane.Do(lasting(time.Minute)); !errors.Is(err, ErrOverdue) || time.Since(began) != want {
+				t.Errorf("after an operation of %v: got %v after %v, want %v", earlier, err, time.Since(began), want)
+			}
+			time.Sleep(time.Minute)
+		})
+	}
+}
+
+func TestAMutexHasOneHolderAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var m Mutex
+		var holders sync.WaitGroup
+		began := time.Now()
+		for range 3 {
+			holders.Go(func() {
+				m.Lock()
+				defer m.Unlock()
+				time.Sleep(time.Second)
+			})
+		}
+		holders.Wait()
+		if took := time.Since(began); took != 3*time.Second {
+			t.Errorf("three holders of a second each took %v", took)
+		}
+	})
 }
