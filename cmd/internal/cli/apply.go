@@ -248,8 +248,11 @@ func (c *changeRunner) change(ctx context.Context, r api.ChangeRequest) (err err
 		if !made.State.Done() {
 			return c.follow(ctx, client, &made)
 		}
-		if err := c.finish(&made); err != nil || !r.Revert || len(made.Plan) > 0 {
+		if err := c.finish(&made); err != nil || len(made.Plan) > 0 {
 			return err
+		}
+		if !r.Revert || r.Name == "" { // the chart's Jobs always allow a revert, and name no file
+			return nil
 		}
 		return c.print(revertedNothing(ctx, client, r.Name))
 	})
