@@ -13,6 +13,7 @@ import (
 
 	"github.com/subak-io/subak/internal/base/memnet"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 func TestChartHookCheckReportsAMissingReadToken(t *testing.T) {
@@ -26,6 +27,25 @@ func TestChartHookCheckReportsAMissingReadToken(t *testing.T) {
 	}
 	if got := check(file(t, "a-token-that-only-reads")); got.code != 0 {
 		t.Errorf("with the entry: got %+v", got)
+	}
+}
+
+func TestTheShrinkHookChangesNothingInAScaleUpAndRejectsOneThatDoubles(t *testing.T) {
+	joining := healthy()
+	joining.Members = nil
+	for _, c := range []struct {
+		status api.Status
+		nodes  string
+		want   int
+	}{
+		{healthy(), "a b c", exitOK}, {healthy(), "a b c d e", exitOK}, {healthy(), "a b c d e f", exitRefused}, {joining, "a b c", exitOK},
+	} {
+		c.status.Members = append(c.status.Members, api.Member{Name: "unlisted"})
+		address, asked := serve(t, func() api.Status { return c.status })
+		values := file(t, "cluster: {name: c}\ngossip: {seeds: ['a:7946']}\nbudgets: [{name: b, limit: 100/s}]\nnodes: [{name: "+strings.ReplaceAll(c.nodes, " ", "}, {name: ")+"}]")
+		if got := subak(t, nil, "chart-hook", "shrink", values, "--admin", address, "--wait-max", "1ms"); got.code != c.want || len(*asked) != 1 {
+			t.Errorf("to %s: got %+v after the requests %q", c.nodes, got, *asked)
+		}
 	}
 }
 

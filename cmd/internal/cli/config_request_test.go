@@ -72,6 +72,9 @@ listeners:
   - {name: llm, listen: "127.0.0.1:8080", backends: [{url: "http://127.0.0.1:9000"}], auth: {key_file: teams.txt, isolate: true}, on_unknown: deny,
      rules: [{match: {model: "gpt-*"}, budget: calls, charges: [{budget: tokens, measure: llm-tokens}]}]}
 `
+		bytes = requestHead + `budgets: [{name: calls, limit: 10/s}, {name: out, limit: 1MB/s}]
+listeners: [{name: web, listen: "127.0.0.1:8080", backends: [{url: "http://b"}], budget: calls, egress: {budget: out}}]
+`
 		teamKey = "Authorization: Bearer sk-4f9a1c7e2b8d3f6a5c0e9b7d"
 		chat    = "POST /v1/chat/completions"
 	)
@@ -103,6 +106,16 @@ listeners:
 		{"a missing keys_file", strings.Replace(shopFile, "hosts.csv", "gone.csv", 1), []string{"/"}, "gone.csv is missing here", ""},
 		{"checks without trusted_hops", listener("debug: false"), []string{"/x"}, "GET localhost/v1/check", ""},
 		{"checks from an unlisted proxy", listener("trusted_hops: 1, trusted_peers: [10.0.0.0/8]"), []string{"/x"}, "because 127.0.0.1 is not in trusted_peers", ""},
+		{"nothing that limits", requestHead + "key_limits: [{name: l, per: {client: true}, limit: 5/min, match: {path: /a}}]", []string{"/x"}, "unlimited  no budget and no key limit applies", "rule"},
+		{"a client without a listener", requestHead + keyLimit, []string{"/x"}, "without a listener\n  request    GET localhost/x\n  client     203.0.113.1, the address of the connection", "unlimited"},
+		{"a client at a proxy with quotas", listener("quota: {enabled: true}"), []string{"/x"}, "203.0.113.1, as the proxy reports it\n", "default applies"},
+		{"a client behind a balancer", listener("trusted_hops: 1, backends: [{url: 'http://b'}]"), []string{"/x", "-H", "X-Forwarded-For: 192.0.2.1"}, "192.0.2.1, from the header X-Forwarded-For", ""},
+		{"a client at a forward-auth proxy", listener("trusted_hops: 1"), []string{"/x"}, "203.0.113.1, as the proxy reports it in X-Forwarded-For", "default applies"},
+		{"a limit for programs", requestHead + "key_limits: [{name: l, limit: 5/min}]", []string{"/x"}, "key limit l: it has no per", ""},
+		{"the default", shopFile, []string{"a:8080/x"}, "rule       none, so the listener's default applies", ""},
+		{"only a budget", bytes, []string{"/x"}, "class default, for the bytes of the response", "unlimited"},
+		{"a refusal by default", gateway, []string{chat, "-H", teamKey, "--data", `{"model": "o3"}`}, "team       search\n  model      o3\n  refused    403", "default applies"},
+		{"a refusal is not unlimited", shopFile, []string{"/a%zz"}, "400 Bad Request", "unlimited"},
 		{"no listener", requestHead + keyLimit, []string{"/x"}, `l: key "203.0.113.1" (client), 5/min`, ""},
 		{"no team", gateway, []string{chat}, "401 Unauthorized", ""},
 		{"no model", gateway, []string{chat, "-H", teamKey}, "--data", ""},
@@ -132,6 +145,9 @@ func TestConfigCheckRejectsWhatIsNoRequest(t *testing.T) {
 		if got := ask(t, shopFile, args...); got.code != exitUsage || !strings.Contains(got.err, want) || !strings.Contains(got.err, "fix: ") || strings.Contains(got.err, "\x1b") {
 			t.Errorf("%q: want %q in %+v", args, want, got)
 		}
+	}
+	if got := ask(t, "domain: shop\ndescriptors: []\n", "--request", "/"); got.code != exitUsage || !strings.Contains(got.err, "match Envoy's descriptors") {
+		t.Errorf("a file of envoyproxy/ratelimit: %+v", got)
 	}
 	if got := ask(t, shopFile+"budgetz: 1\n", "--request", "/"); got.code != exitBroken || strings.Contains(got.out, "listener") {
 		t.Errorf("a file with an error: %+v", got)
