@@ -84,6 +84,14 @@ func TestTwoPromptsShareWhatAProviderWouldCache(t *testing.T) {
 			`{"prompt_cache_options":{"mode":"explicit"},"input":[{"output":[{"text":"LONG","prompt_cache_breakpoint":{}},{"text":"LONG"}]}]}`,
 			`{"input":[{"output":[{"text":"LONG","prompt_cache_breakpoint":{}},{"text":"LONG"}]}]}`, 2500,
 		},
+		{"Gemini", "/v1beta/models/m:generateContent", `{"contents":["LONG","why?"]}`, `{"contents":["LONG","ELSE"]}`, 2500},
+		{"new text as Anthropic's metadata", "/v1/messages", turn("", ""), turn(`"system":[{"text":"x-anthropic-billing-header: ELSE"}],`, ""), 0},
+		{"an argument named enabled", "/v1/messages", turn("", ""), turn("", `,{"input":{"enabled":true}}`), 5000},
+		{"blocks of another type are no run", "/v1/messages", turn("", ""), turn("", strings.Repeat(`,{"type":"thinking"}`, 20)), 2500},
+		{"nor are those with such a name", "/v1/messages", turn("", ""), turn("", strings.Repeat(`,{"name":"tool_use"}`, 20)), 2500},
+		{"an argument's content has no blocks", "/v1/messages", turn("", ""), turn("", `,{"input":{"content":[`+strings.Repeat(`{},`, 30)+`{}]}}`), 5000},
+		{"and no markers", "/v1/messages", turn("", `,{"input":{"content":[{"cache_control":{}}]}},{"text":"a"}`), turn("", `,{"input":{"content":[{}]}},{"text":"b"}`), 2500},
+		{"a tool named text", "/v1/responses", `{"input":"LONG","tools":[{"name":"text"}]}`, `{"input":"LONG","tools":[{}]}`, 0},
 		{"embeddings", "/v1/embeddings", `{"input":"LONG"}`, `{"input":"LONG"}`, 0},
 	} {
 		got := sharedTokens(prefixesOf(t, tc.path, "team", tc.first), prefixesOf(t, tc.path, "team", tc.second))
@@ -100,6 +108,7 @@ func TestTwoPromptsShareWhatAProviderWouldCache(t *testing.T) {
 func TestAPromptIsCachedForAsLongAsItsRequestAsks(t *testing.T) {
 	for members, want := range map[string]time.Duration{
 		`"input":"LONG"`: 30 * time.Minute,
+		`"input":[{"content":[{"text":"LONG","cache_control":{"ttl":"1h"}}]}]`:                                                                   time.Hour,
 		`"input":"LONG","prompt_cache_retention":"in_memory"`:                                                                                    5 * time.Minute,
 		`"input":"LONG","prompt_cache_options":{"ttl":"12h"}`:                                                                                    12 * time.Hour,
 		`"input":[{"content":[{"text":"LONG","cache_control":{}}]}]`:                                                                             5 * time.Minute,
@@ -112,6 +121,13 @@ func TestAPromptIsCachedForAsLongAsItsRequestAsks(t *testing.T) {
 		if got != want {
 			t.Errorf("%s: got %v, want %v", members, got, want)
 		}
+	}
+}
+
+func TestOpenAIKeepsAPromptUpToItsEndWithoutAMarker(t *testing.T) {
+	prefixes := prefixesOf(t, "/v1/responses", "", `{"input":"LONG"}`)
+	if last := prefixes[len(prefixes)-1]; last.Anywhere || last.Lifetime == 0 {
+		t.Errorf("got %+v", last)
 	}
 }
 

@@ -354,6 +354,7 @@ func TestOnlyACachedConversationHoldsLessThanItsLimitOnOutput(t *testing.T) {
 		forPrompt, forOutput int64
 	}{
 		{llm.Forecast{Output: 20}, 100_000, 32_000},
+		{llm.Forecast{Cached: 9000}, 19_000, 32_000},
 		{llm.Forecast{Cached: 9000, Output: 20}, 19_000, 3200},
 		{llm.Forecast{Cached: 9000, Output: 5000}, 19_000, 5000},
 	} {
