@@ -210,6 +210,23 @@ func TestAGatewayHasTheLimitsOfItsProvider(t *testing.T) {
 	}
 }
 
+func TestOnlyAGatewayIsToldWhichProviderLimitsOutput(t *testing.T) {
+	for _, c := range []struct {
+		answers Answers
+		want    bool
+	}{{Answers{JobName: gatewayJob, OutputTokens: "9k/min"}, true}, {Answers{OutputTokens: "9k/min"}, false}, {Answers{JobName: gatewayJob, Header: "X-Team"}, false}} {
+		if _, err := New(Options{c.answers, false, allFree}); err == nil || strings.Contains(err.Error(), "only anthropic") != c.want {
+			t.Errorf("%v: got %v", c.answers, err)
+		}
+	}
+}
+
+func TestTheDefaultLimitForEachClientAdmitsAWholePageAtOnce(t *testing.T) {
+	if l := loadAll(t, Options{Answers{JobName: "per-client"}, false, allFree})[0].KeyPolicy()[0]; l.Burst < 100 {
+		t.Errorf("got %+v", l)
+	}
+}
+
 func TestEveryJobLogsItsRefusals(t *testing.T) {
 	for _, job := range Jobs() {
 		if cfg := loadAll(t, Options{Answers{JobName: job.Name}, false, allFree})[0]; cfg.AccessLog.Requests != "refused" {

@@ -161,7 +161,12 @@ func TestIntoWarnsOfMiscountsAndOfNothingElse(t *testing.T) {
 		{entrance + " tcp-request inspect-delay 1s\n", ""},
 		{marked + " tcp-request content reject if { src 192.0.2.1 }\n", ""},
 
+		{marked + " http-request set-header A b\n http-response deny\n", ""},
+		{entrance + " acl refused path reject\n", ""},
+		{"frontend f\n# subak\n default_backend a\n mode b\nbackend b\n" + redirect + "backend\nlisten a\n" + redirect, ""},
+
 		{marked + retry, retries},
+		{"defaults a\n" + retry + "defaults\nbackend b from a\n# subak\n", retries},
 		{entrance + retry, retries},
 		{"defaults\n" + retry + "backend other\n retry-on none\n" + marked, retries},
 		{"defaults a\n" + retry + "defaults c from a\ndefaults d\nbackend b from c\n# subak\n", retries},
@@ -186,5 +191,46 @@ func TestARuleWithoutABudgetTakesNoQuota(t *testing.T) {
 		if s, err := write(proxy, listener, Options{}); err != nil || !regexp.MustCompile(want).MatchString(s.Text) {
 			t.Errorf("%s: want %s; got %v and\n%s", proxy, want, err, s.Text)
 		}
+	}
+}
+
+func TestASnippetHasAPartOnlyIfTheFileNeedsIt(t *testing.T) {
+	const (
+		listener  = "listeners:\n- name: x\n  listen: 127.0.0.1:1\n  budget: b\n"
+		quota     = listener + "  quota: {enabled: true}\n"
+		perClient = "key_limits: [{name: l, per: {client: true}, limit: 9/s}]\n"
+		envoy     = "envoy: [{name: e, listen: '127.0.0.1:1', default: {budget: b}, domains: [{name: d, budget: b, rules: [{match: {remote_address: '10.*'}}]}]}]\n"
+		hops      = "descriptor_key: \"x-forwarded-for\""
+	)
+	checks := func(status, hops, more string) string {
+		return listener + "  trusted_hops: " + hops + "\n  check: {enabled: true, refusal_status: " + status + more + "}\n"
+	}
+	behindCache := Options{BehindCache: true}
+	for _, c := range []struct {
+		proxy         string
+		o             Options
+		part          string
+		with, without string
+	}{
+		{"traefik", Options{}, "gets no X-Forwarded-Host", checks("429", "2", ""), checks("429", "1", "")},
+		{"caddy", Options{}, "RateLimit-Policy", checks("429", "1", ", admitted_headers: true"), checks("429", "1", "")},
+		{"nginx", Options{Server: true}, "RateLimit-Remaining", checks("403", "1", "") + "  headers: draft03\n", checks("403", "1", "")},
+		{"nginx", Options{}, `["http_x_plan"] = "x-plan"`, quota + "  rules: [{match: {header: {X-Plan: a}}}]\n", quota},
+		{"nginx", behindCache, "_by_lua_block", quota, checks("403", "1", "")},
+		{"haproxy", Options{}, "unset-var(txn.subak_ask) if { var(txn.subak_server)", quota + perClient, quota},
+		{"envoy", Options{}, hops, envoy + perClient, envoy},
+	} {
+		for file, want := range map[string]bool{c.with: true, c.without: false} {
+			s, err := write(c.proxy, file, c.o)
+			if got := s.Text + strings.Join(s.Warnings, "\n"); err != nil || strings.Contains(got, c.part) != want {
+				t.Errorf("%s has %q: want %v, got %v for\n%s", c.proxy, c.part, want, err, file)
+			}
+		}
+	}
+	if s, err := write("caddy", checks("429", "2", ""), Options{}); err != nil || len(s.Warnings) > 0 {
+		t.Errorf("Caddy behind a load balancer: got %q, %v", s.Warnings, err)
+	}
+	if _, err := write("nginx", checks("403", "1", ""), Options{BehindCache: true, Server: true}); err == nil {
+		t.Error("--behind-cache and --server are accepted together")
 	}
 }
