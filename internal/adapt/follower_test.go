@@ -211,6 +211,17 @@ func TestHeadersCountOnlyWhereTheOriginsBucketDiffersFromOurs(t *testing.T) {
 	}
 }
 
+func TestTheBucketsAreTakenForEqualAgainFiveMinutesAfterTheyDiffered(t *testing.T) {
+	o := NewObserver(true)
+	respond := func(at time.Duration, remaining int64) (headersCount bool) {
+		o.read(int64(at), new(Report))
+		return !o.mirrors(bucket(6000, remaining, 0), &Outcome{Mirrored: 6000})
+	}
+	if !respond(time.Second, 100) || !respond(5*time.Minute, 400) || respond(6*time.Minute, 400) {
+		t.Error("the headers do not count for just five minutes")
+	}
+}
+
 func TestARefusalForOutputLeavesTheBudgetOfInputAlone(t *testing.T) {
 	s := Signals{Requests: bucket(500, 490, 0), Tokens: bucket(900, 0, 0), Input: bucket(9000, 8000, 0), Output: bucket(900, 0, 0)}
 	s.Select(s.Input, s.Output)

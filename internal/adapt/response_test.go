@@ -47,6 +47,7 @@ func TestOtherFormsOfThrottlingCountAsA429WithTheirDelay(t *testing.T) {
 		{"Gemini's stream", 429, jsonHeader(), " [" + gemini + "]", 37500 * time.Millisecond},
 		{"Telegram", 429, jsonHeader(), `{"parameters":{"retry_after":17}}`, 17 * time.Second},
 		{"Matrix", 429, jsonHeader(), `{"error":"Too many requests","retry_after_ms":20000}`, 20 * time.Second},
+		{"a 403 with a delay in its body", 403, jsonHeader(), gemini, 37500 * time.Millisecond},
 		{"Gmail's project", 403, jsonHeader(), `{"error":{"errors":[{"reason":"rateLimitExceeded"}]}}`, 0},
 		{"Gmail's user", 403, jsonHeader(), `{"error":{"errors":[{"reason":"userRateLimitExceeded"}]}}`, 0},
 		{"AWS, in a header", 400, jsonHeader("X-Amzn-ErrorType", "ThrottlingException:http://example.com/"), "", 0},
@@ -99,5 +100,21 @@ func TestABudgetForInputFollowsThatLimitAndTreatsTheOneOnOutputLikeRequests(t *t
 	s.Select(s.Input, s.Output)
 	if s.Tokens != quota(10) || s.Requests != quota(90) {
 		t.Errorf("with one limit for all tokens: got %+v", s)
+	}
+}
+
+func TestTheLimitOnTokensIsTheOneWithTheLeastLeft(t *testing.T) {
+	const prefix = "Anthropic-Ratelimit-"
+	h := jsonHeader(prefix+"Input-Tokens-Limit", "1000", prefix+"Input-Tokens-Remaining", "200", prefix+"Output-Tokens-Limit", "100", prefix+"Output-Tokens-Remaining", "90")
+	if s := ReadHeaders(h, time.Time{}); s.Tokens != s.Input || s.Input.Remaining != 200 || s.Output.Remaining != 90 {
+		t.Errorf("got %+v", s)
+	}
+}
+
+func TestOnlyAResponseWithoutAnErrorShowsThatTheOriginServes(t *testing.T) {
+	for status, want := range map[int]Verdict{200: Served, 304: Served, 404: Nothing, 500: Nothing, 504: Throttled, 529: Throttled} {
+		if got := ReadResponse(status, nil, time.Time{}).Verdict; got != want {
+			t.Errorf("%d: got %v, want %v", status, got, want)
+		}
 	}
 }

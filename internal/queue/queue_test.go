@@ -249,3 +249,22 @@ func TestAStalledCallLetsItsLanePassAndThenGoesFirst(t *testing.T) {
 		}
 	})
 }
+
+func TestALargeCallThatWasStalledStillLetsSmallOnesPass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, large, began := newFixture(), of(1, 20), time.Now()
+		large.Large = true
+		s.start(t.Context(), large, func(Depth) AttemptResult {
+			if waited := time.Since(began); waited < time.Second {
+				return AttemptResult{Stalled: waited == 0, RetryAfter: 10 * time.Millisecond}
+			}
+			return s.take("large", 20)
+		})
+		time.Sleep(100 * time.Millisecond)
+		s.send(t.Context(), "small", of(1, 10))
+		s.end(t)
+		if want := []string{"small", "large"}; !slices.Equal(s.served, want) {
+			t.Errorf("got the order %v, want %v", s.served, want)
+		}
+	})
+}
