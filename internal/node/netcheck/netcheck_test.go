@@ -26,7 +26,10 @@ type pair struct {
 func newPair(t *testing.T, seedRuns bool, fingerprint uint64) *pair {
 	p := &pair{Watch: New(), network: memnet.New(1)}
 	var running sync.WaitGroup
-	t.Cleanup(running.Wait)
+	t.Cleanup(func() {
+		running.Wait()
+		time.Sleep(2 * time.Minute) // memberlist's last goroutines end only with their timeouts
+	})
 	start := func(name, address string, fingerprint uint64, seeds ...string) *gossip.Gossip {
 		g, err := gossip.New(gossip.Config{
 			Cluster: "c", Name: name, Listen: address, Seeds: seeds, Fingerprint: fingerprint, Seed: 1, Transport: p.network.Attach(address),
