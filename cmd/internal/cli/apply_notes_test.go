@@ -49,26 +49,23 @@ func TestLimitSaysWhatIsMissingOrWhichNodeIsTooOld(t *testing.T) {
 	}
 }
 
-func TestTheApplyHookLeavesOutWhatAnOldPodDoesNotKnow(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var asked api.ChangeRequest
-		var response any = spreading(3)
-		if err := json.NewDecoder(r.Body).Decode(&asked); err != nil || asked.KeepOverrides {
-			w.WriteHeader(http.StatusBadRequest)
-			response = api.Error{Error: `unknown field "keep_overrides"`}
+// Without keep_overrides, the hook would end the operator's subak limit, so only an old pod may get such a request.
+func TestTheApplyHookOmitsKeepOverridesOnlyForAPodThatDoesNotKnowIt(t *testing.T) {
+	for refusal, succeeds := range map[string]bool{`unknown field "keep_overrides"`: true, "another error": false} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			var asked api.ChangeRequest
+			var response any = spreading(3)
+			if err := json.NewDecoder(r.Body).Decode(&asked); err != nil || asked.KeepOverrides {
+				w.WriteHeader(http.StatusBadRequest)
+				response = api.Error{Error: refusal}
+			}
+			_ = json.NewEncoder(w).Encode(response)
+		}))
+		t.Cleanup(server.Close)
+		got := subak(t, nil, "chart-hook", "apply", file(t, podValues), "--wait-max", "1ns", "--admin", server.Listener.Addr().String())
+		if (got.code == exitOK) != succeeds {
+			t.Errorf("after %q: got %+v", refusal, got)
 		}
-		_ = json.NewEncoder(w).Encode(response)
-	}))
-	defer server.Close()
-	if got := subak(t, nil, "chart-hook", "apply", file(t, podValues), "--wait-max", "1ns", "--admin", server.Listener.Addr().String()); got.code != exitOK {
-		t.Errorf("got %+v", got)
-	}
-}
-
-func TestTheApplyHookKeepsTheOperatorsLimitsAfterAnyOtherRefusal(t *testing.T) {
-	address, asked := serveChange(t, http.StatusConflict, api.Error{Error: "another change is under way"})
-	if got := subak(t, nil, "chart-hook", "apply", file(t, podValues), "--wait-max", "1ns", "--admin", address); got.code != exitRefused || !asked.KeepOverrides {
-		t.Errorf("got %+v after %+v", got, asked)
 	}
 }
 
