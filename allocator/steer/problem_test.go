@@ -126,16 +126,23 @@ func TestTheOptimumOfCasesWithKnownAnswers(t *testing.T) {
 
 func TestAnInvalidProblemIsAnError(t *testing.T) {
 	for name, spoil := range map[string]func(*Problem){
-		"missing row":   func(p *Problem) { p.Delay = p.Delay[1:] },
-		"short row":     func(p *Problem) { p.Delay[0] = nil },
-		"NaN delay":     func(p *Problem) { p.Delay[0][0] = math.NaN() },
-		"negative rate": func(p *Problem) { p.Rate[0] = -1 },
-		"NaN capacity":  func(p *Problem) { p.Backends[0].Capacity = math.NaN() },
-		"all down":      func(p *Problem) { clear(p.Backends) },
+		"missing row":       func(p *Problem) { p.Delay = p.Delay[1:] },
+		"short row":         func(p *Problem) { p.Delay[0] = nil },
+		"NaN delay":         func(p *Problem) { p.Delay[0][0] = math.NaN() },
+		"negative rate":     func(p *Problem) { p.Rate[0] = -1 },
+		"NaN capacity":      func(p *Problem) { p.Backends[0].Capacity = math.NaN() },
+		"negative delay":    func(p *Problem) { p.Delay[0][0] = -1 },
+		"long row":          func(p *Problem) { p.Delay[0] = append(p.Delay[0], 0) },
+		"missing link row":  func(p *Problem) { p.Link = [][]float64{{1, 1}} },
+		"short link row":    func(p *Problem) { p.Link = [][]float64{{1, 1}, {1}} },
+		"infinite capacity": func(p *Problem) { p.Backends[0].Capacity = math.Inf(1) },
+		"negative base":     func(p *Problem) { p.Backends[0].Base = -1 },
+		"negative queue":    func(p *Problem) { p.Backends[0].Queue = -1 },
+		"all down":          func(p *Problem) { clear(p.Backends) },
 	} {
 		p := generate(1, 2, 2, 0.5, false)
 		spoil(p)
-		if _, err := p.Optimum(); err == nil {
+		if _, err := p.Optimum(); err == nil || p.Validate() == nil {
 			t.Errorf("%s: no error", name)
 		}
 	}
