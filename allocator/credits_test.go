@@ -1,6 +1,8 @@
 package allocator
 
 import (
+	"errors"
+	"math"
 	"slices"
 	"testing"
 
@@ -61,4 +63,70 @@ func TestSlightlyDifferentCreditsGiveSlightlyDifferentTargets(t *testing.T) {
 			}
 		}
 	})
+}
+
+// newForCredits returns three classes at one location, which reserve 40 each. Half of that is protected.
+func newForCredits(t *testing.T, change func(*Spec)) *Allocator {
+	class := ClassSpec{Reservation: 40, Lend: Whole, Borrow: Unlimited, Protect: Whole / 2}
+	sc := scenario{spec: Spec{Budget: 120, Mode: ClassFirst, Weights: []int64{1}, Classes: []ClassSpec{class, class, class}}}
+	change(&sc.spec)
+	return sc.build(t)
+}
+
+func TestCreditsMoveCapacityToTheClassesThatHaveLent(t *testing.T) {
+	plain := func(*Spec) {}
+	flood := []Rate{100, 100, 40}
+	for name, c := range map[string]struct {
+		change                func(*Spec)
+		demand, credits, want []Rate
+	}{
+		"as much as the credits say":     {plain, flood, []Rate{-10, 10, 0}, []Rate{30, 50, 40}},
+		"never the protected share":      {plain, flood, []Rate{math.MinInt64, math.MaxInt64, 0}, []Rate{20, 60, 40}},
+		"no more than is demanded":       {plain, []Rate{100, 45, 40}, []Rate{-10, 10, 0}, []Rate{35, 45, 40}},
+		"a reservation only for a debt":  {plain, flood, []Rate{0, 10, 0}, []Rate{40, 40, 40}},
+		"a loan even without a debt":     {plain, []Rate{100, 100, 0}, []Rate{0, 10, 0}, []Rate{75, 45, 0}},
+		"within the limit on lending":    {func(s *Spec) { s.Classes[0].Lend = Whole / 10 }, flood, []Rate{-10, 10, 0}, []Rate{36, 44, 40}},
+		"within the limit on borrowing":  {func(s *Spec) { s.Classes[1].Borrow = Whole / 10 }, flood, []Rate{-10, 10, 0}, []Rate{36, 44, 40}},
+		"not from a class that preempts": {func(s *Spec) { s.Classes[2].Preempts = true }, flood, []Rate{0, 10, -10}, []Rate{40, 40, 40}},
+		"not from a class with insurance": {func(s *Spec) { s.InsurancePPM = Whole / 10 },
+			[]Rate{30, 100, 40}, []Rate{-30, 30, 0}, []Rate{33, 47, 40}},
+		"not from a class with headroom": {func(s *Spec) { s.Classes[1].Borrow, s.Classes[0].Lend = Whole, Whole/4 },
+			[]Rate{0, 100, 40}, []Rate{-30, 30, 0}, []Rate{30, 50, 40}},
+	} {
+		a := newForCredits(t, c.change)
+		without := run(t, a, c.demand)
+		if err := a.SetCredits(c.credits); err != nil {
+			t.Fatal(err)
+		}
+		if got := run(t, a, c.demand); !slices.Equal(got, c.want) || a.Repaid() == slices.Equal(c.want, without) {
+			t.Errorf("%s: got %v, want %v; without credits %v; Repaid is %v", name, got, c.want, without, a.Repaid())
+		}
+		for k, target := range c.want {
+			if got := a.Lent(k); got != 40-target {
+				t.Errorf("%s: class %d has lent %d, want %d", name, k, got, 40-target)
+			}
+		}
+	}
+}
+
+func TestExplainShowsWhatCreditsHaveMoved(t *testing.T) {
+	a := newForCredits(t, func(*Spec) {})
+	if err := a.SetCredits([]Rate{-15, 10, 10}); err != nil {
+		t.Fatal(err)
+	}
+	for k, want := range []struct {
+		credits, target Rate
+		reason          Reason
+	}{{-15, 25, Repaying}, {5, 45, DemandMet}, {10, 50, BudgetUsed}} {
+		e, err := a.Explain(k, 0, []Rate{100, 45, 100})
+		if err != nil || e.Credits != want.credits || e.Target != want.target || e.Reason != want.reason {
+			t.Errorf("class %d: got %+v and %v, want %+v", k, e, err, want)
+		}
+	}
+}
+
+func TestSetCreditsNeedsARateForEachClass(t *testing.T) {
+	if err := newForCredits(t, func(*Spec) {}).SetCredits([]Rate{1, 2}); !errors.Is(err, ErrShape) {
+		t.Errorf("got %v", err)
+	}
 }

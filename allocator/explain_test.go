@@ -34,6 +34,9 @@ func TestExplainAddsUpToTheTargetAndTheBase(t *testing.T) {
 			if got := e.Kept + e.Taken + e.GivenInClass + sumFlows(e.Lent) + e.Yielded + e.Idle; got != e.Base {
 				t.Fatalf("cell %d: uses add up to %d, base %d: %+v", c, got, e.Base, e)
 			}
+			if e.Class > 0 && e.Insurance != 0 {
+				t.Fatalf("cell %d: only class 0 has insurance: %+v", c, e)
+			}
 			if (e.Reason == DemandMet) != (e.Target >= e.Demand) {
 				t.Fatalf("cell %d: reason %q with %+v", c, e.Reason.Words(), e)
 			}

@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/subak-io/subak/internal/base/tier"
 )
 
 var (
@@ -22,13 +25,14 @@ func unlimited(nodes, classes int) shape {
 }
 
 func TestAllocateEqualsTheSlowReference(t *testing.T) {
+	headroomsPerSearch := tier.Pick(len(allHeadrooms), 1, 1)
 	for _, mode := range allModes {
-		for _, headroom := range allHeadrooms {
+		for headrooms := range slices.Chunk(allHeadrooms, headroomsPerSearch) {
 			for _, rule := range bothRules {
-				t.Run(fmt.Sprintf("%v/%v/%v", mode, headroom, rule), func(t *testing.T) {
+				t.Run(fmt.Sprintf("%v/%v/%v", mode, headrooms, rule), func(t *testing.T) {
 					sh := everything(9, 5)
 					sh.modes = []Mode{mode}
-					sh.headrooms = []Headroom{headroom}
+					sh.headrooms = headrooms
 					sh.rules = []Rule{rule, rule, Proportional}
 					if mode == Paper && rule == MaxMin {
 						sh.maxClasses, sh.insurance = 2, false // Validate rejects max-min in mode Paper with more classes

@@ -69,3 +69,28 @@ func TestOnlyTheMarginIdlesWhileSecondDemandIsUnmet(t *testing.T) {
 		}
 	})
 }
+
+// The classes reserve 640 each at one location, so an idle class withholds a margin of 10.
+func TestSecondDemandLeavesTheMarginTheInsuranceAndTheBorrowingLimit(t *testing.T) {
+	const much = 10_000
+	for name, c := range map[string]struct {
+		insurance, borrow    PPM
+		demand, second, want []Rate
+	}{
+		"a sixty-fourth of the base":       {0, Unlimited, []Rate{0, 640}, []Rate{0, much}, []Rate{10, 1270}},
+		"and a sixteenth of the demand":    {0, Unlimited, []Rate{160, 640}, []Rate{0, much}, []Rate{180, 1100}},
+		"and the insurance":                {Whole, Unlimited, []Rate{160, 640}, []Rate{0, much}, []Rate{340, 940}},
+		"which only class 0 has":           {Whole, Unlimited, []Rate{320, 0}, []Rate{much, 0}, []Rate{1270, 10}},
+		"both rounds count as borrowing":   {0, Whole / 2, []Rate{0, 740}, []Rate{0, much}, []Rate{320, 960}},
+		"the insurance counts as that too": {Whole / 2, Whole / 2, []Rate{600, 0}, []Rate{much, 0}, []Rate{960, 320}},
+	} {
+		class := ClassSpec{Reservation: 640, Lend: Whole, Borrow: c.borrow}
+		s := Spec{Budget: 1280, Mode: ClassFirst, Weights: []int64{1}, Classes: []ClassSpec{class, class}, InsurancePPM: c.insurance}
+		a := (&scenario{spec: s}).build(t)
+		got := run(t, a, c.demand)
+		a.ShareSpare(got, c.demand, c.second)
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}

@@ -37,6 +37,12 @@ func TestValidateNamesTheError(t *testing.T) {
 		{"mode", func(s *Spec) { s.Mode = 3 }, "unknown mode 3"},
 		{"headroom", func(s *Spec) { s.Headroom = 3 }, "unknown headroom rule 3"},
 		{"insurance", func(s *Spec) { s.InsurancePPM = -1 }, "insurance -1 ppm"},
+		{"negative lend", func(s *Spec) { s.Classes[0].Lend = -2 }, "lend -2 ppm"},
+		{"protect above all", func(s *Spec) { s.Classes[1].Protect = Whole + 1 }, "protect 1000001 ppm"},
+		{"insurance above all", func(s *Spec) { s.InsurancePPM = Whole + 1 }, "insurance 1000001 ppm"},
+		{"reservations that wrap around to the budget", func(s *Spec) {
+			s.Classes = []ClassSpec{{Reservation: math.MaxInt64}, {Reservation: math.MaxInt64}, {Reservation: 102}}
+		}, "not to the budget 100"},
 		{"floors for one class", func(s *Spec) { s.Floors = [][]Rate{nil} }, "floors for 1 classes, there are 2"},
 		{"caps for one location", func(s *Spec) { s.Caps = [][]Rate{{1}, nil} }, "class 0: caps for 1 locations, there are 2"},
 		{"negative floor", func(s *Spec) { s.Floors = [][]Rate{{-1, 0}, nil} }, "class 0, location 0: floor -1 is negative"},
@@ -199,5 +205,15 @@ func TestDigestDependsOnOrderAndLengths(t *testing.T) {
 	}
 	if got, want := Digest([]Rate{1, 2}, []Rate{3}), uint32(0xb3b16251); got != want {
 		t.Errorf("got %#08x, want %#08x: nodes of two versions would seem to disagree", got, want)
+	}
+}
+
+func TestAHugeBorrowingLimitIsNoLimit(t *testing.T) {
+	sc := scenario{spec: Spec{Budget: 1 << 61, Weights: []int64{1}, Classes: []ClassSpec{
+		{Reservation: 1 << 60, Borrow: math.MaxInt64}, {Reservation: 1 << 60, Lend: Whole},
+	}}}
+	demand := []Rate{1 << 61, 0}
+	if got := run(t, sc.build(t), demand); !slices.Equal(got, demand) {
+		t.Errorf("got %v, want %v", got, demand)
 	}
 }

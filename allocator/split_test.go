@@ -104,3 +104,39 @@ func column(a *Allocator, v []Rate, i int) (out []Rate) {
 	}
 	return out
 }
+
+// Class 0 is idle at node 0, where the classes have bases of 30 and 20.
+func TestSplitRevocableFirstGivesAClassWhatItsOwnReservationCovers(t *testing.T) {
+	for name, c := range map[string]struct {
+		mode         Mode
+		lend         PPM
+		target, want []Rate
+	}{
+		"its reservation covers its target": {ClassFirst, Whole, []Rate{0, 60, 40, 0}, []Rate{10, 40}},
+		"it covers half of the excess":      {ClassFirst, Whole, []Rate{0, 50, 40, 10}, []Rate{20, 30}},
+		"it covers none of the excess":      {ClassFirst, Whole, []Rate{0, 40, 40, 20}, []Rate{30, 20}},
+		"class 0 may not lend":              {ClassFirst, 0, []Rate{0, 40, 40, 20}, []Rate{6, 44}},
+		"PoolFirst makes no exception":      {PoolFirst, 0, []Rate{0, 60, 40, 0}, []Rate{30, 20}},
+	} {
+		s := Spec{Budget: 100, Mode: c.mode, Weights: []int64{1, 1}, Classes: []ClassSpec{{Reservation: 60, Lend: c.lend}, {Reservation: 40}}}
+		got := make([]Rate, 2)
+		(&scenario{spec: s}).build(t).SplitRevocable(got, 50, 0, c.target)
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestSplitPanicsOnAWrongLength(t *testing.T) {
+	a := (&scenario{spec: twoClasses()}).build(t)
+	for _, lengths := range [][2]int{{1, 4}, {2, 5}} {
+		func() {
+			defer func() {
+				if recover() == nil {
+					t.Errorf("%d classes and %d cells are accepted", lengths[0], lengths[1])
+				}
+			}()
+			a.Split(make([]Rate, lengths[0]), 0, 0, make([]Rate, lengths[1]))
+		}()
+	}
+}
