@@ -3,7 +3,9 @@ package wire
 import (
 	"bytes"
 	"errors"
+	"strings"
 	"testing"
+	"time"
 )
 
 // later returns the packet as a later minor version might send it, with a higher version and
@@ -54,6 +56,24 @@ func TestFieldsOfALaterMinorAreSkipped(t *testing.T) {
 		peeked, err := Peek(later(t, p, laterFields...))
 		if err != nil || peeked != head {
 			t.Errorf("packet %d: peek %+v %v, want %+v", k, peeked, err, head)
+		}
+	}
+}
+
+// The msgpack library writes each value, so a wrong size for any type leaves bytes over or runs past the end.
+func TestALaterFieldOfEveryMsgpackTypeIsSkipped(t *testing.T) {
+	wideMap := map[int]bool{}
+	for i := range 20 {
+		wideMap[i] = i%2 == 0
+	}
+	values := []any{
+		true, false, float32(1.5), uint64(200), uint64(1 << 60), int64(-100), int64(-1 << 60), time.Unix(1, 0), time.Unix(1<<40, 1),
+		strings.Repeat("x", 40), strings.Repeat("x", 300), make([]byte, 300), make([]int, 20), wideMap,
+	}
+	s := threeNodes()
+	for _, value := range values {
+		if m, err := s.dec.Decode(later(t, s.enc.VectorWanted(7), value, "next")); err != nil || m.Digest != 7 {
+			t.Errorf("with the field %v: got %+v and %v", value, m, err)
 		}
 	}
 }

@@ -416,7 +416,19 @@ func TestTheEncoderRefusesWhatTheFormatCannotCarry(t *testing.T) {
 		{"loan to itself", func(r *ledger.Row) { section(r).Loans[0].To = 0 }, ReasonOrder},
 		{"negative cap", func(r *ledger.Row) { section(r).Caps = []ledger.Cap{{Lender: 1, Seq: 1, Amount: -1}} }, ReasonRange},
 		{"cap without seq", func(r *ledger.Row) { section(r).Caps = []ledger.Cap{{Lender: 1}} }, ReasonRange},
-		{"257 budgets", func(r *ledger.Row) { r.Sections = make([]ledger.Section, 257) }, ReasonLength},
+		{"too many budgets", func(r *ledger.Row) { r.Sections = slices.Repeat(r.Sections, MaxSections+1) }, ReasonLength},
+		{"ceiling over the limit", func(r *ledger.Row) { section(r).Ceiling = MaxValue + 1 }, ReasonRange},
+		{"demand over the limit", func(r *ledger.Row) { section(r).Demand[0] = (MaxValue/ledger.DemandGrain + 1) * ledger.DemandGrain }, ReasonRange},
+		{"loan over the limit", func(r *ledger.Row) { section(r).Loans[0].Amount = MaxValue + 1 }, ReasonRange},
+		{"cap over the limit", func(r *ledger.Row) { section(r).Caps = []ledger.Cap{{Lender: 1, Seq: 1, Amount: MaxValue + 1}} }, ReasonRange},
+		{"cap seq over the limit", func(r *ledger.Row) { section(r).Caps = []ledger.Cap{{Lender: 1, Seq: MaxValue + 1}} }, ReasonRange},
+		{"waits for nobody", func(r *ledger.Row) { r.Extra = append([]ledger.NodeID{999}, r.Extra...) }, ReasonRange},
+		{"loan to nobody", func(r *ledger.Row) { section(r).Loans[0].To = 999 }, ReasonRange},
+		{"cap of nobody", func(r *ledger.Row) { section(r).Caps = []ledger.Cap{{Lender: 999, Seq: 1}, {Lender: 1, Seq: 1}} }, ReasonRange},
+		{"pressure twice", func(r *ledger.Row) { r.Pressures = []ledger.Pressure{{Refusing: true}, {Refusing: true}} }, ReasonRange},
+		{"pressure of no budget", func(r *ledger.Row) { r.Pressures = []ledger.Pressure{{Section: 1, Refusing: true}} }, ReasonRange},
+		{"empty pressure", func(r *ledger.Row) { r.Pressures = []ledger.Pressure{{}} }, ReasonRange},
+		{"repeats of too few classes", func(r *ledger.Row) { r.Pressures = []ledger.Pressure{{Repeats: []allocator.Rate{1000}}} }, ReasonLength},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -457,10 +469,11 @@ func TestTheEncoderRefusesEpochsItCannotCarry(t *testing.T) {
 		ep   ledger.Epoch
 		want Reason
 	}{
-		"no body":       {ledger.Epoch{Root: testRoot}, ReasonLength},
-		"body too long": {ledger.Epoch{Root: testRoot, Body: make([]byte, MaxBody+1)}, ReasonLength},
-		"another root":  {ledger.Epoch{Root: 1, Body: []byte{1}}, ReasonForeignRoot},
-		"version":       {ledger.Epoch{Root: testRoot, Body: []byte{1}, ID: ledger.EpochID{Version: MaxValue + 1}}, ReasonRange},
+		"no body":        {ledger.Epoch{Root: testRoot}, ReasonLength},
+		"body too long":  {ledger.Epoch{Root: testRoot, Body: make([]byte, MaxBody+1)}, ReasonLength},
+		"parent version": {ledger.Epoch{Root: testRoot, Body: []byte{1}, Parent: ledger.EpochID{Version: MaxValue + 1}}, ReasonRange},
+		"another root":   {ledger.Epoch{Root: 1, Body: []byte{1}}, ReasonForeignRoot},
+		"version":        {ledger.Epoch{Root: testRoot, Body: []byte{1}, ID: ledger.EpochID{Version: MaxValue + 1}}, ReasonRange},
 	} {
 		if packets, err := s.enc.Epoch(&c.ep); ReasonOf(err) != c.want || packets != nil {
 			t.Errorf("%s: got %v, want %v", name, err, c.want)

@@ -187,3 +187,17 @@ func TestAStateDoesNotGrowOverItsLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestAValueWhosePartsKeepArrivingOutlivesUnfinishedOnes(t *testing.T) {
+	const parts = 3 * maxAssemblies
+	var a assemblies
+	var value []byte
+	part := make([]byte, PartSize)
+	for i := range parts {
+		value = a.add(assemblyKey{total: parts * PartSize}, i*PartSize, part)
+		a.add(assemblyKey{digest: uint64(1 + i), total: MaxBody}, 0, part)
+	}
+	if len(value) != parts*PartSize {
+		t.Errorf("got %d bytes, want %d", len(value), parts*PartSize)
+	}
+}
