@@ -127,7 +127,7 @@ func (b *Book) Acknowledge(j int, inc, seq uint64, c model.Release) {
 	if len(list) == 0 {
 		return
 	}
-	before := maxAmount(list)
+	before := maxAmount(list, inc)
 	kept := list[:0]
 	for _, e := range list {
 		//mutant:count-each-incarnation/ack set true
@@ -147,12 +147,15 @@ func (b *Book) Acknowledge(j int, inc, seq uint64, c model.Release) {
 	//mutant:count-in-flight/ack tail
 	b.out[j] = kept
 	b.outKnown = false
-	b.changed = b.changed || maxAmount(kept) != before
+	b.changed = b.changed || maxAmount(kept, inc) != before
 }
 
-func maxAmount(list []lentRow) (maximum allocator.Rate) {
+// maxAmount returns the largest of the loans to one incarnation. The loans to different incarnations add up.
+func maxAmount(list []lentRow, inc uint64) (maximum allocator.Rate) {
 	for i := range list {
-		maximum = max(maximum, list[i].amount)
+		if list[i].borrowerInc == inc {
+			maximum = max(maximum, list[i].amount)
+		}
 	}
 	return maximum
 }
