@@ -148,7 +148,7 @@ func (r *reader) part(limit int) (total, offset int, part []byte) {
 	total = int(r.uint(uint64(limit), "total"))
 	offset = int(r.uint(uint64(limit), "offset"))
 	part = r.bin(PartSize, "part")
-	if r.why == ReasonNone && !partFits(total, offset, len(part)) {
+	if !partFits(total, offset, len(part)) {
 		r.fail(ReasonMismatch, "part")
 	}
 	return total, offset, part

@@ -57,20 +57,20 @@ func (r *reader) header() (h Header, fields int) {
 		r.fail(ReasonTooLarge, "packet")
 	}
 	fields = r.array(fieldsLimit, "packet")
-	if r.why == ReasonNone && fields < 1 {
+	if fields < 1 {
 		r.fail(ReasonShort, "packet")
 	}
-	if format := r.uint(255, "format"); r.why == ReasonNone && format/16 != FormatMajor {
+	if format := r.uint(255, "format"); format/16 != FormatMajor {
 		r.fail(ReasonFormat, "format")
 	}
-	if r.why == ReasonNone && fields < headFields {
+	if fields < headFields {
 		r.fail(ReasonShort, "packet")
 	}
 	if kind := r.uint(MaxValue, "kind"); kind < uint64(kindEnd) {
 		h.Kind = Kind(kind)
 	}
 	h.Root = uint32(r.uint(1<<32-1, "root"))
-	if r.why == ReasonNone && fields < h.Kind.fields() {
+	if fields < h.Kind.fields() {
 		r.fail(ReasonShort, h.Kind.String())
 	}
 	return h, fields - headFields
