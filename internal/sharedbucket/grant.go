@@ -41,7 +41,7 @@ func (a *Account) lentCapacity(now int64) (sum int64) {
 // each hold a part of the capacity and deadlock waiting for the rest.
 func (a *Account) hasOldestClaim(now int64, since uint64, name string) bool {
 	before := func(other uint64, otherName string) bool {
-		return other != 0 && otherName != name && (since == 0 || other < since || other == since && otherName < name)
+		return other != 0 && (since == 0 || other < since || other == since && otherName < name)
 	}
 	return !before(a.since, a.Self) &&
 		!slices.ContainsFunc(a.peerStates, func(d *peerState) bool { return now < d.lent.until && before(d.lent.since, d.name) })
