@@ -72,8 +72,8 @@ func TestADeltaCarriesAChangeOfAnySingleField(t *testing.T) {
 		before := s.receiver.named(merged)
 		change(&r.Sections[7])
 		packet := s.publish(r)
-		if kindOf(packet) != KindDelta {
-			t.Fatalf("the packet is a %v", kindOf(packet))
+		if h, err := Peek(packet); err != nil || h.Kind != KindDelta || h.Inc != r.Inc || h.Seq != r.Seq {
+			t.Fatalf("the packet has the header %+v: %v", h, err)
 		}
 		s.deliver(packet)
 		// The ledger still holds the earlier row.
