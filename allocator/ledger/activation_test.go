@@ -34,7 +34,6 @@ func TestRuleWaitSet_OnlyRowsOfAwaitedNodesUnderTheAdoptedEpochCount(t *testing.
 	}
 }
 
-// The members are b's neighbours in the directory, so that b lies within every set of nodes.
 func TestANodeOutsideTheEpochsDoesNotDelayAnActivation(t *testing.T) {
 	for _, version := range []uint64{2, 3} { // 3 replaces a rival
 		f := newFixture(t, bootstrapped, map[NodeID]allocator.Rate{a: 10, c: 10, d: 10})
@@ -133,5 +132,23 @@ func TestPendingRecordsHowTakeoverDiffersAmongAllPendingEpochs(t *testing.T) {
 		if (got.Retuned != nil) != tc.retuned || (got.Resized != nil) != tc.resized || limit != tc.leastLimit*unit {
 			t.Errorf("%s: got %+v", name, got)
 		}
+	}
+}
+
+func TestRuleRivalChange_EndsOnceAMemberHasActivatedTheChange(t *testing.T) {
+	f := newFixture(t, bootstrapped, firstFour)
+	removal := epochOf(3, f.epoch, map[NodeID]allocator.Rate{a: 20, b: 10, c: 10})
+	f.adopt(removal)
+	f.ackedBy(removal, b, c)
+	f.wantEnforced(20)
+}
+
+func TestABudgetMayBeMissingFromSeveralPendingEpochs(t *testing.T) {
+	first := twoBudgets(1, nil, "origin", "search")
+	f := startFixture(t, bootstrapped, directory(), first)
+	f.adopt(twoBudgets(2, first, "search"))
+	f.adopt(twoBudgets(3, first, "search"))
+	if r := f.publish(); len(r.Sections) != 1 || r.Sections[0].Ceiling == 0 || !slices.Equal(f.l.Stored().Pending.Dropped, []string{"origin"}) {
+		t.Errorf("the row has %+v, and the state %+v", r.Sections, f.l.Stored().Pending)
 	}
 }

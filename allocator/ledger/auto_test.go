@@ -148,3 +148,20 @@ func TestARowStillAcknowledgesTheNodesThatAChangeRemoves(t *testing.T) {
 		}
 	}
 }
+
+func TestTheMembersOfAReplacedChangeAreStillAwaited(t *testing.T) {
+	f := newAuto(t, firstThree)
+	f.adopt(auto(2, f.epoch, firstFour))
+	f.adopt(auto(3, f.epoch, firstThree))
+	if got := f.l.Concerned(); !slices.Contains(got, d) {
+		t.Errorf("the node waits for %v", got)
+	}
+}
+
+func TestOnlyAMemberAcknowledgesNodesThatAskToJoin(t *testing.T) {
+	f := newAuto(t, map[NodeID]allocator.Rate{b: 10, c: 10})
+	f.merge(f.row(d, 4000, 1, 0, f.epoch))
+	if got := f.publish().Heard[d]; got != (Heard{}) {
+		t.Errorf("the row has %+v", got)
+	}
+}

@@ -113,3 +113,46 @@ func TestRuleLoanWithinTenure_NoSoftPartIsLentWhileTakeoverIsBeingTurnedOff(t *t
 	v.run(5 * round)
 	v.want(24, 6, 6)
 }
+
+func TestAFrozenNodeNeitherMakesThePlannedLoansNorExpectsNewOnes(t *testing.T) {
+	f := three(t)
+	f.meet()
+	f.settle(8, 12, 10)
+	f.l.Freeze(true)
+	_, after := f.l.Foresee(0, f.row(c, incC, 2, f.seq(), f.epoch, Loan{a, unit}))
+	if save, r := f.l.Remember(f.now), f.publish(); save || len(r.Sections[0].Loans) > 0 || after.Amount != 0 {
+		t.Errorf("a save is needed: %v; the row has %+v; the node expects %+v", save, r.Sections[0], after)
+	}
+}
+
+func TestANewLoanLeavesThoseToLaterMembersAsTheyAre(t *testing.T) {
+	f := three(t)
+	f.meet()
+	f.settle(7, 10, 13)
+	f.publish()
+	f.settle(5, 12, 13)
+	f.wantLoans(Loan{b, 2}, Loan{c, 3})
+}
+
+func TestRuleCountEachIncarnation_ALargerLoanDoesNotReplaceOneToAnEarlierIncarnation(t *testing.T) {
+	f := three(t)
+	f.meet()
+	f.lendToB(2)
+	f.merge(f.row(b, incB+1, 7, f.seq(), f.epoch))
+	f.settle(5, 13, 10)
+	f.publish()
+	f.wantOut(5)
+}
+
+func TestALivenessWindowAboveTheTermKeepsAPeerLiveButGivesItNoLoanThatHasEnded(t *testing.T) {
+	f := newFixture(t, func(cfg *Config) { cfg.Bootstrap, cfg.Live = true, 5*term }, firstThree)
+	f.meet()
+	for range 4 {
+		f.now += int64(term)
+		f.publish()
+	}
+	f.settle(8, 12, 10)
+	if r := f.publish(); !f.l.Live(f.now, b) || len(r.Sections[0].Loans) > 0 {
+		t.Errorf("b is live: %v; the row has %+v", f.l.Live(f.now, b), r.Sections[0])
+	}
+}

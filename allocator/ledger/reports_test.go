@@ -172,18 +172,3 @@ func TestTenureAndPartsDescribeTheEffectOfTakeover(t *testing.T) {
 	l = v.all[a]
 	want("no takeover", Tenure{}, Parts{})
 }
-
-func TestAHandoverIsEntireOnlyIfEveryBudgetHasTakeover(t *testing.T) {
-	for _, second := range []bool{true, false} {
-		v := newVoters(t, 3, 50)
-		ep := softEpoch(2, v.epoch, 50, a, b, c)
-		ep.Budgets = append(ep.Budgets, BudgetBase{Name: "search", Classes: 1, Base: ep.Budgets[0].Base, Takeover: second})
-		v.adopt(ep)
-		v.run(5 * round)
-		v.all[c].Leave()
-		v.run(3 * round)
-		if left, entirely := v.all[a].HasLeft(c); !left || entirely != second {
-			t.Errorf("the second budget has takeover: %v; left %v, entirely %v", second, left, entirely)
-		}
-	}
-}

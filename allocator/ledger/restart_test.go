@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"math"
 	"slices"
 	"testing"
 
@@ -82,13 +83,13 @@ func TestTheStateDropsABorrowerAtTheFirstSaveAfterItsLoanHasEnded(t *testing.T) 
 func TestRulePairAlone_TheNodeWakesWhenItsWaitEnds(t *testing.T) {
 	g := newFixture(t, bootstrapped, firstTwo).startFrom(unchanged)
 	wait := leaseWait(g.l, term)
-	for _, want := range []int64{wait, 4 * wait, 1<<63 - 1} {
+	for _, want := range []int64{wait, 4 * wait, math.MaxInt64} {
 		g.l.Control(g.now)
 		if g.now = g.l.NextEvent(g.now); g.now != want {
 			t.Fatalf("the next event is at %d, want %d", g.now, want)
 		}
 	}
-	if g = three(t).restarted(); g.l.NextEvent(g.now) != 1<<63-1 {
+	if g = three(t).restarted(); g.l.NextEvent(g.now) != math.MaxInt64 {
 		t.Errorf("one of three expects an event at %d", g.l.NextEvent(g.now))
 	}
 }
@@ -153,7 +154,7 @@ func TestRuleFormerRoster_HalfOfItOrAllThatRemainAreEnough(t *testing.T) {
 		"three of five":          {fiveBases, firstFour, []NodeID{b, c}, true},
 		"two of five":            {fiveBases, firstFour, []NodeID{b}, false},
 		"all that remain":        {fiveBases, firstTwo, []NodeID{b}, true},
-		"new members only":       {firstThree, fiveBases, []NodeID{d, e}, false},
+		"new members only":       {map[NodeID]allocator.Rate{a: 10, d: 10, e: 10}, fiveBases, []NodeID{b, c}, false},
 		"new and former members": {firstThree, fiveBases, []NodeID{b, d}, true},
 		"a pair, alone":          {fiveBases, firstTwo, nil, false},
 	} {
@@ -221,6 +222,73 @@ func TestRuleQuickHardPart_AQuickRestartKeepsItsCeilingThroughAChangeOfTheMember
 		g.witnessed(change, 2)
 		if got := g.enforced(); got != tc.want*unit || !g.l.Usable() {
 			t.Errorf("%s: the node enforces %d, want %d units; usable: %v", name, got, tc.want, g.l.Usable())
+		}
+	}
+}
+
+func TestRulePairAlone_NotForANonMemberOrBeforeThePairIsActive(t *testing.T) {
+	shrinking := three(t)
+	shrinking.adopt(shrinking.child(firstTwo))
+	outside := newFixture(t, bootstrapped, map[NodeID]allocator.Rate{b: 10, c: 10})
+	for name, f := range map[string]*fixture{"the pair is not active": shrinking, "a node outside the pair": outside} {
+		g := f.restarted()
+		g.l.Control(10 * g.now)
+		if g.l.Standing().Proved {
+			t.Errorf("%s: the node is proved without a witness", name)
+		}
+	}
+}
+
+// A peer that can be reached has that long to reveal a removal.
+func TestRuleQuickRestart_WaitsForATermEvenAfterAShortQuarantine(t *testing.T) {
+	g := three(t).startFrom(func(cfg *Config) { cfg.QuickRestart = true })
+	g.hearsOf(5, Heard{incA, 1})
+	end := leaseWait(g.l, term)
+	if s := g.l.Standing(); s.Quarantine || s.Proved || g.l.NextEvent(0) != end {
+		t.Errorf("got %+v, and the next event at %d", s, g.l.NextEvent(0))
+	}
+	g.now = end
+	g.l.Control(g.now)
+	g.wantEnforced(10)
+}
+
+func TestRuleStaleAck_ARowOfAnIncarnationThatAWitnessKnowsToBeOverCountsForNothing(t *testing.T) {
+	f := three(t)
+	f.meet()
+	f.lendToB(2)
+	g := f.startFrom(unchanged)
+	g.hearsOf(5, Heard{incA, 2})
+	seq := g.publish().Seq
+	witness := g.row(c, incC, 5, seq, g.epoch)
+	witness.Heard[b].Inc = incB + 1
+	g.l.Merge(g.now, g.row(b, incB, 6, seq, g.epoch))
+	g.merge(witness)
+	if s := g.l.Standing(); !s.Proved || !s.Quarantine || g.l.Concurs(g.now, b) {
+		t.Errorf("got %+v; b has acknowledged the epoch: %v", s, g.l.Concurs(g.now, b))
+	}
+}
+
+func TestRuleFormerRoster_EndsWithOneSaveWithoutWaitingForNewMembers(t *testing.T) {
+	f := three(t)
+	change := f.child(firstFour)
+	f.activateAlone(change)
+	for _, id := range []NodeID{b, c} {
+		f.mergeWith(id, change, []NodeID{a, b, c, d})
+	}
+	version := f.l.StoredVersion()
+	f.l.Control(f.now)
+	if f.l.Stored().Replaceable || f.l.StoredVersion() != version {
+		t.Errorf("the state is %+v, and its version goes from %d to %d", f.l.Stored(), version, f.l.StoredVersion())
+	}
+}
+
+func TestTheStateSaysWhetherAReplacedChangeAddedMembers(t *testing.T) {
+	for want, replaced := range map[bool]map[NodeID]allocator.Rate{true: firstFour, false: firstTwo} {
+		f := three(t)
+		f.adopt(f.child(replaced))
+		f.adopt(epochOf(3, f.epoch, firstThree))
+		if got := f.l.Stored().OtherRoster; got != want || f.l.NextEvent(f.now) != math.MaxInt64 {
+			t.Errorf("after a change to %v: got %v, and an event at %d", replaced, got, f.l.NextEvent(f.now))
 		}
 	}
 }

@@ -16,10 +16,10 @@ func newIdleVoters(t *testing.T) *voters {
 	return v
 }
 
-// withPlainBudget adds a second budget, which has no takeover, and activates that change.
-func (v *voters) withPlainBudget() {
+// withSecondBudget adds a budget, and activates that change.
+func (v *voters) withSecondBudget(takeover bool) {
 	ep := softEpoch(2, v.epoch, 50, a, b, c)
-	ep.Budgets = append(ep.Budgets, BudgetBase{Name: "search", Classes: 1, Base: ep.Budgets[0].Base})
+	ep.Budgets = append(ep.Budgets, BudgetBase{Name: "search", Classes: 1, Base: ep.Budgets[0].Base, Takeover: takeover})
 	v.adopt(ep)
 	v.run(5 * round)
 }
@@ -42,7 +42,7 @@ func TestAnIdleClusterIsQuietUntilANodeNeedsItsVotesRenewed(t *testing.T) {
 		"its votes are about to end": {func(v *voters) { v.now += int64(term * 4 / 5) }, true},
 	} {
 		v := newIdleVoters(t)
-		v.withPlainBudget()
+		v.withSecondBudget(false)
 		v.run(2 * termAndMargin)
 		tc.atB(v)
 		due := v.all[b].VotesDue(v.now)
@@ -58,87 +58,6 @@ func TestAnIdleClusterIsQuietUntilANodeNeedsItsVotesRenewed(t *testing.T) {
 		if got := v.all[a].VotesDue(v.now); got == tc.needs {
 			t.Errorf("%s: after its response, a's row is due: %v", name, got)
 		}
-	}
-}
-
-func TestALeavingLenderGetsItsBorrowersAcknowledgementAtOnce(t *testing.T) {
-	v := newVoters(t, 3, 50)
-	v.busy = a
-	v.run(5 * round)
-	v.send(c, a)
-	if v.all[a].VotesDue(v.now) {
-		t.Error("a row is due for an ordinary loan")
-	}
-	v.all[c].Leave()
-	r := v.all[c].Publish(v.now, 0)
-	if r.Sections[0].Ceiling != 0 || len(r.Sections[0].Loans) > 0 {
-		t.Errorf("the leaving node offers %+v", r.Sections[0])
-	}
-	for _, id := range []NodeID{a, b} {
-		v.all[id].Merge(v.now, r)
-		if got := v.all[id].VotesDue(v.now); got != (id == a) {
-			t.Errorf("only a has borrowed; the row of node %d is due: %v", id, got)
-		}
-	}
-}
-
-func TestRuleHandover_NeedsAMajorityAndAWorkingDisk(t *testing.T) {
-	deferBy := func(d time.Duration) func(*voters) {
-		return func(v *voters) {
-			v.all[a].DeferHandover(v.now + int64(d))
-			v.all[a].DeferHandover(0)
-		}
-	}
-	for name, tc := range map[string]struct {
-		prepare          func(*voters)
-		handsOver, waits bool
-	}{
-		"all is well":           {func(*voters) {}, true, true},
-		"deferred for a moment": {deferBy(round), false, true},
-		"deferred for long":     {deferBy(2 * term), false, false},
-		"saves fail":            {func(v *voters) { v.all[a].Hold(true) }, false, false},
-		"cut off":               {func(v *voters) { v.split(a); v.run(termAndMargin) }, false, false},
-		"in quarantine":         {func(v *voters) { v.start(a, v.stop(a)); v.start(a, v.stop(a)); v.run(5 * round) }, false, false},
-		"a change of weights is pending": {func(v *voters) {
-			v.stop(c)
-			ep := softEpoch(2, v.epoch, 50, a, b, c)
-			ep.Roster[a].Weight++
-			v.adopt(ep)
-			v.run(3 * round)
-		}, false, false},
-		"all others leave too": {func(v *voters) {
-			for _, id := range []NodeID{b, c} {
-				v.all[id].Leave()
-				v.send(id, a)
-			}
-		}, true, false},
-		"a loan in a budget without takeover": {func(v *voters) {
-			v.withPlainBudget()
-			v.all[a].Settle(v.now, 1, []allocator.Rate{0, 24 * unit, 12 * unit})
-			v.send(a, b)
-		}, true, true},
-	} {
-		v := newVoters(t, 3, 50)
-		tc.prepare(v)
-		l := v.all[a]
-		if l.HandingOver(v.now) {
-			t.Errorf("%s: the node is handing over before it leaves", name)
-		}
-		l.Leave()
-		l.Control(v.now)
-		if got := l.Tenure(v.now).HandedOver; got != tc.handsOver || l.HandingOver(v.now) != tc.waits {
-			t.Errorf("%s: handed over %v, keeps running %v", name, got, l.HandingOver(v.now))
-		}
-	}
-}
-
-func TestALeavingNodeStillOffersTheBudgetsWithoutTakeover(t *testing.T) {
-	v := newVoters(t, 3, 50)
-	v.withPlainBudget()
-	v.all[a].Leave()
-	v.run(3 * round)
-	if s := v.all[a].Publish(v.now, 0).Sections; s[0].Ceiling != 0 || s[1].Ceiling != 12*unit {
-		t.Errorf("the row has %+v", s)
 	}
 }
 
@@ -306,39 +225,75 @@ func TestRuleVotesSaved_TheStateKeepsVotesForAsLongAsTheyMayCount(t *testing.T) 
 	}
 }
 
-// A row of a canary, or of a node that has not yet adopted a change, belongs to another epoch.
-func TestRuleHandoverStays_AHandoverUnderAnotherEpochNeedsTheSameVotes(t *testing.T) {
-	for name, tc := range map[string]struct {
-		edit func(*Epoch)
-		want bool
-	}{
-		"another limit":       {func(ep *Epoch) { ep.Budgets[0].Base[a]-- }, true},
-		"another weight":      {func(ep *Epoch) { ep.Roster[a].Weight++ }, false},
-		"another budget":      {func(ep *Epoch) { ep.Budgets[0].Name = "other" }, false},
-		"no takeover":         {func(ep *Epoch) { ep.Budgets[0].Takeover, ep.Budgets[0].SoftPPM = false, 0 }, false},
-		"an unknown ancestor": {func(ep *Epoch) { ep.Parent.Hash++ }, false},
-	} {
-		v, _, _ := afterHandover(t)
-		handover, left := *v.all[a].PeerRow(c), *v.all[b].Publish(v.now, 0)
-		theirs := softEpoch(2, v.epoch, 50, a, b, c)
-		tc.edit(theirs)
-
-		v = newVoters(t, 3, 50)
-		l := v.all[a]
-		if err := l.Learn(theirs); err != nil {
-			t.Fatal(err)
-		}
-		seq := l.Publish(v.now, 100).Seq
-		for _, r := range []*Row{&handover, &left} {
-			r.Epoch, r.Heard = theirs.ID, []Heard{a: {l.Incarnation(), seq}}
-			if got := l.Merge(v.now, r); got != Applied {
-				t.Fatalf("%s: the row is %v", name, got)
-			}
-		}
-		l.Publish(v.now, 0)
-		l.Control(v.now)
-		if got, _ := l.HasLeft(c); got != tc.want || (l.Verdict(v.now, c) == Left) != tc.want {
-			t.Errorf("%s: c has left: %v, and the verdict is %v", name, got, l.Verdict(v.now, c))
+func TestABallotOfAliveVotesTakesOneByteAlsoDuringAChange(t *testing.T) {
+	v := newIdleVoters(t)
+	v.all[c].DeferAck(1 << 60)
+	for _, ep := range []*Epoch{v.epoch, softEpoch(2, v.epoch, 50, a, b, c), softEpoch(3, v.epoch, 50, a, b)} {
+		v.adopt(ep)
+		v.run(3 * round)
+		if got := v.all[a].Publish(v.now, 0).Tagged.Part(TagTakeover); len(got) != 1 {
+			t.Errorf("under epoch %v the ballot is %x", ep.ID, got)
 		}
 	}
+	v.wantVote(a, c, NoVote) // it is being removed
+	if got := v.all[a].VoteOf(b, b); got != NoVote {
+		t.Errorf("b votes %v on itself", got)
+	}
+}
+
+func TestNoRowIsDueToWithdrawAVoteOrFromASupersededIncarnation(t *testing.T) {
+	v := newIdleVoters(t)
+	l := v.all[a]
+	l.Distrust(c, true)
+	if l.VotesDue(v.now) {
+		t.Error("a row is due, although the vote will expire")
+	}
+	successor := *l.Publish(v.now, 0)
+	successor.Inc++
+	l.Merge(v.now, &successor)
+	l.RenewOften(v.now)
+	if l.VotesDue(v.now) {
+		t.Error("a row is due, although the node may publish none")
+	}
+}
+
+func TestRuleBothRosters_ANodeDependsOnTheVotesOfANewEpochAsSoonAsThatCostsNothing(t *testing.T) {
+	for name, tc := range map[string]struct {
+		before  int64 // the soft percentage
+		prepare func(*voters, *Epoch)
+		awaits  bool
+	}{
+		"takeover is turned on":         {-1, func(*voters, *Epoch) {}, false},
+		"the same, while saves fail":    {-1, func(v *voters, ep *Epoch) { v.adopt(ep); v.all[a].Hold(true) }, true},
+		"the same, with a dead node":    {-1, func(v *voters, ep *Epoch) { v.stop(c); ep.Forced = map[NodeID]uint64{c: MaxIncarnation} }, false},
+		"a change while a node is gone": {50, func(v *voters, _ *Epoch) { v.stop(c); v.run(termAndMargin) }, false},
+	} {
+		v := newVoters(t, 3, tc.before)
+		ep := softEpoch(2, v.epoch, 50, a, b, c)
+		tc.prepare(v, ep)
+		v.adopt(ep)
+		v.run(3 * round)
+		if got := v.all[a].AwaitsVotes(); got != tc.awaits {
+			t.Errorf("%s: the node awaits votes: %v", name, got)
+		}
+	}
+}
+
+func TestRuleBothRosters_NoAcknowledgementWhileALoanOutlastsTheVotes(t *testing.T) {
+	v := newVoters(t, 3, -1)
+	v.busy = a
+	v.run(5 * round)
+	v.adopt(softEpoch(2, v.epoch, 100, a, b, c))
+	for l := v.all[b]; l.Active() != v.epoch.ID; {
+		v.run(round)
+		if _, loansEnd := l.Fallback(0); l.Standing().Acked && loansEnd > l.Tenure(v.now).Until || v.now > int64(5*term) {
+			t.Fatalf("at %d the loans end at %d, and the node has %+v", v.now, loansEnd, l.Tenure(v.now))
+		}
+	}
+}
+
+func TestRuleSoftPartExpires_StepsNeedNoControlAfterAPause(t *testing.T) {
+	v := newVoters(t, 3, 50)
+	v.now += int64(term)
+	v.want(6, 6, 6)
 }
