@@ -52,3 +52,22 @@ func TestANodeThatHasLeftDoesNotReturnAtANewAddress(t *testing.T) {
 		c.stop()
 	})
 }
+
+// A node without usable peers may have lost them because its address has changed.
+func TestAnAdvertisedNameIsResolvedAgainEvery30SecondsOrAtOnceWithoutPeers(t *testing.T) {
+	g := offlineGossip(t)
+	g.cfg.Advertise = "node.test"
+	want := func(peers string, since time.Duration, resolves bool) {
+		t.Helper()
+		if got := g.mayHaveMoved(since); got != resolves {
+			t.Errorf("%s, after %v: the name is resolved: %v", peers, since, got)
+		}
+	}
+	g.peers.joined(alive("foreign", g.Fingerprint()+1), g.Fingerprint()+1, time.Now())
+	want("a peer of another lineage", time.Second, true)
+	g.peers.joined(alive("a", g.Fingerprint()), g.Fingerprint(), time.Now())
+	want("a live peer", 29*time.Second, false)
+	want("a live peer", 30*time.Second, true)
+	g.peers.allGone(time.Now())
+	want("a dead peer", time.Second, true)
+}

@@ -91,3 +91,27 @@ func TestAMemberWithASlashInItsNameCanBeContacted(t *testing.T) {
 		c.stop()
 	})
 }
+
+// A push/pull with an older release has no tag, so only a ping shows who has the address now.
+func TestALostMemberOfAnOlderReleaseIsNotSoughtAtAStranger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 6)
+		member := c.start(0, func(cfg *Config) { cfg.Seeds = nil })
+		c.start(1, nil)
+		c.within(15*time.Second, "both see each other", c.see(1))
+		c.kill(1)
+		time.Sleep(2 * time.Minute) // until memberlist has stopped sending to the address
+		member.peers.mu.Lock()
+		lost := member.peers.byName[nameOf(1)]
+		lost.node = copyNode(lost.node)
+		lost.node.Meta[metaBytes] &^= flagNamed
+		member.peers.mu.Unlock()
+
+		stranger := c.start(1, func(cfg *Config) { cfg.Name, cfg.Seeds = "stranger", nil })
+		time.Sleep(2 * time.Minute)
+		if got := stranger.Members(); len(got) > 0 {
+			t.Errorf("the stranger has the members %+v", got)
+		}
+		c.stop()
+	})
+}
