@@ -44,7 +44,7 @@ type Config struct {
 	// for clocks that run at different rates: MinEpsPPM to 1,000,000.
 	EpsPPM int64
 	// Guard is a fixed safety margin for the resolution of timers: a borrower stops using a loan
-	// this much early, and the lender waits this much longer. It is 0 or more, and below half of
+	// this much early, and the lender waits this much longer. It is 0 or more, and at most half of
 	// Term.
 	Guard time.Duration
 	// Bootstrap is the operator's confirmation that this is the first start of the entire cluster,

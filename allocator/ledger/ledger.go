@@ -174,7 +174,8 @@ func (l *Ledger) activate() {
 
 // NextEvent returns the lease-clock time at which Control must run next if no row arrives: the end
 // of the quarantine, of a loan (the unlent base may then rise) or of the wait for a member that was
-// declared dead. It is always after now, and math.MaxInt64 if nothing is due.
+// declared dead. It is always after now, and math.MaxInt64 if nothing is due. It leaves out the end
+// of the wait for the votes of new members, which the next tick's Control notices.
 func (l *Ledger) NextEvent(now int64) int64 {
 	if l.incarnation.Superseded() {
 		return math.MaxInt64

@@ -53,7 +53,8 @@ func (l *Ledger) Settle(now int64, b int, targets []allocator.Rate) (change, rel
 }
 
 // News reports whether rows merged since the last call affect the loans or releases of
-// budget b. Steps and Settle may then give different results.
+// budget b. Steps and Settle may then give different results. The renewal of a loan is no news, even
+// if the loan had just expired, so a borrower must also read Steps in each tick.
 func (l *Ledger) News(b int) bool { return l.book(b).TakeChanged() }
 
 // Fallback returns the rate of budget b that a watchdog may enforce if the goroutine that owns the
