@@ -1,8 +1,12 @@
 package replication
 
 import (
+	"bytes"
 	"fmt"
+	"math"
 	"strings"
+
+	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
 // VotingState returns all state that later votes depend on, except for timers shorter than a
@@ -18,4 +22,28 @@ func (c *Core) VotingState() string {
 		}
 	}
 	return b.String()
+}
+
+// RosterOf returns the hash by which hellos name a sorted list of members.
+func RosterOf(names ...string) uint64 { return hashOf(names...) }
+
+// Holders returns the names of the owner and the replica of a key, or "" for none.
+func (c *Core) Holders(id uint64) (names [2]string) {
+	for i, p := range c.cluster.placementOf(id)[:2] {
+		if p != nil {
+			names[i] = p.name
+		}
+	}
+	return names
+}
+
+// FillLink queues full packets without effect for a peer, until so many are unacknowledged.
+func (c *Core) FillLink(name string, packets int) {
+	report := wire.LeaseReport{Number: math.MaxUint64, ID: 1}
+	report.Code(c.cluster.begin(wire.KindLeaseReport))
+	item := c.cluster.items.Take()
+	full := bytes.Repeat(item, MaxLinkBody/len(item))
+	for link := c.cluster.byName[name].link; link.Backlog() < packets; {
+		link.Add(full)
+	}
 }

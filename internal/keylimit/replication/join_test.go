@@ -9,40 +9,61 @@ import (
 	"github.com/subak-io/subak/internal/sim/keynet"
 )
 
-// Clients begin at every millisecond of a join, and each sends one request at a time to the new node.
-func TestAJoiningNodeDoesNotAdmitTheFormerOwnersUnitsAgain(t *testing.T) {
-	const limit, requests = 2, 6
+// threeMachines returns a cluster of which only the given nodes have been running for a while.
+func threeMachines(running ...int) *keynet.World {
 	w := keynet.NewWorld(1, 3)
+	w.Slots = testSlots
 	w.Tuning.Wait = time.Second // so that nothing is admitted optimistically
 	w.Delay = func(_, _ *keynet.Node) time.Duration { return 5 * time.Millisecond }
-	w.Nodes[1].Start()
-	w.Nodes[2].Start()
+	for _, i := range running {
+		w.Nodes[i].Start()
+	}
 	w.Run(5 * time.Second)
-	joining := w.Nodes[0]
-	joining.Start()
+	return w
+}
 
-	admitted := make([]int, 500)
-	for client := range admitted {
-		request := replication.Request{ID: w.NewID(), Cost: 1, Rule: count.Rule{Limit: limit, Period: time.Hour}}
-		sent := 0
-		var send func()
-		send = func() {
-			sent++
-			joining.Request(request, func(v replication.Verdict, _ bool) {
+// checkClients starts a client with a key of its own at every millisecond. Each sends one request at a
+// time, to the given nodes in order, and must get exactly its limit.
+func checkClients(t *testing.T, w *keynet.World, clients, limit int, route ...*keynet.Node) {
+	t.Helper()
+	passed := make([]int, clients)
+	for client := range passed {
+		request := replication.Request{ID: w.NewID(), Cost: 1, Rule: count.Rule{Limit: int64(limit), Period: time.Hour}}
+		var send func(step int)
+		send = func(step int) {
+			route[step].Request(request, func(v replication.Verdict, _ bool) {
 				if v.OK {
-					admitted[client]++
+					passed[client]++
 				}
-				if sent < requests {
-					w.After(0, send)
+				if step+1 < len(route) {
+					w.After(0, func() { send(step + 1) })
 				}
 			})
 		}
-		w.After(time.Duration(client)*time.Millisecond, send)
+		w.After(time.Duration(client)*time.Millisecond, func() { send(0) })
 	}
 	w.Run(5 * time.Second)
-	for client, got := range admitted {
+	for client, got := range passed {
 		if got != limit {
 			t.Errorf("the client that began after %d ms had %d requests admitted, want %d", client, got, limit)
 		}
+	}
+}
+
+func TestAJoiningNodeDoesNotAdmitTheFormerOwnersUnitsAgain(t *testing.T) {
+	w := threeMachines(1, 2)
+	joining := w.Nodes[0]
+	joining.Start()
+	checkClients(t, w, 500, 2, joining, joining, joining, joining, joining, joining)
+}
+
+// The first requests go to the leaving node, whose fast path counts the second without copying it at once.
+func TestTheSuccessorOfALeavingNodeDoesNotAdmitItsUnitsAgain(t *testing.T) {
+	for phase := time.Duration(0); phase < 100*time.Millisecond; phase += 30 * time.Millisecond { // of the interval of copies
+		w := threeMachines(0, 1, 2)
+		leaving, b, c := w.Nodes[0], w.Nodes[1], w.Nodes[2]
+		w.Run(phase)
+		w.After(100*time.Millisecond, func() { leaving.Stop(false) })
+		checkClients(t, w, 200, 3, leaving, leaving, b, c, b, c)
 	}
 }

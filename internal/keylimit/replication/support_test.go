@@ -1,0 +1,228 @@
+package replication_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/keylimit/wire"
+)
+
+func (n *node) divideEvenly() {
+	n.SetParts(n.now, replication.Parts{Of: replication.Apportion(n.members, slices.Repeat([]int64{1}, len(n.members))), LongestFill: time.Second})
+}
+
+// conservedKey returns a key whose bucket holds 1,000 tokens, and gains none during a test. Its
+// burst is therefore the part that the node has, in thousandths.
+func (n *node) conservedKey(owner, replica string) key {
+	return n.key(owner, replica, conserved(bucket(1000, 1000*time.Hour)))
+}
+
+// part returns the thousandths of a conserved limit that the node admits for the key's slot.
+func (n *node) part(k key) int64 {
+	v, _ := n.Inspect(n.now, k.beside(1+n.random.Uint64N(1<<20), k.Rule).costing(0))
+	return v.Remaining
+}
+
+// weighted returns a cluster in which a, b and c have 10, 30 and 60 % of the conserved limits.
+func weighted(t *testing.T, options ...func(*peer)) (n *node, b, c *peer) {
+	n, b, c = trio(t, options...)
+	n.SetParts(n.now, replication.Parts{Of: replication.Apportion(n.members, []int64{1, 3, 6}), LongestFill: time.Second})
+	return n, b, c
+}
+
+func members(indexes ...int) (set wire.Set) {
+	for _, index := range indexes {
+		set.Add(index)
+	}
+	return set
+}
+
+func TestApportionLeavesNoRemainder(t *testing.T) {
+	parts := replication.Apportion([]string{"a", "b", "c"}, []int64{1, 1, 1})
+	equal(t, "the sum", parts["a"]+parts["b"]+parts["c"], count.Whole)
+	between(t, "a third", parts["c"], 333_333, 333_334)
+}
+
+func TestANodeHasThePartsOfTheMembersThatPreferIt(t *testing.T) {
+	n, b, c := weighted(t)
+	own, inherited := n.conservedKey("a", "b"), n.conservedKey("c", "a")
+	equal(t, "in a healthy cluster", n.part(own), 1000)
+	b.support.HasPart = false
+	b.announce()
+	equal(t, "while a member claims no part", n.part(own), 700)
+	b.support.HasPart = true
+
+	c.die()
+	equal(t, "just after a loss, which the other member has not noticed", n.part(inherited), 400)
+	equal(t, "the members that the node skips", b.heardSupport.Skips, members(2))
+	n.run(3 * time.Second)
+	equal(t, "while that member still reaches the owner", n.part(inherited), 100)
+	equal(t, "for a key of which the node ranks first", n.part(own), 400)
+	b.support.Skips = members(2)
+	b.announce()
+	equal(t, "once it has lost the owner too", n.part(inherited), 400)
+	part, idle := n.IdleParts()
+	equal(t, "the side's part and the idle members", fmt.Sprint(part, idle), "400000 [c]")
+
+	n.SetParts(n.now, replication.Parts{})
+	equal(t, "a request without any parts", n.request(own, 1).Verdict, replication.Unanswered())
+}
+
+func TestANodeWithoutAPartOfAKeyGrantsNoTokens(t *testing.T) {
+	n, b, _ := trio(t)
+	n.SetParts(n.now, replication.Parts{Of: map[string]int64{"b": count.Whole}})
+	k := n.conservedKey("c", "a")
+	n.peer("c").die()
+	n.run(3 * time.Second)
+	got := b.ask(k.needing(1, 0))
+	equal(t, "tokens", got.Tokens, 0)
+	equal(t, "the retry delay", got.Retry, time.Second)
+
+	n, _, _ = weighted(t)
+	n.setTableSize(0)
+	is(t, "a request that the table has no room to count", n.request(n.conservedKey("a", "b"), 1), refused)
+}
+
+func TestAMembersSupportOutlastsAChangeOfTheRosterOnlyBriefly(t *testing.T) {
+	n, b, _ := weighted(t)
+	k := n.conservedKey("a", "b")
+	b.adopt("a", "b")
+	b.support.HasPart = false
+	n.run(2600 * time.Millisecond)
+	equal(t, "at first", n.part(k), 1000)
+	b.support.HasPart = true
+	n.run(3 * heartbeat)
+	equal(t, "later", n.part(k), 700)
+	b.adopt(n.members...)
+	n.run(2 * heartbeat)
+	equal(t, "once the rosters agree", n.part(k), 1000)
+}
+
+func TestAPeerGivesItsPartOnlyOnceItHasSaidToWhom(t *testing.T) {
+	n, _, _ := weighted(t, func(p *peer) { p.support.Roster++ })
+	equal(t, "beside peers that have always had another roster", n.part(n.conservedKey("a", "b")), 100)
+
+	n, b, _ := weighted(t)
+	b.support.Roster++
+	b.restart()
+	n.run(heartbeat)
+	equal(t, "beside one that has just restarted so", n.part(n.conservedKey("a", "b")), 700)
+
+	n, b, c := weighted(t, without(wire.StatesSupport))
+	equal(t, "beside releases that never say it", n.part(n.conservedKey("a", "b")), 1000)
+	equal(t, "what those are sent", b.heardSupport, wire.Support{})
+	c.become(wire.Guest)
+	equal(t, "after one of them has stopped", n.part(n.conservedKey("a", "b")), 1000)
+}
+
+func TestAStoppedMembersPartNeedsAMajorityThatKnowsOfTheStop(t *testing.T) {
+	n, b, c := weighted(t)
+	k := n.conservedKey("a", "b")
+	c.become(wire.Guest)
+	equal(t, "the stops that the node reports", b.heardSupport.Stopped, members(2))
+	equal(t, "while only this node knows", n.part(k), 400)
+	_, idle := n.IdleParts()
+	equal(t, "idle members", fmt.Sprint(idle), "[c]")
+	b.support.Stopped = members(2)
+	b.announce()
+	c.die()
+	equal(t, "once a majority knows", n.part(k), 1000)
+	_, idle = n.IdleParts()
+	equal(t, "idle members then", len(idle), 0)
+}
+
+func TestAStartingMemberClaimsItsPartOnlyAfterMeetingHalfOfTheMembers(t *testing.T) {
+	for _, newCluster := range []bool{false, true} {
+		n := newNode(t, "a", "b", "c", "d")
+		n.SetParts(n.now, replication.Parts{Of: replication.Apportion(n.members, []int64{1, 1, 1, 1}), NewCluster: newCluster})
+		k := key{1, conserved(bucket(1000, 1000*time.Hour))}
+		is(t, "a request while the node tries to meet its peers", n.request(k, 1), waiting)
+		n.run(2 * time.Second)
+		equal(t, "has a part alone", n.part(k) > 0, newCluster)
+		b := n.connect("b")
+		n.run(time.Second)
+		equal(t, "claims it after meeting a peer", b.heardSupport.HasPart, true)
+		b.die()
+		n.run(3 * time.Second)
+		equal(t, "keeps it alone", n.part(k), 250)
+	}
+}
+
+func TestAStoppingNodeUsesItsPartOnlyWhileNoOtherNodeServes(t *testing.T) {
+	n, b, c := weighted(t)
+	k := n.conservedKey("a", "b")
+	n.Leave()
+	n.run(heartbeat)
+	equal(t, "claims its part", b.heardSupport.HasPart, false)
+	b.die()
+	c.die()
+	equal(t, "its part alone", n.part(k), 100)
+}
+
+func TestOnlyTheFirstSilenceOfAMinuteMovesAConservedKeyToItsReplica(t *testing.T) {
+	for quiet, moves := range map[time.Duration]bool{50 * time.Second: false, untilStable: true} {
+		n, b, _ := weighted(t)
+		k, ordinary := n.conservedKey("b", "a"), n.key("b", "a", hourly(9))
+		b.silence()
+		equal(t, "the replica's part at the first silence", n.part(k), 1000)
+		b.reconnect()
+		n.run(quiet)
+		b.silence()
+		equal(t, "the replica admits at the second", n.request(k, 1).OK, moves)
+		is(t, "a request for an ordinary key", n.request(ordinary, 1), admitted)
+	}
+}
+
+func TestAfterARepeatedLossThePartsStayIdleAndNoDebtIsAdmitted(t *testing.T) {
+	for quiet, repeated := range map[time.Duration]bool{50 * time.Second: true, untilStable: false} {
+		n, b, c := weighted(t, far)
+		inherited, remote := n.conservedKey("b", "a"), n.conservedKey("c", "a")
+		b.die()
+		b.reconnect()
+		n.run(quiet)
+		b.die()
+		equal(t, "the part of a key of the lost node", n.part(inherited) == 0, repeated)
+		o := n.request(remote, 1)
+		equal(t, "a request for a far key waits", o.waited, repeated)
+		n.Timeout(n.now, remote.ID, &o.waiter)
+		equal(t, "it passes without a response", o.OK, !repeated)
+		equal(t, "one of a class waits", n.requestIn(n.conservedKey("c", "a"), low, 1, mayQueue).waited, repeated)
+		is(t, "one for an ordinary key", n.request(n.key("c", "a", hourly(9)), 1), admitted)
+
+		// The node holds its part for six heartbeats, and two fillings of a second.
+		held := n.until(time.Minute, func() bool { return c.heardSupport.Skips == members(1) })
+		about(t, "the part is held for", held, map[bool]time.Duration{true: 2900 * time.Millisecond}[repeated])
+	}
+}
+
+func TestAFarNodeAdmitsItsFractionOfItsSidesPart(t *testing.T) {
+	n, _, c := weighted(t, far)
+	c.die()
+	equal(t, "admitted", n.burst(n.conservedKey("b", "a")), 400/2)
+}
+
+func TestARequestForAConservedKeyTravelsOnToTheNodeWithItsPart(t *testing.T) {
+	n, b, c := weighted(t)
+	k := n.conservedKey("c", "a")
+	request := k.needing(1, 0)
+	request.Forwarded = true
+	b.post(request)
+	one[wire.TokenRequest](c)
+
+	credit := in(high, k.needing(0, 1000))
+	credit.Forwarded = true
+	b.ask(credit)
+	equal(t, "the credit of the replica", one[wire.ClassState](b).Credit, 750)
+}
+
+func TestTheClassesOfAConservedKeyShareTheNodesPart(t *testing.T) {
+	n, _, c := weighted(t)
+	k := n.conservedKey("a", "b")
+	c.die()
+	between(t, "the lower class, of 400 tokens", n.burstIn(k, low), 279, 280)
+	between(t, "the higher class", n.burstIn(k, high), 119, 121)
+}
