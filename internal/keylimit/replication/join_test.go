@@ -6,6 +6,7 @@ import (
 
 	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/keylimit/wire"
 	"github.com/subak-io/subak/internal/sim/keynet"
 )
 
@@ -65,5 +66,38 @@ func TestTheSuccessorOfALeavingNodeDoesNotAdmitItsUnitsAgain(t *testing.T) {
 		w.Run(phase)
 		w.After(100*time.Millisecond, func() { leaving.Stop(false) })
 		checkClients(t, w, 200, 3, leaving, leaving, b, c, b, c)
+	}
+}
+
+// fill has a node count many of its own keys, so that their handover takes several round trips.
+func fill(w *keynet.World, n *keynet.Node) (requests []replication.Request) {
+	for len(requests) < 4000 {
+		r := replication.Request{ID: w.NewID(), Cost: 1, Rule: sliding(hourly(1000))}
+		if n.Core.OwnerOf(r.ID) == n.Name {
+			n.Request(r, func(replication.Verdict, bool) {})
+			requests = append(requests, r)
+		}
+	}
+	w.Run(time.Second)
+	return requests
+}
+
+func TestBusyKeysDoNotHoldUpAJoinOrALeave(t *testing.T) {
+	for name, running := range map[string][]int{"join": {1, 2}, "leave": {0, 1, 2}} {
+		w := threeMachines(running...)
+		w.Delay = func(_, _ *keynet.Node) time.Duration { return 50 * time.Millisecond }
+		busy, moving, want := w.Nodes[1], w.Nodes[0], wire.Serving
+		requests := fill(w, busy)
+		if name == "leave" {
+			moving, want = busy, wire.Guest
+			busy.Core.Leave()
+		} else {
+			moving.Start()
+		}
+		for i := range 1500 {
+			busy.Request(requests[i], func(replication.Verdict, bool) {})
+			w.Run(time.Millisecond)
+		}
+		equal(t, "the state 1.5 s after the beginning of a "+name, moving.Core.Stats().State, want)
 	}
 }

@@ -39,6 +39,9 @@ type handover struct {
 	sent   [table.Slots / 64]uint64
 	cursor cursor
 	mark   uint64 // the Link.Mark after the last complete slot
+	// queued is set while all slots and rights are on the link, and never for this node itself. Only then is
+	// each charge copied at once (see cluster.nextOwner), because such copies leave a handover no capacity.
+	queued bool
 }
 
 // markUnsent schedules a slot to be sent in full again once the link has capacity.
@@ -127,26 +130,47 @@ func (r *replicator) send() (more bool) {
 	for _, p := range r.peers {
 		if p.live && p != r.self {
 			r.handOver(p)
+			more = r.noteQueued(p) || more
 		}
 	}
 	return more
 }
 
+// noteQueued records whether a peer's handover is on the link. A joining peer may take over soon after
+// that, so the changes that were made meanwhile are then due. It reports whether they have become due.
+func (r *replicator) noteQueued(p *peer) (due bool) {
+	queued := r.allQueued(p)
+	due = queued && !p.handover.queued && p.hello.State == wire.Joining
+	p.handover.queued = queued
+	if due {
+		r.due = 0
+	}
+	return due
+}
+
+func (r *replicator) allQueued(p *peer) bool {
+	return p.handover.cursor.slot == len(r.slots) && r.rights.done()
+}
+
 // copyNow replicates the changed shards of one key immediately, without waiting for the next
 // interval.
-func (r *replicator) copyNow(id uint64) {
+func (r *replicator) copyNow(id uint64) { r.copyNowTo(*r.placementOf(id), id) }
+
+// copyNowTo is copyNow for some of the nodes that store the key's slot.
+func (r *replicator) copyNowTo(nodes placement, id uint64) {
 	shards := r.counts.Find(id)
 	for i := range shards {
 		if l := &shards[i]; l.Is(table.Dirty) && l.End() > r.now {
-			r.copy(count.CopyOf(r.now, l))
+			r.copyTo(nodes, count.CopyOf(r.now, l))
 		}
 	}
 }
 
-// copy sends one changed shard to the other nodes in its slot's placement. A congested peer is
-// skipped, and is sent the entire slot later.
-func (r *replicator) copy(shard count.Copy) {
-	o := r.slots[table.SlotOf(shard.ID)]
+// copy sends one changed shard to the other nodes in its slot's placement.
+func (r *replicator) copy(shard count.Copy) { r.copyTo(*r.placementOf(shard.ID), shard) }
+
+// copyTo skips a congested peer, which is sent the entire slot later.
+func (r *replicator) copyTo(o placement, shard count.Copy) {
 	if i := slices.Index(o[:], r.self); i >= 0 {
 		o[i] = nil
 	}
@@ -193,7 +217,7 @@ func (r *replicator) handOver(p *peer) {
 // handedOver reports whether a peer has acknowledged the counts of all slots that are assigned to
 // it, and the rights to increment their counter shards.
 func (r *replicator) handedOver(p *peer) bool {
-	return p.live && p.handover.cursor.slot == len(r.slots) && r.rights.done() && p.link.Delivered(p.handover.mark)
+	return p.live && r.allQueued(p) && p.link.Delivered(p.handover.mark)
 }
 
 // done reports whether the handover to every live peer is complete.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/replication"
 	"github.com/subak-io/subak/internal/keylimit/table"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
@@ -92,6 +93,25 @@ func TestAJoiningNodeIsSentItsFutureSlotsOnceAndThenTheirChanges(t *testing.T) {
 	c.become(wire.Serving)
 	none[plainCopy](c)
 	equal(t, "the owner afterwards", n.OwnerOf(owned.ID), "c")
+}
+
+func TestAJoiningNodeIsSentTheChargesOfALongHandoverBeforeItTakesOver(t *testing.T) {
+	n, b, c := trio(t)
+	k := n.key("c", "a", hourly(99))
+	c.become(wire.Guest)
+	n.request(k, 5)
+	for i := range 3000 { // in later slots than k
+		other := key{table.First(testSlots-1-i%16) | n.random.Uint64()/table.Slots | 1, k.Rule}
+		n.Restore(n.now, replication.Saved{Copy: other.shard(2, 1)})
+	}
+	n.run(heartbeat)
+	c.withholdsAcks = true
+	c.become(wire.Joining)
+	b.ask(k.needing(1, 0))
+	equal(t, "copies during the handover", fmt.Sprint(c.copied(k)), "[5]")
+	c.drain()
+	equal(t, "copies at its end", fmt.Sprint(c.copied(k)), "[6]")
+	equal(t, "handed over", c.heard.HandedOver, true)
 }
 
 func TestANodeThatGetsASlotBackIsSentItAgain(t *testing.T) {

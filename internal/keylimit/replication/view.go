@@ -135,10 +135,14 @@ func (c *cluster) inherits(id uint64) bool {
 	return c.slots[slot][0] != c.self || c.viewChangedRecently() && c.gained[slot/64]>>(slot%64)&1 != 0
 }
 
-// handsOver reports whether this node owns a key that a join or leave in progress gives to another.
-func (c *cluster) handsOver(id uint64) bool {
+// nextOwner returns the node that may take a key over from this one at any moment, or nil. That is so
+// once a join or leave in progress gives the key to that node, and all of its handover is on the link.
+func (c *cluster) nextOwner(id uint64) *peer {
 	slot := table.SlotOf(id)
-	return c.slots[slot][0] == c.self && c.successors[slot] != c.self
+	if next := c.successors[slot]; next != nil && next.handover.queued && c.slots[slot][0] == c.self {
+		return next
+	}
+	return nil
 }
 
 func (c *cluster) countMember(p *peer) {
