@@ -154,3 +154,9 @@ func TestTheLatestVersionOfAReservationWins(t *testing.T) {
 	reserve(3, 30, true)
 	equal(t, "after its end", [2]int64{n.Held(second, 1).Amount, n.Margins(second, 1)}, [2]int64{})
 }
+
+func TestARecordIsNotReusedAfterItsLastGeneration(t *testing.T) {
+	n := newNode(1)
+	n.TakeRight(second, Copy{ID: recordsOf(1), Tag: 2, Used: MaxGeneration<<generationShift | closedBit, TTL: time.Minute})
+	equal(t, "the next hold is open", n.IsOpen(second, 1, n.hold(second, 1, time.Minute)), true)
+}

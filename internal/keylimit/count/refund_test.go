@@ -1,6 +1,7 @@
 package count
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -163,4 +164,54 @@ func TestTheReceiptOfACorrectionThatCannotBeUndoneIsOneRecord(t *testing.T) {
 		n.correct(r, AnyShard, -2)
 		equal(t, name, len(slices.DeleteFunc(n.sent, func(c Copy) bool { return c.Level != table.MaxLevel/2 })), 1)
 	}
+}
+
+func TestAReceiptNamesTheShardWhoseRefundsWereRaised(t *testing.T) {
+	n, r := newNode(1), monthly(99)
+	n.merge(second, shard(2, 10), shard(3, 1))
+	own := n.take(second, r, 5).Tag
+	open(n.Counts, second, r).Refund(own, 1)
+	equal(t, "a part", fmt.Sprint(open(n.Counts, second, r).RefundAndName(2, 4)), fmt.Sprint(own, 4))
+	equal(t, "more than is left", fmt.Sprint(open(n.Counts, second, r).RefundAndName(2, 50)), fmt.Sprint(own, 9))
+}
+
+// A duplicate refund makes the count look too low, and another refund would stop at 0 too early.
+func TestAMonthlyRefundIsCompleteWhileADuplicateAwaitsItsUndoing(t *testing.T) {
+	for name, tt := range map[string]struct {
+		tag  uint32
+		used int64
+	}{"a known shard": {2, 1}, "any shard": {AnyShard, 1}, "an unknown shard": {6, 4}, "an expired shard": {4, 4}} {
+		r, a, b := monthly(99), newNode(1), newNode(2)
+		for _, n := range []*node{a, b} {
+			n.merge(second, shard(2, 10))
+			n.correct(r, 2, -6)
+		}
+		a.merge(second, b.shards(second)...)
+		a.merge(second, lasting(time.Millisecond, shard(4, 1)))
+		open(a.Counts, 2*second, r).RefundAndName(tt.tag, 3)
+		a.UndoDuplicates(2*second, func(uint64) bool { return true })
+		equal(t, name, a.used(2*second, r), tt.used)
+	}
+}
+
+func TestADuplicateWaitsForTheShardThatItNames(t *testing.T) {
+	owns := func(uint64) bool { return true }
+	r, a, b := hourly(99), newNode(1), newNode(2)
+	a.correct(r, AnyShard, 6)
+	b.correct(r, AnyShard, 5)
+	a.merge(second, b.sent...)
+	a.UndoDuplicates(2*second, owns)
+	a.merge(2*second, slices.DeleteFunc(b.shards(second), func(c Copy) bool { return c.ID != 1 })...)
+	a.UndoDuplicates(2*second, owns)
+	equal(t, "used", a.used(2*second, r), 6)
+}
+
+func TestARefundEndsWithTheShardThatItLowers(t *testing.T) {
+	n, r := newNode(1), hourly(99)
+	n.merge(second, shard(2, 10), lasting(time.Minute, shard(3, 4)), lasting(time.Minute, shard(4, 20)), shard(5, 20), shard(6, 30))
+	k := open(n.Counts, hour/2, r)
+	equal(t, "remaining", k.Remaining, 59)
+	equal(t, "the wait for all units", k.WaitFor(99), time.Duration(second+hour/2))
+	k.Refund(6, 30)
+	equal(t, "remaining after a refund", k.Remaining, 89)
 }

@@ -78,3 +78,15 @@ func TestASnapshotsBucketIsOutdatedOnlyIfItWasLoweredSince(t *testing.T) {
 	n.Reset(second, 1)
 	equal(t, "the records of a bucket that is never saved", n.Len(), 0)
 }
+
+func TestABucketThatIsLoweredThreeTimesOutdatesTheSnapshotAfterTheSecond(t *testing.T) {
+	n, r, known := newNode(1), hourlyBucket(100), Lowerings{}
+	n.take(second, r, 50)
+	for i := range 3 {
+		if i == 2 {
+			known.Add(n.sent[1])
+		}
+		open(n.Counts, second, r).Refund(AnyShard, 1)
+	}
+	equal(t, "outdated", n.LoweredSince(second, Copy{ID: 1, TTL: time.Minute}, known), true)
+}

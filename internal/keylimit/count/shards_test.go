@@ -88,6 +88,7 @@ func TestARightComesWithTheRefundsOfItsShard(t *testing.T) {
 	n.TakeRight(second, lasting(0, shard(2, 5)))
 	equal(t, "a right without a lifetime is used", n.take(second, hourly(99), 1).Tag == 2, false)
 	equal(t, "shards", n.Len(), 3)
+	equal(t, "several shards then", HasSeveralShards(n.Find(1)), true)
 }
 
 func TestAHigherCopyEndsTheRightToItsShard(t *testing.T) {
@@ -142,4 +143,24 @@ func TestAMinorityRetriesWhenItsWindowEndsIfThatIsSooner(t *testing.T) {
 	k.Restrict(1, 3)
 	k.Take(3, TakeOptions{})
 	equal(t, "for two tokens, and for more than its bucket holds", fmt.Sprint(k.WaitFor(2).Round(time.Millisecond), k.WaitFor(4)), "67ms 1s")
+}
+
+func TestAMinoritysUsageOfAnEndedWindowDoesNotCountInTheNext(t *testing.T) {
+	n := newNode(1)
+	for _, tt := range []struct {
+		now  int64
+		left time.Duration
+	}{{second, 5 * time.Minute}, {2 * second, day}} { // the second time, the shard is a delayed copy of yesterday's
+		k := open(n.Counts, tt.now, Rule{Limit: 90, Period: day, WindowLeft: tt.left})
+		k.Restrict(1, 3)
+		equal(t, "remaining", k.Remaining, 30)
+		k.Take(30, TakeOptions{})
+	}
+}
+
+func TestAMinorityWithLessThanOneTokenWaitsForItsBucketToFill(t *testing.T) {
+	k := open(newNode(1).Counts, second, Rule{Kind: Bucket, Limit: 10, Burst: 1, Period: time.Second})
+	k.Restrict(1, 3)
+	k.Take(1, TakeOptions{})
+	equal(t, "the wait", k.WaitFor(1), 300*time.Millisecond)
 }

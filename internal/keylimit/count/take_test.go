@@ -190,3 +190,32 @@ func TestACopyExtendsAShardOnlyIfThatHasExpiredOrTheCopyIsAProposal(t *testing.T
 		equal(t, "the end of the saved counts", n.Horizon(), want)
 	}
 }
+
+func TestABucketMergesToTheEmptierCopyToTheNanosecond(t *testing.T) {
+	r := Rule{Kind: Bucket, Limit: 1e9, Burst: 1e9, Period: time.Second}
+	a, b := newNode(1), newNode(2)
+	a.take(second, r, 1_500_001)
+	b.take(second, r, 7)
+	emptier, fuller := a.shards(second), b.shards(second)
+	a.merge(second, fuller...)
+	b.merge(second, emptier...)
+	equal(t, "used", [2]int64{a.used(second, r), b.used(second, r)}, [2]int64{1_500_001, 1_500_001})
+}
+
+func TestAKeyKeepsItsPlaceInAFullTableFromOneWindowToTheNext(t *testing.T) {
+	n, r := newNode(1), hourly(9)
+	n.SetCapacity(1)
+	for now := second; now < 3*hour; now += hour {
+		equal(t, "the fast path counts in an ended window", n.TakeFast(now, 1, &r, 1) != nil, false)
+		n.take(now, r, 2)
+		equal(t, "used", n.used(now, r), 2)
+	}
+}
+
+func TestUnitsAreNeverCountedInARefundShard(t *testing.T) {
+	n, r := newNode(1), hourly(99)
+	n.merge(second, shard(2, 10))
+	open(n.Counts, second, r).Refund(2, 1)
+	n.take(second, r, 5)
+	equal(t, "used", n.used(second, r), 14)
+}

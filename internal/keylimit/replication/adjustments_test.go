@@ -288,24 +288,40 @@ func TestAnAdjustmentCountsOnceWhateverHappensToItsReceiver(t *testing.T) {
 
 func TestOnlyAnUnacknowledgedAdjustmentWithAnOppositeIsRepeatedAtTheReplica(t *testing.T) {
 	type scenario struct {
-		units        int64
-		acknowledged bool
-		repeated     int64
+		units                               int64
+		current, acknowledged, replicaFails bool
+		repeated                            int64
 	}
 	each(t, map[string]scenario{
 		"a debt":                        {units: 5, repeated: 5},
 		"an acknowledged one":           {units: 5, acknowledged: true},
 		"a refund that may be too late": {units: -5},
+		"a refund of this month":        {units: -5, current: true, repeated: -5},
+		"the replica is silent too":     {units: 5, replicaFails: true},
 	}, func(t *testing.T, s scenario) {
 		n, b, c := trio(t)
 		k := n.key("b", "c", monthly(99))
 		b.withholdsAcks = !s.acknowledged
-		n.correct(k, s.units, ownersTag)
+		if s.replicaFails {
+			c.silence()
+		}
+		if s.current {
+			n.CorrectCurrent(n.now, k.costing(s.units), ownersTag)
+		} else {
+			n.Correct(n.now, k.costing(s.units), ownersTag)
+		}
 		n.run(heartbeat)
 		equal(t, "adjustments while the owner responds", len(all[wire.Adjustment](b)), 1)
 		b.silence()
-		repeats := all[wire.Adjustment](c)
-		equal(t, "repeated", len(repeats) == 1 && repeats[0].Units == s.repeated && repeats[0].Forwarded, s.repeated != 0)
+		b.reconnect()
+		n.run(heartbeat)
+		if s.repeated != 0 {
+			repetition := one[wire.Adjustment](c)
+			equal(t, "repeated, for the replica itself", fmt.Sprint(repetition.Units, repetition.Forwarded), fmt.Sprint(s.repeated, true))
+			equal(t, "the opposite", one[wire.Adjustment](b).Units, -s.repeated)
+		}
+		none[wire.Adjustment](b)
+		none[wire.Adjustment](c)
 	})
 }
 
@@ -321,11 +337,13 @@ func TestAMonthlyGrantThatCannotBeDeliveredIsRefunded(t *testing.T) {
 		n.request(k, 10)
 		n.request(slots, 10)
 		b.deaf = true
+		b.send(command(wire.Take, k.part(0)))
 		b.post(k.needing(2, 0))
 		b.send(command(wire.Take, k.part(3), slots.seat(), hours.part(1)), command(wire.Check, k.part(4)), command(wire.Take, k.part(98)))
 		equal(t, "used at first", n.used(k), 15)
 		fault(n, b)
 		equal(t, "used", [3]int64{n.used(k), n.used(slots), n.used(hours)}, [3]int64{10, 10, 1})
+		equal(t, "refunds that were malformed", n.Stats().Dropped, 0)
 	})
 }
 

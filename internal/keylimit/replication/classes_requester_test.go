@@ -231,3 +231,63 @@ func TestWithoutAResponseEachNodeAdmitsItsPartOfAClass(t *testing.T) {
 	}
 	equal(t, "admitted", passed, 70/3)
 }
+
+func TestAResponseDecidesOnlyTheWaitingRequestsOfAClassThatItCan(t *testing.T) {
+	type scenario struct {
+		cost, remaining int64
+		overloaded      bool
+		want            string
+	}
+	each(t, map[string]scenario{
+		"calm, within the node's part": {cost: 10, remaining: 69, want: admitted},
+		"calm, beyond it":              {cost: 30, remaining: 69, want: waiting},
+		"overloaded":                   {cost: 10, remaining: 60, overloaded: true, want: waiting},
+		"a check":                      {remaining: 1, overloaded: true, want: admitted},
+		"a check without tokens":       {overloaded: true, want: refused},
+	}, func(t *testing.T, s scenario) {
+		n, b, _ := trio(t, far)
+		k := n.key("b", "c", slowBucket())
+		n.requestIn(k, low, 1, mayQueue)
+		n.requestIn(k, low, 1, mayQueue)
+		n.requestIn(k, low, 60, mayQueue) // so that the next request waits
+		o := n.requestIn(k, low, s.cost, mayQueue)
+		if s.overloaded {
+			b.send(wire.ClassState{ID: low.Toggle(k.ID), Overloaded: time.Minute})
+		}
+		b.respond(grant(0, s.remaining))
+		is(t, "the request", o, s.want)
+	})
+}
+
+func TestTheTokensOfAQueueExpire(t *testing.T) {
+	n, b, _ := trio(t)
+	k := n.key("b", "c", slowBucket())
+	n.requestIn(k, low, 1, replication.Intent{MayQueue: true, Behind: 4})
+	b.respond(grant(5, 50))
+	n.pause(time.Second)
+	is(t, "a later request", n.requestIn(k, low, 1, mayQueue), waiting)
+}
+
+func TestTheReplicasCreditReplacesOneThatIsSmallerOrHasExpired(t *testing.T) {
+	for name, want := range map[string]int{"smaller": 40, "expired": 30} {
+		n, _, c := trio(t, far)
+		k := n.key("b", "c", slowBucket())
+		n.requestIn(k, low, 1, mayQueue)
+		c.send(wire.ClassState{ID: low.Toggle(k.ID), HasCredit: true, Credit: 35})
+		if name == "expired" {
+			n.run(2600 * time.Millisecond)
+		}
+		c.send(wire.ClassState{ID: low.Toggle(k.ID), HasCredit: true, Credit: int64(want)})
+		equal(t, "admitted after one that is "+name, 1+n.burstIn(k, low), want)
+	}
+}
+
+func TestAKeyWithAShortPeriodStaysCachedForAsLongAsItsCredit(t *testing.T) {
+	n, b, _ := trio(t, far)
+	k := n.key("b", "c", bucket(100, time.Second))
+	n.requestIn(k, low, 1, mayQueue)
+	b.send(wire.ClassState{ID: low.Toggle(k.ID), HasCredit: true, Credit: 50})
+	b.respond(grant(0, 60))
+	n.run(2 * time.Second)
+	equal(t, "admitted", n.burstIn(k, low), 50)
+}

@@ -233,3 +233,23 @@ func TestAClassRepaysItsDebtWhileTheOtherKeepsItsReserve(t *testing.T) {
 		equal(t, "the higher class", n.burstIn(k, high), map[int64]int{70: 30, 110: 60}[debt])
 	}
 }
+
+func TestAClassThatIsOnlyOverloadedAdmitsWhatCanBeChallenged(t *testing.T) {
+	n, k := lone(t, bucket(100, time.Second))
+	n.burstIn(k, low)
+	n.run(time.Second)
+	is(t, "the request", n.requestIn(k, low, 1, yields), admitted)
+}
+
+func TestACheckOfAClassLeavesNoCount(t *testing.T) {
+	n, b, _ := trio(t)
+	b.ask(in(low, n.key("a", "b", slowBucket()).needing(0, 0)))
+	equal(t, "shards", n.Stats().Shards, 0)
+}
+
+func TestAnyDebtBeyondWhatAClassHadLeavesTheOthersTheirReserves(t *testing.T) {
+	n, b, _ := trio(t)
+	k := n.key("a", "b", slowBucket())
+	b.ask(in(low, k.owing(90)))
+	equal(t, "the higher class", n.burstIn(k, high), 60)
+}

@@ -278,3 +278,22 @@ func TestTheNumberOfWaitingCommandsIsBounded(t *testing.T) {
 	}
 	equal(t, "commands that have failed at once", ended, 3)
 }
+
+func TestACommandStaysMarkedAsRetriedWhileItWaitsForAnotherAttempt(t *testing.T) {
+	n, b, c := trio(t)
+	r := n.submit(command(wire.Check, n.key("b", "c", hourly(9)).part(1)))
+	n.run(2 * tick)
+	b.become(wire.Guest)
+	b.restart()
+	c.congest(384)
+	n.run(5 * tick)
+	n.AbandonCall(n.now, &r.call)
+	equal(t, "has no result, and may have taken effect", [2]bool{r.timedOut, r.call.Retried}, [2]bool{true, true})
+}
+
+func TestAnEarlierReleaseGetsResultsWithoutFallbacks(t *testing.T) {
+	n, b, _ := trio(t, without(wire.TakesAdjustments))
+	b.deaf = true
+	b.send(command(wire.Take, n.key("a", "c", monthly(9)).part(1)))
+	equal(t, "the result has a fallback", n.UnreportedSince() <= n.now, false)
+}

@@ -65,9 +65,13 @@ func TestAFloodOfNewKeysLeavesTheCacheBoundedAndSpentKeysInIt(t *testing.T) {
 	local := newKey(hourly(90))
 	n.request(local, 30)
 	equal(t, "counted locally", n.used(local), 30)
+	is(t, "a request beyond the fraction, while the cache has room", n.request(local, 1), admitted)
+	equal(t, "a request of a class waits", n.requestIn(newKey(slowBucket()), low, 1, mayQueue).waited, true)
 	fill(2 * cached)
+	local = newKey(hourly(90))
+	is(t, "a request within the fraction", n.request(local, 30), admitted)
 	is(t, "a request beyond the fraction", n.request(local, 1), refused)
-	is(t, "a conserved key", n.request(newKey(conserved(bucket(30, time.Second))), 1), refused)
+	equal(t, "a conserved key", n.request(newKey(conserved(bucket(30, time.Second))), 1).Verdict, replication.Unanswered())
 	equal(t, "cached keys at the most", n.Stats().RemoteKeys, 2*cached)
 }
 

@@ -195,3 +195,39 @@ func TestASubstituteRecallsFromAllButTheOwner(t *testing.T) {
 	one[wire.Recall](c)
 	none[wire.Recall](b)
 }
+
+func TestANewOwnerRecallsOnlyFromFarNodesTheTokensOfASmallLimitAndNeverOfASum(t *testing.T) {
+	for rule, recalls := range map[count.Rule]bool{hourly(10): true, sum(hourly(10)): false} {
+		n, b, c := trio(t, far)
+		k := n.key("b", "a", rule)
+		b.send(plainCopy(k.shard(ownersTag, rule.Capacity())))
+		b.become(wire.Guest)
+		n.request(k, 1)
+		equal(t, "recalls", has[wire.Recall](c), recalls)
+	}
+}
+
+func TestAKeyWithoutLeasesIsRefusedWithoutARecall(t *testing.T) {
+	n, b, _ := trio(t)
+	k := n.key("a", "b", hourly(10))
+	n.request(k, 10)
+	equal(t, "the own request waits", n.request(k, 1).waited, false)
+	b.ask(k.needing(1, 0))
+	equal(t, "recalls", n.Stats().Recalls, 0)
+}
+
+func TestAnOwnerChecksAKeyAndOpensItsSlotsWithoutARecall(t *testing.T) {
+	n, b, _, k, _ := lent(t, hourly)
+	n.request(k, 500)
+	equal(t, "a check waits", n.request(k, 0).waited, false)
+	equal(t, "a slot", n.submit(command(wire.Take, k.seat())).OK, true)
+	none[wire.Recall](b)
+}
+
+func TestTheLeaseOfADeadNodeIsWrittenOffOnlyOnceItHasExpired(t *testing.T) {
+	n, b, _, k, _ := lent(t, hourly)
+	b.die()
+	equal(t, "remaining while it may still spend them", n.request(k, 0).Remaining, 500)
+	n.run(time.Second)
+	equal(t, "remaining later", n.request(k, 0).Remaining, 600)
+}

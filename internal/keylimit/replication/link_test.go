@@ -193,8 +193,10 @@ func TestALinkMeasuresTheShortestRecentRoundTripAndASmoothedOne(t *testing.T) {
 			e.ping(roundTrip)
 		}
 	}
+	pingFor(25*time.Second, farRoundTrip)
+	e.ping(tick)
 	pingFor(9*time.Second, farRoundTrip)
-	between(t, "the distance while a short round trip is recent", time.Duration(e.near.Distance()), 0, time.Millisecond)
+	equal(t, "the distance while a short round trip is recent", time.Duration(e.near.Distance()), tick)
 	pingFor(13*time.Second, farRoundTrip)
 	equal(t, "the distance later", time.Duration(e.near.Distance()), farRoundTrip)
 	equal(t, "farther than that, and than less", [2]bool{e.near.Farther(int64(farRoundTrip)), e.near.Farther(int64(tick))}, [2]bool{false, true})

@@ -217,6 +217,7 @@ func TestAWrongClockDoesNotKeepACountOutOfItsMonth(t *testing.T) {
 		n, k := lone(t, monthly(99))
 		end := n.setMonths(10 * day)
 		s.count(n, k, end)
+		n.setMonths(10 * day) // as a node does regularly
 		disk := n.disk()
 		equal(t, "flags", n.flags(thisMonth), 0)
 

@@ -165,6 +165,7 @@ func TestAStrictRefundWaitsForTheRefundsThatItsOwnerMayHaveMissed(t *testing.T) 
 	c.silence()
 	n.correct(k, -5, ownersTag)
 	n.run(heartbeat)
+	equal(t, "used during the partition", n.used(k), 49)
 	b.reconnect()
 	n.run(2 * heartbeat)
 	b.send(strictCopy(k.shard(count.RefundTag(ownersTag), 11)))
@@ -184,4 +185,22 @@ func TestAStoppingNodeDoesNotKeepStrictRefunds(t *testing.T) {
 	equal(t, "used", n.used(k), 45)
 	n.correct(k, -5, ownersTag)
 	equal(t, "used after a further refund", n.used(k), 40)
+}
+
+func TestASubstituteThatAwaitsCopiesStillExecutesTheCommandItself(t *testing.T) {
+	n, b, c := trio(t)
+	refund := command(wire.Refund, n.key("c", "a", hourly(9)).part(1))
+	refund.Forwarded = true
+	n.pause(300 * time.Millisecond)
+	b.send(refund)
+	n.run(2 * heartbeat)
+	one[wire.Result](b)
+	none[wire.Command](c)
+}
+
+func TestOnlyThePausedNodeHoldsBackARefund(t *testing.T) {
+	n, b, _ := trio(t)
+	n.pause(300 * time.Millisecond)
+	n.submit(command(wire.Refund, n.key("b", "a", hourly(9)).part(1)))
+	one[wire.Command](b)
 }

@@ -271,7 +271,8 @@ func (p *peer) die() {
 	p.n.run(untilDead + 2*p.roundTrip)
 }
 
-// congest leaves so many packets to the peer unacknowledged, although it keeps sending heartbeats.
+// congest leaves so many packets to the peer unacknowledged. Its heartbeats keep it live, but it counts
+// as silent for a moment before each.
 func (p *peer) congest(packets int) {
 	p.withholdsAcks = true
 	p.n.FillLink(p.name, packets)

@@ -97,7 +97,9 @@ func TestAWaitlistOfManyCallsFitsInAPacketAndIsExactForTheFirst(t *testing.T) {
 			equal(t, "the calls of an early mark", mark.Calls, int64(i+1))
 		}
 	}
-	between(t, "marks", len(marks), 20, wire.MaxWaitMarks)
+	for i := 1; i < len(marks)-1; i++ {
+		between(t, "the calls of a later mark", marks[i].Calls, max(marks[i-1].Calls+1, marks[i-1].Calls*5/4), marks[i-1].Calls*5/4+1)
+	}
 	equal(t, "the calls and units covered", [2]int64{marks[len(marks)-1].Calls, marks[len(marks)-1].Units}, [2]int64{1024, 2048})
 }
 
@@ -179,4 +181,12 @@ func TestTheNumberOfWaitlistsIsBounded(t *testing.T) {
 		ordered += calls
 	}
 	equal(t, "keys whose calls have an order", ordered, 4096)
+}
+
+func TestANewLaneDoesNotInheritTheStateOfOneThatHasEmptied(t *testing.T) {
+	n, b, _ := trio(t)
+	k := n.key("a", "b", hourly(9))
+	n.Dequeue(n.Enqueue(n.now, 1, []replication.Want{{ID: k.ID, Cost: 1}}, 0))
+	n.enqueue(1, k, 2)
+	equal(t, "listed", b.listed(), "[[1 2]]")
 }

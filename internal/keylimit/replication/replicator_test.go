@@ -329,3 +329,61 @@ func TestANodeKeepsItsRightsIfTheNextOwnerCouldNotUseThem(t *testing.T) {
 		equal(t, "the shard that it increments", c.ask(request).Tag, 2)
 	})
 }
+
+func TestTheOwnerSendsItsSpareRightToTheNodeThatWillNeedItNext(t *testing.T) {
+	type scenario struct {
+		event func(b, c *peer)
+		to    string
+	}
+	each(t, map[string]scenario{
+		"the replica":              {func(_, c *peer) { c.become(wire.Serving) }, "b"},
+		"a joining owner":          {func(_, c *peer) { c.become(wire.Joining) }, "c"},
+		"the replica is departing": {func(b, _ *peer) { b.become(wire.Leaving) }, ""},
+	}, func(t *testing.T, s scenario) {
+		n, b, c := trio(t)
+		k := n.key("c", "a", hourly(99))
+		if s.to == "b" {
+			k = n.key("a", "b", hourly(99))
+		}
+		c.become(wire.Guest)
+		b.send(right(k.shard(2, 1)), right(k.shard(4, 1)))
+		s.event(b, c)
+		for _, p := range n.peers {
+			equal(t, "sent to "+p.name, has[right](p), p.name == s.to)
+		}
+	})
+}
+
+func TestManyRightsLeaveRoomOnTheLinkAndDelayAnExitOnlyBriefly(t *testing.T) {
+	const keys = 3000
+	n := settled(t, []string{"a", "b"})
+	b, k := n.peer("b"), n.key("a", "b", hourly(99))
+	for range keys {
+		n.Take(n.now, key{table.First(table.SlotOf(k.ID)) | n.random.Uint64()/table.Slots | 1, k.Rule}.costing(1))
+	}
+	n.run(heartbeat)
+	b.withholdsAcks = true
+	n.Leave()
+	n.run(time.Second)
+	between(t, "rights in flight", len(all[right](b)), 1, keys/2)
+	equal(t, "handed over", n.HandedOver(), false)
+	n.run(1200 * time.Millisecond)
+	b.drain()
+	none[right](b)
+	equal(t, "left", n.Left(), true)
+}
+
+func TestAMinorityKeepsItsMarkersUntilTheHealedClusterHasExchangedItsCounts(t *testing.T) {
+	for name, healsFor := range map[string]time.Duration{"briefly": 0, "without acknowledgements": 2 * time.Second} {
+		n, b, c := trio(t)
+		k := n.key("a", "b", hourly(90))
+		b.die()
+		c.die()
+		n.burst(k)
+		b.withholdsAcks = healsFor > 0
+		b.reconnect()
+		n.run(healsFor)
+		n.setMembers("a", "c", "d")
+		equal(t, "admitted after the partition has healed "+name, n.burst(k), 0)
+	}
+}

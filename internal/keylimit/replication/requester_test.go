@@ -186,278 +186,6 @@ func TestTheCostsOfLargeRequestsDoNotMakeAKeyBusy(t *testing.T) {
 	equal(t, "spare tokens", b.respond(grant(100, 1000)).Spare, 0)
 }
 
-func TestAFarNodeAdmitsItsFractionUntilTheOwnerResponds(t *testing.T) {
-	n, b, _ := trio(t, far)
-	k := n.key("b", "c", hourly(90))
-	equal(t, "of a new key", n.burst(k), 30)
-	equal(t, "the first debt", b.respond(grant(0, 89)).Debt, 1)
-	equal(t, "the second debt", b.respond(grant(0, 60)).Debt, 29)
-	equal(t, "of the remaining 60", n.burst(k), 20)
-	b.respond(grant(0, 21))
-	b.respond(grant(0, 2))
-	is(t, "a request above the remaining units", n.request(k, 3), refused)
-	equal(t, "of the remaining 2", n.burst(k), 1)
-}
-
-func TestAFarNodeAdmitsNoRequestAheadOfOneThatWaits(t *testing.T) {
-	n, _, _ := trio(t, far)
-	k := n.key("b", "c", hourly(90))
-	equal(t, "the verdict on a debt", n.request(k, 1).Verdict, replication.Verdict{OK: true, Tag: count.AnyShard, Remaining: 89, Reset: time.Hour})
-	is(t, "a request above the fraction", n.request(k, 40), waiting)
-	is(t, "a later one", n.request(k, 1), waiting)
-	is(t, "a strict request", n.request(n.key("b", "c", strict(hourly(90))), 1), waiting)
-}
-
-func TestAFarNodeStartsFromItsOwnCopyOfTheCount(t *testing.T) {
-	n, b, _ := trio(t, far)
-	k := n.key("b", "a", hourly(90))
-	b.send(plainCopy(k.shard(ownersTag, 60)))
-	equal(t, "admitted", n.burst(k), 10)
-}
-
-func TestTheOnlyLesseeOfAKeyMayAdmitAQuarter(t *testing.T) {
-	type scenario struct {
-		tokens int64
-		leased bool
-		want   int
-	}
-	each(t, map[string]scenario{
-		"a large lease":         {tokens: 50, want: 50 + 100/4},
-		"a small lease":         {tokens: 20, want: 20 + 100/5},
-		"others hold some, too": {tokens: 50, leased: true, want: 50 + 100/5},
-	}, func(t *testing.T, s scenario) {
-		n := quintet(t, far)
-		k, response := n.key("b", "c", hourly(1000)), grant(s.tokens, 100)
-		response.Leased = s.leased
-		n.request(k, 1)
-		n.peer("b").respond(response)
-		equal(t, "admitted", n.burst(k), s.want)
-	})
-}
-
-func TestLeasedTokensPayTheDebtThatHasGrownMeanwhile(t *testing.T) {
-	n, b, _ := trio(t, far)
-	k := n.key("b", "c", hourly(30))
-	n.request(k, 2)
-	n.request(k, 4)
-	between(t, "the spare tokens for a far node", b.respond(grant(10, 0)).Spare, 1, 2)
-	none[wire.TokenRequest](b)
-	equal(t, "the rest of the lease", n.burst(k), 6)
-}
-
-func TestAFarNodeKeepsRefusingASpentKeyAndRechecksInTheBackground(t *testing.T) {
-	n, b, _ := trio(t, far)
-	k := n.key("b", "c", hourly(90))
-	n.request(k, 1)
-	b.respond(grant(0, 0))
-	is(t, "the next request", n.request(k, 1), refused)
-	none[wire.TokenRequest](b)
-	n.run(30 * time.Second)
-	is(t, "a request after an idle time", n.request(k, 1), refused)
-	equal(t, "the recheck leases", b.respond(grant(0, 30)).Spare, 0)
-	is(t, "a request after units were returned", n.request(k, 1), admitted)
-}
-
-func TestAnIdleKeyLeavesTheCacheUnlessAFarNodeWouldAdmitTooMuchOfIt(t *testing.T) {
-	type scenario struct {
-		roundTrip       time.Duration
-		need, remaining int64
-		stays           time.Duration
-	}
-	each(t, map[string]scenario{
-		"near":            {0, 1, 10, time.Second},
-		"far":             {farRoundTrip, 0, 60, 15 * time.Second},
-		"far, half spent": {farRoundTrip, 0, 10, time.Minute},
-	}, func(t *testing.T, s scenario) {
-		n, b, _ := trio(t, func(p *peer) { p.roundTrip = s.roundTrip })
-		n.request(n.key("b", "c", hourly(100)), 1)
-		b.respond(grant(s.need, s.remaining))
-		n.run(s.stays - heartbeat)
-		equal(t, "cached keys before", n.Stats().RemoteKeys, 1)
-		n.run(time.Second)
-		equal(t, "cached keys after", n.Stats().RemoteKeys, 0)
-	})
-}
-
-func TestWithoutAResponseARequestIsDecidedFromTheLastKnownCount(t *testing.T) {
-	type scenario struct {
-		rule  count.Rule
-		known int64
-		want  replication.Verdict
-	}
-	each(t, map[string]scenario{
-		"units are left": {hourly(10), 8, replication.Verdict{OK: true}},
-		"too few are":    {hourly(10), 9, replication.Verdict{Cause: wire.Spent}},
-		"strict":         {strict(hourly(10)), 0, replication.Verdict{Cause: wire.Unreachable}},
-	}, func(t *testing.T, s scenario) {
-		n, b, _ := trio(t)
-		k := n.key("b", "a", s.rule)
-		b.send(plainCopy(k.shard(ownersTag, s.known)))
-		o := n.request(k, 2)
-		about(t, "the wait", n.until(time.Minute, func() bool { return o.verdicts > 0 }), 2500*time.Millisecond)
-		equal(t, "verdict", replication.Verdict{OK: o.OK, Cause: o.Cause}, s.want)
-		n.Timeout(n.now, k.ID, &o.waiter)
-		equal(t, "verdicts", o.verdicts, 1)
-		equal(t, "requests that timed out", n.Stats().TimedOut, 1)
-	})
-}
-
-func TestARequestWhoseCallerHasLeftIsRefusedAndItsTokensAreReturned(t *testing.T) {
-	n, b, _ := trio(t)
-	k := n.key("b", "c", hourly(100))
-	o := n.request(k, 3)
-	n.Abandon(n.now, k.ID, &o.waiter)
-	equal(t, "verdict", o.Verdict, replication.Unanswered())
-	b.respond(grant(3, 50))
-	n.run(2 * time.Second)
-	equal(t, "returned", one[wire.TokenReturn](b).Tokens, 3)
-	n.Timeout(n.now, k.ID, &o.waiter)
-	is(t, "the request", o, refused)
-}
-
-func TestATokenRequestIsRepeatedAtTheReplicaAndALateGrantIsReturned(t *testing.T) {
-	n, b, c := trio(t)
-	k := n.key("b", "c", hourly(100))
-	b.mute = true
-	o := n.request(k, 2)
-	between(t, "the failover", n.until(time.Second, func() bool { return has[wire.TokenRequest](c) }), 150*time.Millisecond, 170*time.Millisecond)
-	equal(t, "the replica must serve it", c.respond(grant(2, 50)).Forwarded, true)
-	is(t, "the request", o, admitted)
-
-	n.run(20 * time.Second)
-	b.reconnect()
-	late := b.respond(grant(5, 50))
-	equal(t, "the first attempt is for the owner only", late.Forwarded, false)
-	equal(t, "the return", one[wire.TokenReturn](b), wire.TokenReturn{ID: k.ID, Rule: k.Rule, Tokens: 5, Tag: ownersTag, Forwarded: true})
-	equal(t, "the end of the lease", one[wire.LeaseReport](b), wire.LeaseReport{ID: k.ID, Number: late.Number})
-	n.run(11 * time.Second)
-	equal(t, "cached keys after half a minute", n.Stats().RemoteKeys, 0)
-}
-
-func TestATokenRequestIsRepeatedOnlyAtANodeThatResponds(t *testing.T) {
-	n, b, c := trio(t)
-	b.mute, c.mute = true, true
-	n.request(n.key("b", "c", hourly(100)), 1)
-	n.run(time.Second)
-	one[wire.TokenRequest](b)
-	none[wire.TokenRequest](c)
-}
-
-func TestAnOwnerThatOnlyAcknowledgesIsAskedAgain(t *testing.T) {
-	type scenario struct {
-		restarts bool
-		after    time.Duration
-	}
-	each(t, map[string]scenario{"it keeps running": {false, 3 * time.Second}, "it restarts": {true, heartbeat}}, func(t *testing.T, s scenario) {
-		n, b, _ := trio(t)
-		n.correct(n.key("b", "c", hourly(100)), 4, ownersTag)
-		one[wire.TokenRequest](b)
-		if s.restarts {
-			b.restart()
-		}
-		about(t, "the retry", n.until(time.Minute, func() bool { return has[wire.TokenRequest](b) }), s.after)
-		retry := one[wire.TokenRequest](b)
-		equal(t, "its debt", retry.Debt, 4)
-		equal(t, "the receiver must serve it", retry.Forwarded, true)
-	})
-}
-
-func TestADebtThatTwoOwnersHaveCountedIsRefundedOnceUnlessItIsStrict(t *testing.T) {
-	for rule, refunds := range map[count.Rule]int{hourly(100): 1, strict(hourly(100)): 0} {
-		n, b, c := trio(t)
-		k := n.key("b", "c", rule)
-		n.correct(k, 4, ownersTag)
-		n.run(tick)
-		first := one[wire.TokenRequest](b)
-		n.run(3 * time.Second)
-		b.respond(grant(0, 50))
-		b.respondTo(wire.TokenRequest{ID: k.ID, Number: first.Number + 100}, grant(0, 50))
-		none[wire.TokenReturn](b)
-		b.respondTo(first, grant(0, 50))
-		b.respondTo(first, grant(0, 50))
-		returns := all[wire.TokenReturn](b)
-		equal(t, "refunds", len(returns), refunds)
-		for _, r := range returns {
-			equal(t, "refunded", r.Tokens, 4)
-		}
-		none[wire.LeaseReport](b)
-		none[wire.TokenRequest](c)
-	}
-}
-
-func TestANewOwnerIsSentTheLastKnownCountOfARunningWindow(t *testing.T) {
-	type scenario struct {
-		rule        count.Rule
-		used        int64
-		idle        time.Duration
-		moves, sent bool
-	}
-	each(t, map[string]scenario{
-		"a new owner":          {rule: hourly(100), used: 40, moves: true, sent: true},
-		"the same owner":       {rule: hourly(100), used: 40},
-		"no known count":       {rule: hourly(100), moves: true},
-		"a sliding window":     {rule: sliding(hourly(100)), used: 40, moves: true},
-		"the window has ended": {rule: hourly(100), used: 40, idle: 600 * time.Millisecond, moves: true},
-	}, func(t *testing.T, s scenario) {
-		n, owner, c := trio(t)
-		k, response := n.key("b", "c", s.rule), grant(1, 60)
-		response.Used, response.Reset = s.used, 500*time.Millisecond
-		n.request(k, 1)
-		owner.respond(response)
-		n.run(s.idle)
-		if s.moves {
-			owner.become(wire.Guest)
-			owner = c
-		}
-		n.request(k, 1)
-		seen := one[wire.TokenRequest](owner).Seen
-		equal(t, "sent", seen.TTL > 0, s.sent)
-		if s.sent {
-			equal(t, "used", seen.Used, s.used)
-		}
-	})
-}
-
-func TestTokensThatArriveLateAreUsedOnlyInAnOrdinaryFixedWindow(t *testing.T) {
-	for rule, want := range map[count.Rule]string{hourly(9): admitted, strict(hourly(9)): waiting, sliding(hourly(9)): waiting} {
-		n, b, _ := trio(t)
-		o, response := n.request(n.key("b", "c", rule), 1), grant(1, 5)
-		response.ValidFor = 100 * time.Millisecond
-		n.run(response.ValidFor)
-		between(t, "the first validity", b.respond(response).ValidFor, 20*time.Millisecond, 21*time.Millisecond)
-		is(t, "the request", o, want)
-		if want == waiting {
-			equal(t, "returned", one[wire.TokenReturn](b).Tokens, 1)
-			equal(t, "the validity after a late response", b.respond(response).ValidFor, 200*time.Millisecond)
-			is(t, "the request", o, admitted)
-		}
-	}
-}
-
-func TestOneLateResponseDoesNotRaiseTheValidityForGood(t *testing.T) {
-	n, b, _ := trio(t)
-	k, late := n.key("b", "c", sliding(hourly(9))), grant(1, 5)
-	late.ValidFor = tick
-	n.request(k, 1)
-	n.run(100 * time.Millisecond)
-	b.respond(late)
-	b.respond(grant(1, 5))
-	n.request(k, 1)
-	between(t, "validity", one[wire.TokenRequest](b).ValidFor, 20*time.Millisecond, 21*time.Millisecond)
-}
-
-func TestARetryAfterMidnightAsksForTokensOfTheNewDay(t *testing.T) {
-	for left, want := range map[time.Duration]time.Duration{0: 0, time.Hour: time.Hour, tick: day - 9*tick} {
-		n, b, _ := trio(t)
-		late := grant(1, 5)
-		late.ValidFor = tick
-		n.request(n.key("b", "c", count.Rule{Strict: true, Limit: 9, Period: day, WindowLeft: left}), 1)
-		n.run(10 * tick)
-		b.respond(late)
-		equal(t, "the rest of the day", one[wire.TokenRequest](b).Rule.WindowLeft, want)
-	}
-}
-
 func TestASumAboveItsLimitCountsConcurrentRequestsWithoutWaiting(t *testing.T) {
 	type scenario struct {
 		used       int64
@@ -518,4 +246,35 @@ func TestStatisticsCountEachRequestByHowItWasDecided(t *testing.T) {
 		n.run(d)
 		between(t, "the longest without the far node", n.LongestRoundTrip(), 0, time.Millisecond)
 	}
+}
+
+func TestAKeyWithOneEstimatedCostLeasesNothingForItsOtherRequests(t *testing.T) {
+	n, b, _ := trio(t)
+	k := n.key("b", "c", hourly(1000))
+	n.request(k, 1)
+	n.request(key{k.ID, estimated(k.Rule)}, 1)
+	for range 8 {
+		n.request(k, 1)
+		equal(t, "spare tokens", b.respond(grant(1, 100)).Spare, 0)
+	}
+}
+
+func TestAShortGrantLeavesNoTokensBehindThatNoRequestCanUse(t *testing.T) {
+	n, b, _ := trio(t)
+	k := n.key("b", "c", hourly(100))
+	n.request(k, 1)
+	n.request(k, 3)
+	n.request(k, 3)
+	b.respond(grant(1, 4))
+	b.respond(grant(4, 0))
+	equal(t, "returned at once", one[wire.TokenReturn](b).Tokens, 1)
+}
+
+func TestASumStopsAtItsHighestAmount(t *testing.T) {
+	n, b, _ := trio(t)
+	k := n.key("b", "c", sum(hourly(10)))
+	n.request(k, 1)
+	b.respond(grant(1, 5))
+	n.request(k, 1)
+	is(t, "a request above the rest", n.request(k, 6), refused)
 }

@@ -226,3 +226,37 @@ func TestTheClassesOfAConservedKeyShareTheNodesPart(t *testing.T) {
 	between(t, "the lower class, of 400 tokens", n.burstIn(k, low), 279, 280)
 	between(t, "the higher class", n.burstIn(k, high), 119, 121)
 }
+
+func TestThePartsOfAnOwnerThatHasLeftMoveAtOnce(t *testing.T) {
+	n, _, c := weighted(t)
+	k := n.conservedKey("c", "a")
+	c.become(wire.Joining)
+	equal(t, "the part, although a member still prefers that node", n.part(k), 1000)
+	equal(t, "the members that the node skips", c.heardSupport.Skips, members(2))
+}
+
+func TestAMemberThatClaimsNoPartIsIdle(t *testing.T) {
+	n, b, _ := weighted(t)
+	b.support.HasPart = false
+	b.announce()
+	_, idle := n.IdleParts()
+	equal(t, "idle members", fmt.Sprint(idle), "[b]")
+}
+
+func TestADelayedHeartbeatDoesNotBringBackAnEarlierSupport(t *testing.T) {
+	n, b, _ := weighted(t)
+	b.support.HasPart = false
+	b.beat()
+	delayed := n.transit[0]
+	n.transit, b.support.HasPart = nil, true
+	n.run(heartbeat)
+	delayed()
+	equal(t, "the part", n.part(n.conservedKey("a", "b")), 1000)
+}
+
+func TestAStoppedMembersPartIsUsedOnlyWhileItIsStopped(t *testing.T) {
+	n := quintet(t, func(p *peer) { p.support.Stopped = members(4) })
+	n.divideEvenly()
+	n.peer("e").die()
+	equal(t, "the part, if this node has not seen the stop", n.part(n.conservedKey("a", "b")), 800)
+}

@@ -326,3 +326,50 @@ func TestAFounderVotesOnlyOnceItsGroupHasSentItsCountsOrStayedAway(t *testing.T)
 		about(t, "the wait", n.until(6*time.Second, n.CaughtUp), s.wait)
 	})
 }
+
+func TestAVoterIsBlockedOnlyWhileAMajorityIsLiveUnderItsRoster(t *testing.T) {
+	each(t, map[string]func(*peer){
+		"it has died":           (*peer).die,
+		"it has another roster": func(p *peer) { p.adopt("a", "b"); p.announce() },
+	}, func(t *testing.T, change func(*peer)) {
+		n := starting(t, sentAll, absent)
+		change(n.peer("b"))
+		equal(t, "blocked", n.VoterStatus(n.now).Blocked, false)
+	})
+}
+
+func TestAVoterThatAdoptsAnotherRosterMustOutliveAPeriodAgain(t *testing.T) {
+	n := starting(t, sentItsOwn, absent)
+	b := n.peer("b")
+	n.run(8 * time.Second)
+	equal(t, "serves", n.ServesStrict(n.now, time.Second), true)
+	b.adopt("a", "b")
+	b.announce()
+	b.adopt(n.members...)
+	b.announce()
+	equal(t, "serves after the change", n.ServesStrict(n.now, time.Second), false)
+}
+
+func TestAShortOutageAfterALongHealthyTimeLetsStrictRequestsWait(t *testing.T) {
+	n, b, c, k := voted(t)
+	n.run(10 * time.Second)
+	b.silence()
+	c.silence()
+	is(t, "the request", n.request(k, 1), waiting)
+}
+
+func TestAFounderDoesNotWaitForAMemberOfItsGroupThatHasGoneElsewhere(t *testing.T) {
+	each(t, map[string]func(*peer){
+		"it has died":           (*peer).die,
+		"it has another roster": func(p *peer) { p.adopt("b"); p.hello.TransferDone = true },
+	}, func(t *testing.T, change func(*peer)) {
+		n := newNode(t, "a")
+		n.AwaitGroup(n.now, []string{"b"})
+		b := n.connect("b", guest, sentNothing)
+		n.run(time.Second)
+		change(b)
+		n.run(4 * time.Second)
+		o := n.request(key{1, strict(hourly(9))}, 1)
+		is(t, "a request", o, admitted)
+	})
+}
