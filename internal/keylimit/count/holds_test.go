@@ -42,8 +42,11 @@ func TestAHoldIsOpenUntilItIsClosedOrExpiresAtBothOwnerAndReplica(t *testing.T) 
 					if op < 8 {
 						got, _ = owner.CloseHold(now, 1, h.Ticket)
 						h.closed = true
-					} else if got = owner.RenewHold(now, 1, h.Ticket, ttl); want {
-						h.end = max(h.end, now+int64(ttl))
+					} else {
+						got = owner.RenewHold(now, 1, h.Ticket, ttl)
+						if want {
+							h.end = max(h.end, now+int64(ttl))
+						}
 					}
 					if got != want {
 						t.Fatalf("the hold %+v was open: %v", h, got)

@@ -257,9 +257,15 @@ func TestAnAdjustmentIsForwardedOnceAndARefundIsReplicatedAtOnce(t *testing.T) {
 
 func TestAnAdjustmentCountsOnceWhateverHappensToItsReceiver(t *testing.T) {
 	faults := map[string]func(*node, *peer){
-		"a short pause": func(n *node, b *peer) { n.run(2 * untilSilent); b.reconnect() },
-		"a long pause":  func(n *node, b *peer) { n.run(10 * time.Second); b.reconnect() },
-		"a restart":     func(_ *node, b *peer) { b.restart() },
+		"a short pause": func(n *node, b *peer) {
+			n.run(2 * untilSilent)
+			b.reconnect()
+		},
+		"a long pause": func(n *node, b *peer) {
+			n.run(10 * time.Second)
+			b.reconnect()
+		},
+		"a restart": func(_ *node, b *peer) { b.restart() },
 		"a late restart": func(n *node, b *peer) {
 			n.run(untilDead)
 			b.restart()
@@ -328,8 +334,17 @@ func TestOnlyAnUnacknowledgedAdjustmentWithAnOppositeIsRepeatedAtTheReplica(t *t
 func TestAMonthlyGrantThatCannotBeDeliveredIsRefunded(t *testing.T) {
 	each(t, map[string]func(*node, *peer){
 		"the requester restarts": func(_ *node, b *peer) { b.restart() },
-		"it has stopped":         func(n *node, b *peer) { b.become(wire.Guest); b.die(); n.run(3 * time.Second) },
-		"this node stops":        func(n *node, b *peer) { b.die(); n.peer("c").die(); n.Leave(); n.until(time.Minute, n.Left) },
+		"it has stopped": func(n *node, b *peer) {
+			b.become(wire.Guest)
+			b.die()
+			n.run(3 * time.Second)
+		},
+		"this node stops": func(n *node, b *peer) {
+			b.die()
+			n.peer("c").die()
+			n.Leave()
+			n.until(time.Minute, n.Left)
+		},
 	}, func(t *testing.T, fault func(*node, *peer)) {
 		n, b, _ := trio(t)
 		k := n.key("a", "c", monthly(99))

@@ -21,11 +21,14 @@ func TestAFarNodeAdmitsItsPartOfACalmClassOnly(t *testing.T) {
 		passed int
 	}
 	each(t, map[string]scenario{
-		"calm":               {peers: far, passed: 70 / 3},
-		"overloaded":         {peers: far, state: wire.ClassState{Overloaded: time.Second}},
-		"flooded":            {peers: far, state: wire.ClassState{Flooded: time.Second}},
-		"a near owner":       {peers: func(*peer) {}},
-		"an earlier release": {peers: func(p *peer) { far(p); p.features &^= wire.AnnouncesClasses }},
+		"calm":         {peers: far, passed: 70 / 3},
+		"overloaded":   {peers: far, state: wire.ClassState{Overloaded: time.Second}},
+		"flooded":      {peers: far, state: wire.ClassState{Flooded: time.Second}},
+		"a near owner": {peers: func(*peer) {}},
+		"an earlier release": {peers: func(p *peer) {
+			far(p)
+			p.features &^= wire.AnnouncesClasses
+		}},
 	}, func(t *testing.T, s scenario) {
 		n, b, _ := trio(t, s.peers)
 		k := n.key("b", "c", slowBucket())

@@ -221,16 +221,21 @@ func TestTheCreditsOfAClassAddUpToLessThanItsBurst(t *testing.T) {
 }
 
 func TestAClassRepaysItsDebtWhileTheOtherKeepsItsReserve(t *testing.T) {
-	for debt, repaysIn := range map[int64]time.Duration{70: 0, 110: 71 * time.Minute} {
+	type scenario struct {
+		debt     int64
+		repaysIn time.Duration
+		higher   int
+	}
+	for _, s := range []scenario{{70, 0, 30}, {110, 71 * time.Minute, 60}} {
 		n, b, c := trio(t)
 		k := n.key("a", "b", slowBucket())
-		b.ask(in(low, k.owing(debt)))
+		b.ask(in(low, k.owing(s.debt)))
 		var overloadedFor time.Duration
-		for _, s := range all[wire.ClassState](c) {
-			overloadedFor = s.Overloaded
+		for _, state := range all[wire.ClassState](c) {
+			overloadedFor = state.Overloaded
 		}
-		between(t, "overloaded for", overloadedFor, repaysIn, repaysIn+repaysIn/100)
-		equal(t, "the higher class", n.burstIn(k, high), map[int64]int{70: 30, 110: 60}[debt])
+		between(t, "overloaded for", overloadedFor, s.repaysIn, s.repaysIn+s.repaysIn/100)
+		equal(t, "the higher class", n.burstIn(k, high), s.higher)
 	}
 }
 

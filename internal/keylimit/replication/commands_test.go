@@ -244,11 +244,14 @@ func TestNodesWithCommandsAgreeOnASubstituteForAnEarlierRelease(t *testing.T) {
 		atReplica bool
 	}
 	each(t, map[string]scenario{
-		"the replica":      {func(*peer) {}, true},
-		"it is silent":     {(*peer).silence, false},
-		"it is dead":       {(*peer).die, false},
-		"it has left":      {func(p *peer) { p.become(wire.Guest) }, false},
-		"it is as old too": {func(p *peer) { p.features = 0; p.announce() }, false},
+		"the replica":  {func(*peer) {}, true},
+		"it is silent": {(*peer).silence, false},
+		"it is dead":   {(*peer).die, false},
+		"it has left":  {func(p *peer) { p.become(wire.Guest) }, false},
+		"it is as old too": {func(p *peer) {
+			p.features = 0
+			p.announce()
+		}, false},
 	}, func(t *testing.T, s scenario) {
 		n, b, c := trio(t)
 		k := n.key("b", "c", hourly(9))

@@ -42,7 +42,11 @@ func TestASettlementOfAMonthlyHoldTakesEffectWhenTheHoldArrives(t *testing.T) {
 		equal(t, "an export must wait", n.UnreportedSince() < n.now, s.kept)
 		b.send(plainCopy(k.shard(ownersTag, 10)), record)
 		n.run(heartbeat)
-		equal(t, "used", n.used(k), map[bool]int64{true: s.actual, false: 10}[s.kept])
+		want := int64(10)
+		if s.kept {
+			want = s.actual
+		}
+		equal(t, "used", n.used(k), want)
 		equal(t, "an export must still wait", n.UnreportedSince() < n.now, false)
 		n.run(untilStable)
 		equal(t, "flags", n.flags(thisMonth), 0)
@@ -122,8 +126,10 @@ func TestASettlementThatWasPassedOnFlagsItsMonthOnlyIfItsHoldExpiredUnsettled(t 
 		if state != "open" {
 			n.run(time.Second)
 		}
-		n.submit(settling(part, wire.PartResult{Ticket: m.Parts[0].Ticket}, 10+map[string]int64{"expired": 1}[state]))
-		equal(t, "flags after a first settlement", n.flags(thisMonth), 0)
+		if state == "expired" {
+			n.submit(m)
+			equal(t, "flags after a settlement that was not passed on", n.flags(thisMonth), 0)
+		}
 		m.Span = time.Minute
 		n.submit(m)
 		equal(t, "flags of a hold that is "+state, n.flags(thisMonth), want)

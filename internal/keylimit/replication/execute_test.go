@@ -1,7 +1,6 @@
 package replication_test
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -296,12 +295,13 @@ func TestATakeWithAReceiptCanBeRepeated(t *testing.T) {
 
 func TestTheReplicaHasAHoldAndItsChargeAtOnce(t *testing.T) {
 	n, b, _ := trio(t)
-	for name, copies := range map[string]int{"charge": 0, "hold": 2, "reservation": 3} {
-		k := n.key("a", "b", hourly(9))
-		part := map[string]wire.Part{"charge": k.part(1), "hold": k.hold(1), "reservation": k.reserving(1, 1, 1)}[name]
+	copies := func(part wire.Part) int {
 		n.submit(command(wire.Take, part))
-		equal(t, "copies of a "+name, len(all[plainCopy](b)), copies)
+		return len(all[plainCopy](b))
 	}
+	equal(t, "copies of a mere charge", copies(n.key("a", "b", hourly(9)).part(1)), 0)
+	equal(t, "of a hold", copies(n.key("a", "b", hourly(9)).hold(1)), 2)
+	equal(t, "of a reservation", copies(n.key("a", "b", hourly(9)).reserving(1, 1, 1)), 3)
 }
 
 func TestACommandOnAStrictCountHandlesOnlyTheHold(t *testing.T) {
@@ -332,7 +332,7 @@ func TestStrictTokensAreRefundedOnlyByTheProcessThatOpenedTheirHold(t *testing.T
 		"that of an only member": {members: []string{"a"}, restarts: true, used: 1},
 	}, func(t *testing.T, s scenario) {
 		n := settled(t, s.members)
-		k := n.key("a", strings.Join(s.members[1:], ""), strict(hourly(10)))
+		k := n.key("a", "", strict(hourly(10)))
 		n.Restore(n.now, replication.Saved{Copy: k.shard(ownersTag, 4), Strict: true})
 		granted := n.submit(command(wire.Take, k.hold(4))).Parts[0]
 		if s.restarts {

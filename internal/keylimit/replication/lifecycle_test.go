@@ -293,7 +293,10 @@ func TestAMalformedPacketIsCountedAndHasNoEffect(t *testing.T) {
 		},
 		"support": func(n *node, b *peer, _, _ key) (any, func() bool) {
 			n.divideEvenly()
-			return wire.Support{Roster: b.hello.Roster}, func() bool { part, _ := n.IdleParts(); return part < count.Whole }
+			return wire.Support{Roster: b.hello.Roster}, func() bool {
+				part, _ := n.IdleParts()
+				return part < count.Whole
+			}
 		},
 		"token request": func(_ *node, b *peer, own, _ key) (any, func() bool) {
 			return own.needing(1, 0), func() bool { return has[wire.TokenResponse](b) }

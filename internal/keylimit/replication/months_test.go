@@ -247,14 +247,21 @@ func TestAMonthIsFlaggedIfItsCountsMayBeInAnother(t *testing.T) {
 		}
 	}
 	each(t, map[string]scenario{
-		"another time zone":       {move(time.Hour, true), true},
-		"one of a few minutes":    {move(9*time.Minute, true), false},
-		"the clock, by an hour":   {move(time.Hour, false), false},
-		"the clock, by 8 days":    {move(-8*day, false), true},
-		"a peer's, by 6 days":     {func(n *node, _ int64) { n.NoteClockSpread(6 * day) }, false},
-		"a peer's, by 8 days":     {func(n *node, _ int64) { n.NoteClockSpread(8 * day) }, true},
-		"after the month's end":   {func(n *node, end int64) { n.pause(11 * day); move(time.Hour, true)(n, end) }, false},
-		"before anything counted": {func(n *node, end int64) { n.restart(); n.setMonths(10 * day); move(time.Hour, true)(n, end) }, false},
+		"another time zone":     {move(time.Hour, true), true},
+		"one of a few minutes":  {move(9*time.Minute, true), false},
+		"the clock, by an hour": {move(time.Hour, false), false},
+		"the clock, by 8 days":  {move(-8*day, false), true},
+		"a peer's, by 6 days":   {func(n *node, _ int64) { n.NoteClockSpread(6 * day) }, false},
+		"a peer's, by 8 days":   {func(n *node, _ int64) { n.NoteClockSpread(8 * day) }, true},
+		"after the month's end": {func(n *node, end int64) {
+			n.pause(11 * day)
+			move(time.Hour, true)(n, end)
+		}, false},
+		"before anything counted": {func(n *node, end int64) {
+			n.restart()
+			n.setMonths(10 * day)
+			move(time.Hour, true)(n, end)
+		}, false},
 	}, func(t *testing.T, s scenario) {
 		n, _, end := billing(t, monthly(99))
 		s.change(n, end)
@@ -358,7 +365,10 @@ func TestTheBillOfAStrictMonthFollowsTheCorrectionsOfItsRequests(t *testing.T) {
 		k := n.key("b", "c", strict(monthly(99)))
 		b.send(strictCopy(k.shard(2, 5)), strictCopy{ID: k.ID, Tag: 4, Used: 5, TTL: tick})
 		n.run(tick)
-		tag := map[bool]uint32{true: 2, false: 4}[s.knownShard]
+		tag := uint32(4)
+		if s.knownShard {
+			tag = 2
+		}
 		if s.current {
 			n.CorrectCurrent(n.now, k.costing(s.units), tag)
 			n.flush()

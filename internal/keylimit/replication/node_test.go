@@ -143,10 +143,11 @@ func (n *node) setTableSize(shards int) {
 	n.Tune(n.config.Tuning)
 }
 
-// key returns a new key with the given owner and replica.
+// key returns a new key with the given owner and replica. Any replica will do if none is named.
 func (n *node) key(owner, replica string, rule count.Rule) key {
 	for slot := range testSlots {
-		if first := table.First(slot); n.Holders(first) == [2]string{owner, replica} {
+		first := table.First(slot)
+		if holders := n.Holders(first); holders[0] == owner && (holders[1] == replica || replica == "") {
 			return key{first | n.random.Uint64()/table.Slots | 1, rule}
 		}
 	}

@@ -141,8 +141,11 @@ func TestANodeKnowsWhenCountsMayBeMissingOrHaveTwoOwners(t *testing.T) {
 		"a majority has":      {event: fail("b", "c", "d"), mayLack: true},
 		"one has just failed": {event: func(n *node) { n.peer("b").die() }, mayLack: true},
 		"one is silent":       {event: func(n *node) { n.peer("b").silence() }},
-		"two are":             {event: func(n *node) { n.peer("b").silence(); n.peer("c").silence() }, mayLack: true},
-		"just resumed":        {event: func(n *node) { n.pause(300 * time.Millisecond) }, mayLack: true},
+		"two are": {event: func(n *node) {
+			n.peer("b").silence()
+			n.peer("c").silence()
+		}, mayLack: true},
+		"just resumed": {event: func(n *node) { n.pause(300 * time.Millisecond) }, mayLack: true},
 		"a guest has failed too": {event: func(n *node) {
 			n.connect("guest").hello.State = wire.Guest
 			n.run(time.Second)

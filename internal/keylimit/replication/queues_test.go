@@ -114,9 +114,8 @@ func TestAWaitlistStatesTheNodesPaceAndWhenItLastAdmittedACall(t *testing.T) {
 		"another node":   {"b", "a", hourly(9), 30 * time.Millisecond},
 		"a strict limit": {"b", "a", strict(hourly(9)), 30*time.Millisecond + farRoundTrip},
 	}, func(t *testing.T, s scenario) {
-		n := settled(t, []string{"a", "b", "c", "d"}, func(p *peer) {
-			p.roundTrip = map[string]time.Duration{"b": 30 * time.Millisecond, "c": farRoundTrip, "d": 2 * farRoundTrip}[p.name]
-		})
+		roundTrips := map[string]time.Duration{"b": 30 * time.Millisecond, "c": farRoundTrip, "d": 2 * farRoundTrip}
+		n := settled(t, []string{"a", "b", "c", "d"}, func(p *peer) { p.roundTrip = roundTrips[p.name] })
 		n.peer("d").die()
 		b, k := n.peer("b"), n.key(s.owner, s.replica, s.rule)
 		p := n.enqueue(1, k, 1)

@@ -313,8 +313,11 @@ func TestAReplicaKeepsASpareRightButNotTheOnlyOne(t *testing.T) {
 
 func TestANodeKeepsItsRightsIfTheNextOwnerCouldNotUseThem(t *testing.T) {
 	each(t, map[string]func(*peer){
-		"an earlier release": func(p *peer) { p.features = 0; p.announce() },
-		"it is silent":       (*peer).silence,
+		"an earlier release": func(p *peer) {
+			p.features = 0
+			p.announce()
+		},
+		"it is silent": (*peer).silence,
 	}, func(t *testing.T, change func(*peer)) {
 		n, b, c := trio(t)
 		k := n.key("b", "c", hourly(99))

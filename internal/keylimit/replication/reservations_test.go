@@ -93,13 +93,13 @@ func TestReservationsAreUsedOnceNoLiveNodeLacksCommands(t *testing.T) {
 }
 
 func TestAFullTableEvictsTheHoldsOfAKeyOnlyIfItHasUsedLittle(t *testing.T) {
-	for cost, evicted := range map[int64]bool{1: true, 9: false} {
+	for cost, evicted := range map[int64]int64{1: 2, 9: 0} {
 		n, k := lone(t, hourly(10))
 		n.submit(command(wire.Take, k.hold(cost)))
 		n.setTableSize(2)
 		for i := range uint64(20) {
 			n.request(k.beside(1+i, k.Rule), 10)
 		}
-		equal(t, "shards of the key that were evicted", n.Stats().Evicted, map[bool]int64{true: 2}[evicted])
+		equal(t, "shards of the key that were evicted", n.Stats().Evicted, evicted)
 	}
 }

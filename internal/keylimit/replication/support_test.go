@@ -195,7 +195,11 @@ func TestAfterARepeatedLossThePartsStayIdleAndNoDebtIsAdmitted(t *testing.T) {
 
 		// The node holds its part for six heartbeats, and two fillings of a second.
 		held := n.until(time.Minute, func() bool { return c.heardSupport.Skips == members(1) })
-		about(t, "the part is held for", held, map[bool]time.Duration{true: 2900 * time.Millisecond}[repeated])
+		if repeated {
+			about(t, "the part is held for", held, 2900*time.Millisecond)
+		} else {
+			equal(t, "the part is held for", held, 0)
+		}
 	}
 }
 

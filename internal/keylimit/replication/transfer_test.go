@@ -77,14 +77,32 @@ func TestAMemberIsSentAllStrictCountsWhenItMayHaveMissedSome(t *testing.T) {
 		copies int
 	}
 	each(t, map[string]scenario{
-		"it was dead":            {func(p *peer) { p.die(); p.reconnect() }, 3},
-		"it has restarted":       {(*peer).restart, 3},
-		"its link overflowed":    {overflow, 4},
-		"during its own request": {func(p *peer) { p.wantCounts(); overflow(p) }, 3},
-		"it was only silent":     {func(p *peer) { p.silence(); p.reconnect() }, 0},
-		"it was no member":       {func(p *peer) { p.n.setMembers("a", "c"); p.n.setMembers("a", "b", "c") }, 3},
-		"another one was none":   {func(p *peer) { p.n.setMembers("a", "b"); p.n.setMembers("a", "b", "c") }, 0},
-		"it is no member":        {func(p *peer) { p.n.setMembers("a", "c"); p.restart() }, 0},
+		"it was dead": {func(p *peer) {
+			p.die()
+			p.reconnect()
+		}, 3},
+		"it has restarted":    {(*peer).restart, 3},
+		"its link overflowed": {overflow, 4},
+		"during its own request": {func(p *peer) {
+			p.wantCounts()
+			overflow(p)
+		}, 3},
+		"it was only silent": {func(p *peer) {
+			p.silence()
+			p.reconnect()
+		}, 0},
+		"it was no member": {func(p *peer) {
+			p.n.setMembers("a", "c")
+			p.n.setMembers("a", "b", "c")
+		}, 3},
+		"another one was none": {func(p *peer) {
+			p.n.setMembers("a", "b")
+			p.n.setMembers("a", "b", "c")
+		}, 0},
+		"it is no member": {func(p *peer) {
+			p.n.setMembers("a", "c")
+			p.restart()
+		}, 0},
 	}, func(t *testing.T, s scenario) {
 		n, b, _ := withStrictCounts(t, 3)
 		s.event(b)
@@ -154,14 +172,30 @@ func TestAStoppingNodeWaitsForTheVotersThatNeedItsCounts(t *testing.T) {
 	}
 	const usual = 160 * time.Millisecond
 	each(t, map[string]scenario{
-		"none does":            {func(*node, *peer) {}, usual},
-		"one has just asked":   {func(_ *node, b *peer) { b.wantCounts() }, 2*heartbeat + tick},
-		"it asked long ago":    {func(n *node, b *peer) { b.wantCounts(); n.run(time.Second) }, usual},
-		"one that is silent":   {func(_ *node, b *peer) { b.withholdsAcks = true; b.wantCounts(); b.silence() }, usual},
-		"one that is dead":     {func(_ *node, b *peer) { b.wantCounts(); b.die() }, usual},
-		"one has a new roster": {func(_ *node, b *peer) { b.hello.Roster++; b.announce() }, usual},
+		"none does":          {func(*node, *peer) {}, usual},
+		"one has just asked": {func(_ *node, b *peer) { b.wantCounts() }, 2*heartbeat + tick},
+		"it asked long ago": {func(n *node, b *peer) {
+			b.wantCounts()
+			n.run(time.Second)
+		}, usual},
+		"one that is silent": {func(_ *node, b *peer) {
+			b.withholdsAcks = true
+			b.wantCounts()
+			b.silence()
+		}, usual},
+		"one that is dead": {func(_ *node, b *peer) {
+			b.wantCounts()
+			b.die()
+		}, usual},
+		"one has a new roster": {func(_ *node, b *peer) {
+			b.hello.Roster++
+			b.announce()
+		}, usual},
 		"the node was removed": {func(n *node, _ *peer) { n.setMembers("b", "c") }, 6 * heartbeat},
-		"and so was that peer": {func(n *node, b *peer) { n.setMembers("b"); b.adopt("b") }, usual},
+		"and so was that peer": {func(n *node, b *peer) {
+			n.setMembers("b")
+			b.adopt("b")
+		}, usual},
 	}, func(t *testing.T, s scenario) {
 		n, b, _ := withStrictCounts(t, 3)
 		s.event(n, b)

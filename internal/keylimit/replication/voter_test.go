@@ -298,7 +298,7 @@ func TestANodeCountsInNewShardsIfItsStrictCountsMayBeOutdated(t *testing.T) {
 		}},
 	}, func(t *testing.T, s scenario) {
 		n := starting(t, s.peers...)
-		k := n.key("a", map[bool]string{true: "b"}[len(s.peers) > 0], strict(hourly(9)))
+		k := n.key("a", "", strict(hourly(9)))
 		n.restartFrom([]replication.Saved{{Copy: k.shard(ownersTag, 3), Strict: true}})
 		n.run(3 * time.Second)
 		s.then(n, k)
@@ -329,8 +329,11 @@ func TestAFounderVotesOnlyOnceItsGroupHasSentItsCountsOrStayedAway(t *testing.T)
 
 func TestAVoterIsBlockedOnlyWhileAMajorityIsLiveUnderItsRoster(t *testing.T) {
 	each(t, map[string]func(*peer){
-		"it has died":           (*peer).die,
-		"it has another roster": func(p *peer) { p.adopt("a", "b"); p.announce() },
+		"it has died": (*peer).die,
+		"it has another roster": func(p *peer) {
+			p.adopt("a", "b")
+			p.announce()
+		},
 	}, func(t *testing.T, change func(*peer)) {
 		n := starting(t, sentAll, absent)
 		change(n.peer("b"))
@@ -360,8 +363,11 @@ func TestAShortOutageAfterALongHealthyTimeLetsStrictRequestsWait(t *testing.T) {
 
 func TestAFounderDoesNotWaitForAMemberOfItsGroupThatHasGoneElsewhere(t *testing.T) {
 	each(t, map[string]func(*peer){
-		"it has died":           (*peer).die,
-		"it has another roster": func(p *peer) { p.adopt("b"); p.hello.TransferDone = true },
+		"it has died": (*peer).die,
+		"it has another roster": func(p *peer) {
+			p.adopt("b")
+			p.hello.TransferDone = true
+		},
 	}, func(t *testing.T, change func(*peer)) {
 		n := newNode(t, "a")
 		n.AwaitGroup(n.now, []string{"b"})

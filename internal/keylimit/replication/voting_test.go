@@ -190,8 +190,16 @@ func TestAFailedRoundWaitsBrieflyForVotersThatAreCatchingUp(t *testing.T) {
 		"none is":              {func(*peer) {}, tick},
 		"one wants the counts": {wants, heartbeat},
 		"one lacks the roster": {func(p *peer) { p.hello.Roster++ }, heartbeat},
-		"one that is silent":   {func(p *peer) { wants(p); p.announce(); p.silence() }, tick},
-		"one that is dead":     {func(p *peer) { wants(p); p.announce(); p.die() }, tick},
+		"one that is silent": {func(p *peer) {
+			wants(p)
+			p.announce()
+			p.silence()
+		}, tick},
+		"one that is dead": {func(p *peer) {
+			wants(p)
+			p.announce()
+			p.die()
+		}, tick},
 		"one that is a guest": {func(p *peer) {
 			p.n.connect("guest", func(p *peer) { p.hello = wire.Hello{} })
 			p.n.run(time.Second)
