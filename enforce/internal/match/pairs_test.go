@@ -14,7 +14,7 @@ func TestAQueryIsReadInEveryWay(t *testing.T) {
 	for want, queries := range map[certainty][]string{
 		certainly: {"do=edit", "x=1&do=edit&y", "%64o=%65dit", "do=edit+all", "do=edit&do=editor", "do=edit&DO=edit", "x=a;b&do=edit"},
 		possibly: {
-			"do=edit&do=view", "do=view&do=edit", "DO=edit", "do[]=edit", "do=edit&do[]=view", "x=1;do=edit", "do=edit;do=view", "do=%65dit%",
+			"do=edit&do=view", "do=view&do=edit", "DO=edit", "do[]=edit", "do=edit&do[]=view", "x=1;do=edit", "do=edit;do=view", "do=%65dit%", "do=edit%", "do=view&x=1;do=edit;y",
 			strings.Repeat("x&", MaxPairs) + "do=edit",
 		},
 		never: {"", "do", "do=view", "do=Edit", "DO=view", "undo=edit", "x=do=edit", "x=%26do=edit", "do=%2565dit", "do=view;x=edit", "do=100%"},
@@ -32,7 +32,7 @@ func TestCookiesAreReadInEveryWay(t *testing.T) {
 	for want, headers := range map[certainty][]string{
 		certainly: {"tier=gold", "a=1; tier=gold;b", `tier="gold"`, "tier=%67old", "a=1|tier=gold", "tier=gold; tier=gold", `a={"x": 1, "y": 2}; tier=gold`},
 		possibly:  {"tier=gold; tier=free", "tier=free|tier=gold", "Tier=gold", "%74ier=gold", "a=1, tier=gold", "a=1 tier=gold", "tier=gold, a=1", "tier = gold", `tier="\147old"`},
-		never:     {"", "tier", "tier=free", "tier=golden", "frontier=gold", "a=tier=gold", "a=1&tier=gold"},
+		never:     {"", "tier", "tier=free", "tier=golden", `tier="goldx`, `tier=xgold"`, "frontier=gold", "a=tier=gold", "a=1&tier=gold"},
 	} {
 		for _, lines := range headers {
 			p := pairGlob{name: "tier", want: glob.New("gold"), cookie: true}
