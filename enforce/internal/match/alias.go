@@ -16,13 +16,15 @@ type pathPattern struct {
 	folded  glob.Pattern
 	parent  glob.Pattern // /api for the pattern /api/*; otherwise the same as folded
 	exact   bool         // it has no *
+	literal bool         // folded is only in lower case, and has parts that fold removes from a path
 }
 
 func newPathPattern(p string) pathPattern {
 	p = mergeSlashes(p)
 	folded := fold(p)
 	parent := strings.TrimSuffix(folded, "/*")
-	if strings.HasSuffix(folded, "*") && !strings.HasSuffix(p, "*") || strings.Contains(p, ";") {
+	literal := strings.HasSuffix(folded, "*") && !strings.HasSuffix(p, "*") || strings.Contains(p, ";")
+	if literal {
 		// Normalizing the pattern with fold has removed a significant part of it, so it would match
 		// far too many paths. Only convert it to lower case instead.
 		folded = strings.ToLower(p)
@@ -30,13 +32,13 @@ func newPathPattern(p string) pathPattern {
 	}
 	return pathPattern{
 		text: p, written: glob.New(p), folded: glob.New(folded), parent: glob.New(parent),
-		exact: p != "" && !strings.Contains(p, "*"),
+		exact: p != "" && !strings.Contains(p, "*"), literal: literal,
 	}
 }
 
 // aliases are the paths that a lenient router may treat as equivalent to a given path.
 type aliases struct {
-	folded string
+	reading, folded string
 	// related holds other paths that often lead to the same handler, such as /report for
 	// /report.pdf; unused entries are empty. Most are omitted if a rule matches the original path
 	// exactly, because a separate rule for /report.pdf shows that it is a different resource.
@@ -48,7 +50,7 @@ type aliases struct {
 // sent it. It does not allocate for a path in lower case.
 func aliasesOf(reading, sent string, named bool) aliases {
 	p := fold(reading)
-	a := aliases{folded: p, named: named}
+	a := aliases{reading: reading, folded: p, named: named}
 	if strings.HasPrefix(sent, "//") { // to a URL parser, //x/login is /login at host x
 		a.related[0] = p[1+strings.IndexByte(p[1:], '/'):]
 	}
@@ -89,6 +91,9 @@ func isPage(suffix string) bool {
 
 func (a *aliases) match(p *pathPattern) bool {
 	if p.folded.Matches(a.folded) || !a.named && p.parent.Matches(a.folded) {
+		return true
+	}
+	if p.literal && p.folded.Matches(strings.ToLower(a.reading)) {
 		return true
 	}
 	for _, other := range &a.related {

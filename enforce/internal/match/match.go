@@ -283,8 +283,8 @@ func (rs hostRules) addPossible(f *Request, found []int, unmatched bool) []int {
 
 // matchReading appends the first rule that matches one interpretation of the path, and the rules
 // that match only an alias of it.
-func (rs hostRules) matchReading(f *Request, path string, found []int) (_ []int, unmatched bool) {
-	first := rs.first(f, path)
+func (rs hostRules) matchReading(f *Request, reading string, found []int) (_ []int, unmatched bool) {
+	first, path := rs.first(f, reading), reading
 	if bare := trimSlash(path); first < 0 && bare != path {
 		first, path = rs.first(f, bare), bare
 		unmatched = first >= 0 && rs.list[first].Cheap
@@ -301,7 +301,7 @@ func (rs hostRules) matchReading(f *Request, path string, found []int) (_ []int,
 			continue
 		}
 		if names.folded == "" {
-			names = aliasesOf(path, f.Path, first >= 0 && rs.list[first].path.exact)
+			names = aliasesOf(reading, f.Path, first >= 0 && rs.list[first].path.exact)
 		}
 		if names.match(&r.path) && !r.path.written.Matches(path) && r.matchesRest(f) && !rs.shadowed(i, f) {
 			found = append(found, i)
