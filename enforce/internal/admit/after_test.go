@@ -75,12 +75,14 @@ func TestEachCorrectionOfAPaidTicketReachesItsOwnSetOfLimits(t *testing.T) {
 			admit.AdjustAll(now, ts, []int64{3})
 		}, charged{3, 3, 3, 3}},
 	} {
-		for _, cost := range []int64{10, 60} { // the tenant's limit refuses the second
+		for _, cost := range []int64{10, 60, 20} { // the tenant's limit refuses the second, and the third is only checked
 			cfg, purse := daily(100)
 			limit := plain(50, 50)
 			l := fair(cfg, limit)
-			ts := []admit.Ticket{*decided(l, cost)}
-			if cost == 60 {
+			ts := []admit.Ticket{ticketOf(l, cost)}
+			ts[0].Peek = cost == 20
+			admit.DecideAll(now, ts)
+			if cost != 10 {
 				c.want = charged{}
 			}
 			c.correct(ts)
@@ -197,10 +199,11 @@ func TestARefusalReportsTheLimitWithTheLongestWait(t *testing.T) {
 		"the tenant's limit":        {fair(enforce.LimiterConfig{}, emptied(plain(10, 10))), 5, "tenant", cause.TenantLimit, time.Second / 2},
 		"the tenant's allowance":    {fair(enforce.LimiterConfig{}, limiter(dailyConfig(4), 10, 10)), 5, "tenant-day", cause.TenantAllowance, time.Hour},
 		"an allowance behind it":    {fair(dailyConfig(4), emptied(plain(10, 10))), 5, "day", cause.Allowance, time.Hour},
+		"an allowance with enough":  {fair(dailyConfig(5), emptied(plain(10, 10))), 5, "tenant", cause.TenantLimit, time.Second / 2},
 		"too large, with any units": {fair(dailyConfig(4), plain(10, 10)), 11, "tenant", cause.TooLargeForTenant, time.Hour},
 	} {
 		got := decided(c.l, c.cost).Binding(now)
-		if got.Name != c.limit || got.Cause != c.why || got.Reset.Round(time.Millisecond) != c.wait || got.Renews != (c.why == cause.Allowance || c.why == cause.TenantAllowance) {
+		if got.Quota == 0 || got.Name != c.limit || got.Cause != c.why || got.Reset.Round(time.Millisecond) != c.wait || got.Renews != (c.why == cause.Allowance || c.why == cause.TenantAllowance) {
 			t.Errorf("%s: got %+v", name, got)
 		}
 	}
@@ -267,6 +270,8 @@ func TestAProbeIgnoresAShareThatIsTooSmall(t *testing.T) {
 		{10, 100, 10, 0, false, cause.Budget},
 		{10, 10, 0, 0, false, cause.BadCost},
 		{10, 10, 500, 0, true, cause.Class},
+		{10, 10, 2000, 0, true, cause.Class},
+		{10, 10, 7000, 0, true, cause.OverLimit},
 	} {
 		l := plain(c.total, c.class)
 		l.SetWritten(enforce.Written{Limit: 100 * allocator.Unit})
@@ -333,5 +338,36 @@ func TestTenantsOfAFairClassAreNoRetriesOfEachOther(t *testing.T) {
 	}
 	if got := l.Repeats(0); got != 1 {
 		t.Errorf("got %d early retries, want 1", got)
+	}
+}
+
+func TestACorrectionIsChargedAlthoughTheDominantCostStaysTheSame(t *testing.T) {
+	large := fair(enforce.LimiterConfig{}, nil)
+	ts := []admit.Ticket{ticketOf(large, 1), ticketOf(fair(enforce.LimiterConfig{}, nil), 50)}
+	admit.DecideAll(now, ts)
+	admit.AdjustAll(now, ts, []int64{5, 50})
+	if got := tokensOf(large); got != 95 {
+		t.Errorf("%d tokens are left", got)
+	}
+}
+
+func TestAnAllowanceThatWillBeRefilledIsReportedWithAShortWait(t *testing.T) {
+	cfg, purse := daily(0)
+	purse.SetWhole(enforce.Whole{Per: "day", Amount: 1000, Length: 24 * time.Hour, Outside: 500})
+	if got := decided(limiter(cfg, 10, 10), 1).Binding(now); got.Name != "day" || got.Renews || got.Reset != time.Second {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestARefusedCallLeavesItsChecksAndShadowedRefusalsUnpaid(t *testing.T) {
+	shadow := limiter(enforce.LimiterConfig{Shadow: true}, 10, 10)
+	ts := []admit.Ticket{ticketOf(plain(10, 10), 1), ticketOf(plain(0, 0), 1)}
+	ts[0].Peek = true
+	if admit.DecideAll(now, ts) || ts[0].Cause() != cause.None {
+		t.Errorf("the check has the cause %v", ts[0].Cause())
+	}
+	ts = []admit.Ticket{ticketOf(shadow, 6), ticketOf(shadow, 6), ticketOf(shadow, 4)}
+	if !admit.DecideAll(now, ts) || ts[1].Cause() != cause.Class || ts[2].Cause() != cause.None || tokensOf(shadow) != 0 {
+		t.Errorf("got %v and %v, which leaves %d tokens", ts[1].Cause(), ts[2].Cause(), tokensOf(shadow))
 	}
 }

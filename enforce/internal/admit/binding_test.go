@@ -63,7 +63,8 @@ func TestOfSeveralChargesTheOneThatStopsTheClientBinds(t *testing.T) {
 		{binding.Limit{Cause: cause.Blocked}, 1},
 		{binding.Limit{Cause: cause.Allowance, Reset: time.Hour}, 1},
 		{binding.Limit{Cause: cause.Class, Reset: time.Second}, 1},
-		{binding.Limit{Remaining: 4000}, 2000},
+		{binding.Limit{Cause: cause.Budget, Remaining: 10}, 1},
+		{binding.Limit{Remaining: 4000, Reset: time.Minute}, 2000},
 		{binding.Limit{Remaining: 3}, 1},
 	}
 	for i, a := range ordered {

@@ -173,21 +173,3 @@ func TestARefusalByTheQueueIsCountedWithoutTakingTokens(t *testing.T) {
 		t.Errorf("got %v and %v, which count %+v and %+v", ts[0].Cause(), ts[1].Cause(), countsOf(a, 0), countsOf(b, 0))
 	}
 }
-
-func TestAShortageStopsPersistentRetriesForAtMostAMillisecond(t *testing.T) {
-	for _, burst := range []time.Duration{time.Second, time.Minute} {
-		l := limiter(enforce.LimiterConfig{Burst: burst}, 100, 100)
-		r := enforce.Request{Cost: 1, Client: 9}
-		for l.Decide(now, 0, 1).OK {
-		}
-		for range 3 {
-			l.DecideRequest(now, r)
-			l.Transfer(now, 0, 1)
-		}
-		l.Transfer(now, 0, 100)
-		fresh := l.DecideRequest(now, enforce.Request{Cost: 1, Client: 10})
-		if later := l.DecideRequest(now+int64(time.Millisecond), r); !fresh.OK || !later.OK {
-			t.Errorf("burst %v: a new client gets %+v, and the retry %+v", burst, fresh, later)
-		}
-	}
-}

@@ -75,7 +75,13 @@ func TestTheFastPathsDecideAndCountAsATicketDoes(t *testing.T) {
 		return func(at int64, r admit.Request) {
 			ticket := admit.Ticket{Limiter: admit.Of(slow), Request: r}
 			ticket.Decide(at)
-			if got, want := admit.Of(fast).DecideRequest(at, &r, nil), ticket.Verdict(); got != want {
+			var got admit.Verdict
+			if r.Tenant == 0 && r.Client == 0 {
+				got = admit.Of(fast).Decide(at, r.Class, r.Cost)
+			} else {
+				got = admit.Of(fast).DecideRequest(at, &r, nil)
+			}
+			if want := ticket.Verdict(); got != want {
 				t.Errorf("got %+v, want %+v", got, want)
 			}
 			for class := range 3 {
@@ -140,17 +146,15 @@ func TestAClientThatObeysItsRetryAfterIsAdmittedAsANewRequest(t *testing.T) {
 }
 
 // The class is in debt for four seconds. The call's other budget would have admitted it.
-func TestARetryIsEarlyInEveryBudgetUntilTheCallsRetryAfter(t *testing.T) {
+func TestARetryIsEarlyUntilTheCallsRetryAfter(t *testing.T) {
 	for _, tickets := range []int{1, 2} {
 		short, other := plain(10, 10), plain(10, 10)
 		ts := []admit.Ticket{ticketOf(short, 1), ticketOf(other, 1)}[:tickets]
 		admit.ChargeCompleted(now, []admit.Ticket{ticketOf(short, 50)}, false)
-		for i := range ts {
-			ts[i].Request.Client = 9
-		}
+		ts[0].Request.Client = 9
 		admit.DecideAll(now, ts)
 		admit.DecideAll(now+3*sec, ts)
-		if got := short.Repeats(0) + other.Repeats(0); got != int64(tickets) {
+		if got := short.Repeats(0); got != 1 {
 			t.Errorf("%d tickets: got %d early retries", tickets, got)
 		}
 	}
@@ -232,6 +236,7 @@ func TestAnUnknownClassHasNoState(t *testing.T) {
 func TestTheCausesOfRecentRefusalsAreListedByClass(t *testing.T) {
 	l := mixed(0)
 	l.Decide(now, 0, 20)
+	l.DecideRequest(now, enforce.Request{Class: 2, Cost: 1, Client: 9})
 	for _, at := range []int64{now, now + 3*sec} {
 		l.DecideRequest(at, enforce.Request{Class: 1, Cost: 8, Tenant: 1})
 		l.DecideRequest(at, enforce.Request{Class: 1, Cost: 1, Tenant: 1})

@@ -294,3 +294,44 @@ func TestASimulatedRequestWaitsOnlyIfItHasTime(t *testing.T) {
 		}
 	}
 }
+
+func TestAnExplicitWaitNeedsNoPermissionToFetchAndFollowsAReloadFromItsStart(t *testing.T) {
+	l := plain(0, 0)
+	next := l.Succeed(now, enforce.LimiterConfig{Classes: 1}, []int{0}, stepsOf(10))
+	ts, w := []admit.Ticket{ticketOf(l, 1)}, admit.Wait{Explicit: true}
+	if _, done := w.Decide(now, ts, within(time.Minute)); done || ts[0].Limiter != admit.Of(next) {
+		t.Errorf("done is %t with the cause %v", done, ts[0].Cause())
+	}
+}
+
+func TestARequestThatHasFollowedItsQueueGetsTheTokensOfWaitingRequestsInItsTurn(t *testing.T) {
+	l := drained(plain(100, 100))
+	heading(false, ticketOf(l, 10))
+	w := admit.Wait{Explicit: true}
+	w.Follow(now, time.Minute)
+	w.Turn(queue.Depth{InLane: 1, InPool: 1})
+	if admitted, _ := w.Decide(now+sec/20, []admit.Ticket{ticketOf(l, 1)}, nil); !admitted {
+		t.Error("it is refused")
+	}
+}
+
+func TestAWaitingRequestJoinsItsQueueOnceAndOnlyIfItsTokensComeInTime(t *testing.T) {
+	for most, want := range map[time.Duration]int64{time.Second: 4, time.Second / 4: 2} {
+		l := drained(plain(10, 10))
+		l.Savings().AllowWaiting(0, sharedbucket.WaitLimit{All: 4, Earned: 4})
+		heading(false, ticketOf(l, 2))
+		new(admit.Wait).Decide(now, []admit.Ticket{ticketOf(l, 2)}, within(most))
+		if _, total := l.Savings().Waiting(0); total != want {
+			t.Errorf("within %v: %d units have waited, want %d", most, total, want)
+		}
+	}
+}
+
+func TestTheNeedsOfARequestNameTheSuppliesOfTheirOwnBudgets(t *testing.T) {
+	ts := []admit.Ticket{ticketOf(drained(plain(10, 10)), 2), ticketOf(plain(20, 20), 3)}
+	w, _ := heading(true, ts...)
+	supplies, needs := w.Retry().Supplies, admit.Needs(ts)
+	if len(supplies) != 2 || supplies[1].Units != 20 || supplies[0].Limit != needs[0].Limit || supplies[1].Limit != needs[1].Limit || needs[1].Units != 3 {
+		t.Errorf("got %+v for %+v", supplies, needs)
+	}
+}

@@ -306,3 +306,43 @@ func TestTheSupplyOfAPeriodIncludesTheTokensThatPeersMayHave(t *testing.T) {
 		}
 	}
 }
+
+// Two classes have 1,000 units of space each, but the budget has it only once.
+func TestACallNeedsItsTokensInBothItsClassAndTheBudget(t *testing.T) {
+	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, 0)
+	l.SetSchedule(0, stepsOf(500, 500))
+	l.Savings().SetRoom(0, &sharedbucket.Capacity{Own: 1000 * unit, Parts: []int64{1000 * unit, 1000 * unit}})
+	ts := []admit.Ticket{ticketOf(l, 600), ticketOf(l, 600)}
+	ts[1].Request.Class, ts[1].Peek = 1, true
+	if admit.DecideAll(now, ts) {
+		t.Error("one request gets 1,200 units")
+	}
+	ts[0].Decide(now)
+	if admit.DecideAll(now, ts[1:]) || ts[1].Cause() != cause.Class || ts[1].RetryAfter(now) != 400*time.Millisecond {
+		t.Errorf("got %v and the wait %v", ts[1].Cause(), ts[1].RetryAfter(now))
+	}
+}
+
+func TestATenantThatIsFarBehindNeitherLeavesTheEarmarkNorGivesUpInAnOverload(t *testing.T) {
+	a := advice()
+	a.Earmark, a.Dry, a.Lasting = 100*unit, true, true
+	l := holdingPeriod(fair(enforce.LimiterConfig{}, nil), 0, a)
+	large := callOf(l, 160)
+	large.Decide(now)
+	setTokens(l, 300)
+	small := ticketOf(l, 10)
+	if large.FetchWait(now) != 2*time.Second || l.Savings().Want(now, 0).Claim == 0 {
+		t.Errorf("got the wait %v and %+v", large.FetchWait(now), l.Savings().Want(now, 0))
+	}
+	setTokens(l, 20)
+	if !small.Decide(now) {
+		t.Errorf("got %v", small.Cause())
+	}
+}
+
+func TestACallInABucketThatHoldsAPeriodIsNeverRegistered(t *testing.T) {
+	l := modelBudget(0, advice())
+	if _, done := heading(true, ticketOf(l, 50)); done || registeredAt(l) != 0 {
+		t.Errorf("done is %t with %d units", done, registeredAt(l))
+	}
+}

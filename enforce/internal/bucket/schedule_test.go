@@ -65,6 +65,7 @@ func TestStaleTimesEarnNothingTwiceUnlessTheClockHasSteppedBack(t *testing.T) {
 		{"stale calls between fresh ones", []int64{50, 10, 11, 51, 12, 13}, 60, 60},
 		{"stale calls that descend", []int64{50, 12, 11, 10}, 60, 60},
 		{"three that ascend", []int64{50, 10, 11, 12}, 20, 58},
+		{"and fresh ones that descend", []int64{50, 10, 11, 12, 20, 30, 25, 26}, 40, 78},
 		{"and a stale one after them", []int64{50, 10, 11, 12, 20, 15}, 30, 68},
 	} {
 		g := earning(Config{Burst: time.Hour}, 1)
@@ -167,5 +168,14 @@ func TestOnlyATenantsOwnLimitBlocksIt(t *testing.T) {
 		if g.Own() != w.Own || g.Blocked() != (w.Own && w.Blocked) {
 			t.Errorf("%+v: got own %t and blocked %t", w, g.Own(), g.Blocked())
 		}
+	}
+}
+
+func TestAStaleViewWaitsForTokensThatWereEarnedLaterUnlessItIsRefreshed(t *testing.T) {
+	g := earning(Config{}, 10)
+	g.set(filled, []Step{stepOf(forever, 10)})
+	v := g.At(filled - sec)
+	if stale, fresh := v.RetryAfter(0, 1), v.Fresh().RetryAfter(0, 1); stale != time.Second || fresh != 0 {
+		t.Errorf("got %v, and %v once it is refreshed", stale, fresh)
 	}
 }

@@ -49,6 +49,7 @@ func TestTheSizesOfSharedBucketsFollowTheCapacity(t *testing.T) {
 		{"all rate is lent", Config{}, capacityOf(burst, 30, 0, 20, 10), []int64{0, 0}, []int64{30, 20, 10}},
 		{"all capacity is lent", Config{}, capacityOf(burst, -5, 0, 15, 15), []int64{32, 8}, []int64{10, 10, 10}},
 		{"both are lent", Config{}, capacityOf(burst, 0, 0, 15, 15), []int64{0, 0}, []int64{0, 0, 0}},
+		{"a rate without any capacity", Config{Largest: 5}, capacityOf(burst, 0, 0, 0), []int64{1}, []int64{5, 5}},
 		{"a class without a part", Config{}, capacityOf(burst, 30, 0, 30, 0), []int64{0, 0}, []int64{30, 30, 0}},
 		{"borrowed capacity serves every class", Config{}, capacityOf(burst, 30, 7, 30, 0), []int64{0, 0}, []int64{37, 37, 7}},
 		{"nearly the whole bucket", Config{}, whole(capacityOf(burst, 30, 0, 30), sharedbucket.Rounding), []int64{40}, []int64{40, 40}},

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
@@ -183,5 +184,23 @@ func TestGatheringFillsAClassFromAllLendersUpToItsCost(t *testing.T) {
 		if got := tokensOf(g, filled); !slices.Equal(got, want) {
 			t.Errorf("cost %d: got %v, want %v", cost, got, want)
 		}
+	}
+}
+
+func TestTheBudgetsBucketLimitsACostOnlyToTheClustersBurst(t *testing.T) {
+	g, step := earning(Config{}, 0), stepOf(forever, 200)
+	step.Total = allocator.Rate(10 * Unit)
+	g.set(0, []Step{step})
+	g.SetWritten(writtenOf(100, 60))
+	if fits, exceeds := g.decide(filled, 0, 100), g.decide(filled, 0, 101); fits.why != cause.Budget || exceeds.why != cause.TooLarge {
+		t.Errorf("got %v, and %v for one more", fits.why, exceeds.why)
+	}
+}
+
+func TestANodeWithoutAShareDoesNotEstimateAWaitFromTheClustersRate(t *testing.T) {
+	g := earning(Config{}, 0)
+	g.SetWritten(writtenOf(100, 100))
+	if got := g.At(0).RetryAfter(0, 1); got != NoToken {
+		t.Errorf("got %v", got)
 	}
 }

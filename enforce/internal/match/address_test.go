@@ -45,6 +45,8 @@ func TestAPathHasOneUsualReadingOrIsRefused(t *testing.T) {
 		"/a#b":                 "",
 		"/a%":                  "",
 		"/a%4":                 "",
+		"/a%4g":                "",
+		"/a%4!":                "",
 		"/a%zz":                "",
 		"a":                    "",
 		"*":                    "",

@@ -16,7 +16,9 @@ func TestARuleCoversTheSpellingsThatSomeRouterAcceptsAndNoOthers(t *testing.T) {
 			"/ /logins /host/login /log%20in /login/a /login/a.php /login/index.txt /login.d/a /a.txt/login /(S)/login /S(id))/login /login$",
 		},
 		{"/login.php", "/login.php/a.css /login.php.json", "/login /login.phpx"},
-		{"/a/b", "/a./b /a%20/b", "/a.x/b"},
+		{"/a/b", "/a./b /a%20/b /a.%20./b", "/a.x/b"},
+		{"/b/", "/b /B /b.json", "/b/c"},
+		{"/c/*", "/index.php/c/d", "/index.php/d"},
 		{"/", "/index.html /./", "/index /a.html"},
 		{"/API/*", "/api /api/x /api.json /Api/X.json", "/apis"},
 		{"/api/*/", "/api/x/ /API/x/", "/api/x /apis/x/"},
@@ -77,7 +79,11 @@ func TestAnEscapeHasExactlyTwoHexadecimalDigits(t *testing.T) {
 
 func TestALongPathIsRefusedOnlyIfItHasManyReadings(t *testing.T) {
 	long := "GET /" + strings.Repeat("a", 8000)
-	for end, valid := range map[string]bool{"/%61%2F": true, "/%61%2F%5C;x/a/../b": false} {
+	for end, valid := range map[string]bool{
+		"/%61%2F%5C;x/a/../b": false,
+		// Each of these lacks one ambiguity, and has a character that only resembles it.
+		"/%61%2F%5C%3Bx/a/../b%20": true, "/%61/%5C;x/a/../b": true, "/%61%2F%5C;x/a/./b.c": true, "/a%20%2F%5C;x/a/../b": true,
+	} {
 		if problem := read(long + end).Problem; (problem == "") != valid {
 			t.Errorf("%s: got the problem %q", end, problem)
 		}

@@ -195,6 +195,12 @@ func TestHeadersThatConnectionNamesAreHiddenFromRulesAndStayInTheRequest(t *test
 	}
 }
 
+func TestARuleIsNotSelectedByAHeaderThatTheBackendWillNotSee(t *testing.T) {
+	if rule := Compile(Pattern{Headers: map[string]string{"X-Plan": "pro"}}); rule.Selects(read("GET /|X-Plan: pro|Connection: X-Plan")) {
+		t.Error("it is selected")
+	}
+}
+
 func TestAUsualRequestIsReadAndMatchedWithoutAnAllocation(t *testing.T) {
 	rules := NewRules([]Rule{Compile(Pattern{Path: "/login"}), Compile(Pattern{Path: "/static/*"})})
 	for _, text := range []string{"GET /static/a-1.css?v=2", "GET /login/|Connection: keep-alive", "GET /|Connection: close", "GET /|Connection: X-Absent"} {
