@@ -42,3 +42,22 @@ func TestEachRuleCountsItsDescriptorsAndAKeyLimitItsCalls(t *testing.T) {
 		t.Errorf("the key limit has matched %d calls, want 4", got)
 	}
 }
+
+func TestRulesAreDescribedWithTheValuesThatAreNoSecrets(t *testing.T) {
+	w, n := newFixture(t, 100, 100), keylimittest.New(t, true, keylimittest.Limit(2))
+	public := map[string]string{":authority": "shop.example", ":method": "POST", "user": "*"}
+	listed := envoy.Config{OnUnknown: gate.UnknownAllow, Domains: []envoy.Domain{{Name: "edge", Budget: "origin", Class: "low", Rules: []envoy.Rule{{Match: public}}}}}
+	for want, s := range map[string]*envoy.Service{
+		"domain edge, :authority shop.example, :method POST, user *": w.treed(t, listed, n, 5),
+		"all descriptors": w.keyed(envoy.Config{OnUnknown: gate.UnknownAllow}, n),
+		"":                w.treed(t, envoy.Config{OnUnknown: gate.UnknownAllow}, n, 5), // the descriptor tree has all rules
+	} {
+		got := ""
+		if rules := observe.Of(s).Rules(); len(rules.Counters) > 0 {
+			got = rules.Describe(0).Match
+		}
+		if got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
