@@ -158,12 +158,17 @@ func TestABackendsRefusalCountsForItsOwnBudgetOnly(t *testing.T) {
 
 func TestABudgetWithoutAdaptCountsWhatItsOriginThrottles(t *testing.T) {
 	w := newFixture(t, 0, 10)
-	g := w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(429) })))})
+	g := w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.ContentLength == 0 {
+			w.WriteHeader(429)
+		}
+	})))})
 	w.lim.Origin().Alarm(0)
-	for range 10 {
+	for range 5 {
 		sendOne(t.Context(), g, nil)
+		sendOne(t.Context(), g, strings.NewReader("served"))
 	}
-	if got, _ := w.lim.Origin().Alarm(int64(10 * time.Second)); got != adapt.One {
+	if got, _ := w.lim.Origin().Alarm(int64(10 * time.Second)); got != adapt.One/2 {
 		t.Errorf("%d ppm throttled", got)
 	}
 }

@@ -91,3 +91,24 @@ func TestAClientHeaderNeedsTrustedPeers(t *testing.T) {
 		t.Errorf("got %v, and %v with trusted peers", without, with)
 	}
 }
+
+// To decide on a challenge, the gate also matches the request as if it had a clearance.
+func TestARuleDoesNotCountTheRequestsThatWouldMatchItWithAClearance(t *testing.T) {
+	for _, cleared := range []bool{false, true} {
+		rules := []gate.Rule{{Match: gate.Match{Cleared: &cleared}, Target: gate.Target{Budget: "origin", Class: "high"}}}
+		e := newWebEdge(newFixture(t, 0, 0), gate.Config{Rules: rules})
+		e.gate.ServeHTTP(httptest.NewRecorder(), requestOf("GET /|"+navigation))
+		if got := describeRules(e.gate); strings.HasPrefix(got[0], "0") != cleared || strings.HasPrefix(got[1], "0") == cleared {
+			t.Errorf("got %q", got)
+		}
+	}
+}
+
+func TestOnlyATeamIsServedItsLimitsByTheGateway(t *testing.T) {
+	g := newFixture(t, 0, 0).gate(gate.Config{Backends: to(mustURL("http://backend"))})
+	w := httptest.NewRecorder()
+	g.ServeHTTP(w, requestOf("GET /subak/limits"))
+	if w.Code != http.StatusTooManyRequests {
+		t.Errorf("got %d %s, want the refusal that any other path gets", w.Code, w.Body)
+	}
+}

@@ -28,6 +28,7 @@ import (
 // queueing is a proxy in virtual time whose budget has no share at first. Its backend is a scriptedBackend.
 type queueing struct {
 	*gate.Gate
+	cfg     gate.Config
 	limiter *enforce.Limiter
 	queue   queue.Queue
 	keys    keylimit.Service
@@ -43,13 +44,26 @@ func newQueueing(t *testing.T, cfg gate.Config, limits ...policy.Limit) *queuein
 		q.keys.Set(keylimit.NewLimits(limits, keylimit.Environment{Counter: counter, Wall: time.Now}))
 	}
 	cfg.Name, cfg.Backends, cfg.Default = "edge", to(mustURL("http://backend")), gate.Target{Budget: "origin", Class: "all"}
-	budgets := gate.Budgets{{Name: "origin", Classes: []string{"all"}, Limiter: q.limiter}}
+	q.cfg = cfg
 	var err error
-	if q.Gate, err = gate.New(cfg, gate.Deps{Limits: budgets, Now: virtualNow, Transport: scriptedBackend{}, Room: &q.queue, Keys: &q.keys}); err != nil {
+	if q.Gate, err = gate.New(cfg, gate.Deps{Limits: q.budgets(), Now: virtualNow, Transport: scriptedBackend{}, Room: &q.queue, Keys: &q.keys}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(q.Close)
 	return q
+}
+
+func (q *queueing) budgets() gate.Budgets {
+	return gate.Budgets{{Name: "origin", Classes: []string{"all"}, Limiter: q.limiter}}
+}
+
+func (q *queueing) replaceLimiter(t *testing.T, cfg enforce.LimiterConfig) {
+	q.limiter = enforce.NewLimiter(cfg, virtualNow())
+	var err error
+	if q.Gate, err = q.Renew(q.cfg, q.budgets()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(q.Close)
 }
 
 func (q *queueing) share(rate allocator.Rate) {
@@ -258,4 +272,53 @@ func TestARequestWaitsForTheStatusOfEarlierOnesInOrderAndAsLongAsConfigured(t *t
 			}
 		})
 	}
+}
+
+func TestAWaitingRequestIsUnknownOnlyOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newQueueing(t, gate.Config{Wait: time.Second})
+		q.start(requestOf("GET /"))
+		q.clients.Wait()
+		if got := metric(t, collector(q.Gate), "budget_gate_unknown_total"); got != 1 {
+			t.Errorf("got %v", got)
+		}
+	})
+}
+
+func TestARequestDoesNotWaitForItsKeyIfItsAllowanceIsSpentForLonger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q, allowance, purse := newQueueing(t, gate.Config{Wait: 2 * time.Minute}, keylimittest.Limit(1)), &enforce.Allowance{}, &enforce.Purse{}
+		purse.SetWhole(enforce.Whole{Per: "day", Amount: 1, Length: 24 * time.Hour, Sure: true})
+		purse.Add(1)
+		allowance.Set([]enforce.Window{{{Until: virtualNow() + int64(time.Hour), Purse: purse}}})
+		q.replaceLimiter(t, enforce.LimiterConfig{Classes: 1, Allowance: allowance})
+		q.share(10)
+		q.start(requestOf("GET /"))
+		q.clients.Wait()
+		o := q.start(requestOf("GET /"))
+		q.clients.Wait()
+		o.expect(t, "the second request", 429, 0)
+		if !strings.Contains(o.Body.String(), "allowance") {
+			t.Errorf("got %s", o.Body)
+		}
+	})
+}
+
+func TestAColdNodeAdmitsAHeldRequestAtOnceIfItHasAToken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newQueueing(t, gate.Config{})
+		q.queue.SetCold(true)
+		q.share(1)
+		time.Sleep(1100 * time.Millisecond)
+		for _, want := range []int{200, 503} { // the first takes the only token, and only once
+			o := q.start(requestOf("POST /ask?holds&timeout=900ms|Content-Type: application/octet-stream|Body: 192.0.2.1\nGET\n/\na"))
+			q.clients.Wait()
+			if o.Code != want {
+				t.Errorf("got %d, want %d", o.Code, want)
+			}
+		}
+		if got := metric(t, collector(q.Gate), "budget_gate_waits_total"); got != 1 {
+			t.Errorf("%v requests have waited", got)
+		}
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"testing"
+	"testing/fstest"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/peer"
@@ -23,7 +24,7 @@ type fairLimits struct{ l *enforce.Limiter }
 
 func (f fairLimits) Limiter(_, _ string) (*enforce.Limiter, int, bool) { return f.l, 0, true }
 
-func fairClass(t *testing.T, now *int64) *limit.Class {
+func fairClass(t *testing.T, now *int64) (*limit.Class, *enforce.Limiter) {
 	rate := 100 * allocator.Unit
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Fair: []*enforce.FairConfig{{Weights: map[string]enforce.Weight{"a": 2000, "b": 3000, "c": 4000}}}}, 0)
 	l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
@@ -31,7 +32,7 @@ func fairClass(t *testing.T, now *int64) *limit.Class {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return class
+	return class, l
 }
 
 func TestMiddlewareTellsAddressesApart(t *testing.T) {
@@ -48,7 +49,8 @@ func TestMiddlewareTellsAddressesApart(t *testing.T) {
 		},
 	} {
 		var now int64
-		for class := fairClass(t, &now); now < 6e9; now += 5e6 {
+		class, _ := fairClass(t, &now)
+		for ; now < 6e9; now += 5e6 {
 			passes(class, netip.MustParseAddrPort("192.0.2.1:9"))
 			if now%1e8 == 0 && !passes(class, netip.MustParseAddrPort("192.0.2.2:9")) && now > 3e9 {
 				t.Fatalf("%s: a small client was refused beside a flood", name)
@@ -59,7 +61,7 @@ func TestMiddlewareTellsAddressesApart(t *testing.T) {
 
 func TestHandlesAndCallsShareAFairClass(t *testing.T) {
 	var now int64
-	class := fairClass(t, &now)
+	class, _ := fairClass(t, &now)
 	var got [6]float64
 	for a, b := class.For("a"), class.For("b"); now < 40e9; now += 5e6 {
 		for i, ok := range []bool{
@@ -76,5 +78,24 @@ func TestHandlesAndCallsShareAFairClass(t *testing.T) {
 		if math.Abs(got[i]-want) > 0.5 {
 			t.Errorf("caller %d: %.1f/s, want %.0f/s", i, got[i], want)
 		}
+	}
+}
+
+func TestAClientsRequestIsChargedToItsTenant(t *testing.T) {
+	now := int64(60e9)
+	class, l := fairClass(t, &now)
+	transport := &httplimit.Transport{
+		Classify: func(*http.Request) (*limit.Class, limit.Call) { return class, limit.Call{Tenant: "a", Cost: 3} },
+		Base:     http.NewFileTransportFS(fstest.MapFS{}),
+	}
+	res, err := transport.RoundTrip(httptest.NewRequest(http.MethodGet, "/", nil))
+	if err != nil {
+		t.Fatal(err)
+	}
+	res.Body.Close()
+	used := map[string]int64{}
+	l.Fair(0).Collect(func(u enforce.TenantUse) { used[u.Name] += u.Used })
+	if used["a"] != 3 {
+		t.Errorf("got %v", used)
 	}
 }

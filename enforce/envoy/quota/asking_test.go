@@ -1,23 +1,30 @@
 package quota
 
 import (
+	"math"
 	"testing"
 
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // asker polls a planner whose class has 1,000/s and a burst of one second.
 type asker struct {
 	*fleet
-	asks bool
-	got  int64
-	rate float64
+	asks    bool
+	borrows bool // the class's rate belongs to the other class
+	got     int64
+	rate    float64
 }
 
 // poll reports one interval's requests, and returns the new quota.
 func (a *asker) poll(requests uint64) bucketQuota {
 	for end := a.now + int64(pollInterval); a.now < end; {
 		a.step()
+	}
+	if a.borrows {
+		a.limiter.SetSchedule(a.now, []enforce.Step{{Until: math.MaxInt64, Total: a.share, Classes: []allocator.Rate{0, a.share}, Carvable: []allocator.Rate{a.share, 0}}})
 	}
 	admitted := min(requests, uint64(a.rate/4))
 	asked := min(requests, 250) - admitted // the node admits the rest of the class's rate, and then marks a flood
@@ -72,5 +79,31 @@ func TestRuleQuotaDepth_AProxyGetsAWholeBurstOnlyOnceItsNodeAllowsThat(t *testin
 	a.poll(0)
 	if !claims.Update(a.now+sec, true) || claims.Update(a.now+3*sec, true) {
 		t.Error("the claim does not end with the last quota that had a whole burst")
+	}
+}
+
+// The class may borrow 1,000/s from another one, and a proxy has a flood.
+func TestOnlyAProxyThatAsksLeavesACheapPartOfBorrowedRateToTheNode(t *testing.T) {
+	for asks, want := range map[bool]float64{false: 1000, true: 1000 - cheapQuestions} {
+		a := &asker{fleet: newMixed(t, 1, 0).fleet, asks: asks, borrows: true}
+		for range 60 {
+			a.poll(2000)
+		}
+		if a.rate < want-50 || a.rate > want {
+			t.Errorf("asks %t: got %.0f/s, want about %.0f", asks, a.rate, want)
+		}
+	}
+}
+
+// At 4/s, a quota's bucket would hold a single request.
+func TestAProxyThatAsksGetsNoQuotaThatWouldWasteItsTokens(t *testing.T) {
+	for share, want := range map[allocator.Rate]bool{4: false, 40: true} {
+		a := &asker{fleet: newFleet(t, 1, 0, share*allocator.Unit), asks: true}
+		for range 60 {
+			a.poll(1000)
+		}
+		if (a.rate > 0) != want {
+			t.Errorf("a share of %d/s: got %.1f/s", share, a.rate)
+		}
 	}
 }

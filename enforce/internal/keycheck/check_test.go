@@ -176,3 +176,26 @@ func TestAnIgnoredProxyIsNoticedOnlyIfALimitCountsItsAddress(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyARefusalOfTheEmptyKeyIsCountedAsSuch(t *testing.T) {
+	checker, n := checkerOf(t, func(l *policy.Limit) { l.Default = keylimittest.PerMinute(2) })
+	for _, request := range []string{"/", "/", "/", "/|X-Api-Key: k", "/|X-Api-Key: k", "/|X-Api-Key: k", "/|X-Api-Key: k", "/|X-Api-Key: k"} {
+		check := checker.Open()
+		check.AddRequest(requestOf(request), keycheck.Tenant{})
+		if check.Pay(t.Context(), keycheck.Attempt{}) {
+			check.Finish(true)
+		}
+	}
+	if got := n.Limits().Entries[0].Recent.EmptyRefused.Recent(1); got != 1 {
+		t.Errorf("got %d", got)
+	}
+}
+
+func TestALimitOfAnotherProgramAppliesOnlyToCallsThatNameIt(t *testing.T) {
+	checker, n := checkerOf(t, unchanged)
+	n.Set(keylimit.NewLimits([]policy.Limit{keylimittest.Limit(5)}, keylimit.Environment{Counter: n.Limits().Counter, Foreign: []string{"per-key"}}))
+	check, _ := pay(t.Context(), checker, keycheck.Attempt{})
+	if !check.Empty() || check.AddCall(keycheck.Call{Limit: "per-key"}, []string{"k"}) != nil {
+		t.Errorf("got %+v", check.Result())
+	}
+}

@@ -62,3 +62,20 @@ func TestAWaitEndsWithItsCallerOrAtOnceIfItCannotHelp(t *testing.T) {
 		})
 	}
 }
+
+// Two units are there when the small call arrives, but the large one has waited for them.
+func TestACallThatWaitsIsNotOvertakenByALaterOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, order := earning(t), make(chan string, 3)
+		for _, cost := range []string{"1", "3", "2"} {
+			go func() {
+				n.expect("limit", `{"name":"own","key":"k","limit":"3/6s","wait":"20s","cost":`+cost+`}`, `"allowed":true`)
+				order <- cost
+			}()
+			time.Sleep(time.Second)
+		}
+		if got := <-order + <-order + <-order; got != "132" {
+			t.Errorf("got the costs %s", got)
+		}
+	})
+}
