@@ -154,7 +154,7 @@ func (w *Wait) begin(now int64, ts []Ticket, most func() time.Duration) bool {
 		return false
 	}
 	w.began, w.most = now, min(most(), FetchWaitMax)
-	return w.most > 0 && canFetch(ts, w.most)
+	return canFetch(ts, w.most)
 }
 
 func (w *Wait) registerExplicit(now int64, ts []Ticket, most func() time.Duration) bool {

@@ -186,11 +186,8 @@ func span(steps []Step) int64 {
 	for i := range steps {
 		fastest = max(fastest, steps[i].Total, slices.Max(steps[i].Classes))
 	}
-	if fastest == 0 {
-		return spanMax
-	}
 	hi, lo := bits.Mul64(gainMax, uint64(time.Second))
-	if hi >= uint64(fastest) {
+	if hi >= uint64(fastest) { // the quotient would overflow, or there is no rate
 		return spanMax
 	}
 	ns, _ := bits.Div64(hi, lo, uint64(fastest))
