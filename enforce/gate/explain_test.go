@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/cost"
@@ -54,10 +55,10 @@ func expectJSON(t *testing.T, name string, value any, texts ...string) {
 func TestADryRunPredictsTheStatusOfARequestAndChargesNothing(t *testing.T) {
 	limit := keylimittest.Limit(100)
 	limit.Keys = map[string]policy.Allowed{"bad": {Blocked: true}}
-	high := gate.Target{Budget: "origin", Class: "high"}
+	node, high := keylimittest.New(t, true, limit), gate.Target{Budget: "origin", Class: "high"}
 	cfg := gate.Config{
-		OnUnknown: gate.UnknownDeny, FreePreflights: true, TrustedHops: 1, TrustedPeers: prefixes("192.0.2.0/24"), ClientHeader: "X-Client",
-		Backends: to(mustURL("http://backend")), Check: gate.Check{Enabled: true}, Clearance: &clearance.Config{TTL: 3600e9, Challenge: true},
+		Name: "edge", OnUnknown: gate.UnknownDeny, FreePreflights: true, TrustedHops: 1, TrustedPeers: prefixes("192.0.2.0/24"), ClientHeader: "X-Client",
+		Backends: to(mustURL("http://backend")), Check: gate.Check{Enabled: true}, Clearance: &clearance.Config{TTL: time.Hour, Challenge: true},
 		Rules: []gate.Rule{
 			{Match: gate.Match{Path: "/health"}, Allow: true},
 			{Match: gate.Match{Path: "/pay"}, Target: gate.Target{Budget: "origin", Class: "low", Cost: 3}, Tenant: gate.TenantSource{Header: "X-Team"}, Egress: high},
@@ -87,9 +88,7 @@ func TestADryRunPredictsTheStatusOfARequestAndChargesNothing(t *testing.T) {
 	} {
 		w := newFixture(t, 100, 100)
 		deps := w.deps()
-		node := keylimittest.New(t, true, limit)
 		deps.Keys, deps.Transport, deps.ClearanceKeys = &node.Service, scriptedBackend{}, new(clearance.CurrentKeys)
-		cfg.Name = "edge"
 		g, err := gate.New(cfg, deps)
 		if err != nil {
 			t.Fatal(err)

@@ -113,9 +113,12 @@ func TestAProxyGetsExactlyWhatTheScheduleGuaranteesAndTheBucketsGetTheRest(t *te
 				t.Fatalf("seed %d at %d: got %v of %v beside %v, want %v", seed, now, listed(s.Delegated, now), with, local, delegated)
 			}
 			sum := s.DelegatedProfile(now)
+			if !scheduled(step(forever, 100)).Delegate(now, 0, "", sum) {
+				t.Fatalf("seed %d at %d: %v is no valid profile", seed, now, sum)
+			}
 			for at := now; at < horizon; at++ {
-				if rateAt(sum, at) != m.delegated(at)[0] || !scheduled(step(forever, 100)).Delegate(now, 0, "", sum) {
-					t.Fatalf("seed %d at %d: %v is not the sum of %v in the form of a profile", seed, now, sum, m.held)
+				if rateAt(sum, at) != m.delegated(at)[0] {
+					t.Fatalf("seed %d at %d: %v is not the sum of %v", seed, now, sum, m.held)
 				}
 			}
 		}
