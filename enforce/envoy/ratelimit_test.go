@@ -92,3 +92,17 @@ func TestBehindATreeOnlyACallThatMayBeChargedHasTheLowerBound(t *testing.T) {
 		}
 	}
 }
+
+// The call reports a cost, so its key limit is consulted although the tree has refused it.
+func TestACallThatTheTreeRefusesCostsItsKeyNoHit(t *testing.T) {
+	n := keylimittest.New(t, true, keylimittest.Limit(1))
+	s := newFixture(t, 1000, 1000).treed(t, afterwards(), n, 50)
+	for _, c := range []struct {
+		request *request
+		want    byte
+	}{{edge(hits(vip(), 300), key("a")), '-'}, {edge(key("a")), '+'}, {edge(key("a")), '-'}} {
+		if got := signs(ask(t, s, c.request)); got[0] != c.want {
+			t.Errorf("%v: got %s", c.request, got)
+		}
+	}
+}

@@ -322,3 +322,13 @@ func TestAColdNodeAdmitsAHeldRequestAtOnceIfItHasAToken(t *testing.T) {
 		}
 	})
 }
+
+func TestAFetchThatBringsNoTokenEndsInAnOrdinaryRefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newQueueing(t, gate.Config{})
+		q.limiter.Savings().AllowWaiting(0, sharedbucket.WaitLimit{All: 10})
+		o := q.start(requestOf("GET /"))
+		q.clients.Wait()
+		o.expect(t, "the request", 429, time.Second)
+	})
+}

@@ -107,3 +107,19 @@ func TestAProxyThatAsksGetsNoQuotaThatWouldWasteItsTokens(t *testing.T) {
 		}
 	}
 }
+
+// At 7/s, a quota's bucket holds 1.75 requests.
+func TestAProxyKeepsAQuotaThatItWouldNoLongerGet(t *testing.T) {
+	for before, want := range map[allocator.Rate]bool{7: false, 40: true} {
+		a := &asker{fleet: newFleet(t, 1, 0, before*allocator.Unit), asks: true}
+		for i := range 60 {
+			if i >= 20 {
+				a.share = 7 * allocator.Unit
+			}
+			a.poll(1000)
+		}
+		if (a.rate > 0) != want {
+			t.Errorf("after a share of %d/s: got %.1f/s", before, a.rate)
+		}
+	}
+}

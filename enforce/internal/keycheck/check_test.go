@@ -199,3 +199,16 @@ func TestALimitOfAnotherProgramAppliesOnlyToCallsThatNameIt(t *testing.T) {
 		t.Errorf("got %+v", check.Result())
 	}
 }
+
+func TestARequestIsOneMatchWhileTwoVersionsOfItsLimitAreEnforced(t *testing.T) {
+	checker, n := checkerOf(t, unchanged)
+	adopted := keylimittest.Limit(5)
+	adopted.Default.Amounts[0].Period = time.Hour
+	adopted.Match.Path = "/*"
+	limits, outgoing := policy.WhilePending([]policy.Limit{keylimittest.Limit(5)}, []policy.Limit{adopted})
+	n.Set(keylimit.NewLimits(limits, keylimit.Environment{Counter: n.Limits().Counter, Registry: new(keylimit.Registry)}).AddOutgoing(outgoing))
+	pay(t.Context(), checker, keycheck.Attempt{})
+	if e := n.Limits().Entries[0]; e.Outgoing == nil || e.Recent.All.Recent(1) != 1 {
+		t.Errorf("got %d matches, with the old version %v", e.Recent.All.Recent(1), e.Outgoing)
+	}
+}

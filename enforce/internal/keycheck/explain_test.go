@@ -80,6 +80,9 @@ func TestAnExplanationSaysWhyALimitAppliesOrNotAndNothingThatIsUntrue(t *testing
 		"an untrusted plan": {plans, keyed + "|X-Plan: pro|Outside: 1", "amount:5/min|notes:[the header X-Plan is ignored"},
 		"a fixed cost":      {costOf("fixed"), keyed, "cost:7}"},
 		"a measured cost":   {costOf("measured"), keyed, "source:default}"},
+		"a host's own name": {func(l limit) {
+			l.Per[0], l.Keys = policy.Source{From: policy.Host}, map[string]policy.Allowed{"example.com": {}}
+		}, keyed, "source:keys|!notes"},
 		"a price":           {costOf(policy.Priced), keyed, "notes:[the request has no price, and so uses none of the amount]"},
 		"another budget":    {costOf("other"), keyed, "notes:[the request does not pay budget other, and so uses none of the amount]"},
 		"a lower class":     {classes, keyed, "field:classes[0].match,unmet:[{condition:path|class:rest"},
@@ -128,5 +131,15 @@ func TestAnExplanationFindsTheRefusalsThatNeedNoCount(t *testing.T) {
 	}
 	if limits, _ := checker.Open().Explain(requestOf("/")); limits[0].Because != "the request is exempt" {
 		t.Errorf("without its keys: got %+v", limits)
+	}
+}
+
+func TestARequestWithAPriceGetsNoNoteAboutIt(t *testing.T) {
+	checker, _ := checkerOf(t, func(l *policy.Limit) { l.CostOf = policy.Priced })
+	check, f := checker.Open(), requestOf("/|X-Api-Key: k")
+	check.AddCost(keycheck.Cost{Budget: policy.Priced, Units: 7, Varies: true})
+	check.AddRequest(f, keycheck.Tenant{})
+	if limits, _ := check.Explain(f); limits[0].Notes != nil {
+		t.Errorf("got %q", limits[0].Notes)
 	}
 }
