@@ -48,7 +48,8 @@ func TestTheLongestRecentQueueIsTheBacklog(t *testing.T) {
 	} {
 		if step.in > 0 {
 			ticket.ReportWaiting(now+step.at, time.Second, 1, int(step.in))
-		} else if served := ticket; step.in < 0 {
+		} else if step.in < 0 {
+			served := ticket
 			served.Decide(now + step.at)
 		}
 		if got := l.Awaited(now+step.at, 0); got != (admit.Queue{Units: step.want}) {

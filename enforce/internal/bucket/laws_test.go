@@ -151,7 +151,7 @@ func (r *lawRun) take() {
 	r.expect("an admission", moved(before, from, -cost*Unit))
 	if from != class {
 		r.seen["borrowed"] = true
-		r.checkLoan(from, class)
+		r.checkLoans(class, before)
 	}
 	if r.rng.IntN(5) == 0 {
 		r.g.Refund(from, cost)
@@ -159,13 +159,20 @@ func (r *lawRun) take() {
 	}
 }
 
-// checkLoan checks that a class was allowed to lend, and can still admit half of its burst.
-func (r *lawRun) checkLoan(lender, borrower int) {
+// checkLoans checks the classes that have lent tokens to the borrower. Each must be allowed to, and keep half of its
+// burst. They lend one after the other, from the lowest, so the budget must still have the half of the highest.
+func (r *lawRun) checkLoans(borrower int, before []int64) {
 	r.Helper()
-	v := r.g.At(r.now)
-	kept := max(int64(v.Rate(lender))/2, r.cfg.Largest*Unit)
-	if r.cfg.Lends == nil || !r.cfg.Lends[lender] || !r.cfg.Borrows[borrower] || min(v.Tokens(lender), v.Tokens(Budget)) < kept {
-		r.Errorf("class %d has lent to class %d, and the tokens are %v", lender, borrower, r.tokens())
+	v, highest := r.g.At(r.now), true
+	for k := range r.cfg.Classes {
+		if k == borrower || v.Tokens(k) == before[1+k] {
+			continue
+		}
+		kept := max(int64(v.Rate(k))/2, r.cfg.Largest*Unit)
+		if r.cfg.Lends == nil || !r.cfg.Lends[k] || !r.cfg.Borrows[borrower] || v.Tokens(k) < kept || highest && v.Tokens(Budget) < kept {
+			r.Errorf("class %d has lent to class %d, and the tokens are %v", k, borrower, r.tokens())
+		}
+		highest = false
 	}
 }
 
@@ -218,16 +225,7 @@ func (r *lawRun) withdraw() {
 	if before[0]-after[0] != taken || sumOf(before[1:])-sumOf(after[1:]) != taken {
 		r.Errorf("withdrawing %d turns %v into %v", taken, before, after)
 	}
-	r.checkLenders(class, before)
-}
-
-func (r *lawRun) checkLenders(borrower int, before []int64) {
-	r.Helper()
-	for k := range r.cfg.Classes {
-		if k != borrower && r.tokens()[1+k] != before[1+k] {
-			r.checkLoan(k, borrower)
-		}
-	}
+	r.checkLoans(class, before)
 }
 
 func sumOf(values []int64) (sum int64) {
@@ -251,7 +249,7 @@ func (r *lawRun) gather() {
 		r.Errorf("gathering %d for class %d turns %v into %v", cost, class, before, after)
 	}
 	r.seen["gathered"] = r.seen["gathered"] || after[1+class] > before[1+class]
-	r.checkLenders(class, before)
+	r.checkLoans(class, before)
 }
 
 func (r *lawRun) transfer() {

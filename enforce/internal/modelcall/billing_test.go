@@ -84,7 +84,8 @@ func TestWorkIsBilledOnceAtItsStatedUsageOrElseAtItsEstimate(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			g := newGateway(t)
 			for _, x := range c.trips {
-				if status := g.send(&x); x.forwarded == nil {
+				status := g.send(&x)
+				if x.forwarded == nil {
 					t.Errorf("%s: %s gets %d", name, x.route, status)
 				}
 			}

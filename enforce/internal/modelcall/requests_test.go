@@ -62,7 +62,8 @@ func TestAnIsolatedTeamSeesNoFineTunedModelsAndLinksLeadBackToTheGateway(t *test
 			route: "POST /v1/messages/batches", body: `{"requests":[{"params":{"model":"lark","max_tokens":1}}]}`, header: header,
 			response: `{"id":"msgbatch_1","type":"message_batch","results_url":"https://api.anthropic.com/v1/messages/batches/msgbatch_1/results"}`,
 		}
-		if status := g.send(x); !strings.Contains(x.delivered, want) {
+		status := g.send(x)
+		if !strings.Contains(x.delivered, want) {
 			t.Errorf("got %d %s, want a link to %s", status, x.delivered, want)
 		}
 	}
