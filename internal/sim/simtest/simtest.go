@@ -124,6 +124,24 @@ func (c *Cluster) Run(d time.Duration) {
 	}
 }
 
+// Skip suspends all processes for some time, which costs no simulation. It then runs until they reach one another again.
+func (c *Cluster) Skip(d time.Duration) {
+	c.t.Helper()
+	usual := c.Setup.RequestInterval
+	for _, h := range c.Running() {
+		h.Paused++
+	}
+	c.Setup.RequestInterval = d
+	c.Run(d)
+	c.Setup.RequestInterval = usual
+	for _, h := range c.Running() {
+		h.Paused--
+		h.CheckExpiry()
+		h.Turn(h.Reading(), true)
+	}
+	c.Run(time.Second)
+}
+
 // Within runs until the condition is true, and returns how long that took.
 func (c *Cluster) Within(timeout time.Duration, what string, condition func() bool) (took time.Duration) {
 	c.t.Helper()
