@@ -136,7 +136,7 @@ func (c postponer) describe(now int64, r *epoch.Record) (p Postponement) {
 	}
 	p.Differences = epoch.Diff(doc, wanted)
 	dead := c.withRetired(wanted, c.declarations(now, wanted, doc.Notes.Postponed.Dead))
-	members := c.absent(now, nil)
+	members := c.absent(now, r.Forced()) // r may not be adopted yet
 	p.MayForget = 2*len(members) < len(doc.Nodes)
 	p.Members = slices.DeleteFunc(slices.Clone(members), func(name string) bool { return dead[name] != 0 })
 	p.Joining = slices.DeleteFunc(c.missing(now, wanted), func(name string) bool { return slices.Contains(members, name) })
