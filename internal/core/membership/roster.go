@@ -184,7 +184,7 @@ func (m *Manager) replacements(now int64, dead map[string]uint64) []epoch.Node {
 // hasReceivedFrom reports whether the publisher of row has received a row from each of the nodes.
 func hasReceivedFrom(row *ledger.Row, nodes []ledger.NodeID) bool {
 	return row != nil && !slices.ContainsFunc(nodes, func(id ledger.NodeID) bool {
-		return int(id) >= len(row.Heard) || row.Heard[id].Inc == 0
+		return int(id) >= len(row.Heard) || row.Heard[id].Seq == 0 // an incarnation alone may be known from a peer
 	})
 }
 
