@@ -74,6 +74,14 @@ func TestWhichClassesAChangeOfABudgetCanRefuseMore(t *testing.T) {
 		{"a floor", func(b *Budget, _ Sizes) { b.Spec.Floors = [][]allocator.Rate{nil, {0, allocator.Unit}} }, both, both},
 		{"more for each tenant", func(b *Budget, _ Sizes) { b.Tenants[0].Rate *= 2 }, none, "free"},
 		{"no limit for tenants", func(b *Budget, _ Sizes) { b.Tenants = nil }, none, "free"},
+		{"another unit", func(b *Budget, _ Sizes) { b.Unit = "B/s" }, both, both},
+		{"a tenant's shorter burst", func(b *Budget, _ Sizes) { b.Tenants[0].Burst = time.Second }, "free", "free"},
+		{"more tenants", func(b *Budget, _ Sizes) { b.Tenants[0].Keys++ }, none, "free"},
+		{"fair tenants", func(b *Budget, _ Sizes) { b.Tenants[0].Fair = &Fair{} }, "free", "free"},
+		{"a cap at the first node", func(b *Budget, _ Sizes) { b.Spec.Caps = [][]allocator.Rate{nil, {allocator.Unit, -1}} }, "free", "paid"},
+		{"a floor at the first node", func(b *Budget, _ Sizes) { b.Spec.Floors = [][]allocator.Rate{nil, {allocator.Unit, 0}} }, both, both},
+		{"a new class", func(b *Budget, _ Sizes) { b.Spec.Classes = append(b.Spec.Classes, allocator.ClassSpec{Name: "new"}) }, both, both},
+		{"a typical cost", func(_ *Budget, s Sizes) { s["api"] = Size{Typical: 5} }, both, none},
 		{"adapt", func(_ *Budget, s Sizes) { s["api"] = Size{Adapt: Adapt{MinPPM: 1000}} }, both, none},
 		{"a rule costs more", func(_ *Budget, s Sizes) { s["api"] = Size{Largest: 5} }, both, none},
 		{"another mode", func(_ *Budget, s Sizes) { s["api"] = Size{Mode: PoolFirst} }, both, both},
@@ -85,6 +93,69 @@ func TestWhichClassesAChangeOfABudgetCanRefuseMore(t *testing.T) {
 				t.Errorf("got %q, and %q when it is undone; want %q and %q", got, undone, c.want, c.undone)
 			}
 		})
+	}
+}
+
+func TestOfTwoValuesOfABudgetsSettingOnlyTheStricterCanRefuseMore(t *testing.T) {
+	type edit = func(*Budget, Sizes)
+	size := func(s Size) edit { return func(_ *Budget, sizes Sizes) { sizes["api"] = s } }
+	each := func(share int64, burst time.Duration) edit {
+		return func(b *Budget, _ Sizes) {
+			b.Tenants[0].Rate, b.Tenants[0].SharePPM, b.Tenants[0].Burst = 0, share, burst
+		}
+	}
+	defaultBurstFor := func(period time.Duration) edit {
+		return func(b *Budget, sizes Sizes) { b.Burst, sizes["api"] = time.Second, Size{Period: period} }
+	}
+	for name, x := range map[string]struct{ stricter, looser edit }{
+		"adapt's minimum":   {size(Size{Adapt: Adapt{MinPPM: 1000, Latency: time.Second}}), size(Size{Adapt: Adapt{MinPPM: 2000, Latency: time.Second}})},
+		"without a latency": {size(Size{Adapt: Adapt{MinPPM: 1000}}), size(Size{Adapt: Adapt{MinPPM: 2000}})},
+		"adapt's latency":   {size(Size{Adapt: Adapt{MinPPM: 1000, Latency: time.Second}}), size(Size{Adapt: Adapt{MinPPM: 1000, Latency: time.Minute}})},
+		"a tenant's share":  {each(1000, 0), each(2000, 0)},
+		"a tenant's burst":  {each(1000, time.Second), each(1000, time.Minute)},
+		"the default burst": {defaultBurstFor(0), defaultBurstFor(time.Minute)},
+	} {
+		stricter, looser := limitsWithEverything(), limitsWithEverything()
+		x.stricter(&stricter.Budgets[0], stricter.Sizes)
+		x.looser(&looser.Budgets[0], looser.Sizes)
+		if got, undone := refusable(t, looser, stricter, "free"), refusable(t, stricter, looser, "free"); got == "" || undone != "" {
+			t.Errorf("%s: the stricter value can refuse %q more, and the looser %q", name, got, undone)
+		}
+	}
+}
+
+func TestAChangeOfNodesIsNoEffectOnALimit(t *testing.T) {
+	old := written("api=100")
+	fresh := written("api=200").WithNodes([]Node{{"ams", 1}, {"sin", 1}}).edited(func(d *Document) { d.Budgets[0].Spec.Floors = [][]allocator.Rate{{0, 1}} })
+	if e := (Journal{}).With(Author{}, old, fresh)[0].Effects.Limits; len(e) != 1 || len(e[0].Settings) != 1 || e[0].Settings[0].Tightens {
+		t.Errorf("got %+v, want only the higher limit", e)
+	}
+}
+
+func TestAWiderMatchCanRefuseMoreAndANarrowerOneCannot(t *testing.T) {
+	type match = policy.Match
+	patterns := func(pattern string) map[string]string { return map[string]string{"name": pattern} }
+	for name, x := range map[string]struct{ wide, narrow match }{
+		"any method":           {match{}, match{Methods: []string{"GET"}}},
+		"networks":             {match{Networks: []string{"10.0.0.0/8", "::/0"}}, match{Networks: []string{"10.0.0.0/8"}}},
+		"any host":             {match{}, match{Host: "a.example"}},
+		"hosts":                {match{Host: "*.example"}, match{Host: "a.example"}},
+		"any path":             {match{}, match{Path: "/a"}},
+		"headers":              {match{Headers: patterns("a*")}, match{Headers: patterns("ab")}},
+		"cookies":              {match{Cookies: patterns("a*")}, match{Cookies: patterns("ab")}},
+		"the query":            {match{Query: patterns("a*")}, match{Query: patterns("ab")}},
+		"the descriptor":       {match{Descriptor: patterns("a*")}, match{Descriptor: patterns("ab")}},
+		"an empty value":       {match{Query: patterns("")}, match{Query: patterns(""), Path: "/a"}},
+		"missing headers":      {match{}, match{WithoutHeaders: []string{"X-Key"}}},
+		"excepted networks":    {match{}, match{ExceptNetworks: []string{"10.0.0.0/8"}}},
+		"the clearance":        {match{}, match{Cleared: new(true)}},
+		"beside the clearance": {match{Cleared: new(true)}, match{Cleared: new(true), Path: "/a"}},
+	} {
+		wide, narrow := limitsWithEverything(), limitsWithEverything()
+		wide.KeyLimits[0].Match, narrow.KeyLimits[0].Match = x.wide, x.narrow
+		if got, undone := refusable(t, narrow, wide, "any"), refusable(t, wide, narrow, "any"); got == "" || undone != "" {
+			t.Errorf("%s: the wider match can refuse %q more, and the narrower %q", name, got, undone)
+		}
 	}
 }
 
@@ -107,9 +178,11 @@ func TestAChangeThatLoosensAKeyLimitTightensItWhenUndone(t *testing.T) {
 		"a further condition":    func(l *policy.Limit) { l.Match.Headers = map[string]string{"X-Key": "*"} },
 		"an exception":           func(l *policy.Limit) { l.Match.Except = []policy.Match{{Path: "/api/poll"}} },
 		"a further part of keys": func(l *policy.Limit) { l.Per = append(l.Per, policy.Source{From: policy.Path}) },
+		"no IPv4 prefix":         func(l *policy.Limit) { l.IPv4Prefix = 0 },
 		"a longer prefix":        func(l *policy.Limit) { l.IPv6Prefix = 128 },
 	} {
 		old, fresh := limitsWithEverything(), limitsWithEverything()
+		old.KeyLimits[0].IPv4Prefix, fresh.KeyLimits[0].IPv4Prefix = 24, 24
 		loosen(&fresh.KeyLimits[0])
 		if got, undone := refusable(t, old, fresh, "any"), refusable(t, fresh, old, "any"); got != "" || undone == "" {
 			t.Errorf("%s can refuse %q more, and undone %q", name, got, undone)

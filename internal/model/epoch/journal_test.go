@@ -1,8 +1,11 @@
 package epoch
 
 import (
+	"bytes"
+	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -57,5 +60,66 @@ func TestAnEntrySaysHowToUndoItsChange(t *testing.T) {
 	}
 	if j := (Journal{}).With(by, old, old); len(j) > 0 {
 		t.Errorf("no change gives %+v", j)
+	}
+}
+
+func TestAnEntrysCommandsRestoreTheFormerValuesAndPins(t *testing.T) {
+	const rollBack = "roll back"
+	file := written("api=100 web=10 #user=50")
+	pinned := file.pinned("api=20")
+	twoPeriods := file.edited(func(d *Document) {
+		d.KeyLimits[0].Default.Amounts = append(perMinute(50).Amounts, allowing(900, time.Hour).Amounts...)
+	})
+	hourly := LimitValue{KeyLimit: "user", Amount: allowing(90, time.Hour).Amounts[0]}
+	onePinned := twoPeriods.pinned("#user=5")
+	for name, x := range map[string]struct {
+		old, fresh *Document
+		want       []string
+	}{
+		"two limits":                       {file, written("api=20 web=10 #user=5"), []string{"subak limit api 100/s", "subak limit user 50/min"}},
+		"a limit and a removal":            {file, written("api=20 #user=50"), []string{rollBack}},
+		"another unit":                     {file, file.edited(func(d *Document) { d.Budgets[0].Unit = "B/s" }), []string{rollBack}},
+		"a key limit with a budget's name": {written("api=1 web=1 #api=50"), written("api=1 web=2 #api=5"), []string{rollBack}},
+		"too many limits":                  {withBudgets(journalLinesMax+1, 50), withBudgets(journalLinesMax+1, 80), []string{rollBack}},
+		"a new pin":                        {file, pinned, []string{"subak limit api --unpin"}},
+		"a pin of the same value":          {file, file.pinned("api=100"), []string{"subak limit api --unpin"}},
+		"another pin":                      {pinned, pinned.pinned("api=30"), []string{"subak limit api 20/s --pin"}},
+		"the end of a pin":                 {pinned, pinned.unpinned(), []string{"subak limit api 20/s --pin"}},
+		"a pin of an override":             {file.overridden("api=70"), file.overridden("api=70").pinned("api=20"), []string{"subak limit api 70/s"}},
+		"a pin and a removal":              {file, written("api=100 #user=50").pinned("api=20"), []string{"subak limit api --unpin"}},
+		"a second period's pin":            {onePinned, withPins(t, onePinned, onePinned.PinSet().With(hourly, 1)), []string{"subak limit user 900/hour"}},
+	} {
+		j := Journal{}.With(Author{Rollback: api.Remedy{Advice: rollBack}}, x.old, x.fresh)
+		wantLines(t, name, j[0].Undo, x.want...)
+		if len(j[0].Changes) > journalLinesMax+1 {
+			t.Errorf("%s: %d lines", name, len(j[0].Changes))
+		}
+	}
+	j := Journal{}.With(Author{UndoPins: true}, file, written("api=20 web=10 #user=50"))
+	wantLines(t, "a source that may request the value again", j[0].Undo, "subak limit api 100/s --pin")
+	wantLines(t, "the changes of a pin", Journal{}.With(Author{}, file, pinned)[0].Changes, "budget api: limit 100/s -> 20/s", "budget api: pinned at 20/s")
+}
+
+func TestAMergedJournalHasEachChangeOnceAndMarksThoseOfTheLostSide(t *testing.T) {
+	entry := func(millis int64, by, change string) Entry {
+		return Entry{Author: Author{Millis: millis, By: by}, Changes: []string{change}}
+	}
+	winner, lost := written("api=1"), written("api=1")
+	winner.Journal = Journal{entry(3, "a", "x")}
+	lost.Journal = Journal{entry(5, "a", "x"), entry(4, "b", "x"), entry(2, "a", "y")}
+	var got []string
+	for _, e := range Reconcile(written("api=1"), lost, winner).Journal {
+		got = append(got, fmt.Sprint(e.Millis, e.Concurrent))
+	}
+	wantLines(t, "entries", got, "4 true", "3 false", "2 true")
+}
+
+func TestAJournalLosesItsOldestEntriesRatherThanExceedItsBounds(t *testing.T) {
+	j := Journal{{Changes: []string{"new"}}, {Changes: []string{strings.Repeat("x", journalBytesMax)}}}
+	if got := readJournal(bytes.NewReader(j.appendTo(nil))); len(got) != 1 {
+		t.Errorf("%d entries are read, want the newest", len(got))
+	}
+	if got := len(j[:1].appendTo(make([]byte, BodyMax-1))); got > BodyMax {
+		t.Errorf("a body of %d bytes", got)
 	}
 }

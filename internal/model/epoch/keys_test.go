@@ -52,3 +52,22 @@ func TestKeyLimitsThatCannotBeCountedAreRefused(t *testing.T) {
 		}
 	}
 }
+
+// An older release keeps its state only if it can tell that an epoch is too new for it.
+func TestAnEpochHasTheOldestFormatThatCanHoldItsKeyLimits(t *testing.T) {
+	plain := func(*policy.Limit) {}
+	ban := func(l *policy.Limit) { l.Ban = time.Minute }
+	prefix := func(l *policy.Limit) { l.IPv4Prefix = 24 }
+	conserved := func(l *policy.Limit) { l.Conserved, l.Burst = true, 5 }
+	for _, x := range []struct {
+		first, second func(*policy.Limit)
+		want          byte
+	}{{plain, plain, 1}, {ban, plain, 2}, {prefix, ban, 3}, {conserved, prefix, 4}} {
+		d := written("#a=5 #b=5")
+		x.first(&d.KeyLimits[0])
+		x.second(&d.KeyLimits[1])
+		if got := root(t, d).Body[0]; got != x.want {
+			t.Errorf("%+v has format %d, want %d", d.KeyLimits, got, x.want)
+		}
+	}
+}

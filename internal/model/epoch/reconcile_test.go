@@ -176,3 +176,48 @@ func TestNotesComeBackFromTheBodyAndAreNoContent(t *testing.T) {
 		t.Errorf("notes %+v, the same content: %v", got.Doc.Notes, got.Same(first))
 	}
 }
+
+func TestALimitThatOneSideHasRemovedReturnsOnlyIfTheOtherNeedsIt(t *testing.T) {
+	base := written("api=100 web=10 #user=50")
+	// again returns base after a pending change has been taken back.
+	again := func(pending *Document) *Document {
+		d := base.Clone()
+		d.NoteReplacing(base, pending)
+		return d
+	}
+	for name, x := range map[string]struct {
+		lost *Document
+		want string
+	}{
+		"untouched":               {base, "web=10"},
+		"removed and added again": {again(written("web=10")), "api=100 web=10 #user=50"},
+		"raised and set back":     {again(written("api=200 web=10 #user=90")), "web=10"},
+		"a setting and back":      {again(base.edited(func(d *Document) { d.Budgets[0].Revocable, d.KeyLimits[0].Sliding = true, true })), "web=10"},
+		"a new allowance":         {base.edited(func(d *Document) { d.Budgets[0].Allowances = []Allowance{{Amount: 1, Per: "day"}} }), "api=100 web=10"},
+	} {
+		wantLimits(t, name, Reconcile(base, x.lost, written("web=10")), x.want)
+	}
+	wantLimits(t, "removed by the lost side, and changed by the winner", Reconcile(base, written("#user=50"), written("api=50 web=10 #user=50")), "api=50 #user=50")
+}
+
+func TestAMergeTakesTheSettingsThatOnlyTheLostSideHasChanged(t *testing.T) {
+	withAllowance := func(d *Document, amount int64) *Document {
+		return d.edited(func(d *Document) { d.Budgets[0].Allowances = []Allowance{{Amount: amount, Per: "day"}} })
+	}
+	base := withAllowance(written("api=100 #user=50"), 5)
+	lost := withAllowance(base, 9).edited(func(d *Document) { d.KeyLimits[0].Shadow = true })
+	got := Reconcile(base, lost, withAllowance(written("api=50 #user=50"), 5))
+	if wantLimits(t, "limits", got, "api=50 #user=50"); got.Budgets[0].Allowances[0].Amount != 9 || !got.KeyLimits[0].Shadow || len(got.Notes.Dropped) > 0 {
+		t.Errorf("got %+v and %+v, with the dropped changes %q", got.Budgets[0].Allowances, got.KeyLimits[0], got.Notes.Dropped)
+	}
+}
+
+func TestAMergeReportsADroppedSettingButNoValueThatASideHasMovedOnFrom(t *testing.T) {
+	base := written("api=100")
+	lowered := written("api=10").edited(func(d *Document) { d.Budgets[0].Revocable = true })
+	lifted := written("api=50")
+	lifted.NoteReplacing(base, written("api=10"))
+	got := Reconcile(base, lowered, lifted)
+	wantLimits(t, "limits", got, "api=50")
+	wantLines(t, "dropped", got.Notes.Dropped, "budget api: revocable no -> yes")
+}
