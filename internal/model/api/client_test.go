@@ -49,6 +49,8 @@ func TestEachMethodUsesItsRouteAndTheToken(t *testing.T) {
 		{func() error { m, err := c.Members(ctx); return want(err, m[0].Name, "fra") }, "GET /v1/status?limit=0"},
 		{func() error { e, err := c.Explain(ctx, "a b", "c", ""); return want(err, e.Words[0], "so it is") }, "GET /v1/explain?budget=a+b&class=c"},
 		{func() error { _, err := c.Explain(ctx, "b", "c", "fra"); return err }, "GET /v1/explain?budget=b&class=c&node=fra"},
+		{func() error { _, err := c.Matches(ctx, ""); return err }, "GET " + MatchesPath},
+		{func() error { _, err := c.Matches(ctx, "x"); return err }, "GET " + MatchesPath + "?after=x"},
 		{func() error { return c.Freeze(ctx, true) }, "POST /v1/freeze"},
 		{func() error { return c.Freeze(ctx, false) }, "POST /v1/unfreeze"},
 		{func() error { _, _, err := c.Ready(ctx); return err }, "GET /readyz"},
