@@ -65,8 +65,8 @@ func TestANodeNeverGoesBackToALowerEpoch(t *testing.T) {
 	if got := h.Core.Epoch().ID; got != higher.Epoch.ID || c.Drops[h.Name]["epoch-refused"]+c.Drops[h.Name]["epoch-put-off"] > 0 {
 		t.Errorf("the node has adopted %v, want %v\n%s", got, higher.Epoch.ID, c)
 	}
-	if _, superseded := h.Core.SupersededBy(lower.Epoch.ID); !superseded {
-		t.Error("the lower epoch is not reported as superseded")
+	if got, superseded := h.Core.SupersededBy(lower.Epoch.ID); !superseded || got.Undone {
+		t.Errorf("the lower epoch is reported as %+v, %v; want it to be superseded by another change", got, superseded)
 	}
 }
 

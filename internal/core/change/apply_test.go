@@ -267,3 +267,9 @@ func TestAFileThatOnlyChangesSizesIsNotOutdatedAfterARevert(t *testing.T) {
 		t.Errorf("the largest cost is %d, want 5000", got)
 	}
 }
+
+func TestARefusalNamesNoNodeIfThePendingChangeWaitsForNone(t *testing.T) {
+	if err := (&change.UnderWayError{}); !isUnderWay(err, ledger.EpochID{}) {
+		t.Errorf("got %q", err)
+	}
+}

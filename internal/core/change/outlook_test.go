@@ -84,3 +84,13 @@ func TestTheOutlookWarnsOfRestartsAfterAChangeOfMoreThanTwoMembers(t *testing.T)
 		}
 	}
 }
+
+func TestABudgetThatAMajorityIsAboutToOpenIsNotReportedAsStopped(t *testing.T) {
+	c := simtest.Started(t, 3)
+	h := c.Hosts[0]
+	c.Crash(c.Hosts[2])
+	c.Edit(h, simtest.WithBudget("b1"))
+	if got := c.Edit(h, withLongerBurst).Outlook; len(got.Stopped)+len(got.Held) > 0 {
+		t.Errorf("got %+v", got)
+	}
+}

@@ -245,3 +245,10 @@ func TestOnlyAnEpochThatIsNoAncestorOfTheNewestIsSuperseded(t *testing.T) {
 	}
 	check("a promoted trial", passed, true, false, false)
 }
+
+func TestANodeThatIsNoMemberReportsTheMembersProgress(t *testing.T) {
+	c := simtest.Started(t, 2)
+	guest := c.Add("guest")
+	c.Run(simtest.Term)
+	wantProgress(t, guest, "n00"+done, "n01"+done)
+}

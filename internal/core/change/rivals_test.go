@@ -162,18 +162,25 @@ func TestTheChangesOfAForgottenNodeAreOnlyReported(t *testing.T) {
 	}
 }
 
-func TestAnEpochWithoutKnowledgeOfTheActiveOneEndsNoTrial(t *testing.T) {
-	c := simtest.Started(t, 2)
-	h, canary := c.Hosts[0], c.Hosts[1]
-	bypassing := childOf(t, adopted(h), epoch.Edit{Document: simtest.Edited(h, simtest.WithLimit(1)), Above: 9})
-	c.Edit(h, withLongerBurst)
-	c.Settle()
-	p := c.Apply(h, trial(h, "n01", simtest.WithLimit(600)))
-	c.Run(simtest.Tick)
-	for _, x := range []*engine.Host{h, canary} {
-		deliver(t, x, bypassing.Epoch)
-		if got := x.Core.Progress(x.Reading()); got.Trial != p.Epoch || limitAt(x) == 1 || c.Drops[x.Name]["epoch-refused"] != 1 {
-			t.Errorf("%s reports %+v\n%s", x.Name, got, c)
+func TestDuringATrialNoNodeCreatesAnEpochToOverruleOneWithAnOutdatedParent(t *testing.T) {
+	for _, knowsActive := range []bool{false, true} {
+		c := simtest.Started(t, 2, simtest.WithAuto(removeAfter))
+		h, first := c.Hosts[0], adopted(c.Hosts[0])
+		c.Edit(h, withLongerBurst)
+		c.Settle()
+		e := epoch.Edit{Document: simtest.Edited(h, simtest.WithLimit(1)), Above: 9}
+		if knowsActive {
+			e.Replaces = []*epoch.Record{adopted(h)}
+		}
+		replacing := childOf(t, first, e).Epoch
+		p := c.Apply(h, trial(h, "n01", simtest.WithLimit(600)))
+		c.Run(simtest.Tick)
+		for _, x := range c.Hosts {
+			// An epoch that knows the active one is valid, and is adopted unchanged.
+			deliver(t, x, replacing)
+			if got := x.Core.Progress(x.Reading()); (got.Trial == p.Epoch) == knowsActive || (got.Epoch == replacing.ID) != knowsActive {
+				t.Errorf("it knows the active one: %v; %s reports %+v", knowsActive, x.Name, got)
+			}
 		}
 	}
 }

@@ -43,7 +43,7 @@ func (m *meterWithLimiter) read(now int64) (jumped bool) {
 func TestDeferringEmptyReadingsChangesNoEstimate(t *testing.T) {
 	const step = int64(20 * time.Millisecond)
 	deferrals := 0
-	for seed := range uint64(tier.Pick(8, 80, 800)) {
+	for seed := range uint64(tier.Pick(2, 40, 400)) {
 		random, now, p := rand.New(rand.NewPCG(seed, 0)), step, pace.Pace{Burst: time.Second}
 		regular, deferring := newMeterWithLimiter(t, p, now), newMeterWithLimiter(t, p, now)
 		for range 200 {

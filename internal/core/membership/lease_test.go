@@ -197,3 +197,44 @@ func TestOnlyReachableMembersWithStateCountTowardsAMajority(t *testing.T) {
 		t.Error("a member without state counts")
 	}
 }
+
+func TestANodeThatKeepsItsBaseEndsItsIncarnationWithAnyEpochThatMayRemoveIt(t *testing.T) {
+	for name, x := range map[string]struct {
+		disturb func(*cluster, *engine.Host)
+		ends    bool
+	}{
+		"it adopts an epoch": {func(c *cluster, h *engine.Host) { c.Edit(h, simtest.WithLimit(600)) }, true},
+		"a trial at another node": {func(c *cluster, h *engine.Host) {
+			c.Apply(h, core.Change{Document: simtest.Edited(h, simtest.WithLimit(600)), Canary: "n01"})
+		}, false},
+		"its disk fails": {func(_ *cluster, h *engine.Host) { failDisk(h) }, false},
+		"it cannot save an epoch": {func(c *cluster, h *engine.Host) {
+			failDisk(h)
+			c.Net.Cut = func(from, _ int) bool { return from == h.ID }
+			c.Edit(c.Hosts[1], simtest.WithLimit(600))
+		}, true},
+	} {
+		c := startedWith(t, keepsBase, 3)
+		c.allowExcess()
+		h := c.Hosts[0]
+		incarnation := h.Ledger.Incarnation()
+		c.Net.Cut = func(int, int) bool { return true }
+		c.Run(removeAfter + simtest.Tick)
+		x.disturb(c, h)
+		if c.Run(time.Second); (h.Ledger.Incarnation() != incarnation) != x.ends {
+			t.Errorf("%s: the incarnation has ended: %v", name, !x.ends)
+		}
+	}
+}
+
+func TestAConfirmedNodeCountsNoMemberThatIsUnreachableOrWithoutState(t *testing.T) {
+	for name, disturb := range map[string]func(*engine.Host){"unreachable": (*engine.Host).Kill, "without state": restartEmpty} {
+		c := started(t, 3, withList)
+		h := c.Hosts[0]
+		c.Hosts[2].Kill()
+		disturb(c.Hosts[1])
+		if c.Run(simtest.Term + simtest.Tick); h.Core.Majority(h.Reading()) {
+			t.Errorf("a member that is %s counts", name)
+		}
+	}
+}

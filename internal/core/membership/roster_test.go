@@ -265,3 +265,13 @@ func TestAMemberThatIsStillJoiningDoesNotCountTowardsTheMajorityOverReplacements
 	e := c.nextEpoch(2*removeAfter + simtest.Term)
 	wantNames(t, "members", e.members, "n00", "n01", "x1")
 }
+
+func TestAJoinWaitsUntilARestartedMemberUsesItsBaseAgain(t *testing.T) {
+	c := started(t, 3)
+	c.add("x1")
+	c.Run(simtest.Term - time.Second)
+	restartEmpty(c.Hosts[2])
+	if e := c.nextEpoch(2 * simtest.Term); e.at < simtest.Term {
+		t.Errorf("got %+v, want it after the member's quarantine", e)
+	}
+}

@@ -104,3 +104,12 @@ func TestANodeProbesItsDiskOnceAMinuteAndWhenAMemberWantsToStop(t *testing.T) {
 	c.Within(2*simtest.Tick, "the node notices", noticed(c.Hosts[2]))
 	c.staysUnchanged(simtest.Term)
 }
+
+func TestOnlyTheFailingDisksOfMembersAreReported(t *testing.T) {
+	c := started(t, 2, withRules(1, 2))
+	h, guest := c.Hosts[0], c.Add("x1")
+	c.Run(simtest.Term + time.Second)
+	failDisk(guest)
+	c.Run(rowGap + simtest.Tick)
+	wantNames(t, "a node that waits to join", unsavedAt(h))
+}

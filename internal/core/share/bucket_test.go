@@ -1,6 +1,7 @@
 package share
 
 import (
+	"math"
 	"testing"
 	"time"
 
@@ -48,6 +49,7 @@ func TestTheSizeOfABucketThatHoldsOneBurst(t *testing.T) {
 		"soon after a higher weight":               {nil, func(c *cluster) { c.change(withWeight(0, 2)) }, time.Second, 450},
 		"once that capacity has settled":           {nil, func(c *cluster) { c.change(withWeight(0, 2)) }, term + time.Second, 600},
 		"soon after a restart":                     {nil, func(c *cluster) { c.restart(0) }, time.Second, 100},
+		"soon after a restart and an epoch":        {nil, func(c *cluster) { c.restart(0); c.run(time.Second); c.change() }, time.Second / 2, 100},
 		"without a base":                           {nil, func(c *cluster) { c.crash(1); c.crash(2); c.restart(0) }, term + time.Second, 0},
 	} {
 		c := started(t, x.options...)
@@ -168,10 +170,11 @@ func TestABucketThatHoldsAPeriodStartsFullOnlyIfItIsCertainlyNew(t *testing.T) {
 		disturb func(*cluster)
 		want    int64
 	}{
-		"at the bootstrap":       {withIt, func(*cluster) {}, periodPart},
-		"after a restart":        {withIt, func(c *cluster) { c.restart(0) }, 0},
-		"added":                  {withoutIt, func(c *cluster) { c.change(withIt) }, periodPart},
-		"added with new weights": {withoutIt, func(c *cluster) { c.change(withIt, withWeight(1, 2)) }, periodPart * 3 / 4},
+		"at the bootstrap":             {withIt, func(*cluster) {}, periodPart},
+		"after a restart":              {withIt, func(c *cluster) { c.restart(0) }, 0},
+		"after a restart and an epoch": {withIt, func(c *cluster) { c.restart(0); c.change() }, 0},
+		"added":                        {withoutIt, func(c *cluster) { c.change(withIt) }, periodPart},
+		"added with new weights":       {withoutIt, func(c *cluster) { c.change(withIt, withWeight(1, 2)) }, periodPart * 3 / 4},
 		"added after a missed rival": {withoutIt, func(c *cluster) {
 			c.derive(c.record, epoch.Edit{Above: 5}, withIt)
 			adoptAll(c)
@@ -342,6 +345,85 @@ func TestPeersSeeTheMeasuredTrafficWhereDemandDoesNotShowIt(t *testing.T) {
 			if _, ok := n.Traffic.OfPeer(peer.local.ID, n.budget(), 0); ok {
 				t.Errorf("%s: the peer's traffic is shown for a budget with %s", name, what)
 			}
+		}
+	}
+}
+
+func TestPeersSeeTheTrafficOfANodeWhoseDemandIncludesARefill(t *testing.T) {
+	c := started(t, withBurst(10*time.Second))
+	n, peer := c.nodes[0], c.nodes[1]
+	c.each = func() { peer.budget().Limiter.Report(0, 0, 1) }
+	peer.budget().Limiter.Savings().Withdraw(c.now, 0, math.MaxInt64, 0) // as for a grant
+	c.within(term, "the refused requests are shown", func() bool {
+		got, ok := n.Traffic.OfPeer(peer.local.ID, n.budget(), 0)
+		return ok && got.Refused > 0
+	})
+}
+
+func TestRestoredTokensIncludeThoseThatALoweredRateHasNotEarned(t *testing.T) {
+	tokens := map[allocator.Rate]int64{}
+	for _, lowered := range []allocator.Rate{0, 300} {
+		c := started(t, withLimit(1200, time.Second, 1), withPeriodBucket)
+		for _, n := range c.nodes {
+			n.budget().RestoreTokens(true)
+			n.budget().Limiter.Decide(c.now, 0, periodPart-100)
+		}
+		c.lower(lowered)
+		c.run(4 * time.Second)
+		c.lower(0)
+		tokens[lowered], _ = c.nodes[0].level()
+	}
+	if lost := tokens[0] - tokens[300]; lost < 0 || lost > 100 {
+		t.Errorf("the node has %d tokens, and %d without the lowered rate", tokens[300], tokens[0])
+	}
+}
+
+// With one class and no tenants, the transfers of tokens divide the rate as well as loans would.
+func TestANodeWithEnoughTokensLowersItsDemandOnlyIfClassesOrTenantsCompeteWithAShortPeer(t *testing.T) {
+	oneClass := withLimit(1200, time.Second, 1)
+	for name, x := range map[string]struct {
+		options       []option
+		floods, eased bool
+	}{
+		"two classes":      {nil, true, true},
+		"fair tenants":     {[]option{oneClass, withFairClass}, true, true},
+		"one class":        {[]option{oneClass}, true, false},
+		"no peer is short": {nil, false, false},
+	} {
+		c := started(t, append(x.options, withPeriodBucket)...)
+		n, eased := c.nodes[0], false
+		c.each = func() {
+			n.offer(1)
+			for x.floods && c.nodes[1].budget().Limiter.Decide(c.now, 0, 500).OK {
+			}
+			eased = eased || n.budget().Eased
+		}
+		if c.run(6 * time.Second); eased != x.eased || n.budget().shortage != 0 {
+			t.Errorf("%s: eased %v, with the short classes %b", name, eased, n.budget().shortage)
+		}
+	}
+}
+
+func TestBesideANodeWhoseBucketsFollowTheirRateADonorHandsOverAfterItsGrants(t *testing.T) {
+	for _, byRate := range [][]int{nil, {2}} {
+		c := started(t, withByRate(byRate...), func(c *config) {
+			for i := range c.doc.Budgets {
+				c.doc.Budgets[i].TakeoverPPM = new(int64)
+			}
+		})
+		c.run(term)
+		donor := c.nodes[1]
+		c.nodes[0].fetchAndStall()
+		donor.leaving = true
+		donor.led.Leave()
+		c.nodes[0].down = false
+		c.nodes[0].Exchange.SendMessage = func(string, []byte) {} // its later requests would end the grants
+		took := c.within(2*term, "the handover", func() bool {
+			left, _ := c.nodes[2].led.HasLeft(donor.local.ID)
+			return left
+		})
+		if (took > 1500*time.Millisecond) != (byRate != nil) {
+			t.Errorf("beside %v: the donor hands over after %v", byRate, took)
 		}
 	}
 }

@@ -176,13 +176,13 @@ func TestAResumedLoopReplacesTheWatchdogsScheduleEvenByAnUnchangedOne(t *testing
 
 func TestALenderReportsAWaitThatAllowsForTheReturnOfItsBase(t *testing.T) {
 	for peer, bounded := range map[allocator.Rate]bool{0: false, 2000: true} {
-		c := started(t)
+		c := started(t, func(c *config) { c.size.Largest = 4 })
 		n := c.nodes[0]
 		c.nodes[1].demands(peer, 0)
 		c.run(time.Second)
 		want := time.Duration(0)
 		if bounded {
-			want = enforce.NoToken + time.Second/400
+			want = enforce.NoToken + 4*time.Second/400
 		}
 		if got := n.budget().leeway.Wait; got != want {
 			t.Errorf("a peer demands %d/s: the longest wait is %v, want %v", peer, got, want)
@@ -245,4 +245,13 @@ func TestANodeCountsAsReturningOnlyWhileItHasDemandAndAwaitsVotes(t *testing.T) 
 			t.Errorf("%s: it has counted as returning: %v, with a target of %d; now %v", name, returned, least, n.budget().Returning)
 		}
 	}
+}
+
+func TestTheRateOfAnExpiredQuotaReturnsToTheNode(t *testing.T) {
+	c := started(t)
+	n := c.nodes[0]
+	n.allowQuotas()
+	n.delegate(150, time.Second)
+	c.run(2*time.Second + tick)
+	wantRates(t, "the share", rates{n.total()}, 400)
 }

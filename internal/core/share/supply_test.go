@@ -55,6 +55,7 @@ func TestTheSupplyOfAClassSaysWhatItCouldGetAndFromWhom(t *testing.T) {
 			func(s *supply) {
 				s.Most, s.Largest, s.Stocked, s.Contested, s.Fetches = 600*unit, 600*unit, 200*unit, true, false
 			}},
+		"a pause without a cap": {nil, func(c *cluster) { c.nodes[0].budget().SetFactor(allocator.Whole, c.now+int64(time.Hour)) }, func(s *supply) { s.Fetches = false }},
 		"a pause": {[]option{withCap(0, 300*unit)}, func(c *cluster) { c.nodes[0].budget().SetFactor(allocator.Whole, c.now+int64(time.Hour)) },
 			func(s *supply) { s.Fetches = false }},
 		"one peer's buckets follow their rate": {[]option{withByRate(1)}, nil, func(s *supply) { s.Collects = false }},
@@ -178,5 +179,14 @@ func TestAMessageThatFitsNoBucketChangesNothing(t *testing.T) {
 	n.Exchange.ReceiveMessage(c.now, "n1", []byte{1})
 	if len(n.sent) > 0 || n.drops["savings-malformed"] != 1 {
 		t.Errorf("the node has sent %+v, and counted %v", n.sent, n.drops)
+	}
+}
+
+func TestWithTheKillSwitchOnANodeFetchesNoTokens(t *testing.T) {
+	c := started(t)
+	n := c.nodes[0]
+	n.led.Freeze(true)
+	if c.run(time.Second); n.budget().Supplies[0].Fetches {
+		t.Error("requests may wait for tokens")
 	}
 }

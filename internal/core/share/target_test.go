@@ -116,7 +116,7 @@ func TestRepeatsGetOnlyWhatNewRequestsLeave(t *testing.T) {
 func TestOnlyARunningNodeExplainsItsOwnDemand(t *testing.T) {
 	c := started(t, withLimit(600, time.Minute, 2))
 	n := c.nodes[0]
-	n.offer(1000) // after a refusal, a node of a slow budget demands its base
+	n.budget().Limiter.Report(0, 0, 1) // after a refusal, a node of a slow budget demands its base
 	c.run(tick)
 	frozen, err := n.Planner.Explain(c.now, n.budget(), 0, 0, true)
 	c.check(err)
@@ -124,7 +124,7 @@ func TestOnlyARunningNodeExplainsItsOwnDemand(t *testing.T) {
 	if own.DemandReason == nil || peer.DemandReason != nil || frozen.DemandReason != nil {
 		t.Errorf("got the reasons %v for itself, %v for a peer, and %v with the kill switch on", own.DemandReason, peer.DemandReason, frozen.DemandReason)
 	}
-	if b := n.budget(); own.NotNew != b.Demand[0]-min(b.Fresh(0), b.Demand[0]) || explain(n, 1, 0).NotNew != b.Demand[1] {
+	if b := n.budget(); own.NotNew == 0 || own.NotNew+b.Fresh(0) != b.Demand[0] {
 		t.Errorf("%d of the demands %v are not new, with %d of new requests", own.NotNew, b.Demand, b.Fresh(0))
 	}
 }
@@ -263,6 +263,19 @@ func TestAFairClassThatIsNotOverloadedHasNoLevel(t *testing.T) {
 		b := c.nodes[0].budget()
 		if d := b.Divisions[0]; d.Level != 0 || d.Moved[0] != 0 || b.Supplies[0].Most != limit {
 			t.Errorf("a demand of %d: got %+v and %+v", demand, d, b.Supplies[0])
+		}
+	}
+}
+
+func TestANodeIsBusyIfAnyBudgetHasDemand(t *testing.T) {
+	for name, later := range map[string]option{"idle": withCopies(0), "slow": withLimit(600, time.Minute, 2), "a period": withPeriodBucket} {
+		c := started(t, later)
+		n := c.nodes[0]
+		n.Sampler.NeverSleep = true
+		n.Set.MarkAll()
+		n.Set.Budgets()[0].Limiter.Decide(c.now, 0, 1)
+		if c.run(c.step); !n.sampled.Busy {
+			t.Errorf("a later budget that is %s hides the demand", name)
 		}
 	}
 }

@@ -239,12 +239,61 @@ func TestATicketCountsOnlyIfItIsWellFormedAndOfTheSameEpoch(t *testing.T) {
 }
 
 func TestANodeThatIsNoMemberDrawsNoTicketAndAdmitsNothing(t *testing.T) {
-	c := withoutFirstRequest(t)
+	c := withoutFirstRequest(t, withBudget(func(b *epoch.Budget) { b.Tenants = []epoch.Tenants{{Class: "high", SharePPM: 1000, Keys: 1}} }))
 	guest := c.start(3, nil, false)
 	guest.offer(1)
 	c.run(time.Second)
 	guest.budget().Plane.TakeOver(c.now, func() bool { return true })
 	if part := guest.Turns.AppendPart(c.now, nil); len(part) > 0 || guest.total() != 0 {
 		t.Errorf("the node has a share of %d, and its row %v", guest.total(), part)
+	}
+}
+
+func TestEachChangeOfAQueueIsSentAtOnce(t *testing.T) {
+	c := bootstrapped(t, newConfig(3, pooled, withCopies(1)))
+	c.run(time.Second)
+	wantUrgent := func(what string, want ...bool) {
+		t.Helper()
+		c.run(c.step)
+		for i, n := range c.nodes {
+			if n.sampled.Jumped != want[i] {
+				t.Errorf("%s: node %d has an urgent change: %v", what, i, n.sampled.Jumped)
+			}
+		}
+	}
+	c.nodes[1].offer(1)
+	wantUrgent("a ticket", false, true, false)
+	wantUrgent("peers see the new head", true, false, true)
+	c.run(time.Second)
+	c.nodes[1].offer(2)
+	c.run(time.Second)
+	c.nodes[2].offer(1)
+	wantUrgent("a ticket behind the head", false, false, true)
+	wantUrgent("the head stays", false, false, false)
+}
+
+// A grant would leave neither node with the tokens for a request.
+func TestTokensThatTurnsMoveAreNotFetched(t *testing.T) {
+	for name, x := range map[string]struct {
+		burst time.Duration
+		want  []bool // at the node with the first request, and at another
+	}{
+		"pooled":       {time.Second, []bool{false, false}},
+		"a long burst": {time.Minute, []bool{false, true}},
+	} {
+		c := started(t, pooled, withBurst(x.burst))
+		if got := []bool{c.nodes[0].budget().Supplies[0].Fetches, c.nodes[1].budget().Supplies[0].Fetches}; !slices.Equal(got, x.want) {
+			t.Errorf("%s: got %v, want %v", name, got, x.want)
+		}
+	}
+}
+
+func TestOnlyTheUnspentFirstRequestIsHandedOver(t *testing.T) {
+	c := bootstrapped(t, newConfig(3, pooled))
+	c.run(time.Second)
+	c.nodes[0].offer(1)
+	c.run(turnTime + 2*time.Second) // it earns its next request
+	if got := c.admissions(time.Second, 1); len(got) > 0 || c.nodes[0].offer(1) != 1 {
+		t.Errorf("admitted at %v, want the first node to keep what it has earned", got)
 	}
 }
