@@ -34,7 +34,8 @@ func newMeterWithLimiter(t *testing.T, p pace.Pace, now int64) *meterWithLimiter
 }
 
 func (m *meterWithLimiter) read(now int64) (jumped bool) {
-	if jumped, _ = m.Read(now, m.limiter, nil, false); !m.Idle() {
+	jumped, _ = m.Read(now, m.limiter, nil, false)
+	if !m.Idle() {
 		m.Claim(now, m.alloc, 0, false)
 	}
 	return jumped
@@ -103,7 +104,8 @@ func TestReadingsAreNotDeferredWhileTheDemandCanChangeWithoutARequest(t *testing
 			}
 			m.read(now)
 		}
-		if m.read(now + x.gap); m.CanDefer() != x.defers {
+		m.read(now + x.gap)
+		if m.CanDefer() != x.defers {
 			t.Errorf("%s: can defer: %v", name, !x.defers)
 		}
 	}

@@ -221,7 +221,8 @@ func TestANodeThatKeepsItsBaseEndsItsIncarnationWithAnyEpochThatMayRemoveIt(t *t
 		c.Net.Cut = func(int, int) bool { return true }
 		c.Run(removeAfter + simtest.Tick)
 		x.disturb(c, h)
-		if c.Run(time.Second); (h.Ledger.Incarnation() != incarnation) != x.ends {
+		c.Run(time.Second)
+		if (h.Ledger.Incarnation() != incarnation) != x.ends {
 			t.Errorf("%s: the incarnation has ended: %v", name, !x.ends)
 		}
 	}
@@ -233,7 +234,8 @@ func TestAConfirmedNodeCountsNoMemberThatIsUnreachableOrWithoutState(t *testing.
 		h := c.Hosts[0]
 		c.Hosts[2].Kill()
 		disturb(c.Hosts[1])
-		if c.Run(simtest.Term + simtest.Tick); h.Core.Majority(h.Reading()) {
+		c.Run(simtest.Term + simtest.Tick)
+		if h.Core.Majority(h.Reading()) {
 			t.Errorf("a member that is %s counts", name)
 		}
 	}

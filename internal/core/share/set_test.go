@@ -25,7 +25,8 @@ func (n *node) checkFresh() {
 		t.Fatalf("%s has the view %+v, and its ledger %+v", n.local.Name, b.View, view)
 	}
 	targets := slices.Clone(b.Target)
-	if n.Planner.allocate(b); !slices.Equal(targets, b.Target) {
+	n.Planner.allocate(b)
+	if !slices.Equal(targets, b.Target) {
 		t.Fatalf("%s has the targets %v, want %v", n.local.Name, targets, b.Target)
 	}
 	steps := n.led.Steps(now, 1, nil)
@@ -168,7 +169,8 @@ func TestTheActivityOfOneBudgetWakesNoOther(t *testing.T) {
 		t.Error("the counter of views has not changed")
 	}
 	changes = n.Planner.ViewChanges()
-	if c.run(time.Second); n.Planner.ViewChanges() != changes {
+	c.run(time.Second)
+	if n.Planner.ViewChanges() != changes {
 		t.Error("the counter of views changes although the views do not")
 	}
 }
@@ -250,7 +252,8 @@ func TestANodeIsNotCalmUntilItHasHalfOfItsBaseBackAndItsTargetsAreCurrent(t *tes
 		}
 	}
 	c.within(time.Second, "calm", func() bool { return n.Set.Calm(c.now) })
-	if n.budget().Shed(limit / 2); n.Set.Calm(c.now) || n.budget().Allocated() {
+	n.budget().Shed(limit / 2)
+	if n.Set.Calm(c.now) || n.budget().Allocated() {
 		t.Error("calm although the targets are outdated")
 	}
 }

@@ -44,7 +44,8 @@ func TestTheLowerOfSteeringAndAdaptApplies(t *testing.T) {
 		if b.ShedTo() != x.want*unit || n.total() != share || b.Lowered(base) != share || b.Limiter.Origin().Lowered() != (x.want > 0) {
 			t.Errorf("%s: lowered to %d with a share of %d, want %d/s", x.what, b.ShedTo(), n.total(), x.want)
 		}
-		if b.SetFactor(int64(x.percent)*10_000, 0); !b.Allocated() {
+		b.SetFactor(int64(x.percent)*10_000, 0)
+		if !b.Allocated() {
 			t.Errorf("%s: the same factor invalidates the targets", x.what)
 		}
 	}

@@ -186,7 +186,8 @@ func TestWithTheKillSwitchOnANodeFetchesNoTokens(t *testing.T) {
 	c := started(t)
 	n := c.nodes[0]
 	n.led.Freeze(true)
-	if c.run(time.Second); n.budget().Supplies[0].Fetches {
+	c.run(time.Second)
+	if n.budget().Supplies[0].Fetches {
 		t.Error("requests may wait for tokens")
 	}
 }

@@ -18,7 +18,8 @@ func TestAReadingSaysWhetherThereIsDemandAndWhetherPeersShouldLearnOfItAtOnce(t 
 		n := c.nodes[0]
 		n.leaving, n.Sampler.NeverSleep = leaving, true
 		c.step = 20 * time.Millisecond
-		if c.run(time.Second); n.sampled != (Sampled{}) {
+		c.run(time.Second)
+		if n.sampled != (Sampled{}) {
 			t.Errorf("leaving %v: without requests: got %+v", leaving, n.sampled)
 		}
 		var got Sampled
@@ -43,7 +44,8 @@ func TestANodeCountsThePressuresThatDoNotFitIntoItsRow(t *testing.T) {
 		if i < ledger.MaxPressures-1 {
 			continue
 		}
-		if c.run(c.step); (n.drops[PressuresFull] > 0) != (i == ledger.MaxPressures) {
+		c.run(c.step)
+		if (n.drops[PressuresFull] > 0) != (i == ledger.MaxPressures) {
 			t.Errorf("%d budgets refuse requests: got the drops %v", i+1, n.drops)
 		}
 	}
@@ -196,7 +198,8 @@ func TestCreditsInvalidateTheTargetsOnlyWhenTheyChange(t *testing.T) {
 	c := started(t)
 	b := c.nodes[0].budget()
 	for _, changes := range []bool{true, false} {
-		if b.SetCredits(rates{unit, 0}); b.Allocated() == changes {
+		b.SetCredits(rates{unit, 0})
+		if b.Allocated() == changes {
 			t.Errorf("the credits change: %v; the targets are current: %v", changes, b.Allocated())
 		}
 		c.run(tick)
@@ -249,7 +252,8 @@ func TestTheRateOfAnOverloadedFairClassFollowsItsTenants(t *testing.T) {
 		if e := explain(c.nodes[0], 0, 0); e.ForTenants != -explain(c.nodes[0], 0, 1).ForTenants || e.ToRepeats != 0 || e.ForRepeats != 0 {
 			t.Errorf("%s: got %+v", name, e)
 		}
-		if b.SetCurve(0, 0, x.curves[0]); !b.Allocated() {
+		b.SetCurve(0, 0, x.curves[0])
+		if !b.Allocated() {
 			t.Errorf("%s: the same curve invalidates the targets", name)
 		}
 	}
@@ -274,7 +278,8 @@ func TestANodeIsBusyIfAnyBudgetHasDemand(t *testing.T) {
 		n.Sampler.NeverSleep = true
 		n.Set.MarkAll()
 		n.Set.Budgets()[0].Limiter.Decide(c.now, 0, 1)
-		if c.run(c.step); !n.sampled.Busy {
+		c.run(c.step)
+		if !n.sampled.Busy {
 			t.Errorf("a later budget that is %s hides the demand", name)
 		}
 	}

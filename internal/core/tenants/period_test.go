@@ -63,7 +63,8 @@ func TestServiceIsSummedOnlyForABucketThatHoldsAPeriodAndForABoundedNumberOfTena
 		for id := range epoch.TenantID(maxKnown + 1) {
 			c.addService(id, 1)
 		}
-		if c.addService(0, 1); len(c.service) != want || want > 0 && c.service[0] != 2 {
+		c.addService(0, 1)
+		if len(c.service) != want || want > 0 && c.service[0] != 2 {
 			t.Errorf("kind %d: %d tenants, of which the first has %v", kind, len(c.service), c.service[0])
 		}
 	}

@@ -38,7 +38,8 @@ func TestACountThatMissesTheRequestsOfProxiesHasAPlus(t *testing.T) {
 func TestOnlyTheAdviceForANodeThatMayBeGoneSuggestsToForgetIt(t *testing.T) {
 	for cause, want := range map[Cause]bool{CauseDown: true, CauseStopped: true, CauseNoMajority: false} {
 		i := Idle{Cause: cause, Nodes: []string{"ams"}}
-		if i.Describe("/s", time.Time{}); strings.HasSuffix(i.Fix, "subak forget ams") != want {
+		i.Describe("/s", time.Time{})
+		if strings.HasSuffix(i.Fix, "subak forget ams") != want {
 			t.Errorf("%s: got %q", cause, i.Fix)
 		}
 	}

@@ -20,7 +20,8 @@ func TestTheStartOfARolloutOnlyAdds(t *testing.T) {
 		"api=100:a,b web=10 #tenant=7": "api=100:a,b web=10 #tenant=7 #user=50",
 	} {
 		got, added := written("").deployed(shop, before).WithAdditions(shop, written(code))
-		if wantLimits(t, code, got, want); added != (want != before) {
+		wantLimits(t, code, got, want)
+		if added != (want != before) {
 			t.Errorf("%s: added %v", code, added)
 		}
 		wantLimits(t, code+", at the end", got.deployed(shop, code), code)
@@ -305,7 +306,7 @@ func TestAMergeKeepsTheDeclarationThatFitsItsResult(t *testing.T) {
 		"both have the value":               {base.WithChanges(revocable("api=50 web=10")), base.deployed(shop, "api=50 web=10"), second},
 		"the lost side has dropped a limit": {base.deployed(shop, "api=100"), base, first},
 		"another source's value has won":    {base.deployed(shop, "api=100 web=8"), base.deployed(blog, "other=1 web=5"), first},
-		"and the lost side has none":        {base.deployed(shop, "api=100 web=8").deployed(shop, "api=100 web=10"), base.deployed(shop, "api=100 web=5").deployed(blog, "other=1 web=7").deployed(blog, "other=1 web=10"), second},
+		"only the winner has requests":      {base, base.deployed(shop, "api=100 web=5").deployed(blog, "other=1 web=7"), second},
 		"the source is new":                 {base.deployed(Operators, "new=1"), base, first},
 	} {
 		got, want := Reconcile(base, x.lost, x.winner).Notes.Sources, x.from(x.lost, x.winner).Notes.Sources

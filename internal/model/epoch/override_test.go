@@ -60,7 +60,8 @@ func TestAnOverrideYieldsOnlyToALaterRequest(t *testing.T) {
 		"the only file without one":    {written("").deployed(Operators, "api=100"), Operators, "api=100", false, nil},
 	} {
 		earlier, keeps := x.cluster.KeepsValue(x.source, valueOf(x.written))
-		if wantLines(t, name, earlier, x.earlier...); keeps != x.keeps {
+		wantLines(t, name, earlier, x.earlier...)
+		if keeps != x.keeps {
 			t.Errorf("%s: the limit keeps its value: %v", name, keeps)
 		}
 	}

@@ -207,7 +207,8 @@ func TestAMergeTakesTheSettingsThatOnlyTheLostSideHasChanged(t *testing.T) {
 	base := withAllowance(written("api=100 #user=50"), 5)
 	lost := withAllowance(base, 9).edited(func(d *Document) { d.KeyLimits[0].Shadow = true })
 	got := Reconcile(base, lost, withAllowance(written("api=50 #user=50"), 5))
-	if wantLimits(t, "limits", got, "api=50 #user=50"); got.Budgets[0].Allowances[0].Amount != 9 || !got.KeyLimits[0].Shadow || len(got.Notes.Dropped) > 0 {
+	wantLimits(t, "limits", got, "api=50 #user=50")
+	if got.Budgets[0].Allowances[0].Amount != 9 || !got.KeyLimits[0].Shadow || len(got.Notes.Dropped) > 0 {
 		t.Errorf("got %+v and %+v, with the dropped changes %q", got.Budgets[0].Allowances, got.KeyLimits[0], got.Notes.Dropped)
 	}
 }

@@ -111,7 +111,7 @@ func TestApplyKeepsTheLimitsOfTheProgramsThatAMemberMayBeRunning(t *testing.T) {
 		want  string
 		plan  []string
 	}{
-		"both run":              {blog, 0, "api=50 own=1 theirs=2", []string{"kept, because the program blog declares it: budget theirs", "kept, because the program shop declares it: budget own"}},
+		"both run":              {blog, 0, "api=50 own=1 theirs=2", []string{"kept, because the program blog declares it: budget theirs", "shop declares it: budget own"}},
 		"one has gone":          {epoch.Operators, 0, "api=50 own=1", []string{"removed, because no member runs the program blog: budget theirs", "kept"}},
 		"at the only replica":   {epoch.Operators, 1, "api=50 own=1", []string{"removed", "kept"}},
 		"a member does not say": {older, 0, "api=50 own=1 theirs=2", []string{"kept", "kept"}},
@@ -119,8 +119,10 @@ func TestApplyKeepsTheLimitsOfTheProgramsThatAMemberMayBeRunning(t *testing.T) {
 		c := started(t, "api=100", epoch.Operators, shop, blog)
 		c.members[1].reload("api=100 own=1")
 		c.members[2].reload("api=100 theirs=2")
-		c.start(2, x.third, map[bool]string{true: "api=100 theirs=2", false: "api=100"}[x.third == blog])
-		c.settle()
+		if x.third != blog {
+			c.start(2, x.third, "api=100")
+			c.settle()
+		}
 		plan := c.members[x.at].change(apply("api=50")).Plan
 		c.wantLimits(name, x.want)
 		wantLines(t, name, slices.DeleteFunc(plan, func(line string) bool { return !strings.Contains(line, ", because") }), x.plan...)

@@ -24,7 +24,8 @@ func TestAFileIsComparedWithTheClusterBySourceOfEachDifference(t *testing.T) {
 	program.reload("own=1 shared=7")
 	m = c.start(0, epoch.Operators, "api=100 shared=5 web=11")
 	c.settle()
-	wantLines(t, "differs", m.reloader.Differs(m.turn()), "web: limit 10/s in the cluster, 11/s in the file", "web: class", "unowned (1/s) is in the cluster but not in the file, and only subak apply")
+	wantLines(t, "differs", m.reloader.Differs(m.turn()),
+		"web: limit 10/s in the cluster, 11/s in the file", "web: class", "unowned (1/s) is in the cluster but not in the file, and only subak apply")
 	wantLines(t, "overridden", m.reloader.Overridden(m.turn()), "budget api: 20/s in the cluster, 100/s in the file")
 	wantLines(t, "shared", m.reloader.Shared(m.turn()), "budget shared: 7/s in the cluster, 5/s in the file")
 	wantLines(t, "differs at the program", program.reloader.Differs(program.turn()))
@@ -34,7 +35,8 @@ func TestAProgramsReloadRemovesALimitOnlyWithItsLastReplica(t *testing.T) {
 	for source, want := range map[epoch.Source]string{epoch.Operators: "api=50", shop: "api=50 old=1"} {
 		c := started(t, "api=100 old=1", source)
 		for i, m := range c.members {
-			if m.reload("api=50"); i < 2 {
+			m.reload("api=50")
+			if i < 2 {
 				c.wantLimits(string(source), want)
 			}
 		}

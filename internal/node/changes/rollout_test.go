@@ -174,7 +174,8 @@ func TestTheTimerOfRemovalsCountsFromTheLastSignOfADeploy(t *testing.T) {
 		var w removalTimer
 		start := int64(time.Hour)
 		for at := start; at <= start+int64(newFor+returnMax); at += int64(time.Second) {
-			if w.observe(at, 1, x.finished, x.peers); w.isStuck(at) && at < start+int64(newFor+returnMax-time.Second) {
+			w.observe(at, 1, x.finished, x.peers)
+			if w.isStuck(at) && at < start+int64(newFor+returnMax-time.Second) {
 				t.Fatalf("%s: stuck after %v", name, time.Duration(at-start))
 			}
 		}
@@ -182,7 +183,8 @@ func TestTheTimerOfRemovalsCountsFromTheLastSignOfADeploy(t *testing.T) {
 		if w.mayRemove(end, replicas{}) != x.mayRemove || w.isStuck(end) != x.stuck {
 			t.Errorf("%s: may remove %v, stuck %v", name, w.mayRemove(end, replicas{}), w.isStuck(end))
 		}
-		if w.observe(end, 2, false, x.peers); !w.mayRemove(end, replicas{}) {
+		w.observe(end, 2, false, x.peers)
+		if !w.mayRemove(end, replicas{}) {
 			t.Errorf("%s: after a reload of other limits, the replica is not new", name)
 		}
 	}
