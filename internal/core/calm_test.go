@@ -1,9 +1,11 @@
 package core
 
 import (
+	"encoding/binary"
 	"testing"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/gossip/wire"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -61,6 +63,13 @@ func TestEveryRowIsSentWhileRequestsMayDependOnIt(t *testing.T) {
 		"a peer demands half of its base": {nil, func(p *testNetwork) { p.demand(2, 0, 125) }, 1},
 		"a base depends on votes":         {new(allocator.PPM(500_000)), func(*testNetwork) {}, 0},
 		"a path is lossy":                 {nil, func(p *testNetwork) { p.lossy = true }, 0},
+		"an extension field keeps changing": {nil, func(p *testNetwork) {
+			p.boxes[1].core.Attach(ledger.TagTrial, func(now int64, dst []byte) []byte { return binary.AppendVarint(dst, now) })
+		}, 3},
+		"a change is pending": {nil, func(p *testNetwork) {
+			p.lost = func(_, to int, kind wire.Kind) bool { return to == 3 && kind == wire.KindEpoch }
+			p.boxes[0].changeBurst()
+		}, 3},
 		// Only the rows of a node that is not calm are relayed. They must begin before the peer counts as down.
 		"its rows do not reach a peer": {nil, func(p *testNetwork) { p.lost = func(from, to int, _ wire.Kind) bool { return from == 1 && to == 2 } }, 10},
 		"a peer's rows do not arrive":  {nil, func(p *testNetwork) { p.lost = func(from, to int, _ wire.Kind) bool { return from == 2 && to == 1 } }, 10},

@@ -322,3 +322,10 @@ func TestAMergeKeepsTheDeclarationThatFitsItsResult(t *testing.T) {
 
 func first(a, _ *Document) *Document  { return a }
 func second(_, b *Document) *Document { return b }
+
+func TestAFilesFirstRecordHasTheValueThatAnOverrideHasReplaced(t *testing.T) {
+	d := written("api=100").deployed(blog, "other=1").overridden("api=10").WithSource(Operators, written("api=100"))
+	if got, want := d.Notes.Sources[Operators], written("api=100").Declarations(); !got.Equal(want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}

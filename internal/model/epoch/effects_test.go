@@ -145,6 +145,7 @@ func TestAWiderMatchCanRefuseMoreAndANarrowerOneCannot(t *testing.T) {
 		"cookies":              {match{Cookies: patterns("a*")}, match{Cookies: patterns("ab")}},
 		"the query":            {match{Query: patterns("a*")}, match{Query: patterns("ab")}},
 		"the descriptor":       {match{Descriptor: patterns("a*")}, match{Descriptor: patterns("ab")}},
+		"any header":           {match{Query: patterns("")}, match{Query: patterns(""), Headers: patterns("")}},
 		"an empty value":       {match{Query: patterns("")}, match{Query: patterns(""), Path: "/a"}},
 		"missing headers":      {match{}, match{WithoutHeaders: []string{"X-Key"}}},
 		"excepted networks":    {match{}, match{ExceptNetworks: []string{"10.0.0.0/8"}}},
@@ -217,5 +218,33 @@ func TestAChangeOfManyLimitsListsThoseThatTightenFirst(t *testing.T) {
 	fresh.Budgets[29].Burst /= 8
 	if e := (Journal{}).With(Author{}, old, fresh)[0].Effects; len(e.Limits) != journalLinesMax || !e.Partial || e.Limits[0].Name != fresh.Budgets[29].Name {
 		t.Errorf("got %+v", e)
+	}
+}
+
+func TestTheDefaultBurstOfANewLimitIsNoSettingOfItsOwn(t *testing.T) {
+	perMinute := func(d *Document) { d.Sizes["api"] = Size{Period: time.Minute} }
+	for name, fresh := range map[string]*Document{
+		"another limit":  written("api=1").edited(perMinute),
+		"the same limit": written("api=100").edited(func(d *Document) { d.Budgets[0].Shadow = true }),
+	} {
+		if e := (Journal{}).With(Author{}, written("api=100"), fresh)[0].Effects.Limits[0].Settings; len(e) != 1 {
+			t.Errorf("%s: got %+v, want one setting", name, e)
+		}
+	}
+}
+
+func TestABucketInPlaceOfAWindowCanRefuseMoreOnlyIfItHoldsLessThanTheAmount(t *testing.T) {
+	for burst, want := range map[int64]string{49: "any", 50: ""} {
+		bucket := written("#user=50").edited(func(d *Document) { d.KeyLimits[0].Burst = burst })
+		if got := refusable(t, written("#user=50"), bucket, "any"); got != want {
+			t.Errorf("a burst of %d can refuse %q more", burst, got)
+		}
+	}
+}
+
+func TestUnblockingAKeyLimitRefusesNothingMore(t *testing.T) {
+	blocked := written("#user=50").edited(func(d *Document) { d.KeyLimits[0].Default = policy.Allowed{Blocked: true} })
+	if got := refusable(t, blocked, written("#user=50"), "any"); got != "" {
+		t.Errorf("it can refuse %q more", got)
 	}
 }

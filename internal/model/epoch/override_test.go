@@ -2,6 +2,7 @@ package epoch
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -261,7 +262,12 @@ func TestTheDifferencesOfPinsIncludeTheValuesBelowThem(t *testing.T) {
 
 func TestMalformedPinsWithoutALimitAreRefused(t *testing.T) {
 	perHour := policy.Amount{Units: 1, Period: time.Hour}
+	tooMany := make([]Pin, pinsMax+1)
+	for i := range tooMany {
+		tooMany[i].Value.Budget = fmt.Sprintf("b%04d", i)
+	}
 	for name, pins := range map[string][]Pin{
+		"too many":                      tooMany,
 		"both kinds":                    {{Value: LimitValue{Budget: "a", KeyLimit: "a"}}},
 		"a name that is not UTF-8":      {{Value: LimitValue{Budget: "\xff"}}},
 		"a period that the limit lacks": {{Value: LimitValue{KeyLimit: "user", Amount: perHour}}},

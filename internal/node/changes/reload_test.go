@@ -154,3 +154,23 @@ func TestAnOverrideOutlastsOnlyTheValuesThatWereWaitingForIt(t *testing.T) {
 		c.wantLimits(name+", a later deploy", "api=60 web=1")
 	}
 }
+
+// v0.7.0 records no sources, and does not record which values were waiting.
+func TestAStartingNodeTakesItsFileForEarlierOnlyThanAnOverrideOfV070(t *testing.T) {
+	for _, ofV070 := range []bool{false, true} {
+		c := started(t, "api=100", older)
+		m := c.members[0]
+		m.change(setLimit("api", "20/s"))
+		if ofV070 {
+			c.Edit(m.host, func(d *epoch.Document) {
+				d.Notes.Sources, d.Budgets[0].Revocable = epoch.Sources{}, !d.Budgets[0].Revocable
+			})
+		}
+		c.settle()
+		c.start(1, epoch.Operators, "api=50")
+		c.settle()
+		if earlier := m.host.Core.Document().Notes.Overridden; (len(earlier) == 2) != ofV070 {
+			t.Errorf("of v0.7.0: %v; the earlier values are %v", ofV070, earlier)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package changes
 
 import (
+	"reflect"
 	"testing"
 	"time"
 
@@ -186,6 +187,38 @@ func TestTheTimerOfRemovalsCountsFromTheLastSignOfADeploy(t *testing.T) {
 		w.observe(end, 2, false, x.peers)
 		if !w.mayRemove(end, replicas{}) {
 			t.Errorf("%s: after a reload of other limits, the replica is not new", name)
+		}
+	}
+}
+
+func TestTheOtherReplicasAreJudgedByTheirLastRows(t *testing.T) {
+	const same, other, unstated = 1, 2, 0 // digests of their limits
+	own := announcement{source: shop.Digest(), code: same}
+	for name, x := range map[string]struct {
+		code  uint32
+		flags byte
+		down  bool
+		want  replicas
+	}{
+		"the same limits":         {same, notNew, false, replicas{}},
+		"other limits":            {other, notNew, false, replicas{differ: true, differing: []string{"n01"}}},
+		"other limits, and down":  {other, notNew, true, replicas{differ: true}},
+		"no statement":            {unstated, notNew, false, replicas{unsure: true}},
+		"new":                     {same, 0, false, replicas{anyNew: true}},
+		"new, unstated, and down": {unstated, 0, true, replicas{}},
+	} {
+		c := started(t, "api=100", older)
+		announce := func(node int, code uint32, flags byte) {
+			c.Hosts[node].Core.Attach(tagSource, func(_ int64, dst []byte) []byte { return append(announcement{own.source, code}.append(dst), flags) })
+		}
+		announce(1, x.code, x.flags)
+		announce(2, same, notNew)
+		c.Run(2 * time.Second)
+		if x.down {
+			c.Crash(c.Hosts[1])
+		}
+		if got := otherReplicas(c.members[0].turn(), own); !reflect.DeepEqual(got, x.want) {
+			t.Errorf("%s: got %+v, want %+v", name, got, x.want)
 		}
 	}
 }
