@@ -273,3 +273,29 @@ func TestARefusalNamesNoNodeIfThePendingChangeWaitsForNone(t *testing.T) {
 		t.Errorf("got %q", err)
 	}
 }
+
+// Rule "wait-set".
+func TestAChangeThatReplacesAJoinMustBeAcknowledgedByTheNewNodeToo(t *testing.T) {
+	c := simtest.Started(t, 2)
+	h := c.Hosts[0]
+	c.Add("n02")
+	c.Run(simtest.Term + time.Second)
+	c.Edit(h, simtest.WithNodes("n02"))
+	wantNames(t, "must acknowledge", c.Edit(h, simtest.WithoutNodes("n02"), withLongerBurst).MustAck, "n00", "n01", "n02")
+}
+
+// A merge would otherwise take a limit for changed although its change has long been active.
+func TestTheNotesOnReplacedChangesEndWithTheNextActivation(t *testing.T) {
+	c := simtest.Started(t, 2)
+	h := c.Hosts[0]
+	c.Edit(h, simtest.WithLimit(600))
+	c.Edit(h, simtest.WithLimit(300))
+	if notes := h.Core.Document().Notes; len(notes.Amended) == 0 || len(notes.Values) == 0 {
+		t.Errorf("while the changes are pending: got %+v", notes)
+	}
+	c.Settle()
+	c.Edit(h, withLongerBurst)
+	if notes := h.Core.Document().Notes; len(notes.Amended)+len(notes.Values) > 0 {
+		t.Errorf("afterwards: got %+v", notes)
+	}
+}

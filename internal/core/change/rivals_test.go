@@ -83,6 +83,10 @@ func TestTheAlarmForDroppedChangesLastsUntilTheyAreAccepted(t *testing.T) {
 	if _, err := c.Try(h, change.Change{Document: simtest.Edited(h)}); !errors.Is(err, change.ErrNothingToChange) {
 		t.Errorf("a reload of the same file: got %v", err)
 	}
+	accepting := change.Change{Document: simtest.Edited(h, withLongerBurst), AcceptDropped: true, DryRun: true}
+	if p := c.Apply(h, accepting); len(p.Differences) != 1 {
+		t.Errorf("the plan has the differences %v, want only the burst", p.Differences)
+	}
 	c.Edit(h, withLongerBurst)
 	c.Settle()
 	wantDropped(t, h, "600/s")

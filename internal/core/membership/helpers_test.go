@@ -107,8 +107,6 @@ func statusOf(h *engine.Host) membership.Status { return h.Core.Membership(h.Rea
 
 func serves(h *engine.Host) func() bool { return func() bool { return h.Share("b0") > 0 } }
 
-func not(condition func() bool) func() bool { return func() bool { return !condition() } }
-
 func wantNames(t *testing.T, what string, got []string, want ...string) {
 	t.Helper()
 	if !slices.Equal(got, want) {

@@ -92,3 +92,13 @@ func TestPeersSeeTheTrafficOfANodeWhoseDemandIncludesARefill(t *testing.T) {
 		return ok && got.Refused > 0
 	})
 }
+
+func TestARowHasNoStocksOfAFastBudgetAndNoTurnsWithoutARequest(t *testing.T) {
+	c := started(t, withBurst(time.Minute)) // the buckets are not full yet
+	n := c.nodes[0]
+	n.offer(1)
+	c.run(tick)
+	if stocks, turns := n.Exchange.AppendPart(c.now, nil), n.Turns.AppendPart(c.now, nil); len(stocks) != 1 || len(turns) != 0 {
+		t.Errorf("got the fields %v and %v, want only the version of the first", stocks, turns)
+	}
+}

@@ -256,3 +256,14 @@ func TestTheRateOfAnExpiredQuotaReturnsToTheNode(t *testing.T) {
 	c.run(2*time.Second + tick)
 	wantRates(t, "the share", rates{n.total()}, 400)
 }
+
+// Rules "self-expiry" and "lease-expires".
+func TestAStalledBorrowerLosesItsLoansAfterATermAndItsBaseWithItsMembershipLease(t *testing.T) {
+	c := started(t)
+	n := c.nodes[0]
+	n.local.Until = c.now + int64(time.Minute)
+	n.demands(2000, 0)
+	c.run(time.Second)
+	l := n.budget().Limiter
+	wantRates(t, "now, after a term, and after the lease", rates{l.Share(c.now, nil), l.Share(c.now+int64(term), nil), l.Share(n.local.Until, nil)}, 1200, 400, 0)
+}

@@ -51,6 +51,12 @@ func TestTheSupplyOfAClassSaysWhatItCouldGetAndFromWhom(t *testing.T) {
 			func(s *supply) {
 				s.Most, s.Reach, s.Share, s.Largest, s.Fetches = 900*unit, 900*unit, 900*unit, 900*unit, false
 			}},
+		"a short burst and a satisfied peer": {[]option{shortBurst}, demands(1, 500, 0),
+			func(s *supply) { s.Most, s.Reach, s.Fetches = 700*unit, 700*unit, false }},
+		"both peers are gone": {nil, func(c *cluster) { c.crash(1); c.crash(2) },
+			func(s *supply) {
+				s.Most, s.Reach, s.Share, s.Stocked, s.Fetches = 400*unit, 400*unit, 400*unit, 0, false
+			}},
 		"a short burst and a flood": {[]option{shortBurst}, demands(1, 1200, 0),
 			func(s *supply) {
 				s.Most, s.Largest, s.Stocked, s.Contested, s.Fetches = 600*unit, 600*unit, 200*unit, true, false
@@ -146,6 +152,13 @@ func TestANodeExchangesTokensOnlyWithReachablePeersThatKeepTheirBuckets(t *testi
 		"the kill switch":               {nil, func(c *cluster) { c.nodes[0].led.Freeze(true) }, nil},
 		"a period in any bucket":        {[]option{withPeriodBucket, withByRate(1)}, nil, []peer{{"n1", true, true}, second}},
 		"a period, and the kill switch": {[]option{withPeriodBucket}, func(c *cluster) { c.nodes[0].led.Freeze(true) }, nil},
+		"a pending change": {nil, func(c *cluster) {
+			c.derive(c.record, epoch.Edit{}, withBurst(2*time.Second))
+			c.nodes[0].adopt()
+			c.nodes[1].adopt()
+			c.nodes[2].down = true
+			c.run(term)
+		}, []peer{first}},
 		"a change beside one that follows its rate": {[]option{withByRate(1)}, func(c *cluster) {
 			c.derive(c.record, epoch.Edit{}, withBurst(2*time.Second))
 			c.nodes[0].adopt()

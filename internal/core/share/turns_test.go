@@ -178,7 +178,7 @@ func TestAScarceBudgetWithALongBurstKeepsItsRateDivided(t *testing.T) {
 	c := withoutFirstRequest(t, withBurst(time.Minute))
 	c.nodes[1].offer(1)
 	c.run(time.Second)
-	if b := c.nodes[0].budget(); b.InTurn != -1 || b.leeway.Wait > turnTime*4 {
+	if b := c.nodes[1].budget(); b.InTurn != -1 || b.leeway.Wait != 0 {
 		t.Errorf("node %d is in turn, with a wait of %v", b.InTurn, b.leeway.Wait)
 	}
 }
