@@ -1,8 +1,14 @@
-// Package fleet runs clusters of real subak processes on loopback for tests. A test starts and
-// stops nodes, sends them load, and measures the requests that they admit.
+// Package fleet runs real processes for tests. It has two ways to run subak:
 //
-// It wraps package rig and turns errors into test failures, so call it from the test's goroutine.
-// Tests that each have their own fleet can run in parallel.
+//   - A [Fleet] is a cluster on loopback. The test gives it a configuration, and the fleet chooses
+//     addresses, keys and flags. The test starts and stops each [Node], queries its admin API, sends it
+//     load, and measures the requests that it admits.
+//   - A [Machine] is a directory, and perhaps a network namespace, in which the test does what an operator
+//     does. It runs subak init, starts each [Daemon] with the printed command, and reads the output of
+//     commands. Proxies and all other programs also run on a machine.
+//
+// The package wraps package rig and turns errors into test failures, so call it from the test's goroutine.
+// Tests that each have their own fleet or machine can run in parallel.
 package fleet
 
 import (
@@ -11,6 +17,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -19,22 +26,30 @@ import (
 )
 
 // ListenerConfig configures the listener that [Node.Check] and [Fleet.Offer] send requests to, for
-// a budget named origin. In a configuration, $LISTENER is replaced by the node's listener address.
+// a budget named origin. In a configuration, $LISTENER is replaced by the node's listener address, and
+// $LISTENER(name) by [Node.Address].
 const ListenerConfig = `
 listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, default: {budget: origin}}]
 `
 
-// defaultBinary returns $SUBAK_BINARY, such as an earlier release, or else the binary that Main
-// built.
-func defaultBinary() string { return cmp.Or(os.Getenv("SUBAK_BINARY"), rig.Subak()) }
+// Binary returns the executable under test: $SUBAK_BINARY, such as an earlier release, or else the one
+// that [Main] built.
+func Binary() string { return cmp.Or(os.Getenv("SUBAK_BINARY"), rig.Subak()) }
 
 // Main is the TestMain of a package that uses fleets. It builds subak once, unless
-// $SUBAK_BINARY names the binary to run.
-func Main(m *testing.M) {
-	if os.Getenv("SUBAK_BINARY") != "" {
-		os.Exit(m.Run())
+// $SUBAK_BINARY names the binary to run. It then calls the functions of prepare, such as wan.Isolate.
+func Main(m *testing.M, prepare ...func() error) {
+	exit := os.Exit
+	if os.Getenv("SUBAK_BINARY") == "" {
+		exit = rig.BuildSubak()
 	}
-	rig.BuildSubak()(m.Run())
+	for _, step := range prepare {
+		if err := step(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			exit(1)
+		}
+	}
+	exit(m.Run())
 }
 
 // Fleet is one cluster. Its processes are killed when the test ends.
@@ -59,9 +74,7 @@ type Fleet struct {
 // Rig returns a rig whose processes are killed when the test ends.
 func Rig(t testing.TB) *rig.Rig {
 	r, err := rig.New("sbk")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	t.Cleanup(func() { r.Close(0) })
 	return r
 }
@@ -72,7 +85,7 @@ func New(t testing.TB, config string) *Fleet {
 	f.common = f.File(fmt.Sprintf("cluster: {name: fleet}\ngossip: {profile: lan, keys: [%q]}\n", f.Key))
 	f.nowhere = f.FreeAddress()
 	t.Cleanup(func() {
-		for _, n := range f.all() {
+		for _, n := range f.Nodes() {
 			n.Kill()
 			if t.Failed() && n.Process() != nil {
 				t.Logf("the log of %s ends with:\n%s", n.Name, n.Process().Last(15))
@@ -82,19 +95,57 @@ func New(t testing.TB, config string) *Fleet {
 	return f
 }
 
+// NewCluster returns a fleet whose base file lists the named nodes, and has the product's default gossip
+// profile. It starts none.
+func NewCluster(t testing.TB, config string, names ...string) *Fleet {
+	f := New(t, config)
+	f.common = f.File(fmt.Sprintf("cluster: {name: fleet, single: %v}\ngossip: {keys: [%q]}\nnodes: [{name: %s}]\n",
+		len(names) == 1, f.Key, strings.Join(names, "}, {name: ")))
+	for _, name := range names {
+		f.Node(name)
+	}
+	return f
+}
+
+// Names returns the names n0, n1 and so on.
+func Names(count int) (names []string) {
+	for i := range count {
+		names = append(names, fmt.Sprint("n", i))
+	}
+	return names
+}
+
+// Bootstrap starts all nodes for the first time, with their disks, and calls [Fleet.AwaitAgreement].
+func (f *Fleet) Bootstrap() []*Node {
+	f.t.Helper()
+	for _, n := range f.Nodes() {
+		n.Launch(Options{Disk: true, Flags: []string{"--bootstrap"}})
+	}
+	f.AwaitAgreement()
+	return f.Nodes()
+}
+
 // Node returns the node with this name. For a new name, it allocates addresses but does not start
 // the node.
 func (f *Fleet) Node(name string) *Node {
 	f.t.Helper()
+	nodes := f.Nodes()
+	if i := slices.IndexFunc(nodes, func(n *Node) bool { return n.Name == name }); i >= 0 {
+		return nodes[i]
+	}
+	return f.Add(name, f.FreeAddress())
+}
+
+// Add adds a node with the given admin address, which is host:port, unix:/path, or empty for a new socket.
+func (f *Fleet) Add(name, admin string) *Node {
+	f.t.Helper()
+	base, err := f.rig.Node(name, admin, web.Timeout)
+	f.check(err)
+	n := &Node{Node: base, Gossip: f.FreeAddress(), Listener: f.FreeAddress(), fleet: f, addresses: map[string]string{}}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if i := slices.IndexFunc(f.nodes, func(n *Node) bool { return n.Name == name }); i >= 0 {
-		return f.nodes[i]
-	}
-	n, err := f.rig.Node(name, f.FreeAddress(), web.Timeout)
-	f.check(err)
-	f.nodes = append(f.nodes, &Node{Node: n, Gossip: f.FreeAddress(), Listener: f.FreeAddress(), fleet: f})
-	return f.nodes[len(f.nodes)-1]
+	f.nodes = append(f.nodes, n)
+	return n
 }
 
 // Start starts or restarts the named nodes, and waits until each responds on its admin address.
@@ -130,55 +181,22 @@ func (f *Fleet) Stop(grace time.Duration, nodes ...*Node) []int {
 
 // Running returns the nodes that have a process, in the order in which they were first named.
 func (f *Fleet) Running() []*Node {
-	return slices.DeleteFunc(f.all(), func(n *Node) bool { return !n.Running() })
+	return slices.DeleteFunc(f.Nodes(), func(n *Node) bool { return !n.Running() })
 }
 
-func (f *Fleet) all() []*Node {
+// Nodes returns all nodes, in the order in which they were first named.
+func (f *Fleet) Nodes() []*Node {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Clone(f.nodes)
 }
 
-// Await waits until ok holds, and returns how long that took.
-func (f *Fleet) Await(what string, ok func() bool) time.Duration {
+// CheckNoCrash fails the test if a node has exited without being stopped or killed.
+func (f *Fleet) CheckNoCrash() {
 	f.t.Helper()
-	start := time.Now()
-	for ; !ok(); time.Sleep(100 * time.Millisecond) {
-		if time.Since(start) > f.Patience {
-			for _, n := range f.Running() {
-				_, why := n.Readyz()
-				f.t.Logf("%s says: %s", n.Name, why)
-			}
-			f.t.Fatalf("waited %v in vain until %s", f.Patience, what)
-		}
+	for _, n := range f.Nodes() {
+		f.check(n.Crashed())
 	}
-	return time.Since(start)
-}
-
-// AwaitReady waits until each of the nodes is ready.
-func (f *Fleet) AwaitReady(nodes ...*Node) {
-	f.t.Helper()
-	for _, n := range nodes {
-		f.Await(n.Name+" is ready", n.Ready)
-	}
-}
-
-// AwaitShared waits until the nodes are ready, and their ceilings (the capacity that each may use
-// without borrowing) add up to the limit of the first budget. With nodes: auto, they must also be
-// the entire membership roster.
-func (f *Fleet) AwaitShared(nodes ...*Node) time.Duration {
-	f.t.Helper()
-	return f.Await(fmt.Sprintf("%d nodes share the whole limit", len(nodes)), func() bool {
-		var sum, limit float64
-		for _, n := range nodes {
-			s, err := n.Admin.Status(f.t.Context())
-			if err != nil || !s.Ready || !s.Epoch.Active || s.Membership != nil && s.Membership.Nodes != len(nodes) {
-				return false
-			}
-			sum, limit = sum+s.Budgets[0].Ceiling, s.Budgets[0].Limit
-		}
-		return sum > 0.99*limit
-	})
 }
 
 // File writes text to a new file and returns its path.
@@ -189,17 +207,28 @@ func (f *Fleet) File(text string) string {
 	return path
 }
 
-// FreeAddress returns a loopback address that no other test is given.
+// FreeAddress calls the function [FreeAddress].
 func (f *Fleet) FreeAddress() string {
 	f.t.Helper()
+	return FreeAddress(f.t)
+}
+
+// FreeAddress returns a loopback address that no other test is given.
+func FreeAddress(t testing.TB) string {
+	t.Helper()
 	free, err := rig.FreePorts("127.0.0.1", 1)
-	f.check(err)
+	check(t, err)
 	return free[0]
 }
 
 func (f *Fleet) check(err error) {
 	f.t.Helper()
+	check(f.t, err)
+}
+
+func check(t testing.TB, err error) {
+	t.Helper()
 	if err != nil {
-		f.t.Fatal(err)
+		t.Fatal(err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"sync"
 	"testing"
@@ -51,6 +52,17 @@ func Get(c *http.Client, url string, header http.Header) int {
 	defer resp.Body.Close()
 	_, _ = io.Copy(io.Discard, resp.Body) // only the status code matters
 	return resp.StatusCode
+}
+
+// Origin serves HTTP on loopback until the test ends, and returns the address. A nil handler responds to
+// every request with 200.
+func Origin(t testing.TB, h http.HandlerFunc) (address string) {
+	if h == nil {
+		h = func(http.ResponseWriter, *http.Request) {}
+	}
+	server := httptest.NewServer(h)
+	t.Cleanup(server.Close)
+	return server.Listener.Addr().String()
 }
 
 // Admissions records which requests were admitted, and when. The zero value is ready, and is
@@ -155,6 +167,17 @@ func Pace(t testing.TB, rate float64, workers int, send func(turn int)) (stop fu
 		})
 	}
 	return stop
+}
+
+// Send is like [Pace] for a fixed time from began on. It calls send in a new goroutine each time, whether or
+// not earlier calls have ended, and returns when all have.
+func Send(began time.Time, rate int, length time.Duration, send func(turn int)) {
+	var sending sync.WaitGroup
+	for turn := range int(time.Duration(rate) * length / time.Second) {
+		time.Sleep(time.Until(began.Add(time.Duration(turn) * time.Second / time.Duration(rate))))
+		sending.Go(func() { send(turn) })
+	}
+	sending.Wait()
 }
 
 func (l *Load) take(turn int, traffic Traffic) {

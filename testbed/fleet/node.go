@@ -5,9 +5,11 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/subak-io/subak/internal/model/api"
@@ -24,6 +26,11 @@ type Options struct {
 	Flags, Env []string
 	// Binary, if set, is run instead of the default subak binary.
 	Binary string
+	// Args, if set, are the entire command line, as for subak ratelimit or a program that embeds a node. The
+	// fleet then writes no file and sends no readiness probes, so a [Load] treats the node as unready.
+	Args []string
+	// Host, if set, is the network namespace of the node. Its admin address must then be a socket.
+	Host Host
 }
 
 // Node is one node of a fleet. Its addresses stay the same across restarts.
@@ -31,9 +38,10 @@ type Node struct {
 	*rig.Node
 	Gossip, Listener string
 
-	fleet  *Fleet
-	binary string      // used for the latest start
-	ready  atomic.Bool // result of the latest readiness probe
+	fleet     *Fleet
+	addresses map[string]string // of further listeners, by name
+	binary    string            // used for the latest start
+	ready     atomic.Bool       // result of the latest readiness probe
 }
 
 // Start starts the node and waits until its admin address responds.
@@ -46,24 +54,33 @@ func (n *Node) Start(o Options) *Node {
 func (n *Node) Launch(o Options) {
 	f := n.fleet
 	f.t.Helper()
+	n.binary = cmp.Or(o.Binary, Binary())
+	n.ready.Store(false)
+	l := rig.Launch{Path: n.binary, Args: o.Args, Env: o.Env}
+	if o.Host != nil {
+		l.Start = o.Host.Start
+	}
+	if o.Args != nil {
+		f.check(n.Node.Launch(l))
+		return
+	}
 	n.Configure(f.Config)
-	args := []string{
+	l.Args = []string{
 		"run", "--config", f.common, "--config", n.File, "--node", n.Name,
 		"--gossip-listen", n.Gossip, "--admin-listen", n.AdminAddress, "--gossip-seeds", n.seeds(o.Seeds),
 	}
 	if o.Disk {
 		f.check(os.MkdirAll(n.DataDir, 0o700))
-		args = append(args, "--cluster-data-dir", n.DataDir)
+		l.Args = append(l.Args, "--cluster-data-dir", n.DataDir)
 	}
-	n.binary = cmp.Or(o.Binary, defaultBinary())
-	n.ready.Store(false)
-	f.check(n.Node.Launch(rig.Launch{Path: n.binary, Args: append(args, o.Flags...), Env: o.Env}))
+	l.Args = append(l.Args, o.Flags...)
+	f.check(n.Node.Launch(l))
 	go n.probe(n.Process())
 }
 
 func (n *Node) seeds(chosen []*Node) string {
 	if chosen == nil {
-		chosen = slices.DeleteFunc(n.fleet.all(), func(other *Node) bool { return other == n })
+		chosen = slices.DeleteFunc(n.fleet.Nodes(), func(other *Node) bool { return other == n })
 	}
 	var addresses []string
 	for _, seed := range chosen {
@@ -72,10 +89,31 @@ func (n *Node) seeds(chosen []*Node) string {
 	return cmp.Or(strings.Join(addresses, ","), n.fleet.nowhere)
 }
 
-// Configure rewrites the node's configuration file. A running node reloads the file on SIGHUP.
+var namedListener = regexp.MustCompile(`\$LISTENER\(([\w-]+)\)`)
+
+// Configure rewrites the node's configuration file.
 func (n *Node) Configure(text string) {
 	n.fleet.t.Helper()
+	for _, found := range namedListener.FindAllStringSubmatch(text, -1) {
+		text = strings.ReplaceAll(text, found[0], n.Address(found[1]))
+	}
 	n.fleet.check(n.Node.Configure(strings.ReplaceAll(text, "$LISTENER", n.Listener)))
+}
+
+// Reload rewrites the node's configuration file and sends SIGHUP. It does not wait for the reload.
+func (n *Node) Reload(text string) {
+	n.fleet.t.Helper()
+	n.Configure(text)
+	n.fleet.check(n.Process().Signal(syscall.SIGHUP))
+}
+
+// Address returns the node's address for a listener beside [Node.Listener]. The first call for a name allocates it.
+func (n *Node) Address(name string) string {
+	n.fleet.t.Helper()
+	if n.addresses[name] == "" {
+		n.addresses[name] = n.fleet.FreeAddress()
+	}
+	return n.addresses[name]
 }
 
 // probe polls the readiness of a process until it exits, as a load balancer does.

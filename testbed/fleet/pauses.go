@@ -40,7 +40,7 @@ func (f *Fleet) WatchPauses() *Pauses {
 	p := &Pauses{t: f.t}
 	f.t.Cleanup(p.finish)
 	p.probe(func() bool { return true }, nil)
-	for _, n := range f.all() {
+	for _, n := range f.Nodes() {
 		p.watch(n.AdminAddress, n.RanAt)
 	}
 	return p

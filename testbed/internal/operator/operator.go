@@ -5,6 +5,7 @@ package operator
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -146,4 +147,52 @@ http {
     include %[3]s;
 }
 `, head, dir, site, workers)
+}
+
+// Nginx describes an nginx that stays in the foreground, and writes only to its own directory.
+type Nginx struct {
+	// Program is the executable; the default is the installed one.
+	Program string
+	// Head is the beginning of the main file, and Site the content of its http block.
+	Head, Site string
+	// Workers is the number of worker processes; the default is 1.
+	Workers int
+}
+
+// nginxMain has Debian's default number of connections.
+const nginxMain = `%s
+worker_processes %[3]d;
+daemon off;
+pid %[2]s/nginx.pid;
+error_log stderr warn;
+events { worker_connections 768; }
+http {
+    access_log off;
+    client_body_temp_path %[2]s/body;
+    proxy_temp_path       %[2]s/proxy;
+    fastcgi_temp_path     %[2]s/fastcgi;
+    uwsgi_temp_path       %[2]s/uwsgi;
+    scgi_temp_path        %[2]s/scgi;
+    include %[2]s/site.conf;
+}
+`
+
+// Install writes nginx.conf and site.conf into dir, and returns the command that starts nginx.
+func (n Nginx) Install(t *testing.T, dir string) (command []string) {
+	t.Helper()
+	if n.Program == "" {
+		n.Program = Program(t, "nginx")
+	}
+	if os.Geteuid() == 0 {
+		n.Head += "user root;" // only root can read a test's directory
+	}
+	main := filepath.Join(dir, "nginx.conf")
+	err := errors.Join(
+		os.MkdirAll(dir, 0o700),
+		os.WriteFile(main, fmt.Appendf(nil, nginxMain, n.Head, dir, max(n.Workers, 1)), 0o600),
+		os.WriteFile(filepath.Join(dir, "site.conf"), []byte(n.Site), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return []string{n.Program, "-e", "stderr", "-p", dir, "-c", main}
 }
