@@ -24,6 +24,7 @@ import (
 	"github.com/subak-io/subak/internal/edge/clearance"
 	"github.com/subak-io/subak/internal/edge/page"
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/internal/browser"
 )
 
 var pageShots = flag.String("page-shots", "", "a directory for screenshots of the challenge and the refusal pages")
@@ -99,7 +100,7 @@ func TestARefusalPageRetriesWithBackoff(t *testing.T) {
 	for _, own := range []string{"", `<html><link rel="icon" href="data:,"><body><p id="subak-retry"></p></body></html>`} {
 		s := startPageServer(t, own, page.Refusal("GET", 3))
 		browserOpen(t, tab, s.url+"/#part")
-		ctx, cancel := context.WithTimeout(t.Context(), browserWait)
+		ctx, cancel := context.WithTimeout(t.Context(), browser.Wait)
 		must(t, rig.Await(ctx, 50*time.Millisecond, func() bool { loads, _ := s.seen(); return len(loads) >= 3 }))
 		cancel()
 		browserAwait(t, tab, `location.hash == "#part" && document.body.innerText.includes("will try again in")`)

@@ -6,20 +6,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"image"
-	"image/png"
 	"io"
 	"net/http"
-	"net/http/httptest"
-	"os/exec"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/chromedp/chromedp"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
+	"github.com/subak-io/subak/testbed/internal/browser"
 )
 
 const (
@@ -29,8 +26,6 @@ const (
 	// suffixHost lies directly below a public suffix.
 	suffixHost    = "example.co.uk"
 	galleryImages = 20
-	// browserWait limits each step of the browser, only so that it cannot hang the test.
-	browserWait = 2 * time.Minute
 )
 
 func TestChromiumIsClearedInAFloodAndGetsWholePagesAtEveryNode(t *testing.T) {
@@ -51,7 +46,7 @@ func TestChromiumIsClearedInAFloodAndGetsWholePagesAtEveryNode(t *testing.T) {
 			}
 
 			defer site.flood(t)()
-			ctx, cancel := context.WithTimeout(t.Context(), browserWait)
+			ctx, cancel := context.WithTimeout(t.Context(), browser.Wait)
 			defer cancel()
 			must(t, rig.Await(ctx, 200*time.Millisecond, func() bool { return site.challengesAt(1) && site.challengesAt(2) }))
 			for _, address := range []string{"https://" + site.secure[2], "http://" + site.plain[1]} { // each needs its own cookie
@@ -75,54 +70,27 @@ func TestChromiumIsClearedInAFloodAndGetsWholePagesAtEveryNode(t *testing.T) {
 
 // browsedSite is three nodes in front of a gallery. Each has a listener with TLS and one without.
 type browsedSite struct {
-	cluster       *rig.Cluster
+	nodes         []*fleet.Node
 	secure, plain []string // browserHost with the port of each node
 }
 
 func startBrowsedSite(t *testing.T, limits, rules string) *browsedSite {
 	t.Helper()
-	origin := httptest.NewServer(http.HandlerFunc(serveGallery))
-	t.Cleanup(origin.Close)
-	r, err := rig.New("browser-")
-	must(t, err)
-	t.Cleanup(func() { r.Close(0) })
-	cert, key := rig.NewCertificate()
-	pem, err := r.Write("tls.pem", string(cert)+string(key))
-	must(t, err)
-	ports, err := rig.FreePorts("127.0.0.1", 3)
-	must(t, err)
-	plain := map[string]string{"a": ports[0], "b": ports[1], "c": ports[2]}
-	common := fmt.Sprintf("backends: [{url: %q}], clearance: {challenge: true}, refusal_page: true, %s", origin.URL, rules)
-	s := &browsedSite{}
-	s.cluster, err = rig.NewCluster(r, rig.ClusterConfig{
-		Binary: rig.Subak(), Nodes: []rig.ClusterNode{{Name: "a"}, {Name: "b"}, {Name: "c"}},
-		Policy: func(n rig.ClusterNode) string {
-			return fmt.Sprintf("%s\nlisteners:\n- {name: secure, listen: %q, tls: {cert_file: %q, key_file: %q}, %s}\n- {name: plain, listen: %q, %s}\n",
-				limits, n.Proxy, pem, pem, common, plain[n.Name], common)
-		},
-	})
-	must(t, err)
-	for i, named := 0, strings.NewReplacer("127.0.0.1", browserHost).Replace; i < len(ports); i++ {
-		must(t, s.cluster.Start(i))
-		s.secure, s.plain = append(s.secure, named(s.cluster.Node(i).Proxy)), append(s.plain, named(ports[i]))
+	origin := fleet.Origin(t, browser.Gallery(galleryImages))
+	f := fleet.NewCluster(t, "", "a", "b", "c")
+	f.Patience = browser.Wait
+	common := fmt.Sprintf("backends: [{url: 'http://%s'}], clearance: {challenge: true}, refusal_page: true, %s", origin, rules)
+	f.Config = limits + fmt.Sprintf(`
+listeners:
+- {name: secure, listen: "$LISTENER", tls: {cert_file: %[1]q, key_file: %[1]q}, %[2]s}
+- {name: plain, listen: "$LISTENER(plain)", %[2]s}
+`, certificateFile(f), common)
+	s, named := &browsedSite{nodes: f.Bootstrap()}, strings.NewReplacer("127.0.0.1", browserHost).Replace
+	for _, n := range s.nodes {
+		s.secure, s.plain = append(s.secure, named(n.Listener)), append(s.plain, named(n.Address("plain")))
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), browserWait)
-	defer cancel()
-	must(t, s.cluster.AwaitReady(ctx, nil, nil))
-	must(t, rig.Sleep(ctx, 2*time.Second)) // buckets start empty
+	must(t, rig.Sleep(t.Context(), 2*time.Second)) // buckets start empty
 	return s
-}
-
-// serveGallery serves a page of images at every path that ends in a slash, and an image at every other.
-func serveGallery(w http.ResponseWriter, r *http.Request) {
-	if !strings.HasSuffix(r.URL.Path, "/") {
-		png.Encode(w, image.NewGray(image.Rect(0, 0, 8, 8)))
-		return
-	}
-	fmt.Fprint(w, `<!doctype html><title>gallery</title><link rel="icon" href="data:,">`)
-	for i := range galleryImages {
-		fmt.Fprintf(w, `<img src="%d.png">`, i)
-	}
 }
 
 // wantWholePages loads a page each second, three times at every node.
@@ -131,7 +99,7 @@ func (s *browsedSite) wantWholePages(t *testing.T, tab context.Context, when str
 	for i := range 3 * len(s.secure) {
 		url := fmt.Sprintf("https://%s/%s/%d/", s.secure[i%len(s.secure)], when, i)
 		browserOpen(t, tab, url)
-		if n := browserValue[int](t, tab, "[...document.images].filter(i => i.naturalWidth == 8).length"); n != galleryImages {
+		if n := browserValue[int](t, tab, browser.ImagesShown); n != galleryImages {
 			t.Errorf("%s has %d of %d images", url, n, galleryImages)
 		}
 		must(t, rig.Sleep(t.Context(), time.Second))
@@ -139,8 +107,8 @@ func (s *browsedSite) wantWholePages(t *testing.T, tab context.Context, when str
 }
 
 func (s *browsedSite) challenges() (sum float64) {
-	for _, n := range s.cluster.Nodes {
-		count, _ := n.Metrics().Sum("budget_gate_challenges_total")
+	for _, n := range s.nodes {
+		count, _ := n.Metric("budget_gate_challenges_total")
 		sum += count
 	}
 	return sum
@@ -167,19 +135,9 @@ func (s *browsedSite) challengesAt(node int) bool {
 func (s *browsedSite) flood(t *testing.T) (stop func()) {
 	// With fewer senders than may queue for a key's class, the flood would only be slowed down.
 	const senders, rate = 150, 300
-	ctx, cancel := context.WithCancel(t.Context())
-	began := time.Now()
-	var wg sync.WaitGroup
-	for sender := range senders {
-		wg.Go(func() {
-			for i := sender; rig.Sleep(ctx, time.Until(began.Add(time.Duration(i)*time.Second/rate))) == nil; i += senders {
-				s.get(0, fmt.Sprintf("/%d.png", i), "*/*")
-			}
-		})
-	}
+	end := fleet.Pace(t, rate, senders, func(i int) { s.get(0, fmt.Sprintf("/%d.png", i), "*/*") })
 	return func() {
-		cancel()
-		wg.Wait()
+		end()
 		http.DefaultClient.CloseIdleConnections()
 	}
 }
@@ -187,26 +145,13 @@ func (s *browsedSite) flood(t *testing.T) (stop func()) {
 // startBrowser returns the tab of a new Chromium, which resolves only the names of these tests, all to loopback.
 func startBrowser(t *testing.T) context.Context {
 	t.Helper()
-	path, err := exec.LookPath("chromium")
-	if err != nil {
-		t.Fatal("no chromium on the path; scripts/setup.sh installs it on Debian")
-	}
-	options := append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.DisableGPU, chromedp.IgnoreCertErrors,
-		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.Flag("no-proxy-server", true),
-		chromedp.Flag("host-resolver-rules", "MAP *.example 127.0.0.1, MAP "+suffixHost+" 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"), chromedp.WSURLReadTimeout(browserWait))
-	allocator, stop := chromedp.NewExecAllocator(context.Background(), options...)
-	t.Cleanup(stop)
-	tab, closeBrowser := chromedp.NewContext(allocator)
-	t.Cleanup(closeBrowser)
-	must(t, chromedp.Do(tab))
-	return tab
+	return browser.Start(t, "*.example", suffixHost)
 }
 
 // browserOpen loads a page, whatever its status.
 func browserOpen(t *testing.T, tab context.Context, url string) {
 	t.Helper()
-	tab, cancel := context.WithTimeout(tab, browserWait)
+	tab, cancel := context.WithTimeout(tab, browser.Wait)
 	defer cancel()
 	err := chromedp.Do(tab, chromedp.Navigate(url))
 	if _, refused := errors.AsType[*chromedp.LoadError](err); !refused {
@@ -216,7 +161,7 @@ func browserOpen(t *testing.T, tab context.Context, url string) {
 
 func browserValue[T any](t *testing.T, tab context.Context, expression string) T {
 	t.Helper()
-	tab, cancel := context.WithTimeout(tab, browserWait)
+	tab, cancel := context.WithTimeout(tab, browser.Wait)
 	defer cancel()
 	value, err := chromedp.Run(tab, chromedp.Evaluate[T](expression))
 	must(t, err)
@@ -226,7 +171,7 @@ func browserValue[T any](t *testing.T, tab context.Context, expression string) T
 // browserAwait waits until a condition holds in a loaded page. The page may reload meanwhile.
 func browserAwait(t *testing.T, tab context.Context, condition string) {
 	t.Helper()
-	tab, cancel := context.WithTimeout(tab, browserWait)
+	tab, cancel := context.WithTimeout(tab, browser.Wait)
 	defer cancel()
 	if err := rig.Await(tab, 20*time.Millisecond, func() bool {
 		holds, err := chromedp.Run(tab, chromedp.Evaluate[bool](`document.readyState == "complete" && `+condition))

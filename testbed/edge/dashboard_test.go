@@ -20,6 +20,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/subak-io/subak/testbed/fleet"
+	"github.com/subak-io/subak/testbed/internal/browser"
 )
 
 const dashboardDomains = `
@@ -63,12 +64,7 @@ type dashboardTab struct {
 }
 
 func newDashboardTab(t *testing.T) dashboardTab {
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.NoSandbox, chromedp.DisableGPU, chromedp.Flag("no-proxy-server", true),
-		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"), chromedp.WSURLReadTimeout(2*time.Minute))
-	allocator, stop := chromedp.NewExecAllocator(context.Background(), options...)
-	t.Cleanup(stop)
-	ctx, closeBrowser := chromedp.NewContext(allocator)
-	t.Cleanup(closeBrowser)
+	ctx := browser.Start(t)
 	must(t, chromedp.Do(ctx, chromedp.EmulateViewport(1280, 900)))
 	return dashboardTab{t, ctx}
 }

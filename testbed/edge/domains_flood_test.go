@@ -8,19 +8,15 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
-	"net/http/httptest"
-	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/admin/scaffold"
 	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/internal/sim/visitors"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 const (
@@ -36,7 +32,8 @@ func cdnDomain(i int) string { return fmt.Sprintf("site%d.example", i) }
 
 // cdn is five nodes that run the file of subak init --job edge, and their origin.
 type cdn struct {
-	cluster *rig.Cluster
+	fleet *fleet.Fleet
+	nodes []*fleet.Node
 	// Floods have their own connections, and a bounded number, so that they do not delay the visitors
 	// within this process.
 	browsers, bots *http.Client
@@ -51,35 +48,14 @@ func startCDN(t *testing.T) *cdn {
 		return &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: connections, MaxConnsPerHost: connections}, Timeout: 10 * time.Second}
 	}
 	c := &cdn{arrivals: map[string][]time.Time{}, browsers: client(256), bots: client(64)}
-	origin := httptest.NewServer(http.HandlerFunc(c.serveOrigin))
-	t.Cleanup(origin.Close)
+	t.Cleanup(func() { c.browsers.CloseIdleConnections(); c.bots.CloseIdleConnections() })
 	var list strings.Builder
 	for i := range cdnDomains {
 		fmt.Fprintf(&list, "%s,%d/s\n", cdnDomain(i), cdnCap)
 	}
-	file := filepath.Join(t.TempDir(), scaffold.DomainFile)
-	must(t, os.WriteFile(file, []byte(list.String()), 0o600))
-	r, err := rig.New("cdn-")
-	must(t, err)
-	t.Cleanup(func() { c.browsers.CloseIdleConnections(); c.bots.CloseIdleConnections(); r.Close(0) })
-	cfg := rig.ClusterConfig{Binary: rig.Subak(), Policy: func(n rig.ClusterNode) string {
-		answers := scaffold.Answers{scaffold.JobName: "edge", scaffold.Backend: origin.URL, scaffold.Listen: n.Proxy}
-		setup, err := scaffold.New(scaffold.Options{Answers: answers, Free: func(netip.AddrPort) bool { return true }})
-		must(t, err)
-		text := setup.Files[0].Text
-		return strings.Replace(text[strings.Index(text, "key_limits:"):], scaffold.DomainFile, file, 1) + "    trusted_hops: 1\n"
-	}}
-	for i := range cdnNodes {
-		cfg.Nodes = append(cfg.Nodes, rig.ClusterNode{Name: fmt.Sprint("n", i)})
-	}
-	c.cluster, err = rig.NewCluster(r, cfg)
-	must(t, err)
-	for i := range cdnNodes {
-		must(t, c.cluster.Start(i))
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	must(t, c.cluster.AwaitReady(ctx, nil, nil))
+	file := initEdge(t, fleet.Origin(t, c.serveOrigin), list.String())
+	c.fleet = fleet.NewCluster(t, file+"    trusted_hops: 1\n", fleet.Names(cdnNodes)...)
+	c.nodes = c.fleet.Bootstrap()
 	return c
 }
 
@@ -102,7 +78,7 @@ type cdnClient struct{ host, address, cookie string }
 
 // get returns the status, which is 0 after an error, and the cookie that the response sets.
 func (c *cdn) get(client *http.Client, node int, from cdnClient, path string, navigation bool) (status int, cookie string) {
-	r, _ := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+c.cluster.Node(node).Proxy+path, nil)
+	r, _ := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+c.nodes[node].Listener+path, nil)
 	r.Host, r.Header["X-Forwarded-For"] = from.host, []string{from.address}
 	if from.cookie != "" {
 		r.Header.Set("Cookie", from.cookie)
@@ -135,10 +111,7 @@ func (c *cdn) login(t *testing.T, host string, number int) cdnClient {
 // flood sends requests at a fixed rate from began on, whether or not earlier ones have ended.
 func (c *cdn) flood(began time.Time, length time.Duration, rate int, nodes []int, from func(n int) cdnClient) {
 	c.sending.Go(func() {
-		for n := range rate * int(length/time.Second) {
-			time.Sleep(time.Until(began.Add(time.Duration(n) * time.Second / time.Duration(rate))))
-			c.sending.Go(func() { c.get(c.bots, nodes[n%len(nodes)], from(n), "/", false) })
-		}
+		fleet.Send(began, rate, length, func(n int) { c.get(c.bots, nodes[n%len(nodes)], from(n), "/", false) })
 	})
 }
 
@@ -165,7 +138,7 @@ func (c *cdn) load(t *testing.T, tally *visitors.Tally, began time.Time, v visit
 }
 
 func (c *cdn) series(t *testing.T) (lines int) {
-	page := c.cluster.Nodes[0].Metrics()
+	page := c.nodes[0].Metrics()
 	if strings.Contains(string(page), ".example") || strings.Contains(string(page), ".invalid") {
 		t.Error("a metric names a host")
 	}
@@ -220,7 +193,7 @@ func TestFiveOfAHundredThousandDomainsAreFloodedAndTheirVisitorsAreServed(t *tes
 	early := c.series(t)
 	c.sending.Wait()
 
-	must(t, c.cluster.Crashed())
+	c.fleet.CheckNoCrash()
 	t.Logf("cleared visitors of the flooded domains: %v", &cleared)
 	t.Logf("visitors of other domains: %v", &others)
 	if cleared.WholePercent() < 98 || others.Whole != others.Pages {

@@ -8,14 +8,11 @@ import (
 	"fmt"
 	"math"
 	"net/http"
-	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -23,7 +20,6 @@ import (
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 
-	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
@@ -41,14 +37,8 @@ type onCall struct {
 
 // initFile returns the file of subak init, without the settings that a fleet makes.
 func initFile(t *testing.T, backend string) string {
-	cmd := exec.Command(cmp.Or(os.Getenv("SUBAK_BINARY"), rig.Subak()), "init", "--nodes", "5", "--limit", "40/s",
-		"--classes", "paid=70%,free=30%", "--each", "10/s", "--backend", backend)
-	cmd.Dir = t.TempDir()
-	must(t, cmd.Run())
-	text, err := os.ReadFile(filepath.Join(cmd.Dir, "subak.yaml"))
-	must(t, err)
-	_, shared, _ := strings.Cut(string(text), "\nnodes:")
-	return "nodes:" + regexp.MustCompile(`\$\{env:LISTEN[^}]*\}`).ReplaceAllLiteralString(shared, "$LISTENER")
+	shared := initSection(t, "nodes", "--nodes", "5", "--limit", "40/s", "--classes", "paid=70%,free=30%", "--each", "10/s", "--backend", backend)
+	return regexp.MustCompile(`\$\{env:LISTEN[^}]*\}`).ReplaceAllLiteralString(shared, "$LISTENER")
 }
 
 // send offers requests of a class to the nodes in turn. Without a key, it uses many.
@@ -61,8 +51,7 @@ func (c *onCall) send(rate float64, class, key string, nodes ...*fleet.Node) (st
 
 func (c *onCall) reload(text string, nodes ...*fleet.Node) {
 	for _, n := range nodes {
-		n.Configure(text)
-		must(c.T, n.Process().Signal(syscall.SIGHUP))
+		n.Reload(text)
 	}
 }
 
@@ -166,9 +155,7 @@ func (c *onCall) expectRefusals() {
 }
 
 func TestTheFirstScreenSaysWhoIsRefusedWhereWhyAndWhatToDo(t *testing.T) {
-	origin := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	t.Cleanup(origin.Close)
-	file := initFile(t, origin.Listener.Addr().String())
+	file := initFile(t, fleet.Origin(t, nil))
 	c := &onCall{T: t, fleet: fleet.New(t, file), client: dashboardClient(t), page: newDashboardTab(t)}
 	c.nodes = c.fleet.Start(fleet.Options{Disk: true, Flags: []string{"--bootstrap"}}, "n1", "n2", "n3", "n4", "n5")
 	c.fleet.AwaitShared(c.nodes...)

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
@@ -158,7 +157,7 @@ const guestOriginText = "origin saw Subak-Clear="
 // newGuestOrigin starts an origin that clears the visitors of /login, and returns its address. Like a
 // careless backend, it echoes a request's own Subak-Clear.
 func newGuestOrigin(t *testing.T) string {
-	origin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return fleet.Origin(t, func(w http.ResponseWriter, r *http.Request) {
 		h, own := w.Header(), r.Header.Get(clearance.Header)
 		h.Set("Cache-Control", "max-age=600")
 		if own != "" {
@@ -169,9 +168,7 @@ func newGuestOrigin(t *testing.T) string {
 			h.Set("Set-Cookie", "session=1")
 		}
 		fmt.Fprint(w, guestOriginText, own)
-	}))
-	t.Cleanup(origin.Close)
-	return origin.Listener.Addr().String()
+	})
 }
 
 // guestLimit is a key limit that caps each host. Its arguments are the cap per second, and the match
@@ -183,15 +180,3 @@ key_limits:
     limit: %d/s
     classes: [{name: cleared, reserve: 60%%, match: %s}, {name: uncleared, reserve: 40%%}]
 `
-
-// awaitGuestNodes waits until all running nodes are ready, and count keys together.
-func awaitGuestNodes(t *testing.T, f *fleet.Fleet) {
-	t.Helper()
-	running := f.Running()
-	for _, n := range running {
-		f.Await(n.Name+" counts keys with all others", func() bool {
-			s := n.Status()
-			return s.Ready && s.Keys != nil && s.Keys.State == "serving" && s.Keys.Live == len(running)
-		})
-	}
-}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"net/netip"
 	"os"
 	"regexp"
 	"strings"
@@ -15,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/admin/scaffold"
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
@@ -26,15 +24,9 @@ const operatorDomains = "shop.example,20/s\n*.shop.example,same as shop.example\
 // startOperatedSite starts two nodes in front of the origin with this address. edit changes their file, which
 // ends within the listener.
 func startOperatedSite(t *testing.T, origin string, edit func(file string) string, env ...string) *proxiedSite {
-	const listen = "127.0.0.1:18080"
-	answers := scaffold.Answers{scaffold.JobName: "edge", scaffold.Backend: "http://" + origin, scaffold.Listen: listen}
-	setup, err := scaffold.New(scaffold.Options{Answers: answers, Free: func(netip.AddrPort) bool { return true }})
-	must(t, err)
-	_, file, _ := strings.Cut(setup.Files[0].Text, "key_limits:")
-	f := fleet.New(t, "")
-	f.Config = edit("nodes: [{name: ams}, {name: fra}]\nkey_limits:" + strings.NewReplacer(scaffold.DomainFile, f.File(operatorDomains), listen, "$LISTENER").Replace(file))
+	f := fleet.New(t, edit("nodes: [{name: ams}, {name: fra}]\n"+initEdge(t, origin, operatorDomains)))
 	node := f.Start(fleet.Options{Flags: []string{"--bootstrap"}, Env: env}, "ams", "fra")[0]
-	awaitGuestNodes(t, f)
+	f.AwaitCounting(f.Running()...)
 	return &proxiedSite{Fleet: f, t: t, node: node, origin: origin, plain: node.Listener}
 }
 
@@ -49,15 +41,7 @@ func (s *proxiedSite) startCache() {
 	s.plain = s.FreeAddress()
 	p := newProxyFiles(s, "/usr/sbin/nginx")
 	shown := strings.NewReplacer("/var/cache/nginx/sites", "$DIR/cache", "127.0.0.1:8080", s.node.Listener, "listen 80", "listen $PLAIN")
-	p.run("-e", "stderr", "-p", p.rig.Dir, "-c", p.write("nginx.conf", `
-user root; daemon off; pid $DIR/nginx.pid; error_log stderr warn;
-events {}
-http {
-    access_log off;
-    client_body_temp_path $DIR/body; proxy_temp_path $DIR/proxy; fastcgi_temp_path $DIR/f; uwsgi_temp_path $DIR/u; scgi_temp_path $DIR/s;
-    proxy_cache_valid any 10m;
-    add_header X-Cache $upstream_cache_status always;
-`+shown.Replace(shownFile(s.t, "nginx-cache.conf"))+"}\n"))
+	p.runNginx("", "proxy_cache_valid any 10m;\nadd_header X-Cache $upstream_cache_status always;\n"+shown.Replace(shownFile(s.t, "nginx-cache.conf")))
 	newGuest(s.t, "ready.example").awaitPage(s.Fleet, "the cache serves", s.url("/"), guestResponse.served)
 }
 

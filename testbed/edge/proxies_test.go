@@ -5,7 +5,6 @@ package edge
 import (
 	"fmt"
 	"net/http"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -38,7 +37,7 @@ func newProxiedSite(t *testing.T, p proxySetup, listener, firstClass string) *pr
 	f := fleet.New(t, fmt.Sprintf(proxiedNodes, p.listener+listener)+fmt.Sprintf(guestLimit, proxiedCap, firstClass))
 	f.Patience = 20 * time.Second
 	f.Start(fleet.Options{Flags: []string{"--bootstrap"}}, "ams", "fra")
-	awaitGuestNodes(t, f)
+	f.AwaitCounting(f.Running()...)
 	s := &proxiedSite{Fleet: f, t: t, node: f.Node("ams"), origin: newGuestOrigin(t), plain: f.FreeAddress(), secure: f.FreeAddress()}
 	p.start(s)
 	newGuest(t, "ready.example").awaitPage(f, "the proxy serves", s.url("/"), guestResponse.served)
@@ -74,8 +73,7 @@ func TestVisitorsAreClearedBehindProxies(t *testing.T) {
 	ownPage := "<h1>Our own page</h1>" + strings.Repeat("x", 12<<10-30) // near the largest size that HAProxy can send
 	for _, p := range proxySetups() {
 		t.Run(p.name, func(t *testing.T) {
-			file, err := fleet.Rig(t).Write("busy.html", ownPage)
-			must(t, err)
+			file := fleet.NewMachine(t, "pages", nil).Write(t, "busy.html", ownPage)
 			s := newProxiedSite(t, p, fmt.Sprintf(", clearance: {challenge: true}, refusal_page: %q", file), "{cleared: true}")
 			stranger := newGuest(t, proxiedHost)
 			s.checkCalm(stranger)
@@ -193,9 +191,7 @@ func TestACachedRefusalOfTheFloodSparesOtherClasses(t *testing.T) {
 func TestAnOutdatedLuaModuleGivesNobodyTheCookie(t *testing.T) {
 	s := newProxiedSite(t, proxySetup{listener: proxyWithQuotas, start: func(s *proxiedSite) {
 		p := newProxyFiles(s, "/usr/sbin/nginx")
-		module, err := exec.Command(rolloutV040(t), "snippet", "nginx", "--lua").Output()
-		must(t, err)
-		p.nginxWithModule(string(module))
+		p.nginxWithModule(p.machine.MustRun(t, rolloutV040(t), "snippet", "nginx", "--lua"))
 	}}, ", clearance: {challenge: true}", "{cleared: true}")
 	r := newGuest(t, proxiedHost).navigate(s.url("/"))
 	s.wantNoInternalHeaders(r)

@@ -159,14 +159,14 @@ func (r *rollout) restart(n *fleet.Node, o fleet.Options, whileDown func()) {
 	whileDown()
 	r.AwaitReady(n.Start(o))
 	r.serve(before...)
-	awaitGuestNodes(r.t, r.Fleet)
+	r.AwaitCounting(r.Running()...)
 }
 
 // startFlooded starts the nodes, and floods them while cleared visitors load pages. Half of those have
 // logged in, and the others have solved the challenge.
 func (r *rollout) startFlooded(o fleet.Options) []*fleet.Node {
 	nodes := r.Start(o, "ams", "fra", "sin")
-	awaitGuestNodes(r.t, r.Fleet)
+	r.AwaitCounting(r.Running()...)
 	r.serve(nodes...)
 	r.logIn(nodes[0])
 	r.flood()

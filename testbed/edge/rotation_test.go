@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/subak-io/subak/internal/sim/rig"
@@ -23,7 +22,7 @@ func TestRotatingTheGossipKeyEndsTheClearancesOfItsHolders(t *testing.T) {
 	r.Config, outside.Config = withKeys(rolloutListed, r.Key), withKeys("nodes: [{name: stray}]\n", r.Key)
 	nodes := r.Start(fleet.Options{Disk: true, Flags: []string{"--bootstrap"}, Binary: fleet.Released(t, "fb2bc646")}, "ams", "fra", "sin")
 	stray := outside.Node("stray").Start(fleet.Options{Flags: []string{"--bootstrap", "--cluster-single"}})
-	awaitGuestNodes(t, r.Fleet)
+	r.AwaitCounting(r.Running()...)
 	clearedAt := func(n *fleet.Node) guest { return newGuest(t, "shop.example").loggedIn(r.Fleet, "http://"+n.Listener) }
 	accepts := func(n *fleet.Node, g guest) bool {
 		const valid = `budget_gate_clearances_checked_total{result="valid"`
@@ -55,8 +54,7 @@ func TestRotatingTheGossipKeyEndsTheClearancesOfItsHolders(t *testing.T) {
 	fresh := rig.NewKey()
 	for _, keys := range [][]string{{fresh, r.Key}, {fresh}} {
 		for _, n := range nodes {
-			n.Configure(withKeys(rolloutListed, keys...))
-			must(t, n.Process().Signal(syscall.SIGHUP))
+			n.Reload(withKeys(rolloutListed, keys...))
 		}
 		r.Await("the nodes have the same keys", func() bool { return strings.Contains(nodes[0].MustRun("members"), "the same at all nodes") })
 	}

@@ -3,8 +3,6 @@
 package edge
 
 import (
-	"cmp"
-	"context"
 	"crypto/tls"
 	"fmt"
 	"image"
@@ -12,17 +10,13 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/admin/scaffold"
-	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
+	"github.com/subak-io/subak/testbed/internal/browser"
 )
 
 const (
@@ -37,7 +31,8 @@ const (
 // www, its pictures on static and its calls on api, each at another node. Another site takes the payment.
 type shop struct {
 	t                     *testing.T
-	cluster               *rig.Cluster
+	fleet                 *fleet.Fleet
+	nodes                 []*fleet.Node
 	www, static, api, pay string // base URLs
 	client                *http.Client
 	refused               atomic.Int64 // requests of the floods
@@ -51,59 +46,27 @@ func startShop(t *testing.T, ttl string) *shop {
 	origin, pay := httptest.NewUnstartedServer(http.HandlerFunc(s.serveOrigin)), httptest.NewUnstartedServer(http.HandlerFunc(s.servePayment))
 	t.Cleanup(origin.Close)
 	t.Cleanup(pay.Close)
-	r, err := rig.New("shop-")
-	must(t, err)
-	t.Cleanup(func() { transport.CloseIdleConnections(); r.Close(0) })
-	cert, key := rig.NewCertificate()
-	pem, err := r.Write("tls.pem", string(cert)+string(key))
-	must(t, err)
-	domains, err := r.Write(scaffold.DomainFile, fmt.Sprintf("*.shop.example,%[1]d/s\nown.shop.example,%[1]d/s\n*.co.uk,%[1]d/s\n", shopCap))
-	must(t, err)
-
-	const listen = "127.0.0.1:18999" // stands for each node's address
-	binary := cmp.Or(os.Getenv("SUBAK_BINARY"), rig.Subak())
-	file := initEdge(t, binary, "--backend", origin.Listener.Addr().String(), "--listen", listen)
-	file += fmt.Sprintf("    tls: {cert_file: %q, key_file: %q}\n    trusted_hops: 1\n    trusted_peers: [%s/32]\n", pem, pem, shopBalancer)
-	s.cluster, err = rig.NewCluster(r, rig.ClusterConfig{
-		Binary: binary, Nodes: []rig.ClusterNode{{Name: "a"}, {Name: "b"}, {Name: "c"}},
-		Policy: func(n rig.ClusterNode) string {
-			return strings.NewReplacer(scaffold.DomainFile, domains, listen, n.Proxy, "ttl: 1h", "ttl: "+ttl).Replace(file)
-		},
-	})
-	must(t, err)
+	t.Cleanup(transport.CloseIdleConnections)
+	s.fleet = fleet.NewCluster(t, "", "a", "b", "c")
+	s.fleet.Patience = browser.Wait
+	file := initEdge(t, origin.Listener.Addr().String(), fmt.Sprintf("*.shop.example,%[1]d/s\nown.shop.example,%[1]d/s\n*.co.uk,%[1]d/s\n", shopCap))
+	file += fmt.Sprintf("    tls: {cert_file: %[1]q, key_file: %[1]q}\n    trusted_hops: 1\n    trusted_peers: [%s/32]\n", certificateFile(s.fleet), shopBalancer)
+	s.fleet.Config, s.nodes = strings.ReplaceAll(file, "ttl: 1h", "ttl: "+ttl), s.fleet.Nodes()
 	s.www, s.static, s.api = s.url(0, "www.shop.example"), s.url(1, "static.shop.example"), s.url(2, "api.shop.example")
 	s.pay = "https://" + strings.Replace(pay.Listener.Addr().String(), "127.0.0.1", "pay.example", 1)
 	origin.Start()
 	pay.StartTLS()
-	for i := range s.cluster.Nodes {
-		must(t, s.cluster.Start(i))
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), browserWait)
-	defer cancel()
-	must(t, s.cluster.AwaitReady(ctx, nil, nil))
-	for i := range s.cluster.Nodes {
-		s.await("a node serves", func() bool {
+	s.fleet.Bootstrap()
+	for i := range s.nodes {
+		s.fleet.Await("a node serves", func() bool {
 			return s.get(i, "www.shop.example", "192.0.2.1", "/", navigationHeader).status == http.StatusOK
 		})
 	}
 	return s
 }
 
-// initEdge returns the limits and the listener that a binary writes for the job edge.
-func initEdge(t *testing.T, binary string, flags ...string) string {
-	cmd := exec.Command(binary, append([]string{"init", "--job", "edge"}, flags...)...)
-	cmd.Dir = t.TempDir()
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("init: %v: %s", err, out)
-	}
-	text, err := os.ReadFile(filepath.Join(cmd.Dir, "subak.yaml"))
-	must(t, err)
-	_, rest, _ := strings.Cut(string(text), "key_limits:")
-	return "key_limits:" + rest
-}
-
 func (s *shop) url(node int, host string) string {
-	return "https://" + strings.Replace(s.cluster.Node(node).Proxy, "127.0.0.1", host, 1)
+	return "https://" + strings.Replace(s.nodes[node].Listener, "127.0.0.1", host, 1)
 }
 
 // shopScript is the application. It handles a refusal as docs/reference/clearance.md advises.
@@ -159,37 +122,13 @@ const navigationHeader = "Accept: text/html"
 // get sends a request of a client at the given address, without a browser.
 func (s *shop) get(node int, host, address, path string, headers ...string) guestResponse {
 	g := guest{t: s.t, client: &http.Client{Transport: guestTransport{s.client.Transport, host}, Timeout: s.client.Timeout}}
-	return g.send(http.MethodGet, "https://"+s.cluster.Node(node).Proxy+path, append(headers, "X-Forwarded-For: "+address)...)
-}
-
-func (s *shop) await(what string, done func() bool) {
-	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), browserWait)
-	defer cancel()
-	if err := rig.Await(ctx, 100*time.Millisecond, done); err != nil {
-		s.t.Fatalf("waiting until %s: %v", what, err)
-	}
+	return g.send(http.MethodGet, "https://"+s.nodes[node].Listener+path, append(headers, "X-Forwarded-For: "+address)...)
 }
 
 // repeat calls send at a fixed rate, whether or not earlier calls have ended, until stop is called.
 func (s *shop) repeat(rate int, send func(n int)) (stop func()) {
-	ctx, cancel := context.WithCancel(s.t.Context())
-	var sending sync.WaitGroup
-	open := make(chan struct{}, 200) // keeps a slow machine from piling up connections
-	sending.Go(func() {
-		began := time.Now()
-		for n := 0; rig.Sleep(ctx, time.Until(began.Add(time.Duration(n)*time.Second/time.Duration(rate)))) == nil && ctx.Err() == nil; n++ {
-			open <- struct{}{}
-			sending.Go(func() {
-				send(n)
-				<-open
-			})
-		}
-	})
-	return func() {
-		cancel()
-		sending.Wait()
-	}
+	const open = 200 // keeps a slow machine from piling up connections
+	return fleet.Pace(s.t, float64(rate), open, send)
 }
 
 // flood sends four times the cap to the node of www.
@@ -205,15 +144,15 @@ func (s *shop) flood() (stop func()) {
 func (s *shop) awaitRefusals(n int64) {
 	s.t.Helper()
 	want := s.refused.Load() + n
-	s.await("the flood is refused", func() bool { return s.refused.Load() >= want })
+	s.fleet.Await("the flood is refused", func() bool { return s.refused.Load() >= want })
 }
 
 // awaitCalm waits until a crawler has been served by every node for a second.
 func (s *shop) awaitCalm() {
 	s.t.Helper()
 	served := 0
-	s.await("the flood is over", func() bool {
-		if served++; s.get(served%len(s.cluster.Nodes), "www.shop.example", "198.51.100.1", "/plain", navigationHeader).status != http.StatusOK {
+	s.fleet.Await("the flood is over", func() bool {
+		if served++; s.get(served%len(s.nodes), "www.shop.example", "198.51.100.1", "/plain", navigationHeader).status != http.StatusOK {
 			served = 0
 		}
 		return served == 10

@@ -130,7 +130,7 @@ func do(steps []func()) {
 
 // crawl checks what a client without JavaScript gets at each node. In a flood it may be told to come back.
 func (s *shop) crawl(t *testing.T, flooded bool) {
-	for node := range s.cluster.Nodes {
+	for node := range s.nodes {
 		r := s.get(node, "www.shop.example", "198.51.100.1", "/", navigationHeader)
 		served := r.status == http.StatusOK && strings.Contains(r.body, "Check out")
 		deferred := r.status == http.StatusTooManyRequests && r.header.Get("Retry-After") != "" && r.header.Get("Cache-Control") == "no-store"
@@ -213,7 +213,7 @@ func TestAShopperWhoScrollsPastRefusedPicturesGetsTheNextPageAtOnce(t *testing.T
 	s.awaitRefusals(300)
 	var paused atomic.Bool // the flood comes through a trusted peer, so only the browser can be paused
 	stop := s.repeat(2, func(int) {
-		if n, _ := s.cluster.Nodes[0].Metrics().Sum("budget_gate_connections_paused"); n > 0 {
+		if n, _ := s.nodes[0].Metrics().Sum("budget_gate_connections_paused"); n > 0 {
 			paused.Store(true)
 		}
 	})
@@ -251,7 +251,7 @@ func TestABrowserIsClearedOnlyForTheLineOfItsHost(t *testing.T) {
 // solve returns the Cookie header of a client that has solved the challenge of a flooded host.
 func (s *shop) solve(host, address string) string {
 	var r guestResponse
-	s.await("a navigation is challenged", func() bool {
+	s.fleet.Await("a navigation is challenged", func() bool {
 		r = s.get(0, host, address, "/", navigationHeader)
 		return r.challenged()
 	})
@@ -266,7 +266,7 @@ func (s *shop) wholePages(addresses []string) (whole int) {
 		var failed atomic.Bool
 		for range 20 {
 			requests.Go(func() {
-				if s.get(i%len(s.cluster.Nodes), "www.shop.example", address, "/a.png", cookie).status != http.StatusOK {
+				if s.get(i%len(s.nodes), "www.shop.example", address, "/a.png", cookie).status != http.StatusOK {
 					failed.Store(true)
 				}
 			})
@@ -297,7 +297,7 @@ func TestOneNetworkWithManyCookiesGetsOneShareAndAnOfficeFitsIntoOne(t *testing.
 	}
 	defer s.repeat(8*len(cookies), func(n int) {
 		i := n % len(cookies)
-		s.get(n%len(s.cluster.Nodes), hosts[i], fmt.Sprint("192.0.2.", i), "/a.png", cookies[i])
+		s.get(n%len(s.nodes), hosts[i], fmt.Sprint("192.0.2.", i), "/a.png", cookies[i])
 	})()
 	s.awaitRefusals(500)
 	if whole := s.wholePages(homes); whole != shoppers {

@@ -5,7 +5,6 @@ package edge
 import (
 	"fmt"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/subak-io/subak/testbed/fleet"
@@ -38,7 +37,7 @@ func TestClearancesAndClassesThroughAnUpgradeAndARollback(t *testing.T) {
 	r.Config = common + r.listener("") + rolloutOldLimit()
 	nodes := r.Start(fleet.Options{Disk: true, Binary: old.Binary, Flags: []string{"--bootstrap"}}, "ams", "fra", "sin")
 	ams, fra, sin := nodes[0], nodes[1], nodes[2]
-	awaitGuestNodes(t, r.Fleet)
+	r.AwaitCounting(r.Running()...)
 	version := ams.Status().Epoch.Version
 
 	t.Log("two nodes are upgraded, and accept each other's cookies")
@@ -110,8 +109,7 @@ func TestClearancesAndClassesOutlastACanaryAndAReload(t *testing.T) {
 	// The reload changes both the listener and the limit.
 	reloaded := strings.NewReplacer("60%", "80%", "40%", "20%", "challenge: true}", "challenge: true}, refusal_page: true").Replace(r.Config)
 	for _, n := range nodes {
-		n.Configure(reloaded)
-		must(t, n.Process().Signal(syscall.SIGHUP))
+		n.Reload(reloaded)
 	}
 	r.awaitVersion(version)
 	for _, n := range nodes {

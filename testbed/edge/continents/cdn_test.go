@@ -10,10 +10,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/cookiejar"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,9 +17,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/admin/scaffold"
-	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
-	"github.com/subak-io/subak/testbed/internal/operator"
 	"github.com/subak-io/subak/testbed/wan"
 )
 
@@ -37,13 +31,7 @@ const (
 	originTime = 30 * time.Millisecond
 )
 
-func TestMain(m *testing.M) {
-	if err := wan.Isolate(); err != nil {
-		fmt.Println(err)
-		os.Exit(1)
-	}
-	fleet.Main(m)
-}
+func TestMain(m *testing.M) { fleet.Main(m, wan.Isolate) }
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -68,12 +56,11 @@ type layout struct {
 // cdn is a running cluster. Its clients and origins are local to each node.
 type cdn struct {
 	layout
-	net       *wan.Net
-	rig       *rig.Rig
-	launches  []rig.Launch
-	processes []*rig.Process
-	clients   []*http.Client
-	used      atomic.Int64 // the number of domains that idle has returned
+	net      *wan.Net
+	machines []*fleet.Machine
+	nodes    []*fleet.Daemon
+	clients  []*http.Client
+	used     atomic.Int64 // the number of domains that idle has returned
 
 	mu      sync.Mutex
 	arrived map[string]int // the requests that the origins have received, by domain
@@ -85,7 +72,6 @@ func startCDN(t *testing.T, binaries [nodes]string) *cdn {
 }
 
 func start(t *testing.T, l layout) *cdn {
-	binary := cmp.Or(os.Getenv("SUBAK_BINARY"), rig.Subak())
 	var names []string
 	for i := range l.binaries {
 		names = append(names, fmt.Sprint("n", i+1))
@@ -93,35 +79,25 @@ func start(t *testing.T, l layout) *cdn {
 	network, err := wan.New(wan.Config{Hosts: names, Seed: 1})
 	must(t, err)
 	t.Cleanup(func() { network.Close() })
-	c := &cdn{layout: l, net: network, rig: fleet.Rig(t), processes: make([]*rig.Process, len(names)), arrived: map[string]int{}}
+	c := &cdn{layout: l, net: network, arrived: map[string]int{}}
 	c.heal()
 	// An earlier release would reject the newer settings of init's files.
-	files, starts := c.initialize(t, cmp.Or(cmp.Or(l.binaries...), binary))
+	files, starts := c.initialize(t, cmp.Or(cmp.Or(l.binaries...), fleet.Binary()))
 	for i, host := range network.Hosts() {
-		dir := filepath.Join(c.rig.Dir, host.Name)
-		operator.CopyFiles(t, files, dir)
-		c.serveOrigin(t, host)
-		c.launches = append(c.launches, rig.Launch{
-			Name: host.Name, Path: cmp.Or(l.binaries[i], binary), Args: starts[i], Dir: dir, Stdout: io.Discard, Env: rig.CleanEnv(), Start: host.Start,
-		})
-		c.startNode(t, i)
+		m := fleet.NewMachine(t, host.Name, host)
+		m.Install(t, cmp.Or(l.binaries[i], fleet.Binary()))
+		m.CopyFrom(t, files)
+		m.Serve(t, originAddress, http.HandlerFunc(c.serveOrigin))
+		c.machines, c.nodes = append(c.machines, m), append(c.nodes, m.Daemon(starts[i]).Start(t))
 		c.clients = append(c.clients, c.newClient(t, i))
 		c.clients[i].Jar, err = cookiejar.New(nil)
 		must(t, err)
 	}
-	for i, p := range c.processes {
+	for i, p := range c.nodes {
 		must(t, p.Await(t.Context(), "a served request", func() bool { return c.get(i, c.idle(100), "/", false).status == http.StatusOK }))
 	}
 	time.Sleep(8 * time.Second) // the nodes must have met, and measured their round trips for 3 s
 	return c
-}
-
-// startNode passes --bootstrap only to a node's first process.
-func (c *cdn) startNode(t *testing.T, i int) {
-	var err error
-	c.processes[i], err = c.rig.Start(c.launches[i])
-	must(t, err)
-	c.launches[i].Args = slices.DeleteFunc(slices.Clone(c.launches[i].Args), func(arg string) bool { return arg == "--bootstrap" })
 }
 
 // newClient returns a client without cookies.
@@ -133,34 +109,23 @@ func (c *cdn) newClient(t *testing.T, node int) *http.Client {
 	return &http.Client{Transport: transport, Timeout: time.Minute}
 }
 
-// subak runs a command on a node's machine.
-func (c *cdn) subak(node int, args ...string) (output string, err error) {
-	var out strings.Builder
-	l := c.launches[node]
-	cmd := exec.Command(l.Path, args...)
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = l.Dir, l.Env, &out, &out
-	if err = l.Start(cmd); err == nil {
-		err = cmd.Wait()
-	}
-	return out.String(), err
-}
-
-// initialize runs subak init. It returns its directory, and the arguments that start each node.
-func (c *cdn) initialize(t *testing.T, binary string) (dir string, starts [][]string) {
-	dir = t.TempDir()
+// initialize runs subak init. It returns the machine with its files, and the command that starts each node.
+func (c *cdn) initialize(t *testing.T, binary string) (desk *fleet.Machine, starts []string) {
+	desk = fleet.NewMachine(t, "desk", nil)
+	desk.Install(t, binary)
 	list := []string{unlimited + ",unlimited"}
 	for _, rate := range []int{5, 10, 100} {
 		for i := range c.perRate {
 			list = append(list, fmt.Sprintf("%s,%d/s", domain(rate, i), rate))
 		}
 	}
-	must(t, os.WriteFile(filepath.Join(dir, scaffold.DomainFile), []byte(strings.Join(list, "\n")+"\n"), 0o600))
+	desk.Write(t, scaffold.DomainFile, strings.Join(list, "\n")+"\n")
 	var addresses []string
 	for _, host := range c.net.Hosts() {
 		addresses = append(addresses, host.V4.String())
 	}
 	flags := append([]string{"--job", "edge", "--nodes", strings.Join(addresses, ","), "--backend", originAddress}, c.flags...)
-	return dir, operator.Init(t, dir, binary, flags...)
+	return desk, desk.Init(t, flags...).Starts()
 }
 
 func domain(rate, number int) string { return fmt.Sprintf("site%d-%d.example", rate, number) }
@@ -168,22 +133,16 @@ func domain(rate, number int) string { return fmt.Sprintf("site%d-%d.example", r
 // idle returns a domain with the given cap that has had no request yet.
 func (c *cdn) idle(rate int) string { return domain(rate, int(c.used.Add(1))) }
 
-func (c *cdn) serveOrigin(t *testing.T, host *wan.Host) {
-	l, err := host.Listen("tcp", originAddress)
-	must(t, err)
-	origin := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c.mu.Lock()
-		c.arrived[r.Host]++
-		c.mu.Unlock()
-		switch r.URL.Path {
-		case "/page":
-			time.Sleep(originTime)
-		case "/login":
-			w.Header().Set("Subak-Clear", "true")
-		}
-	})}
-	go origin.Serve(l)
-	t.Cleanup(func() { origin.Close() })
+func (c *cdn) serveOrigin(w http.ResponseWriter, r *http.Request) {
+	c.mu.Lock()
+	c.arrived[r.Host]++
+	c.mu.Unlock()
+	switch r.URL.Path {
+	case "/page":
+		time.Sleep(originTime)
+	case "/login":
+		w.Header().Set("Subak-Clear", "true")
+	}
 }
 
 func (c *cdn) heal() { c.cut(func(int, int) bool { return false }) }
@@ -246,16 +205,10 @@ func (c *cdn) load(node int, host string, waves ...int) (refused int, took time.
 // offer sends requests at a fixed rate to the given nodes in turn, and returns how many passed.
 func (c *cdn) offer(host string, at []int, rate int, length time.Duration, navigation bool) int {
 	var passed atomic.Int64
-	var sending sync.WaitGroup
-	began := time.Now()
-	for i := range rate * int(length/time.Second) {
-		time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / time.Duration(rate))))
-		sending.Go(func() {
-			if c.get(at[i%len(at)], host, "/", navigation).status == http.StatusOK {
-				passed.Add(1)
-			}
-		})
-	}
-	sending.Wait()
+	fleet.Send(time.Now(), rate, length, func(i int) {
+		if c.get(at[i%len(at)], host, "/", navigation).status == http.StatusOK {
+			passed.Add(1)
+		}
+	})
 	return int(passed.Load())
 }

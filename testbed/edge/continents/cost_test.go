@@ -12,7 +12,7 @@ import (
 )
 
 func (c *cdn) cpuTime(t *testing.T) (sum time.Duration) {
-	for _, p := range c.processes {
+	for _, p := range c.nodes {
 		usage, err := p.Usage()
 		must(t, err)
 		sum += time.Duration(usage.CPU)

@@ -28,7 +28,7 @@ func between(first int) func(from, to int) bool {
 
 func (c *cdn) wantOutput(t *testing.T, node int, command string, want ...string) {
 	t.Helper()
-	out, _ := c.subak(node, command)
+	out, _ := c.machines[node].Run("subak", command)
 	for _, words := range want {
 		if !strings.Contains(strings.Join(strings.Fields(out), " "), words) {
 			t.Errorf("subak %s does not say %q:\n%s", command, words, out)
@@ -80,11 +80,11 @@ func TestADeployAndARemovalReturnANodesPartOfTheCaps(t *testing.T) {
 	defer rig.RaisePriority()()
 	f := start(t, nearNodes(4)).flood(t, 0, 1)
 	deploy := f.during(2, func() {
-		for i := range f.processes {
-			f.processes[i].Stop(time.Minute)
+		for i := range f.nodes {
+			f.nodes[i].Stop(time.Minute)
 			time.Sleep(3 * time.Second)
-			f.startNode(t, i)
-			if out, err := f.subak(i, "health", "--wait"); err != nil {
+			f.nodes[i].Start(t)
+			if out, err := f.machines[i].Run("subak", "health", "--wait"); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}
 		}
@@ -94,11 +94,11 @@ func TestADeployAndARemovalReturnANodesPartOfTheCaps(t *testing.T) {
 		t.Error("want at least 95 %")
 	}
 
-	f.processes[3].Kill()
+	f.nodes[3].Kill()
 	f.settle("a dead node")
 	f.wantPercent("a dead node", 72, 76.5, 0, 1)
 	f.wantOutput(t, 0, "status", "n4 is unreachable, so 25 % of each key's rate under key limit site is out of reach", "subak forget n4")
-	if out, err := f.subak(0, "forget", "n4", "--yes"); err != nil {
+	if out, err := f.machines[0].Run("subak", "forget", "n4", "--yes"); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	time.Sleep(10 * time.Second)
@@ -111,18 +111,18 @@ func TestARemovedNodeClosesItsDomains(t *testing.T) {
 	f.cut(between(3))
 	f.settle("a node is cut off")
 	f.during(1, func() {
-		must(t, f.processes[0].Await(t.Context(), "the removal", func() bool {
-			out, err := f.subak(0, "members")
+		must(t, f.nodes[0].Await(t.Context(), "the removal", func() bool {
+			out, err := f.machines[0].Run("subak", "members")
 			return err == nil && !strings.Contains(out, "n4")
 		}))
 		time.Sleep(10 * time.Second)
 	})
 	f.wantPercent("10 s after its removal", 95, whole, 0)
-	if out, err := f.subak(3, "health"); err == nil || f.get(3, f.idle(100), "/", false).status == http.StatusOK {
+	if out, err := f.machines[3].Run("subak", "health"); err == nil || f.get(3, f.idle(100), "/", false).status == http.StatusOK {
 		t.Errorf("the removed node must be unready, and refuse a calm domain; it says: %s", out)
 	}
 	f.heal()
-	if out, err := f.subak(3, "health", "--wait"); err != nil {
+	if out, err := f.machines[3].Run("subak", "health", "--wait"); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	f.settle("it has joined again")
