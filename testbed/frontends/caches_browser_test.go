@@ -10,11 +10,11 @@ import (
 	"path"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 	"github.com/subak-io/subak/testbed/internal/operator"
 )
 
@@ -77,9 +77,9 @@ func (m *machine) floodUntilRefused(t *testing.T) {
 
 // open starts a browser without cookies, which resolves only the names of these tests.
 func (m *machine) open(t *testing.T, url string) *rig.Process {
-	profile, err := os.MkdirTemp(m.dir, "profile")
+	profile, err := os.MkdirTemp(m.Dir, "profile")
 	must(t, err)
-	return m.startService(t, operator.Program(t, "chromium"), "--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking",
+	return m.Start(t, operator.Program(t, "chromium"), "--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking",
 		"--disable-component-update", "--no-proxy-server", "--host-resolver-rules=MAP *.example 127.0.0.1, MAP * ~NOTFOUND",
 		"--user-data-dir="+profile, "--remote-debugging-port=0", url)
 }
@@ -92,7 +92,7 @@ func TestChromiumLoadsPagesWholeBehindACacheInAFlood(t *testing.T) {
 			c := startCluster(t, shared, f, 3, policy{limit: cacheLimit, domains: fmt.Sprintf("%s,%d/s\n", floodedHost, cacheLimit)})
 			m, site := c.machines[0], &gallery{tag: codeAfter(t, cachesGuide, "To load them anyway, add")[0]}
 			m.origin.Close()
-			m.serveOrigin(t, site)
+			m.Serve(t, originAddress, site)
 			m.fetch(t, visitorOf(galleryHost), "/cached/")
 			m.floodUntilRefused(t)
 			for _, page := range []string{"/uncached/", "/cached/"} {
@@ -101,7 +101,7 @@ func TestChromiumLoadsPagesWholeBehindACacheInAFlood(t *testing.T) {
 					_, whole := site.whole.Load(page)
 					return whole
 				}))
-				syscall.Kill(-browser.PID(), syscall.SIGKILL)
+				fleet.KillGroup(browser)
 			}
 		})
 	}

@@ -5,6 +5,7 @@ package frontends
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -113,11 +114,12 @@ func (c *cluster) wantStalePages(t *testing.T, stale traffic) {
 		t.Errorf("the flood has hardly kept the cache from refreshing its pages: %s", stale)
 	}
 	m := c.machines[0]
-	must(t, m.proxy.Await(t.Context(), "a refresh after the flood", func() bool {
-		req := m.fetch(t, stale[0].caller, stale[0].url)
-		time.Sleep(200 * time.Millisecond) // a refresh in the background can arrive after the response
-		return len(c.origin.arrivalsOf(req)) > 0
-	}))
+	var sent traffic // a refresh in the background can arrive after its response, so each earlier request counts too
+	arrived := func(req *request) bool { return len(c.origin.arrivalsOf(req)) > 0 }
+	must(t, m.proxy.Await(t.Context(), "a refresh after the flood", paced(func() bool {
+		sent = append(sent, m.fetch(t, stale[0].caller, stale[0].url))
+		return slices.ContainsFunc(sent, arrived)
+	})))
 }
 
 func news() []string {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -27,10 +26,8 @@ func (m *machine) startOrigin(t *testing.T, lines string, withSubak bool) {
 		lines += codeAfter(t, cachesGuide, "compresses its responses only with")[0]
 	}
 	m.origin.Close()
-	dir := filepath.Join(m.dir, "origin")
-	site := m.write(t, "origin/site.conf", "server { listen "+originAddress+";\n"+lines+"\n}")
-	args := []string{"-e", "stderr", "-p", dir, "-c", m.write(t, "origin/nginx.conf", operator.NginxMain(dir, "", 1, site))}
-	m.awaitListener(t, m.startService(t, operator.Program(t, "nginx"), args...), originAddress)
+	origin := operator.Nginx{Site: "server { listen " + originAddress + ";\n" + lines + "\n}"}
+	m.StartServer(t, originAddress, origin.Install(t, m.Path("origin"))...)
 }
 
 // membersOrigin tells each visitor who they are. Only /public/ and /hosts may be stored.
@@ -64,7 +61,7 @@ listen balancer
 )
 
 func (m *machine) startBalancer(t *testing.T) {
-	m.awaitListener(t, m.startService(t, operator.Program(t, "haproxy"), "-db", "-f", m.write(t, "balancer.cfg", balancerFile)), balancerAddress)
+	m.StartServer(t, balancerAddress, operator.Program(t, "haproxy"), "-db", "-f", m.Write(t, "balancer.cfg", balancerFile))
 	m.entrance = balancerAddress
 }
 
@@ -139,7 +136,7 @@ func startMembersSite(t *testing.T, shared *computer, f frontend, balanced, with
 		}
 	}
 	m := startCluster(t, shared, f, 1, policy{limit: 1000}).machines[0]
-	m.write(t, "passwords", passwords+"\n")
+	m.Write(t, "passwords", passwords+"\n")
 	m.startOrigin(t, origin, withSubak)
 	if balanced {
 		m.startBalancer(t)

@@ -5,7 +5,6 @@ package frontends
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -132,9 +131,9 @@ func (s varnishSite) install(t *testing.T, m *machine) []string {
 	recipe, class := s.lines(t, "Varnish", 0, 1)
 	recipe = strings.Replace(recipe, "sub vcl_recv {\n", "sub vcl_recv {\n"+class, 1)
 	host, port, _ := strings.Cut(s.upstream(), ":")
-	file := m.write(t, "default.vcl", fmt.Sprintf(varnishFile, host, port, probe, recipe, s.subroutines))
+	file := m.Write(t, "default.vcl", fmt.Sprintf(varnishFile, host, port, probe, recipe, s.subroutines))
 	return []string{
-		operator.Program(t, "varnishd"), "-F", "-j", "none", "-n", filepath.Join(m.dir, "varnish"), "-a", siteAddress, "-f", file,
+		operator.Program(t, "varnishd"), "-F", "-j", "none", "-n", m.Path("varnish"), "-a", siteAddress, "-f", file,
 		"-s", "malloc,16m", "-p", "vsl_space=1M",
 	}
 }
@@ -174,20 +173,20 @@ CONFIG proxy.config.crash_log_helper STRING NULL
 
 func (s trafficServerSite) install(t *testing.T, m *machine) []string {
 	manager := operator.Program(t, "traffic_manager")
-	must(t, os.CopyFS(filepath.Join(m.dir, "etc"), os.DirFS("/etc/trafficserver")))
-	m.write(t, "etc/records.config", readFile(t, "/etc/trafficserver/records.config")+trafficServerRecords)
-	m.write(t, "etc/storage.config", m.dir+" 256M\n")
+	must(t, os.CopyFS(m.Path("etc"), os.DirFS("/etc/trafficserver")))
+	m.Write(t, "etc/records.config", readFile(t, "/etc/trafficserver/records.config")+trafficServerRecords)
+	m.Write(t, "etc/storage.config", m.Dir+" 256M\n")
 	rule := "map / http://" + originAddress + "/ @plugin=conf_remap.so @pparam=proxy.config.url_remap.pristine_host_hdr=1"
 	if !s.withoutSubak {
 		recipe, class := s.lines(t, "Traffic Server", 1, 2)
-		m.write(t, "etc/subak.conf", recipe+class)
+		m.Write(t, "etc/subak.conf", recipe+class)
 		rule = replaceOnce(t, strings.TrimSpace(blockOf(t, cachesGuide, "Traffic Server", 0)), "http://example.com/", "/")
 	}
 	if s.rules != "" {
-		rule += " @plugin=header_rewrite.so @pparam=" + m.write(t, "etc/own.conf", s.rules)
+		rule += " @plugin=header_rewrite.so @pparam=" + m.Write(t, "etc/own.conf", s.rules)
 	}
-	m.write(t, "etc/remap.config", rule+"\n")
-	return []string{manager, "--run-root=" + m.write(t, "runroot.yaml", fmt.Sprintf(trafficServerLayout, m.dir))}
+	m.Write(t, "etc/remap.config", rule+"\n")
+	return []string{manager, "--run-root=" + m.Write(t, "runroot.yaml", fmt.Sprintf(trafficServerLayout, m.Dir))}
 }
 
 func (trafficServerSite) reload(t *testing.T, m *machine) {

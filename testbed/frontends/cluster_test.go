@@ -4,16 +4,13 @@ package frontends
 
 import (
 	"cmp"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/subak-io/subak/internal/admin/scaffold"
-	"github.com/subak-io/subak/internal/sim/rig"
-	"github.com/subak-io/subak/testbed/internal/operator"
+	"github.com/subak-io/subak/testbed/fleet"
 	"github.com/subak-io/subak/testbed/wan"
 )
 
@@ -64,9 +61,8 @@ func clusterSizes() map[string]int { return map[string]int{"one": 1, "five": mac
 type cluster struct {
 	deployment
 	policy policy
-	logs   string // the directory for the logs of all processes
+	owner  *testing.T // a test that outlasts the cluster
 
-	rig      *rig.Rig
 	origin   origin
 	machines []*machine
 	cleanups []func()
@@ -74,14 +70,9 @@ type cluster struct {
 
 // newCluster returns a cluster in one data centre, which is closed when the test ends.
 func newCluster(t *testing.T, shared *computer, f frontend, size int, p policy) *cluster {
-	d := deployment{computer: shared, distance: distances()[0], frontend: f, generators: []string{cmp.Or(*snippetsFlag, thisBuild())}, size: size}
-	c := &cluster{deployment: d, policy: p, logs: t.ArtifactDir()}
-	t.Cleanup(func() {
-		if t.Failed() {
-			c.report(t)
-		}
-		c.close()
-	})
+	d := deployment{computer: shared, distance: distances()[0], frontend: f, generators: []string{cmp.Or(*snippetsFlag, fleet.Binary())}, size: size}
+	c := &cluster{deployment: d, policy: p, owner: t}
+	t.Cleanup(c.close)
 	return c
 }
 
@@ -109,18 +100,15 @@ func (c *cluster) launch(t *testing.T) {
 	network.Set(func(from, to int, rule *wan.Rule) {
 		rule.Delay = time.Duration(c.distance.millis[from][to]) * time.Millisecond / 2
 	})
-	c.rig, err = rig.New("frontends-")
-	must(t, err)
-	c.onClose(func() { c.rig.Close(0) })
 
 	hosts := network.Hosts()[:cmp.Or(c.size, machines)]
 	files, starts := c.initialize(t, hosts)
 	for i, host := range hosts {
 		m := newMachine(t, c, host)
 		c.machines = append(c.machines, m)
-		operator.CopyFiles(t, files, m.dir)
+		m.CopyFrom(t, files)
 		m.generator = c.generators[i%len(c.generators)]
-		m.nodeArgs = starts[i]
+		m.installNode(t, starts[i])
 		m.startNode(t)
 	}
 	for _, m := range c.machines {
@@ -128,8 +116,8 @@ func (c *cluster) launch(t *testing.T) {
 	}
 }
 
-// initialize runs subak init. It returns its directory, and the arguments that start each node.
-func (c *cluster) initialize(t *testing.T, hosts []*wan.Host) (dir string, starts [][]string) {
+// initialize runs subak init. It returns the machine with its files, and the command that starts each node.
+func (c *cluster) initialize(t *testing.T, hosts []*wan.Host) (desk *fleet.Machine, starts []string) {
 	var nodes []string
 	for _, host := range hosts {
 		nodes = append(nodes, host.Name+"="+host.V4.String())
@@ -139,29 +127,23 @@ func (c *cluster) initialize(t *testing.T, hosts []*wan.Host) (dir string, start
 		flags = append(flags, "--proxy", c.frontend.initProxy)
 	}
 	flags = append(flags, c.frontend.initFlags...)
-	dir = t.TempDir()
+	desk = fleet.NewMachine(t, "desk", nil)
 	if c.policy.domains != "" {
-		must(t, os.WriteFile(filepath.Join(dir, scaffold.DomainFile), []byte(c.policy.domains), 0o600))
+		desk.Write(t, scaffold.DomainFile, c.policy.domains)
 	}
-	starts = operator.Init(t, dir, thisBuild(), flags...)
-
-	path := filepath.Join(dir, scaffold.SharedFile)
-	written, err := os.ReadFile(path)
-	must(t, err)
-	file := c.policy.complete(t, string(written))
+	starts = desk.Init(t, flags...).Starts()
+	file := c.policy.complete(t, desk.Read(t, scaffold.SharedFile))
 	if c.frontend.edit != nil {
 		file = c.frontend.edit(t, file)
 	}
-	must(t, os.WriteFile(path, []byte(file), 0o600))
-	return dir, starts
+	desk.Write(t, scaffold.SharedFile, file)
+	return desk, starts
 }
 
 // report logs the end of each process's log.
 func (c *cluster) report(t *testing.T) {
 	for _, m := range c.machines {
-		for _, p := range m.processes() {
-			t.Logf("the log of %s ends with:\n%s", p.Name(), p.Last(3))
-		}
+		m.Report(t)
 	}
 }
 

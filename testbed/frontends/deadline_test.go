@@ -45,7 +45,7 @@ func startStrict(t *testing.T, shared *computer, f frontend, generator string) *
 	c := &cluster{
 		deployment: deployment{computer: shared, distance: fourContinents(), frontend: f, generators: []string{generator}},
 		policy:     policy{limit: 1000, each: strictAmount, strict: true},
-		logs:       t.ArtifactDir(),
+		owner:      t,
 	}
 	t.Cleanup(c.close)
 	c.start(t)
@@ -74,7 +74,7 @@ func TestDeadlineCoversAStrictKeyOnFourContinents(t *testing.T) {
 	for _, name := range []string{"auth-request", "caddy", "traefik", "envoy"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := startStrict(t, shared, frontendNamed(name), cmp.Or(*snippetsFlag, thisBuild()))
+			c := startStrict(t, shared, frontendNamed(name), cmp.Or(*snippetsFlag, fleet.Binary()))
 			for _, key := range useStrictKeys(t, c, strictAmount+3) {
 				if key[:strictAmount].refused() > 0 || key.served() != strictAmount {
 					t.Errorf("want exactly the first %d requests of a key: %s", strictAmount, key)
@@ -115,7 +115,7 @@ func TestDeadlineMissedByAReleasedSnippetIsChargedAndReported(t *testing.T) {
 					t.Errorf("%s has used its amount, but is still admitted", key[0].key)
 				}
 			}
-			if status, _ := m.shell(t, thisBuild()+" status"); !strings.Contains(status, "gives up on checks") {
+			if status, _ := m.shell(fleet.Binary() + " status"); !strings.Contains(status, "gives up on checks") {
 				t.Errorf("subak status has no alarm:\n%s", status)
 			}
 		})
@@ -125,7 +125,7 @@ func TestDeadlineMissedByAReleasedSnippetIsChargedAndReported(t *testing.T) {
 // A node that took this timeout from the client would refuse the request before any vote.
 func TestDeadlineIsNotTheClientsToChoose(t *testing.T) {
 	shared := newComputer(t)
-	for files, generator := range map[string]string{"current": thisBuild(), "released": fleet.Released(t, lastWithoutTimeout)} {
+	for files, generator := range map[string]string{"current": fleet.Binary(), "released": fleet.Released(t, lastWithoutTimeout)} {
 		for _, name := range []string{"caddy", "traefik"} {
 			t.Run(files+"/"+name, func(t *testing.T) {
 				t.Parallel()

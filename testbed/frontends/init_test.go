@@ -3,14 +3,9 @@
 package frontends
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +13,7 @@ import (
 
 	"github.com/subak-io/subak/internal/admin/scaffold"
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 	"github.com/subak-io/subak/testbed/wan"
 )
 
@@ -27,59 +23,29 @@ const checksAddress = "127.0.0.1:8081"
 // terminal is one machine on which an operator has run subak init.
 type terminal struct {
 	*machine
-	steps []scaffold.Step
+	fleet.Instructions
 }
 
 func newTerminal(t *testing.T, f frontend, flags string) *terminal {
-	c := &cluster{deployment: deployment{frontend: f}, logs: t.ArtifactDir()}
+	c := &cluster{deployment: deployment{frontend: f}, owner: t}
 	t.Cleanup(c.close)
 	network, err := wan.New(wan.Config{Hosts: []string{"n1", "unused"}})
 	must(t, err)
 	c.onClose(func() { network.Close() })
-	c.rig, err = rig.New("init-")
-	must(t, err)
-	c.onClose(func() { c.rig.Close(0) })
 	m := newMachine(t, c, network.Hosts()[0])
-	m.generator = cmp.Or(*snippetsFlag, thisBuild())
-	must(t, os.MkdirAll(m.binDir(), 0o700))
-	must(t, os.Symlink(cmp.Or(*nodesFlag, thisBuild()), filepath.Join(m.binDir(), "subak")))
+	m.generator = cmp.Or(*snippetsFlag, fleet.Binary())
+	m.Env = []string{"no_proxy=*", "OPENAI_API_KEY=sk-of-the-test-origin"}
 
 	if f.initProxy != "" {
 		flags += " --proxy " + f.initProxy
 	}
-	out, _ := m.shell(t, "subak init --json "+flags)
-	var printed struct{ Steps []scaffold.Step }
-	if err := json.Unmarshal([]byte(out), &printed); err != nil || len(printed.Steps) == 0 {
-		t.Fatalf("subak init %s: %s", flags, out)
-	}
-	return &terminal{m, printed.Steps}
-}
-
-// binDir has the command subak, which is the nodes' executable.
-func (m *machine) binDir() string { return filepath.Join(m.dir, "bin") }
-
-func (m *machine) shellVariables() []string {
-	return []string{"PATH=" + m.binDir() + ":" + os.Getenv("PATH"), "no_proxy=*", "OPENAI_API_KEY=sk-of-the-test-origin"}
-}
-
-// shell runs a script on the machine until a command fails, and returns its output.
-func (m *machine) shell(t *testing.T, script string) (string, error) {
-	var out bytes.Buffer
-	cmd := exec.CommandContext(t.Context(), "/bin/sh", "-ec", script)
-	cmd.Dir = m.dir
-	cmd.Env = append(rig.CleanEnv(), m.shellVariables()...)
-	cmd.Stdout = &out
-	cmd.Stderr = &out
-	must(t, m.host.Start(cmd))
-	err := cmd.Wait()
-	return out.String(), err
+	return &terminal{m, m.Init(t, strings.Fields(flags)...)}
 }
 
 // follow enters every command that init has printed.
 func (m *terminal) follow(t *testing.T) {
-	for i, command := range slices.Backward(m.steps[0].Commands) { // so that m.node is the first
-		script := "exec env " + strings.TrimSuffix(command, "&")
-		node := m.start(t, rig.Launch{Name: fmt.Sprint("n", i+1), Path: "/bin/sh", Args: []string{"-c", script}, Env: m.shellVariables()})
+	for _, line := range slices.Backward(m.Starts()) { // so that m.node is the first
+		node := m.Daemon(line).Start(t).Process
 		m.node = node
 		t.Cleanup(func() {
 			if ended, _ := node.Ended(); ended {
@@ -87,8 +53,8 @@ func (m *terminal) follow(t *testing.T) {
 			}
 		})
 	}
-	for _, step := range m.steps[1:] {
-		if out, err := m.shell(t, strings.Join(step.Commands, "\n")); err != nil {
+	for _, step := range m.Steps[1:] {
+		if out, err := m.shell(strings.Join(step.Commands, "\n")); err != nil {
 			t.Fatalf("%q: %v\n%s", step.Commands, err, out)
 		}
 	}
@@ -98,9 +64,7 @@ func (m *terminal) follow(t *testing.T) {
 type fileEdit struct{ file, old, with string }
 
 func (m *machine) edit(t *testing.T, file, old, with string) {
-	text, err := os.ReadFile(filepath.Join(m.dir, file))
-	must(t, err)
-	m.write(t, file, replaceOnce(t, string(text), old, with))
+	m.Edit(t, file, func(text string) string { return replaceOnce(t, text, old, with) })
 }
 
 // batch sends n requests at once, and returns how many of them reach the origin.
@@ -173,10 +137,10 @@ func TestInitLetsALoneVisitorOfASmallDomainLoadAPage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			m := newTerminal(t, frontendNamed(name), "--job edge --nodes 3")
-			m.write(t, scaffold.DomainFile, "127.0.0.1,10/s\n")
+			m.Write(t, scaffold.DomainFile, "127.0.0.1,10/s\n")
 			if name == "auth-request" {
 				m.edit(t, scaffold.SharedFile, "refusal_status: 429", "refusal_status: 403")
-				m.steps = m.steps[:2] // the others are for Caddy
+				m.Steps = m.Steps[:2] // the others are for Caddy
 			}
 			m.follow(t)
 			m.installFrontend(t)

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 // besideAFlood is a caller who sends less than its due at an even rate, while another floods the same machine.
@@ -57,7 +59,7 @@ func TestLowLimit(t *testing.T) {
 			for _, name := range names {
 				t.Run(name, func(t *testing.T) {
 					t.Parallel()
-					generators := []string{cmp.Or(*snippetsFlag, thisBuild())}
+					generators := []string{cmp.Or(*snippetsFlag, fleet.Binary())}
 					d := deployment{computer: shared, distance: distances()[0], frontend: frontendNamed(name), generators: generators, size: clusterSizes()[nodes]}
 					for _, c := range lowLimitCases() {
 						t.Run(c.name, func(t *testing.T) {
@@ -74,7 +76,7 @@ func TestLowLimit(t *testing.T) {
 // check wants every request of the modest caller served, and the rest of the limit used by the flood.
 func (b besideAFlood) check(t *testing.T, d deployment) {
 	const length = 15 * time.Second
-	c := &cluster{deployment: d, policy: b.policy, logs: t.ArtifactDir()}
+	c := &cluster{deployment: d, policy: b.policy, owner: t}
 	defer c.close()
 	c.start(t)
 

@@ -4,7 +4,6 @@ package frontends
 
 import (
 	"cmp"
-	"context"
 	"io"
 	"net/http"
 	"os"
@@ -16,6 +15,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 	"github.com/subak-io/subak/testbed/wan"
 )
 
@@ -33,9 +33,9 @@ const patience = 20 * time.Second
 
 // machine is a network namespace with a node and its frontend.
 type machine struct {
+	*fleet.Machine
 	cluster *cluster
 	host    *wan.Host
-	dir     string
 	dialer  dialer
 	client  *http.Client
 	send    sender
@@ -44,7 +44,7 @@ type machine struct {
 	entrance string
 
 	generator    string // the executable that writes the proxy's files
-	nodeArgs     []string
+	daemon       *fleet.Daemon
 	proxyCommand []string
 	node, proxy  *rig.Process // nil unless the process should be running
 }
@@ -53,36 +53,28 @@ func newMachine(t *testing.T, c *cluster, host *wan.Host) *machine {
 	d, err := newDialer(host)
 	must(t, err)
 	c.onClose(d.close)
-	m := &machine{cluster: c, host: host, dialer: d, dir: filepath.Join(c.rig.Dir, host.Name)}
+	m := &machine{Machine: fleet.NewMachine(c.owner, host.Name, host), cluster: c, host: host, dialer: d}
+	c.onClose(m.Close)
+	m.Install(t, cmp.Or(*nodesFlag, fleet.Binary()))
 	m.client = &http.Client{Timeout: patience, Transport: &http.Transport{DialContext: d.dial, MaxIdleConnsPerHost: 128}}
-	m.serveOrigin(t, &c.origin)
-	c.onClose(func() {
-		m.killProxy()
-		m.killNode()
-		m.client.CloseIdleConnections()
-		m.origin.Close()
-	})
+	c.onClose(m.client.CloseIdleConnections)
+	m.origin = m.Serve(t, originAddress, &c.origin)
 	return m
 }
 
-func (m *machine) serveOrigin(t *testing.T, h http.Handler) {
-	listener, err := m.host.Listen("tcp", originAddress)
-	must(t, err)
-	m.origin = &http.Server{Handler: h}
-	go m.origin.Serve(listener)
+// installNode prepares the node of a command line. Its log goes to the machine's report, and its access log nowhere.
+func (m *machine) installNode(t *testing.T, line string) {
+	line, _, _ = strings.Cut(line, " >")
+	if m.cluster.frontend.embedded {
+		self, err := os.Executable()
+		must(t, err)
+		line = applicationVariable + "=" + m.Name + " " + self + strings.TrimPrefix(line, "subak")
+	}
+	// Dozens of nodes share the cores, and would waste them on idle threads that look for work.
+	m.daemon = m.Daemon("GOMAXPROCS=1 " + line + " >/dev/null")
 }
 
-func (m *machine) startNode(t *testing.T) {
-	launch := rig.Launch{Name: "node", Path: cmp.Or(*nodesFlag, thisBuild()), Args: m.nodeArgs, Stdout: io.Discard}
-	// Dozens of nodes share the cores, and would waste them on idle threads that look for work.
-	launch.Env = []string{"GOMAXPROCS=1"}
-	if m.cluster.frontend.embedded {
-		launch.Path = "/proc/self/exe"
-		launch.Env = append(launch.Env, applicationVariable+"="+m.host.Name)
-	}
-	m.node = m.start(t, launch)
-	m.nodeArgs = slices.DeleteFunc(m.nodeArgs, func(arg string) bool { return arg == "--bootstrap" })
-}
+func (m *machine) startNode(t *testing.T) { m.node = m.daemon.Start(t).Process }
 
 // restartNode does what systemctl restart does.
 func (m *machine) restartNode(t *testing.T) {
@@ -125,26 +117,15 @@ func (m *machine) installFrontend(t *testing.T, edits ...fileEdit) {
 
 // startProxy waits until the proxy listens. Five that start at once would take the CPU from other clusters.
 func (m *machine) startProxy(t *testing.T) {
-	m.proxy = m.start(t, rig.Launch{Name: "proxy", Path: m.proxyCommand[0], Args: m.proxyCommand[1:]})
-	m.awaitListener(t, m.proxy, siteAddress)
-}
-
-func (m *machine) awaitListener(t *testing.T, p *rig.Process, address string) {
-	must(t, p.Await(t.Context(), "its listener", paced(func() bool { return m.listens(address) })))
-}
-
-func (m *machine) listens(address string) bool {
-	conn, err := m.dialer.dial(context.Background(), "tcp", address)
-	return err == nil && conn.Close() == nil
+	m.proxy = m.StartServer(t, siteAddress, m.proxyCommand...)
 }
 
 // killProxy kills the proxy's process group, which includes its workers.
 func (m *machine) killProxy() {
 	if m.proxy != nil {
-		syscall.Kill(-m.proxy.PID(), syscall.SIGKILL)
-		m.proxy.Kill()
+		fleet.KillGroup(m.proxy)
 		m.proxy = nil
-		os.Remove(filepath.Join(m.dir, "subak-nginx", "origin.sock")) // as the manual says for nginx's second server
+		os.Remove(filepath.Join(m.Dir, "subak-nginx", "origin.sock")) // as the manual says for nginx's second server
 	}
 }
 
@@ -166,7 +147,7 @@ func (m *machine) crashFrontend(t *testing.T) {
 	}
 	m.killProxy()
 	// A worker can hold the port for a moment after its parent has ended.
-	must(t, rig.Await(t.Context(), 10*time.Millisecond, func() bool { return !m.listens(siteAddress) }))
+	must(t, rig.Await(t.Context(), 10*time.Millisecond, func() bool { return !m.Listens(siteAddress) }))
 	m.startProxy(t)
 }
 
@@ -199,41 +180,14 @@ func (m *machine) processes() []*rig.Process {
 	return slices.DeleteFunc([]*rig.Process{m.node, m.proxy}, func(p *rig.Process) bool { return p == nil })
 }
 
-// start starts a process in the machine's namespace and directory.
-func (m *machine) start(t *testing.T, l rig.Launch) *rig.Process {
-	t.Helper()
-	l.Name = m.host.Name + "-" + l.Name
-	l.Dir = m.dir
-	l.Env = slices.Concat(rig.CleanEnv(), l.Env, []string{"XDG_CONFIG_HOME=" + m.dir, "XDG_DATA_HOME=" + m.dir})
-	l.LogFile = filepath.Join(m.cluster.logs, l.Name+".log")
-	l.Start = m.host.Start
-	p, err := m.cluster.rig.Start(l)
-	must(t, err)
-	return p
-}
-
-// startService starts a program that runs until the cluster is closed, with the processes that it starts.
-func (m *machine) startService(t *testing.T, path string, args ...string) *rig.Process {
-	p := m.start(t, rig.Launch{Name: filepath.Base(path), Path: path, Args: args})
-	m.cluster.onClose(func() { syscall.Kill(-p.PID(), syscall.SIGKILL) })
-	return p
-}
-
 // mustRun runs a script on the machine.
 func (m *machine) mustRun(t *testing.T, script string) {
 	t.Helper()
-	if p := m.start(t, rig.Launch{Name: "script", Path: "/bin/sh", Args: []string{"-ec", script}}); p.Wait() != 0 {
-		t.Fatal(p.Failure())
-	}
+	m.MustRun(t, "sh", "-ec", script)
 }
 
-// write puts a file into the machine's directory, and returns its path.
-func (m *machine) write(t *testing.T, name, text string) string {
-	path := filepath.Join(m.dir, name)
-	must(t, os.MkdirAll(filepath.Dir(path), 0o700))
-	must(t, os.WriteFile(path, []byte(text), 0o600))
-	return path
-}
+// shell runs a script on the machine until a command fails, and returns its output.
+func (m *machine) shell(script string) (string, error) { return m.Run("sh", "-ec", script) }
 
 // forward sends a client's request to an address of this machine, and returns the status.
 func (m *machine) forward(r *request, address string) int {

@@ -9,7 +9,6 @@ import (
 	"os"
 	"testing"
 
-	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
 	"github.com/subak-io/subak/testbed/wan"
 )
@@ -25,13 +24,12 @@ func TestMain(m *testing.M) {
 		exitOn(runApplication(os.Args[1:]))
 		return
 	}
-	exitOn(wan.Isolate())
-	fleet.Main(m)
+	fleet.Main(m, wan.Isolate)
 }
 
 func TestPromises(t *testing.T) {
 	shared := newComputer(t)
-	generators := []string{cmp.Or(*snippetsFlag, thisBuild())}
+	generators := []string{cmp.Or(*snippetsFlag, fleet.Binary())}
 	results := &table{}
 	if *update {
 		t.Cleanup(func() { must(t, results.writeInto(manualPage)) })
@@ -52,7 +50,7 @@ func TestPromises(t *testing.T) {
 // checkPromises runs the selected promises in turn. Consecutive promises with the same policy share a
 // cluster, until one of them fails and may have left it damaged.
 func checkPromises(t *testing.T, d deployment, results *table) {
-	logs := t.ArtifactDir()
+	owner := t
 	c := &cluster{}
 	defer func() { c.close() }()
 	for _, p := range promises() {
@@ -73,7 +71,7 @@ func checkPromises(t *testing.T, d deployment, results *table) {
 			}()
 			if c.policy != p.policy {
 				c.close()
-				c = &cluster{deployment: d, policy: p.policy, logs: logs}
+				c = &cluster{deployment: d, policy: p.policy, owner: owner}
 				c.start(t)
 			}
 			figure = p.check(t, c)
@@ -81,9 +79,6 @@ func checkPromises(t *testing.T, d deployment, results *table) {
 		})
 	}
 }
-
-// thisBuild returns the executable under test.
-func thisBuild() string { return cmp.Or(os.Getenv("SUBAK_BINARY"), rig.Subak()) }
 
 func exitOn(err error) {
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 
 // The bursts fit the limit and the flood does not, so that no constant prediction passes.
 func shadowPredictsEnforcement(t *testing.T, enforcing *cluster) string {
-	shadow := &cluster{deployment: enforcing.deployment, policy: enforcing.policy, logs: t.ArtifactDir()}
+	shadow := &cluster{deployment: enforcing.deployment, policy: enforcing.policy, owner: t}
 	shadow.policy.shadow = true
 	defer shadow.close()
 	shadow.start(t)

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/admin/scaffold"
-	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/internal/operator"
 )
 
@@ -23,13 +22,13 @@ type proxy interface {
 
 // snippet returns the output of subak snippet for the machine's node.
 func (m *machine) snippet(t *testing.T, proxy string, flags ...string) string {
-	args := append([]string{"snippet", proxy, "-c", scaffold.SharedFile}, flags...)
-	return operator.Run(t, m.dir, m.generator, args...)
+	args := append([]string{m.generator, "snippet", proxy, "-c", scaffold.SharedFile}, flags...)
+	return m.MustRun(t, args...)
 }
 
 // writeModule saves a proxy's Lua module, and returns its path.
 func (m *machine) writeModule(t *testing.T, proxy string) string {
-	return m.write(t, "subak.lua", operator.Run(t, m.dir, m.generator, "snippet", proxy, "--lua"))
+	return m.Write(t, "subak.lua", m.MustRun(t, m.generator, "snippet", proxy, "--lua"))
 }
 
 type nginx struct{ workers int }
@@ -50,8 +49,7 @@ func (n nginx) install(t *testing.T, m *machine) []string {
 }
 
 func (n nginx) command(t *testing.T, m *machine, modules, site string) []string {
-	main := operator.NginxMain(m.dir, modules, n.workers, m.write(t, "site.conf", site))
-	return []string{operator.Program(t, "nginx"), "-e", "stderr", "-p", m.dir, "-c", m.write(t, "nginx.conf", main)}
+	return operator.Nginx{Head: modules, Site: site, Workers: n.workers}.Install(t, m.Dir)
 }
 
 func (nginx) reload(t *testing.T, m *machine) { must(t, m.proxy.Signal(syscall.SIGHUP)) }
@@ -70,7 +68,7 @@ type nginxSecondServer struct{ nginx }
 
 func (n nginxSecondServer) install(t *testing.T, m *machine) []string {
 	second := m.snippet(t, "nginx", "--behind-cache")
-	server, location := operator.NginxBehindCache(second, m.write(t, "behind.conf", second), m.dir, nginxPass)
+	server, location := operator.NginxBehindCache(second, m.Write(t, "behind.conf", second), m.Dir, nginxPass)
 	return n.command(t, m, "", m.snippet(t, "nginx")+server+fmt.Sprintf(nginxSite, "location / {\n"+location+"}"))
 }
 
@@ -98,11 +96,11 @@ func (h haproxy) install(t *testing.T, m *machine) []string {
 	added := operator.LinesToAdd(snippet)
 	command := []string{operator.Program(t, "haproxy"), "-W", "-db"}
 	if strings.HasPrefix(added, "frontend") { // a release without --into
-		site := m.write(t, "haproxy.cfg", fmt.Sprintf(haproxySite, h.threads, added, ""))
-		return append(command, "-f", m.write(t, "subak.cfg", snippet), "-f", site)
+		site := m.Write(t, "haproxy.cfg", fmt.Sprintf(haproxySite, h.threads, added, ""))
+		return append(command, "-f", m.Write(t, "subak.cfg", snippet), "-f", site)
 	}
 	inFrontend, inBackend := haproxyMarkers(snippet)
-	site := m.write(t, "haproxy.cfg", fmt.Sprintf(haproxySite, h.threads, "frontend web\n    "+inFrontend, inBackend))
+	site := m.Write(t, "haproxy.cfg", fmt.Sprintf(haproxySite, h.threads, "frontend web\n    "+inFrontend, inBackend))
 	m.snippet(t, "haproxy", "--module", module, "--into", site)
 	return append(command, "-f", site)
 }
@@ -127,14 +125,13 @@ func (caddy) install(t *testing.T, m *machine) []string {
 	}
 	site = strings.ReplaceAll(site, "ORIGIN", originAddress)
 	_, port, _ := strings.Cut(siteAddress, ":") // without a host, the site has all hosts
-	m.write(t, "Caddyfile", fmt.Sprintf("import %s\nhttp://:%s {\n%s}\n", m.write(t, "subak.caddy", snippet), port, site))
+	m.Write(t, "Caddyfile", fmt.Sprintf("import %s\nhttp://:%s {\n%s}\n", m.Write(t, "subak.caddy", snippet), port, site))
 	return []string{operator.Program(t, "caddy"), "run"}
 }
 
 func (caddy) reload(t *testing.T, m *machine) {
-	p := m.start(t, rig.Launch{Name: "reload", Path: m.proxyCommand[0], Args: []string{"reload", "--force"}})
-	if p.Wait() != 0 {
-		t.Error(p.Failure())
+	if out, err := m.Run(m.proxyCommand[0], "reload", "--force"); err != nil {
+		t.Errorf("caddy reload: %v\n%s", err, out)
 	}
 }
 
@@ -153,13 +150,13 @@ const traefikSite = `http:
 
 func (traefik) install(t *testing.T, m *machine) []string {
 	snippet := m.snippet(t, "traefik")
-	m.write(t, "dynamic/subak.yaml", snippet)
-	m.write(t, "dynamic/site.yaml", traefikSite)
-	static := m.write(t, "traefik.yaml", operator.LinesToAdd(snippet)+traefikStatic)
+	m.Write(t, "dynamic/subak.yaml", snippet)
+	m.Write(t, "dynamic/site.yaml", traefikSite)
+	static := m.Write(t, "traefik.yaml", operator.LinesToAdd(snippet)+traefikStatic)
 	return []string{operator.Program(t, "traefik"), "--configFile=" + static}
 }
 
 // reload adds a router, because Traefik reloads only if its configuration has changed.
 func (traefik) reload(t *testing.T, m *machine) {
-	m.write(t, "dynamic/other.yaml", `http: {routers: {other: {rule: 'Path("/other")', service: site}}}`)
+	m.Write(t, "dynamic/other.yaml", `http: {routers: {other: {rule: 'Path("/other")', service: site}}}`)
 }

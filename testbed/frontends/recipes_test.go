@@ -55,8 +55,8 @@ type nginxGuardedSite struct {
 }
 
 func (n nginxGuardedSite) install(t *testing.T, m *machine) []string {
-	m.write(t, "passwords", passwords+"\n")
-	m.write(t, "static/401.html", "Ask for a password")
+	m.Write(t, "passwords", passwords+"\n")
+	m.Write(t, "static/401.html", "Ask for a password")
 	const zones = "limit_req_zone $arg_search zone=searches:32k rate=1r/m;\nlimit_req_zone '' zone=nobody:32k rate=1r/m;\n"
 	if n.withoutSubak {
 		return n.command(t, m, "", zones+fmt.Sprintf(nginxSite, guardedServer+"location / {\n"+guardedLocation+"}"))
@@ -122,9 +122,9 @@ const (
 
 func (h haproxyWarnedSite) install(t *testing.T, m *machine) []string {
 	site := fmt.Sprintf(haproxySite, h.threads, "    "+retryOnErrors+"\nfrontend web", plainRedirect+"\n    # subak")
-	file := m.write(t, "haproxy.cfg", site)
+	file := m.Write(t, "haproxy.cfg", site)
 	command := fmt.Sprintf("%s snippet haproxy -c subak.yaml --module %s --into %s", m.generator, m.writeModule(t, "haproxy"), file)
-	warnings, err := m.shell(t, command)
+	warnings, err := m.shell(command)
 	must(t, err)
 	if fix := regexp.MustCompile(`write it as "(.*?)"`).FindStringSubmatch(warnings); fix != nil {
 		m.edit(t, "haproxy.cfg", plainRedirect, fix[1])
@@ -132,7 +132,7 @@ func (h haproxyWarnedSite) install(t *testing.T, m *machine) []string {
 	if fix := regexp.MustCompile(`write "(.*?)" in (.*)`).FindStringSubmatch(warnings); fix != nil {
 		m.edit(t, "haproxy.cfg", "\n"+fix[2]+"\n", "\n"+fix[2]+"\n    "+fix[1]+"\n")
 	}
-	if warnings, err = m.shell(t, command); err != nil || strings.Contains(warnings, "counted") || strings.Contains(warnings, "count against") {
+	if warnings, err = m.shell(command); err != nil || strings.Contains(warnings, "counted") || strings.Contains(warnings, "count against") {
 		t.Errorf("after the fixes: %v\n%s", err, warnings)
 	}
 	return []string{operator.Program(t, "haproxy"), "-W", "-db", "-f", file}

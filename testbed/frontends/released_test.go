@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/model/api"
-	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
@@ -44,7 +43,7 @@ func forEveryRelease(t *testing.T, file string) string {
 
 func checkReleased(t *testing.T, d deployment) {
 	const paidRate = 10
-	c := &cluster{deployment: d, policy: policy{limit: halfLimit, classes: paidAndFree}, logs: t.ArtifactDir()}
+	c := &cluster{deployment: d, policy: policy{limit: halfLimit, classes: paidAndFree}, owner: t}
 	defer c.close()
 	c.start(t)
 
@@ -71,12 +70,10 @@ func checkReleased(t *testing.T, d deployment) {
 
 // hasSnippetAlarm reports whether subak status shows the alarm about outdated files of a proxy.
 func (m *machine) hasSnippetAlarm(t *testing.T) bool {
-	var out strings.Builder
-	p := m.start(t, rig.Launch{Name: "status", Path: thisBuild(), Args: []string{"status", "--json"}, Stdout: &out})
-	p.Wait()
+	out, messages, _ := m.Output(fleet.Binary(), "status", "--json") // an alarm may make it fail
 	var status api.Status
-	if err := json.Unmarshal([]byte(out.String()), &status); err != nil {
-		t.Fatalf("%v; %v", err, p.Failure())
+	if err := json.Unmarshal([]byte(out), &status); err != nil {
+		t.Fatalf("%v; %v", err, messages)
 	}
 	return slices.ContainsFunc(status.Alarms, func(a api.Alarm) bool { return a.Kind == api.AlarmSnippet })
 }

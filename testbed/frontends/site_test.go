@@ -145,8 +145,8 @@ const (
 )
 
 func (n nginxRealSite) install(t *testing.T, m *machine) []string {
-	m.write(t, staticFile, "body {}")
-	m.write(t, "passwords", passwords+"\n")
+	m.Write(t, staticFile, "body {}")
+	m.Write(t, "passwords", passwords+"\n")
 	var modules, cache string
 	var flags []string
 	if !n.withoutLua {
@@ -160,7 +160,7 @@ func (n nginxRealSite) install(t *testing.T, m *machine) []string {
 	locations := operator.NginxLimited(operator.LinesToAdd(text), "", cache+nginxPass)
 	if n.cache && strings.Contains(text, "--behind-cache") {
 		second := m.snippet(t, "nginx", append(flags, "--behind-cache")...)
-		server, lines := operator.NginxBehindCache(second, m.write(t, "behind.conf", second), m.dir, nginxPass)
+		server, lines := operator.NginxBehindCache(second, m.Write(t, "behind.conf", second), m.Dir, nginxPass)
 		text += server
 		locations = "location / {\n" + cache + lines + "}\n"
 	}
@@ -187,10 +187,10 @@ frontend web
 )
 
 func (h haproxyRealSite) install(t *testing.T, m *machine) []string {
-	m.write(t, staticFile, "body {}")
+	m.Write(t, staticFile, "body {}")
 	module := m.writeModule(t, "haproxy")
 	inFrontend, inBackend := haproxyMarkers(m.snippet(t, "haproxy", "--module", module))
-	site := m.write(t, "haproxy.cfg", fmt.Sprintf(haproxySite, h.threads, fmt.Sprintf(haproxyOwnSections, inFrontend), haproxyOwnBackend+inBackend))
+	site := m.Write(t, "haproxy.cfg", fmt.Sprintf(haproxySite, h.threads, fmt.Sprintf(haproxyOwnSections, inFrontend), haproxyOwnBackend+inBackend))
 	m.snippet(t, "haproxy", "--module", module, "--into", site)
 	return []string{operator.Program(t, "haproxy"), "-W", "-db", "-f", site}
 }
@@ -207,10 +207,10 @@ file_server
 `
 
 func (caddyRealSite) install(t *testing.T, m *machine) []string {
-	m.write(t, staticFile, "body {}")
+	m.Write(t, staticFile, "body {}")
 	snippet := m.snippet(t, "caddy")
 	site := caddyOwnRules + strings.Replace(operator.LinesToAdd(snippet), "*", "@dynamic", 1) + "reverse_proxy @dynamic " + originAddress
-	m.write(t, "Caddyfile", fmt.Sprintf("import %s\nhttp://%s {\n%s\n}\n", m.write(t, "subak.caddy", snippet), siteAddress, site))
+	m.Write(t, "Caddyfile", fmt.Sprintf("import %s\nhttp://%s {\n%s\n}\n", m.Write(t, "subak.caddy", snippet), siteAddress, site))
 	return []string{operator.Program(t, "caddy"), "run"}
 }
 
@@ -228,7 +228,7 @@ const traefikOwnRules = `http:
 
 func (p traefikRealSite) install(t *testing.T, m *machine) []string {
 	command := p.traefik.install(t, m)
-	m.write(t, "dynamic/rules.yaml", traefikOwnRules)
+	m.Write(t, "dynamic/rules.yaml", traefikOwnRules)
 	m.edit(t, "traefik.yaml", "asDefault: true", "asDefault: true, forwardedHeaders: {trustedIPs: [127.0.0.1/32]}")
 	return command
 }

@@ -134,7 +134,7 @@ var (
 func (w wish) begin(t *testing.T, f frontend) (m *terminal, file string) {
 	m = newTerminal(t, f, cmp.Or(w.init, perClient))
 	m.addNetworks(t, visitorNetwork, cdnNetwork, privateNetwork)
-	written, err := os.ReadFile(filepath.Join(m.dir, scaffold.SharedFile))
+	written, err := os.ReadFile(filepath.Join(m.Dir, scaffold.SharedFile))
 	must(t, err)
 	file = string(written)
 	if f.edit != nil {
@@ -159,8 +159,8 @@ func withListenerFields(file string, fields []string) string {
 
 // messagesFor returns the errors and warnings of subak config check.
 func (m *terminal) messagesFor(t *testing.T, file string) []string {
-	m.write(t, scaffold.SharedFile, file)
-	out, _ := m.shell(t, "subak config check --json "+scaffold.SharedFile+" 2>/dev/null") // it fails if there are errors
+	m.Write(t, scaffold.SharedFile, file)
+	out, _ := m.shell("subak config check --json " + scaffold.SharedFile + " 2>/dev/null") // it fails if there are errors
 	var result struct {
 		Faults   []struct{ What, Mend string }
 		Warnings []string
@@ -209,8 +209,8 @@ func (m *machine) addNetworks(t *testing.T, networks ...string) {
 
 // serve starts the node and its frontend. The request that shows them ready has its own address and key.
 func (m *terminal) serve(t *testing.T, file string, proxyEdits []fileEdit) {
-	m.write(t, scaffold.SharedFile, file)
-	m.nodeArgs = []string{"run", "-c", scaffold.SharedFile}
+	m.Write(t, scaffold.SharedFile, file)
+	m.installNode(t, "subak run -c "+scaffold.SharedFile)
 	m.startNode(t)
 	m.installFrontend(t, proxyEdits...)
 	m.awaitReady(t)
@@ -222,7 +222,7 @@ func (m *terminal) wantStatus(t *testing.T, visitors visit, alarm, setting strin
 	var status string
 	alarmed := func() bool {
 		m.visit(t, visitors)
-		status, _ = m.shell(t, "subak status") // an alarm may make it fail
+		status, _ = m.shell("subak status") // an alarm may make it fail
 		status = strings.Join(strings.Fields(status), " ")
 		return strings.Contains(status, alarm)
 	}
@@ -233,7 +233,7 @@ func (m *terminal) wantStatus(t *testing.T, visitors visit, alarm, setting strin
 
 func (m *terminal) visit(t *testing.T, v visit) (requests traffic) {
 	if v.before != "" {
-		if out, err := m.shell(t, v.before); err != nil {
+		if out, err := m.shell(v.before); err != nil {
 			t.Fatalf("%s: %v\n%s", v.before, err, out)
 		}
 	}

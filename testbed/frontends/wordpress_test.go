@@ -4,14 +4,12 @@ package frontends
 
 import (
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/internal/operator"
 )
 
@@ -76,23 +74,23 @@ func startWordPress(t *testing.T, m *machine) wordPress {
 	if err != nil {
 		operator.Lacks(t, "wordpress")
 	}
-	w := wordPress{root: filepath.Join(m.dir, "www"), socket: filepath.Join(m.dir, "php.sock")}
-	m.write(t, "www/wp-config.php", fmt.Sprintf(wordPressSettings, m.dir))
-	m.write(t, "www/wp-content/mu-plugins/test.php", wordPressPlugin)
+	w := wordPress{root: m.Path("www"), socket: m.Path("php.sock")}
+	m.Write(t, "www/wp-config.php", fmt.Sprintf(wordPressSettings, m.Dir))
+	m.Write(t, "www/wp-content/mu-plugins/test.php", wordPressPlugin)
 	must(t, os.Symlink(wordPressFiles+"/wp-content/themes", w.root+"/wp-content/themes"))
 	for _, e := range entries {
 		if e.Name() != "wp-config.php" && e.Name() != "wp-content" {
 			must(t, os.Symlink(filepath.Join(wordPressFiles, e.Name()), filepath.Join(w.root, e.Name())))
 		}
 	}
-	m.write(t, "root.php", fmt.Sprintf("<?php define('ABSPATH', '%s/');", w.root))
+	m.Write(t, "root.php", fmt.Sprintf("<?php define('ABSPATH', '%s/');", w.root))
 
 	m.mustRun(t, "mariadb-install-db --no-defaults --datadir=$PWD/database --auth-root-authentication-method=normal --skip-test-db --force")
-	socket := filepath.Join(m.dir, "database.sock")
-	awaitSocket(t, m.startService(t, operator.Program(t, "mariadbd"), "--no-defaults", "--user=root", "--skip-networking", "--datadir="+m.dir+"/database", "--socket="+socket), socket)
-	m.mustRun(t, "php "+m.write(t, "install.php", wordPressContent))
-	pool := m.write(t, "php.conf", fmt.Sprintf(phpPool, m.dir))
-	awaitSocket(t, m.startService(t, phpFPM(t), "--nodaemonize", "--allow-to-run-as-root", "--fpm-config", pool), w.socket)
+	socket := m.Path("database.sock")
+	m.StartServer(t, socket, operator.Program(t, "mariadbd"), "--no-defaults", "--user=root", "--skip-networking", "--datadir="+m.Dir+"/database", "--socket="+socket)
+	m.mustRun(t, "php "+m.Write(t, "install.php", wordPressContent))
+	pool := m.Write(t, "php.conf", fmt.Sprintf(phpPool, m.Dir))
+	m.StartServer(t, w.socket, phpFPM(t), "--nodaemonize", "--allow-to-run-as-root", "--fpm-config", pool)
 	return w
 }
 
@@ -103,13 +101,6 @@ func phpFPM(t *testing.T) string {
 		operator.Lacks(t, "php-fpm")
 	}
 	return found[0]
-}
-
-func awaitSocket(t *testing.T, p *rig.Process, path string) {
-	must(t, p.Await(t.Context(), "its socket", paced(func() bool {
-		conn, err := net.Dial("unix", path)
-		return err == nil && conn.Close() == nil
-	})))
 }
 
 // placed replaces the paths of a block of the manual.
@@ -132,12 +123,12 @@ type nginxSiteFile struct {
 }
 
 func (n nginxSiteFile) install(t *testing.T, m *machine) []string {
-	text := strings.NewReplacer("listen 80;", "listen "+siteAddress+";", "/var/cache/nginx", m.dir, "/run/subak-nginx", m.dir+"/run").Replace(n.text)
+	text := strings.NewReplacer("listen 80;", "listen "+siteAddress+";", "/var/cache/nginx", m.Dir, "/run/subak-nginx", m.Dir+"/run").Replace(n.text)
 	if !n.limited {
 		return n.command(t, m, "", text)
 	}
 	module := m.writeModule(t, "nginx")
-	m.write(t, "snippets/subak.conf", m.snippet(t, "nginx", "--module", module, "--behind-cache"))
+	m.Write(t, "snippets/subak.conf", m.snippet(t, "nginx", "--module", module, "--behind-cache"))
 	return n.command(t, m, operator.NginxLua(""), m.snippet(t, "nginx", "--module", module)+text)
 }
 
