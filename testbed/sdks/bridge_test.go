@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 // object and list are JSON values.
@@ -85,7 +86,7 @@ type bridge struct {
 }
 
 func (g *gateway) startBridge() *bridge {
-	in, out, err := g.rig.Pipe(rig.Launch{Name: "bridge.mjs", Path: "node", Args: []string{"bridge.mjs", g.sdk}, Env: rig.CleanEnv()})
+	in, out, err := fleet.Rig(g.t).Pipe(rig.Launch{Name: "bridge.mjs", Path: "node", Args: []string{"bridge.mjs", g.sdk}, Env: rig.CleanEnv()})
 	if err != nil {
 		g.t.Fatalf("%v; make suite NAME=sdks installs what is needed", err)
 	}

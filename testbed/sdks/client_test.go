@@ -113,11 +113,7 @@ func (g *gateway) plan(number int, tr traffic) (path string) {
 		calls[i] = call{g.listeners[tr.nodes[i%len(tr.nodes)]], g.keys[tr.team], tr.prompt, tr.output, i%2 == 1, at.Milliseconds()}
 	}
 	text, _ := json.Marshal(map[string]any{"provider": g.sdk, "calls": calls})
-	path, err := g.rig.Write(fmt.Sprintf("plan%d.json", number), string(text))
-	if err != nil {
-		g.t.Fatal(err)
-	}
-	return path
+	return g.write(fmt.Sprintf("plan%d.json", number), string(text))
 }
 
 // one makes one small call for a team at the given node.

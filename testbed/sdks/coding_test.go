@@ -151,7 +151,7 @@ func TestInterruptedSessionsAreBilledNearlyAsByTheProvider(t *testing.T) {
 	eachSDK(t, func(t *testing.T, sdk string) {
 		a := newCachingAccount(t, openAILimits)
 		g := newGateway(t, sdk, a.url, openAILimits)
-		g.rig.Write("prices.json", priceTable)
+		g.write("prices.json", priceTable)
 		g.add("prices: {file: prices.json}\n")
 		agent, s := g.start().callerOf("search"), a.warmSessions(t, sdk, 1, 80_000)[0]
 		before := a.Totals()

@@ -11,9 +11,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -41,15 +38,8 @@ const (
 
 var loopback = regexp.MustCompile(`127\.0\.0\.1:\d+`)
 
-func TestMain(m *testing.M) {
-	exit := rig.BuildSubak()
-	// The agents are programs that may contact their makers, so the tests have no network but loopback.
-	if err := wan.Isolate(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		exit(1)
-	}
-	exit(m.Run())
-}
+// The agents are programs that may contact their makers, so the tests have no network but loopback.
+func TestMain(m *testing.M) { fleet.Main(m, wan.Isolate) }
 
 // eachSDK runs a test for both providers' SDKs. They run concurrently, however few cores there are,
 // because they mostly wait.
@@ -93,9 +83,8 @@ func newAccount(t *testing.T, l provider.Limits) *account {
 // gateway is the nodes that run from a directory written by subak init.
 type gateway struct {
 	t         *testing.T
-	rig       *rig.Rig
+	machine   *fleet.Machine
 	sdk       string
-	env       []string
 	starts    []string          // the start commands that subak init printed
 	listeners []string          // the URL of each node's listener
 	admins    []string          // the URL of each node's admin interface
@@ -110,16 +99,12 @@ func newGateway(t *testing.T, sdk, backend string, l provider.Limits) *gateway {
 }
 
 func newGatewayOf(t *testing.T, nodes int, sdk, backend string, l provider.Limits) *gateway {
-	g := &gateway{t: t, rig: fleet.Rig(t), sdk: sdk, keys: map[string]string{}}
-	g.env = append(rig.CleanEnv(), strings.ToUpper(sdk)+"_API_KEY="+providerKey, "PATH="+filepath.Dir(rig.Subak())+string(os.PathListSeparator)+os.Getenv("PATH"))
-	out, err := g.subak("init", "--json", "--job", "gateway", "--nodes", fmt.Sprint(nodes), "--provider", sdk, "--backend", backend,
+	g := &gateway{t: t, machine: fleet.NewMachine(t, "gateway", nil), sdk: sdk, keys: map[string]string{}}
+	g.machine.Env = []string{strings.ToUpper(sdk) + "_API_KEY=" + providerKey}
+	done := g.machine.Init(t, "--job", "gateway", "--nodes", fmt.Sprint(nodes), "--provider", sdk, "--backend", backend,
 		"--limit", fmt.Sprint(l.Requests, "/min"), "--tokens", fmt.Sprint(l.Tokens, "/min"), "--teams", "search,batch,support")
-	var done struct {
-		Warnings []string
-		Steps    []scaffold.Step
-	}
-	if err != nil || json.Unmarshal([]byte(out), &done) != nil || len(done.Warnings) > 0 {
-		t.Fatalf("subak init: %v\n%s", err, out)
+	if len(done.Warnings) > 0 {
+		t.Fatalf("subak init warns: %s", done.Warnings)
 	}
 	if lines := strings.Count(g.read(scaffold.SharedFile), "\n"); lines > 15 {
 		t.Errorf("the file has %d lines", lines)
@@ -130,26 +115,22 @@ func newGatewayOf(t *testing.T, nodes int, sdk, backend string, l provider.Limit
 	move := func(text string) string {
 		return loopback.ReplaceAllStringFunc(text, func(a string) string {
 			if moved[a] == "" {
-				free, err := rig.FreePorts("127.0.0.1", 1)
-				if err != nil {
-					t.Fatal(err)
-				}
-				moved[a] = free[0]
+				moved[a] = fleet.FreeAddress(t)
 			}
 			return moved[a]
 		})
 	}
 	g.edit(scaffold.SharedFile, move)
-	for i, command := range done.Steps[0].Commands {
+	for i, command := range done.Starts() {
 		if nodes == 1 { // it has no file of its own, and the default admin address
 			admin, file := move(defaultAdmin), g.read(scaffold.SharedFile)
-			g.starts = []string{"SUBAK_ADMIN_LISTEN=" + admin + " " + strings.TrimSuffix(command, " &")}
+			g.starts = []string{"SUBAK_ADMIN_LISTEN=" + admin + " " + command}
 			g.listeners, g.admins = []string{"http://" + loopback.FindAllString(file, -1)[1]}, []string{"http://" + admin}
 			break
 		}
 		own := fmt.Sprintf("n%d.yaml", i+1)
 		g.edit(own, move)
-		g.starts = append(g.starts, strings.TrimSuffix(move(command), " &"))
+		g.starts = append(g.starts, move(command))
 		g.listeners = append(g.listeners, "http://"+loopback.FindString(g.starts[i]))
 		g.admins = append(g.admins, "http://"+loopback.FindAllString(g.read(own), -1)[1])
 	}
@@ -161,19 +142,11 @@ func newGatewayOf(t *testing.T, nodes int, sdk, backend string, l provider.Limit
 	return g
 }
 
-func (g *gateway) read(name string) string {
-	text, err := os.ReadFile(filepath.Join(g.rig.Dir, name))
-	if err != nil {
-		g.t.Fatal(err)
-	}
-	return string(text)
-}
+func (g *gateway) read(name string) string { return g.machine.Read(g.t, name) }
 
-func (g *gateway) edit(name string, change func(string) string) {
-	if _, err := g.rig.Write(name, change(g.read(name))); err != nil {
-		g.t.Fatal(err)
-	}
-}
+func (g *gateway) write(name, text string) string { return g.machine.Write(g.t, name, text) }
+
+func (g *gateway) edit(name string, change func(string) string) { g.machine.Edit(g.t, name, change) }
 
 // add appends text to the shared configuration file, whose last entry is the listener.
 func (g *gateway) add(text string) {
@@ -191,30 +164,14 @@ func (g *gateway) withEarlierFile() *gateway {
 
 // subak runs a subak command in the gateway's directory, and returns its combined output.
 func (g *gateway) subak(args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(g.t.Context(), patience)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, rig.Subak(), args...)
-	cmd.Dir, cmd.Env = g.rig.Dir, g.env
-	out, err := cmd.CombinedOutput()
-	return string(out), err
+	return g.machine.Run(append([]string{"subak"}, args...)...)
 }
 
 // start starts the nodes, and returns as soon as all report that they are ready.
 func (g *gateway) start() *gateway {
 	for _, command := range g.starts {
-		p, err := g.rig.Start(rig.Launch{Name: command, Path: "/bin/sh", Env: g.env, Args: []string{"-c", `cd "$0" && exec env ` + command, g.rig.Dir}})
-		if err != nil {
-			g.t.Fatal(err)
-		}
-		g.nodes = append(g.nodes, p)
+		g.nodes = append(g.nodes, g.machine.Daemon(command).Start(g.t).Process)
 	}
-	g.t.Cleanup(func() {
-		for i := 0; g.t.Failed() && i < len(g.starts); i++ {
-			_, name, _ := strings.Cut(g.starts[i], "2>")
-			log := g.read(name)
-			g.t.Logf("%s ends:\n%s", name, log[max(0, len(log)-1500):])
-		}
-	})
 	var probes sync.WaitGroup
 	g.t.Cleanup(probes.Wait)
 	for _, admin := range g.admins {

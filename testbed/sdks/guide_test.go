@@ -11,7 +11,7 @@ import (
 
 	"github.com/subak-io/subak/internal/admin/scaffold"
 	"github.com/subak-io/subak/internal/sim/provider"
-	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 // startWithBothProviders runs the guide's file for two providers, and returns the URL of each one's listener.
@@ -20,17 +20,14 @@ func startWithBothProviders(t *testing.T, accounts map[string]*account) (*gatewa
 	if err != nil {
 		t.Fatal(err)
 	}
-	free, err := rig.FreePorts("127.0.0.1", 3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	free := []string{fleet.FreeAddress(t), fleet.FreeAddress(t), fleet.FreeAddress(t)}
 	file := strings.NewReplacer(
 		"127.0.0.1:7946", free[0], "127.0.0.1:8080", free[1], "127.0.0.1:8081", free[2],
 		"https://api.openai.com", accounts["openai"].url, "https://api.anthropic.com", accounts["anthropic"].url,
 	).Replace(regexp.MustCompile("# both.yaml\n[^`]*").FindString(string(guide)))
 	g := newGatewayOf(t, 1, "openai", accounts["openai"].url, openAILimits)
 	g.edit(scaffold.SharedFile, func(string) string { return file })
-	g.env = append(g.env, "ANTHROPIC_API_KEY="+accounts["anthropic"].Key)
+	g.machine.Env = append(g.machine.Env, "ANTHROPIC_API_KEY="+accounts["anthropic"].Key)
 	return g.start(), map[string]string{"openai": "http://" + free[1], "anthropic": "http://" + free[2]}
 }
 

@@ -6,81 +6,38 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
 // plainNodes are nodes with one listener that measures tokens. A team's key is its name after teamKeyPrefix.
 type plainNodes struct {
 	*gateway
-	files []string
+	fleet *fleet.Fleet
 }
 
 const teamKeyPrefix = "sk-K8D3VZ6HP2J9YF4A-"
 
 func startPlainNodes(t *testing.T, nodes int, backend, charge, rest string) plainNodes {
-	g := plainNodes{gateway: &gateway{t: t, rig: fleet.Rig(t), keys: map[string]string{}}}
-	ports, err := rig.FreePorts("127.0.0.1", 3*nodes)
-	if err != nil {
-		t.Fatal(err)
-	}
-	write := func(name, text string) string {
-		path, err := g.rig.Write(name, text)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
+	g := plainNodes{gateway: &gateway{t: t, keys: map[string]string{}}, fleet: fleet.NewCluster(t, "", fleet.Names(nodes)...)}
+	g.fleet.Patience = patience
 	var keys strings.Builder
 	for _, team := range strings.Split("abcdefghijkl", "") {
 		g.keys[team] = teamKeyPrefix + team
 		fmt.Fprintln(&keys, team, g.keys[team])
 	}
-	keyFile, roster := write("teams.txt", keys.String()), []string{"{name: n0}", "{name: n1}", "{name: n2}"}[:nodes]
-	for i := range nodes {
-		gossip := fmt.Sprintf(`gossip: {listen: %q, seeds: ["%s"]}`, ports[i], strings.Join(ports[:nodes], `", "`))
-		if nodes == 1 {
-			gossip = fmt.Sprintf(`gossip: {listen: %q}`, ports[i])
-		}
-		g.admins, g.listeners = append(g.admins, "http://"+ports[nodes+i]), append(g.listeners, "http://"+ports[2*nodes+i])
-		g.files = append(g.files, write(fmt.Sprintf("n%d.yaml", i), fmt.Sprintf(`cluster: {name: plain, single: %v, data_dir: "%s/data%d"}
-node: {name: n%d}
-nodes: [%s]
-%s
-admin: {listen: %q}
-listeners:
-  - {name: gateway, listen: %q, auth: {key_file: %q}, backends: [{url: %q}], budget: tokens, charges: [%s],
-     rules: [{match: {path: /waits/*}, wait: 1m, budget: tokens, charges: [%[11]s]}]}
-%s`, nodes == 1, g.rig.Dir, i, i, strings.Join(roster, ", "), gossip, ports[nodes+i], ports[2*nodes+i], keyFile, backend, charge, rest)))
-		g.launch(i, "--bootstrap")
+	g.fleet.Config = fmt.Sprintf(`listeners:
+  - {name: gateway, listen: "$LISTENER", auth: {key_file: %q}, backends: [{url: %q}], budget: tokens, charges: [%s],
+     rules: [{match: {path: /waits/*}, wait: 1m, budget: tokens, charges: [%[3]s]}]}
+%s`, g.fleet.File(keys.String()), backend, charge, rest)
+	for _, n := range g.fleet.Bootstrap() {
+		g.listeners = append(g.listeners, "http://"+n.Listener)
 	}
-	g.awaitReady()
 	return g
-}
-
-func (g plainNodes) launch(i int, flags ...string) {
-	p, err := g.rig.Start(rig.Launch{Name: fmt.Sprint("n", i), Path: rig.Subak(), Env: rig.CleanEnv(), Args: append([]string{"run", "--config", g.files[i]}, flags...)})
-	if err != nil {
-		g.t.Fatal(err)
-	}
-	g.nodes = append(g.nodes, p)
-	g.t.Cleanup(func() {
-		if g.t.Failed() {
-			g.t.Log(p.Last(5))
-		}
-	})
-}
-
-func (g plainNodes) awaitReady() {
-	for _, admin := range g.admins {
-		g.await("a node to be ready", func() bool { return get(admin+"/readyz", "").status == http.StatusOK })
-	}
 }
 
 // openStream starts a call that reserves $2 for its output, and returns when its headers arrive.
@@ -115,9 +72,7 @@ func TestAKilledNodeLeavesOnlyWhatItsCallsHadCost(t *testing.T) {
 }
 
 func killWithOpenStreams(t *testing.T, nodes int) {
-	backend := httptest.NewServer(http.HandlerFunc(endlessStream))
-	t.Cleanup(backend.Close)
-	g := startPlainNodes(t, nodes, backend.URL, "{budget: tokens, measure: llm-tokens}", `budgets: [{name: tokens, limit: 100000000 tokens/min}]
+	g := startPlainNodes(t, nodes, "http://"+fleet.Origin(t, endlessStream), "{budget: tokens, measure: llm-tokens}", `budgets: [{name: tokens, limit: 100000000 tokens/min}]
 prices: {models: {lark: {input: 100, output: 100}}}
 key_limits:
   - {name: spend, per: {tenant: true}, limit: $20/week}
@@ -135,16 +90,15 @@ key_limits:
 		t.Errorf("the tenth call: %s %v, want a refusal that SDKs retry", res.Status, res.Header)
 	}
 	time.Sleep(16 * time.Second) // until the output has been booked, and then saved to disk
-	g.nodes[0].Kill()
+	first := g.fleet.Nodes()[0]
+	first.Kill()
 	killed := time.Now()
-	g.nodes = g.nodes[1:]
 	if nodes == 1 {
-		g.launch(0)
-		g.awaitReady()
+		g.fleet.AwaitReady(first.Start(fleet.Options{Disk: true}))
 	}
 	for team := range g.keys {
 		var used map[string]string
-		g.await("the key's owner", func() bool { used = g.used(last, team); return used != nil })
+		g.fleet.Await("the key's owner responds", func() bool { used = g.used(last, team); return used != nil })
 		if used["spend"] != "0.18" || used["volume"] != "1800" {
 			t.Fatalf("team %s has used %v, want $0.18 and 1800 tokens", team, used)
 		}
@@ -156,5 +110,6 @@ key_limits:
 			}
 		}
 	}
+	g.fleet.CheckNoCrash()
 	g.unlessStalled(time.Since(killed) < time.Minute, "all teams had nine new streams %v after the kill", time.Since(killed))
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/subak-io/subak/internal/admin/scaffold"
@@ -201,7 +200,7 @@ func rotateAndRestore(m *team) {
 		out := m.operate("members")
 		return strings.Contains(out, "the same at all nodes"), out
 	})
-	m.rig.Write(scaffold.KeyFile, gossipKey)
+	m.write(scaffold.KeyFile, gossipKey)
 	m.issueTeamKeys()
 	m.issueProviderKey()
 	m.reload()
@@ -240,9 +239,9 @@ func (m *team) replaceNodes() {
 		node.Wait()
 	}
 	m.nodes = nil
-	if err := os.RemoveAll(filepath.Join(m.rig.Dir, scaffold.DataDir)); err != nil {
+	if err := os.RemoveAll(m.machine.Path(scaffold.DataDir)); err != nil {
 		m.t.Fatal(err)
 	}
-	m.rig.Write(scaffold.KeyFile, rig.NewKey()+"\n")
+	m.write(scaffold.KeyFile, rig.NewKey()+"\n")
 	m.startCounting()
 }

@@ -110,7 +110,7 @@ func newClusterWith(t *testing.T, sdk string, limits provider.Limits) *cluster {
 	for i := range c.admins { // a busy machine must not look like a failed peer
 		c.edit(fmt.Sprintf("n%d.yaml", i+1), strings.NewReplacer("node: {", "node: {key_wait: 1s, ").Replace)
 	}
-	c.rig.Write("prices.json", priceTable)
+	c.write("prices.json", priceTable)
 	c.keys["poor"] = ""
 	c.keys["spent"] = ""
 	for i := range spareTeams {
@@ -132,14 +132,14 @@ func (c *cluster) issueTeamKeys() {
 		c.keys[name] = newSecret()
 		file += name + " " + c.keys[name] + "\n"
 	}
-	c.rig.Write(scaffold.TeamFile, file)
+	c.write(scaffold.TeamFile, file)
 }
 
 // issueProviderKey gives the second deployment a new key that works.
 func (c *cluster) issueProviderKey() {
 	key, second := newSecret(), c.mock.deployments[1]
 	c.mock.locked(func() { second.key, second.mode = key, healthy })
-	c.rig.Write(secondKeyFile, key+"\n")
+	c.write(secondKeyFile, key+"\n")
 }
 
 // startCounting starts the nodes, and waits until they count keys together.

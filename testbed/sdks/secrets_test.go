@@ -63,7 +63,7 @@ func TestAKeyGoesToItsOwnBackendAndIntoNoOutput(t *testing.T) {
 	o := &outputs{all: map[string]string{}}
 	first, second := o.echoBackend(t, "first backend"), o.echoBackend(t, "second backend")
 	g := newGateway(t, "openai", first+"/base", roomy)
-	g.rig.Write("second.key", fromFile+"\n")
+	g.write("second.key", fromFile+"\n")
 	g.edit(scaffold.SharedFile, func(file string) string {
 		file = strings.NewReplacer("{requests: refused}", "{requests: all}", "node: {", "node: {watch: true, ").Replace(file)
 		head, backends, _ := strings.Cut(file, "backends:")
@@ -84,7 +84,7 @@ func TestAKeyGoesToItsOwnBackendAndIntoNoOutput(t *testing.T) {
 		o.add("answers", do(http.MethodPost, g.listeners[0]+"/v1/echo/500", key, `{"model":"m","messages":[]}`).text)
 		return o.has("first backend", "POST /base/v1/echo/500")
 	})
-	g.rig.Write("second.key", rotated+"\n")
+	g.write("second.key", rotated+"\n")
 	g.await("probes with the rotated key", func() bool { return o.has("second backend", rotated) && o.has("first backend", "GET /health") })
 	g.edit(scaffold.TeamFile, func(file string) string { return file + stranger + " team\n" })
 	// The log shows the error immediately, but the status shows it only after the node's next alarm
@@ -131,7 +131,7 @@ func (g *gateway) collect(o *outputs) {
 	}
 	for i, broken := range []string{"    add_headers: {Authorization: \"Bearer " + providerKey + "\"}\n", "    set_headers: {Authorization: " + providerKey + "}\n", "    add_headers: {X-Api-Key: \"" + providerKey + "}\n"} {
 		name := fmt.Sprintf("broken%d.yaml", i)
-		g.rig.Write(name, strings.Replace(g.read(scaffold.SharedFile), "    debug: true\n", broken, 1))
+		g.write(name, strings.Replace(g.read(scaffold.SharedFile), "    debug: true\n", broken, 1))
 		if out, err := g.subak("config", "check", name); err == nil {
 			g.t.Errorf("config check accepts %s", broken)
 		} else {
@@ -143,8 +143,8 @@ func (g *gateway) collect(o *outputs) {
 			o.add("admin "+path, get(admin+path, "").text)
 		}
 	}
-	filepath.WalkDir(g.rig.Dir, func(path string, d fs.DirEntry, _ error) error {
-		if name, _ := filepath.Rel(g.rig.Dir, path); d != nil && d.Type().IsRegular() && (strings.HasPrefix(name, scaffold.DataDir) || strings.HasSuffix(name, ".log")) {
+	filepath.WalkDir(g.machine.Dir, func(path string, d fs.DirEntry, _ error) error {
+		if name, _ := filepath.Rel(g.machine.Dir, path); d != nil && d.Type().IsRegular() && (strings.HasPrefix(name, scaffold.DataDir) || strings.HasSuffix(name, ".log")) {
 			text, _ := os.ReadFile(path)
 			o.add(name, string(text))
 		}
