@@ -3,21 +3,18 @@
 package machines
 
 import (
-	"context"
 	"flag"
 	"fmt"
 	"io"
 	"net/http"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 	"github.com/subak-io/subak/testbed/internal/operator"
 	"github.com/subak-io/subak/testbed/wan"
 )
@@ -27,93 +24,56 @@ var showLogs = flag.Bool("logs", false, "print the status and log of each node a
 
 // machine is a host with a directory, in which a node may run.
 type machine struct {
-	*wan.Host
-	site    *site
-	dir     string
-	command []string // the arguments that start its node
+	*fleet.Machine
+	site *site
+	host *wan.Host
+	node *fleet.Daemon
 
 	address netip.Addr
-	process *rig.Process // nil unless it runs
-}
-
-// without removes flags from the machine's command.
-func (m *machine) without(flags ...string) {
-	for _, flag := range flags {
-		if i := slices.Index(m.command, flag); i >= 0 && flag == "--bootstrap" {
-			m.command = slices.Delete(m.command, i, i+1)
-		} else if i >= 0 {
-			m.command = slices.Delete(m.command, i, i+2)
-		}
-	}
+	up      bool // its node has been started, and not killed
 }
 
 // start starts the node, with its output in the files that subak init proposes.
 func (m *machine) start(flags ...string) {
-	s := m.site
-	create := func(name string) *os.File {
-		f, err := os.Create(filepath.Join(m.dir, name))
-		s.must(err)
-		return f
-	}
-	stdout, stderr := create("refused.log"), create("subak.log")
-	defer stdout.Close()
-	defer stderr.Close()
-	p, err := s.rig.Start(rig.Launch{
-		Name: m.Name, Path: subak(), Args: slices.Concat(m.command, flags), Dir: m.dir, Env: rig.CleanEnv(),
-		Start: func(cmd *exec.Cmd) error {
-			cmd.Stdout, cmd.Stderr = stdout, stderr
-			return m.Start(cmd)
-		},
-	})
-	s.must(err)
-	s.t.Cleanup(func() {
-		if m.process == p && (s.t.Failed() || *showLogs) {
-			s.t.Logf("%s\nthe log of %s:\n%s", m.status(), m.Name, m.log())
+	t := m.site.t
+	p := m.node.Start(t, flags...).Process
+	t.Cleanup(func() {
+		if m.up && m.node.Process == p && (t.Failed() || *showLogs) {
+			t.Logf("%s\nthe log of %s:\n%s", m.status(), m.Name, m.log())
 		}
 	})
-	m.without("--bootstrap", "--founder")
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	m.process = p
+	m.setUp(true)
+}
+
+// join starts a node for which subak init has printed no command.
+func (m *machine) join(name string, flags ...string) {
+	m.node = m.Daemon("subak run -c subak.yaml --node " + name + " >refused.log 2>subak.log")
+	m.start(flags...)
 }
 
 func (m *machine) kill() {
-	m.process.Kill()
+	m.node.Kill()
+	m.setUp(false)
+}
+
+func (m *machine) setUp(up bool) {
 	m.site.mu.Lock()
 	defer m.site.mu.Unlock()
-	m.process = nil
+	m.up = up
 }
 
-func (m *machine) log() string {
-	text, err := os.ReadFile(filepath.Join(m.dir, "subak.log"))
-	m.site.must(err)
-	return string(text)
-}
-
-// run runs a program on the machine, and returns its output.
-func (m *machine) run(path string, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
-	var out strings.Builder
-	cmd := exec.CommandContext(ctx, path, args...)
-	cmd.Env, cmd.Dir = rig.CleanEnv(), m.dir
-	cmd.Stdout, cmd.Stderr = &out, &out
-	m.site.must(m.Start(cmd))
-	err := cmd.Wait()
-	return out.String(), err
-}
+func (m *machine) log() string { return m.Read(m.site.t, "subak.log") }
 
 // administer runs a tool of the system on the machine. It must succeed.
 func (m *machine) administer(tool, args string) {
-	m.site.t.Helper()
-	if out, err := m.run(operator.Program(m.site.t, tool), strings.Fields(args)...); err != nil {
-		m.site.t.Fatalf("%s %s: %v\n%s", tool, args, err, out)
-	}
+	t := m.site.t
+	t.Helper()
+	m.MustRun(t, append([]string{operator.Program(t, tool)}, strings.Fields(args)...)...)
 }
 
 // subak runs a command of subak against the machine's node. The output says what is wrong.
 func (m *machine) subak(args ...string) string {
-	out, _ := m.run(subak(), args...)
+	out, _ := m.Run(append([]string{"subak"}, args...)...)
 	return out
 }
 
@@ -121,7 +81,7 @@ func (m *machine) status() string { return m.subak("status") }
 
 // readyz returns the body of the readiness probe, or "" if there is none.
 func (m *machine) readyz() string {
-	web := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DialContext: m.DialContext, DisableKeepAlives: true}}
+	web := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DialContext: m.host.DialContext, DisableKeepAlives: true}}
 	r, err := web.Get("http://127.0.0.1:7947/readyz")
 	if err != nil {
 		return ""
@@ -131,24 +91,9 @@ func (m *machine) readyz() string {
 	return string(body)
 }
 
-// await waits until read returns all the texts. It ignores where lines are broken.
 func (m *machine) await(within time.Duration, read func() string, texts ...string) string {
-	t := m.site.t
-	t.Helper()
-	for start := time.Now(); ; time.Sleep(time.Second) {
-		got := read()
-		if !slices.ContainsFunc(texts, func(text string) bool { return !has(got, text) }) {
-			return got
-		}
-		if time.Since(start) > within {
-			t.Fatalf("after %v, %s does not say %q, but:\n%s", within, m.Name, texts, got)
-		}
-	}
-}
-
-func has(output, text string) bool {
-	oneLine := func(s string) string { return strings.Join(strings.Fields(s), " ") }
-	return strings.Contains(oneLine(output), oneLine(text))
+	m.site.t.Helper()
+	return m.AwaitText(m.site.t, within, read, texts...)
 }
 
 func (m *machine) awaitStatus(within time.Duration, texts ...string) string {
@@ -160,7 +105,7 @@ func (m *machine) awaitStatus(within time.Duration, texts ...string) string {
 func (m *machine) expectNot(output string, texts ...string) {
 	m.site.t.Helper()
 	for _, text := range texts {
-		if has(output, text) {
+		if fleet.HasText(output, text) {
 			m.site.t.Errorf("%s says %q:\n%s", m.Name, text, output)
 		}
 	}
@@ -168,13 +113,13 @@ func (m *machine) expectNot(output string, texts ...string) {
 
 // takeAddressOf replaces the machine's network interface with that of an unused machine.
 func (m *machine) takeAddressOf(spare *machine) {
-	spare.administer("ip", fmt.Sprintf("link set wan0 netns %d name wan1", m.process.PID()))
+	spare.administer("ip", fmt.Sprintf("link set wan0 netns %d name wan1", m.node.PID()))
 	m.administer("ip", "address flush dev wan0")
-	m.administer("ip", fmt.Sprintf("address add %v/16 dev wan1", spare.V4))
+	m.administer("ip", fmt.Sprintf("address add %v/16 dev wan1", spare.host.V4))
 	m.administer("ip", "link set wan1 up")
 	m.site.mu.Lock()
 	defer m.site.mu.Unlock()
-	m.address = spare.V4
+	m.address = spare.host.V4
 }
 
 // filter gives the machine a firewall with the given nftables rules for incoming packets.
@@ -188,7 +133,7 @@ func (m *machine) removeFirewall() { m.administer("nft", "delete table inet fire
 // all writes to it hang, until thaw is called or the test ends.
 func (m *machine) mountDisk(path string) (freeze func() (thaw func())) {
 	t := m.site.t
-	image, dir := filepath.Join(m.site.rig.Dir, m.Name+".ext4"), filepath.Join(m.dir, path)
+	image, dir := filepath.Join(t.TempDir(), "disk.ext4"), m.Path(path)
 	m.site.must(os.MkdirAll(dir, 0o700))
 	m.administer("mkfs.ext4", "-q "+image+" 64M")
 	m.administer("mount", "-o loop "+image+" "+dir)
@@ -204,10 +149,10 @@ func (m *machine) mountDisk(path string) (freeze func() (thaw func())) {
 
 // replaceNode stops the node, and starts one without its data directory.
 func (m *machine) replaceNode() {
-	m.process.Stop(time.Minute)
-	m.site.must(os.RemoveAll(filepath.Join(m.dir, "data")))
+	m.node.Stop(time.Minute)
+	m.site.must(os.RemoveAll(m.Path("data")))
 	m.start()
 }
 
 // gossip returns the address that subak init has chosen for the node's gossip.
-func (m *machine) gossip() string { return m.V4.String() + ":7946" }
+func (m *machine) gossip() string { return m.host.V4.String() + ":7946" }

@@ -29,7 +29,7 @@ func TestANodeWhoseAddressChangesRejoins(t *testing.T) {
 		s := newSite(t, 4)
 		nodes, c := s.machines[:3], s.machines[2]
 		s.init(nodes, flags...)
-		c.without("--gossip-advertise")
+		c.node.Without("--gossip-advertise")
 		s.bootstrap(nodes)
 		s.origin.checkSum(3)
 		s.offer(c)
@@ -53,10 +53,10 @@ func TestAConfiguredAddressThatLeavesTheMachineRaisesAnAlarm(t *testing.T) {
 	c.takeAddressOf(s.machines[3])
 	first := c.awaitStatus(30*time.Second, "ALARM")
 	t.Log(first, c.readyz(), nodes[0].status())
-	c.await(0, func() string { return first }, "no longer has the address "+c.V4.String(), "gossip.advertise")
+	c.await(0, func() string { return first }, "no longer has the address "+c.host.V4.String(), "gossip.advertise")
 
-	c.process.Stop(time.Minute)
-	c.without("--gossip-advertise")
+	c.node.Stop(time.Minute)
+	c.node.Without("--gossip-advertise")
 	c.start()
 	for _, m := range nodes {
 		m.awaitStatus(30*time.Second, "ready     yes", "3 of 3 nodes live")
@@ -70,7 +70,7 @@ func TestANodeWithTwoAddressesAdvertisesTheOneThatReachesItsSeeds(t *testing.T) 
 		s.init(s.machines, flags...)
 		for i, m := range s.machines {
 			m.administer("ip", fmt.Sprintf("address add 10.1.0.%d/24 dev lo", i+1)) // it is listed first
-			m.without("--gossip-advertise")
+			m.node.Without("--gossip-advertise")
 			m.start()
 		}
 		s.origin.checkSum(3)
@@ -152,13 +152,13 @@ func TestANodeBehindANATOutlivesItsMappings(t *testing.T) {
 	// Each time, the node's packets get new source ports, and packets to the old ones are lost.
 	expire := func() error { return netlink.ConntrackTableFlush(netlink.ConntrackTable) }
 	for range 3 {
-		s.must(c.Do(expire))
+		s.must(c.host.Do(expire))
 		s.origin.expect(95, "after the mappings have expired")
 	}
 	c.expectNot(c.status(), "ALARM")
 
 	c.filter(onlyReplies) // the forwarding of the gossip port expires too
-	s.must(c.Do(expire))
+	s.must(c.host.Do(expire))
 	t.Log(c.awaitStatus(90*time.Second, "ALARM At c: this node reaches its seeds", "open "+c.gossip()+" for incoming"))
 	s.offer(s.machines[0])
 	time.Sleep(5 * time.Second)

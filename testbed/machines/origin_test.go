@@ -32,11 +32,7 @@ type origin struct {
 func (s *site) newOrigin(port int) *origin {
 	address := fmt.Sprintf("%v:%d", s.outside.V4, port)
 	o := &origin{site: s, url: "http://" + address, began: time.Now()}
-	listener, err := s.outside.Listen("tcp", address)
-	s.must(err)
-	server := &http.Server{Handler: o}
-	go func() { _ = server.Serve(listener) }()
-	s.t.Cleanup(func() { server.Close() })
+	fleet.NewMachine(s.t, s.outside.Name, s.outside).Serve(s.t, address, o)
 	return o
 }
 

@@ -3,14 +3,13 @@
 package machines
 
 import (
-	"bytes"
-	"os"
-	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/testbed/fleet"
 	"github.com/subak-io/subak/testbed/internal/cpulimit"
 )
 
@@ -61,9 +60,9 @@ func TestAHangingDiskUnderTheLogsCostsNothing(t *testing.T) {
 	s := newSite(t, 3)
 	a, b := s.machines[0], s.machines[1]
 	freeze := a.mountDisk(".")
-	files := s.init(s.machines)
-	a.without("-c")
-	a.command = append(a.command, "-c", filepath.Join(files, "subak.yaml"), "--cluster-data-dir", t.TempDir())
+	desk := s.init(s.machines)
+	a.node.Without("-c")
+	a.node.Line += " -c " + desk.Path("subak.yaml") + " --cluster-data-dir " + desk.Path("data")
 	s.bootstrap(s.machines)
 	s.origin.checkSum(3)
 	s.offer(a)
@@ -72,11 +71,8 @@ func TestAHangingDiskUnderTheLogsCostsNothing(t *testing.T) {
 	// The node logs each of these events, and the reload opens a file on the disk.
 	b.subak("limit", "api", "29/s")
 	b.subak("limit", "api", "30/s")
-	file, err := os.ReadFile(filepath.Join(files, "subak.yaml"))
-	s.must(err)
-	file = bytes.Replace(file, []byte("access_log: {"), []byte("access_log: {file: "+a.dir+"/new.log, "), 1)
-	s.must(os.WriteFile(filepath.Join(files, "subak.yaml"), file, 0o600))
-	s.must(a.process.Signal(syscall.SIGHUP))
+	desk.Edit(t, "subak.yaml", strings.NewReplacer("access_log: {", "access_log: {file: "+a.Path("new.log")+", ").Replace)
+	s.must(a.node.Signal(syscall.SIGHUP))
 	time.Sleep(5 * time.Second)
 	s.origin.expect(whole, "during the hang")
 	t.Log(a.awaitStatus(10*time.Second, "3 of 3 nodes live", "ALARM", "the access log cannot be written", "new.log: the disk hangs"))
@@ -96,7 +92,7 @@ func TestAThrottledNodeCostsAtMostItsBaseAndIsNamed(t *testing.T) {
 		s.origin.checkSum(3)
 		s.offer(a)
 		s.offer(b)
-		_, lift, err := cpulimit.Apply(a.process, 1)
+		_, lift, err := cpulimit.Apply(a.node.Process, 1)
 		s.must(err)
 		lift = sync.OnceValue(lift)
 		t.Cleanup(func() { s.must(lift()) })
@@ -123,15 +119,15 @@ func TestASuspendedMachineCostsAtMostItsBaseAndRejoins(t *testing.T) {
 		s.origin.checkSum(3)
 		s.offer(a)
 		time.Sleep(5 * time.Second) // a borrows the whole limit
-		s.must(a.process.Pause())
+		s.must(a.node.Pause())
 		stop := s.offer(b)
 		time.Sleep(5 * time.Second)
 		for range 3 {
 			s.origin.expect(whole*2/3, "during the suspension")
 		}
 		t.Log(b.status(), a.awaitStatus(0, "paused"))
-		s.must(a.process.Resume())
-		if first := a.status(); has(first, "network") || has(first, "gossip port") {
+		s.must(a.node.Resume())
+		if first := a.status(); fleet.HasText(first, "network") || fleet.HasText(first, "gossip port") {
 			t.Log(a.await(0, func() string { return first }, "was paused"))
 		}
 		time.Sleep(10 * time.Second)

@@ -3,7 +3,6 @@
 package machines
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"os"
@@ -18,7 +17,6 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
 	"github.com/subak-io/subak/testbed/internal/nameserver"
-	"github.com/subak-io/subak/testbed/internal/operator"
 	"github.com/subak-io/subak/testbed/wan"
 )
 
@@ -30,16 +28,10 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	err := wan.Isolate()
-	if err == nil {
-		err = useOwnDNS()
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
-	rig.RaisePriority() // the session ends with the tests
-	fleet.Main(m)
+	fleet.Main(m, wan.Isolate, useOwnDNS, func() error {
+		rig.RaisePriority() // the session ends with the tests
+		return nil
+	})
 }
 
 // useOwnDNS points the resolver at the first host of each network. Only the tests' mount namespace is affected.
@@ -56,18 +48,15 @@ func useOwnDNS() error {
 	return syscall.Mount(file, "/etc/resolv.conf", "", syscall.MS_BIND, "")
 }
 
-func subak() string { return cmp.Or(os.Getenv("SUBAK_BINARY"), rig.Subak()) }
-
 // site is a network of machines. Its first host has DNS, the origin and the clients.
 type site struct {
 	t        *testing.T
-	rig      *rig.Rig
 	net      *wan.Net
 	outside  *wan.Host
 	machines []*machine
 	origin   *origin
 
-	mu sync.Mutex // guards the addresses and processes of the machines
+	mu sync.Mutex // guards the addresses and states of the machines
 }
 
 // newSite returns a site with machines named a, b and so on, on which nothing runs yet.
@@ -81,10 +70,10 @@ func newSite(t *testing.T, machines int) *site {
 	s.net, err = wan.New(wan.Config{Hosts: names})
 	s.must(err)
 	t.Cleanup(func() { s.net.Close() })
-	s.rig, s.outside = fleet.Rig(t), s.net.Hosts()[0]
+	s.outside = s.net.Hosts()[0]
 	for _, h := range s.net.Hosts()[1:] {
-		m := &machine{site: s, Host: h, address: h.V4, dir: filepath.Join(s.rig.Dir, h.Name)}
-		s.must(os.Mkdir(m.dir, 0o700))
+		m := &machine{Machine: fleet.NewMachine(t, h.Name, h), site: s, host: h, address: h.V4}
+		m.Timeout = 20 * time.Second
 		s.machines = append(s.machines, m)
 	}
 	dns, err := s.outside.ListenPacket("udp", ":53")
@@ -108,7 +97,7 @@ func (s *site) running(machines []*machine) (addresses []netip.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range machines {
-		if m.process != nil {
+		if m.up {
 			addresses = append(addresses, m.address)
 		}
 	}
@@ -116,19 +105,19 @@ func (s *site) running(machines []*machine) (addresses []netip.Addr) {
 }
 
 // init runs subak init for the machines, and gives each its files and its command. It returns the
-// directory with the files.
-func (s *site) init(machines []*machine, flags ...string) string {
+// machine on which subak init ran.
+func (s *site) init(machines []*machine, flags ...string) (desk *fleet.Machine) {
 	var nodes []string
 	for _, m := range machines {
-		nodes = append(nodes, m.Name+"="+m.V4.String())
+		nodes = append(nodes, m.Name+"="+m.host.V4.String())
 	}
-	dir := s.t.TempDir()
+	desk = fleet.NewMachine(s.t, "desk", nil)
 	common := []string{"--nodes", strings.Join(nodes, ","), "--limit", fmt.Sprint(limit, "/s"), "--backend", s.origin.url}
-	for i, command := range operator.Init(s.t, dir, subak(), append(common, flags...)...) {
-		operator.CopyFiles(s.t, dir, machines[i].dir)
-		machines[i].command = command
+	for i, line := range desk.Init(s.t, append(common, flags...)...).Starts() {
+		machines[i].CopyFrom(s.t, desk)
+		machines[i].node = machines[i].Daemon(line)
 	}
-	return dir
+	return desk
 }
 
 // bootstrap starts a cluster on the machines, and waits until all are its members.
@@ -146,7 +135,7 @@ func (s *site) bootstrap(machines []*machine, flags ...string) {
 func (s *site) cut(side ...*machine) {
 	hosts := s.net.Hosts()
 	inside := func(i int) bool {
-		return slices.ContainsFunc(side, func(m *machine) bool { return m.Host == hosts[i] })
+		return slices.ContainsFunc(side, func(m *machine) bool { return m.host == hosts[i] })
 	}
 	s.net.Set(func(src, dst int, r *wan.Rule) {
 		if src != 0 && dst != 0 {

@@ -3,15 +3,16 @@
 package machines
 
 import (
-	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 // withStaging runs a production cluster of a, b and c, whose seeds are a and b. Before it, d and e have
 // formed a staging cluster with the same name and key and a tenth of the limit, which would win a merge.
-// It returns the directory with the files of staging.
-func withStaging(t *testing.T) (s *site, stagingFiles string) {
+// It returns the machine with the files of staging.
+func withStaging(t *testing.T) (s *site, stagingFiles *fleet.Machine) {
 	s = newSite(t, 5)
 	production, staging := s.machines[:3], s.machines[3:]
 	s.init(production, "--auto")
@@ -21,7 +22,7 @@ func withStaging(t *testing.T) (s *site, stagingFiles string) {
 	return s, stagingFiles
 }
 
-func (s *site) productionKey() string { return filepath.Join(s.machines[0].dir, "gossip.keys") }
+func (s *site) productionKey() string { return s.machines[0].Path("gossip.keys") }
 
 func TestAStagingNodeAtADeadNodesAddressChangesNoLimit(t *testing.T) {
 	t.Parallel()
@@ -34,8 +35,8 @@ func TestAStagingNodeAtADeadNodesAddressChangesNoLimit(t *testing.T) {
 			s.offer(a, b)
 			reused.kill()
 			time.Sleep(vacant)
-			reused.dir, reused.command = stagingFiles, nil
-			reused.start("run", "-c", "subak.yaml", "--node", "f", "--gossip-key-file", s.productionKey())
+			reused.Dir = stagingFiles.Dir
+			reused.join("f", "--gossip-key-file", s.productionKey())
 			time.Sleep(45 * time.Second)
 			s.origin.expect(whole, "45 s after the address was reused")
 			a.awaitStatus(0, "2 of 2 nodes live")
@@ -48,7 +49,7 @@ func TestAMergeThatChangesALimitRaisesAnAlarm(t *testing.T) {
 	t.Parallel()
 	s, _ := withStaging(t)
 	a, c, d := s.machines[0], s.machines[2], s.machines[3]
-	c.process.Stop(time.Minute)
+	c.node.Stop(time.Minute)
 	c.start("--gossip-seeds", a.gossip()+","+d.gossip())
 	a.awaitStatus(patience, "5 of 5 nodes live", "BUDGET api: 3/s")
 	t.Log(a.awaitStatus(5*time.Second, "ALARM", "limit 30/s -> 3/s"))

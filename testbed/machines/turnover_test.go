@@ -7,8 +7,6 @@ import (
 	"slices"
 	"testing"
 	"time"
-
-	"github.com/subak-io/subak/testbed/internal/operator"
 )
 
 //nolint:gochecknoglobals // flags
@@ -32,8 +30,8 @@ func TestAClusterOutlivesItsMachines(t *testing.T) {
 		s.machines[oldest].kill()
 		s.cut(s.machines[:oldest+1]...) // a machine that has vanished sends no resets
 		lastLoss = time.Now()
-		operator.CopyFiles(t, files, m.dir)
-		m.start("run", "-c", "subak.yaml", "--node", m.Name, "--gossip-seeds", seedName)
+		m.CopyFrom(t, files)
+		m.join(m.Name, "--gossip-seeds", seedName)
 		for time.Since(lastLoss) < *turnoverEvery {
 			percents = append(percents, s.origin.percent(time.Second))
 		}
@@ -78,7 +76,7 @@ func TestMembersDoesNotCallTheKeysOfAnUnreachableNodeDifferent(t *testing.T) {
 	a, c := s.machines[0], s.machines[2]
 	s.init(s.machines)
 	s.bootstrap(s.machines)
-	a.filter("ip saddr " + c.V4.String() + " drop")
+	a.filter("ip saddr " + c.host.V4.String() + " drop")
 	time.Sleep(10 * time.Second)
 	a.expectNot(a.subak("members"), "NOT the same")
 	a.removeFirewall()
