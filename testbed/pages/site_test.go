@@ -3,7 +3,6 @@
 package pages
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -15,13 +14,13 @@ import (
 
 	"github.com/subak-io/subak/internal/sim/origin"
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m, goleak.Cleanup(rig.BuildSubak())) }
 
 const (
-	burst     = time.Second // the default
-	readyWait = time.Minute
+	burst = time.Second // the default
 	// spreadMax caps the tolerance for transit time in the check of the bound. Slower requests count
 	// only in the total of the run.
 	spreadMax = 250 * time.Millisecond
@@ -49,11 +48,9 @@ type setup struct {
 // site is a running cluster and its origin.
 type site struct {
 	setup
-	name    string
-	rig     *rig.Rig
-	cluster *rig.Cluster
-	origin  *origin.Origin
-	fronts  []string // where each node's clients connect
+	name   string
+	fleet  *fleet.Fleet
+	origin *origin.Origin
 }
 
 // start starts the cluster and one node with the whole budget, and waits until both are ready. When
@@ -63,11 +60,8 @@ func (s setup) start(t *testing.T) (cluster, one *site) {
 	single := s
 	single.nodes = 1
 	cluster, one = s.launch(t, fmt.Sprintf("%d nodes", s.nodes)), single.launch(t, "one node")
-	ctx, cancel := context.WithTimeout(t.Context(), readyWait)
-	defer cancel()
-	for _, site := range []*site{one, cluster} {
-		must(t, site.cluster.AwaitReady(ctx, nil, nil))
-	}
+	one.fleet.AwaitAgreement()
+	cluster.fleet.AwaitAgreement()
 	for _, site := range []*site{one, cluster} {
 		must(t, site.origin.Reset(origin.Config{}))
 		t.Cleanup(func() { site.checkBound(t) })
@@ -79,9 +73,7 @@ func (s setup) start(t *testing.T) (cluster, one *site) {
 func (s setup) launchReady(t *testing.T) *site {
 	t.Helper()
 	cluster := s.launch(t, fmt.Sprintf("%d nodes", s.nodes))
-	ctx, cancel := context.WithTimeout(t.Context(), readyWait)
-	defer cancel()
-	must(t, cluster.cluster.AwaitReady(ctx, nil, nil))
+	cluster.fleet.AwaitAgreement()
 	<-time.After(warmUp) // buckets start empty, and fill with time alone
 	must(t, cluster.origin.Reset(origin.Config{}))
 	return cluster
@@ -93,24 +85,13 @@ func (s setup) launch(t *testing.T, name string) *site {
 	var err error
 	out.origin, err = origin.New(origin.Config{})
 	must(t, err)
-	server := httptest.NewServer(http.HandlerFunc(out.serveOrigin))
-	t.Cleanup(server.Close)
-	out.rig, err = rig.New("pages-")
-	must(t, err)
-	t.Cleanup(func() { out.rig.Close(0) })
-	cfg := rig.ClusterConfig{Binary: rig.Subak(), Policy: func(n rig.ClusterNode) string { return s.policy(n.Proxy, server.URL) }}
-	for i := range s.nodes {
-		node := rig.ClusterNode{Name: fmt.Sprint("n", i)}
+	out.fleet = fleet.NewCluster(t, s.policy("$LISTENER", "http://"+fleet.Origin(t, out.serveOrigin)), fleet.Names(s.nodes)...)
+	for i, n := range out.fleet.Nodes() {
+		o := fleet.Options{Disk: true, Flags: []string{"--bootstrap"}}
 		if i%2 == 1 {
-			node.Binary = *mixed
+			o.Binary = *mixed
 		}
-		cfg.Nodes = append(cfg.Nodes, node)
-	}
-	out.cluster, err = rig.NewCluster(out.rig, cfg)
-	must(t, err)
-	for i := range s.nodes {
-		must(t, out.cluster.Start(i))
-		out.fronts = append(out.fronts, out.cluster.Node(i).Proxy)
+		n.Launch(o)
 	}
 	return out
 }
@@ -137,12 +118,10 @@ func (s *site) serveOrigin(w http.ResponseWriter, r *http.Request) {
 }
 
 // front returns the address for a node's clients. A site of one node gets the clients of all nodes.
-func (s *site) front(node int) string { return s.fronts[node%len(s.fronts)] }
+func (s *site) front(node int) string { return s.fleet.Nodes()[node%s.nodes].Listener }
 
 func (s *site) checkBound(t *testing.T) {
-	if err := s.cluster.Crashed(); err != nil {
-		t.Errorf("%s: %v", s.name, err)
-	}
+	defer s.fleet.CheckNoCrash()
 	seen := s.origin.Report()
 	// Each node has a bucket for each of at most two classes, and a bucket holds at least one request.
 	slots := int64(2 * s.nodes)

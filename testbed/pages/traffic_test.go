@@ -22,6 +22,7 @@ import (
 	"github.com/subak-io/subak/internal/admin/snippet"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/sim/load"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 // These tests repeat the scorecard's named cases on real nodes, at rates that two cores can send.
@@ -96,17 +97,6 @@ func (c *caller) get(node int) (served bool) {
 	return true
 }
 
-// atRate calls send in a new goroutine at the given rate per second, and waits for all calls.
-func atRate(rate int, span time.Duration, send func(at time.Duration)) {
-	var calls sync.WaitGroup
-	began := time.Now()
-	for at := time.Duration(0); at < span; at += time.Second / time.Duration(rate) {
-		<-time.After(time.Until(began.Add(at)))
-		calls.Go(func() { send(at) })
-	}
-	calls.Wait()
-}
-
 // pausingClient sends at most one request in each interval, and sleeps for a second after a refusal. It
 // returns how many were served.
 func pausingClient(interval, span time.Duration, send func() (served bool)) (served int) {
@@ -125,7 +115,7 @@ func pausingClient(interval, span time.Duration, send func() (served bool)) (ser
 func TestTrafficInABatchThatFitsTheBucketIsServed(t *testing.T) {
 	c := newCaller(t, setup{nodes: 7, limit: 3000, budget: twoClasses, listener: byPath})
 	const batch = 1500
-	atRate(batch*20, 50*time.Millisecond, func(time.Duration) { c.get(3) })
+	fleet.Send(time.Now(), batch*20, 50*time.Millisecond, func(int) { c.get(3) })
 	t.Logf("%d requests were served, and %d refused", len(c.served), len(c.refused))
 	if len(c.refused) > 0 {
 		t.Error("want no refusal")
@@ -150,7 +140,8 @@ func TestTrafficOfWorkersThatPauseAfterARefusalUsesTheLimit(t *testing.T) {
 func TestTrafficOfAMovingFloodRarelyWaitsInVain(t *testing.T) {
 	const limit, long = 200, 500 * time.Millisecond
 	c := newCaller(t, setup{nodes: 7, limit: limit, budget: twoClasses, listener: byPath})
-	atRate(2*limit, measured, func(at time.Duration) { c.get(int(at / (2 * time.Second))) })
+	const rate = 2 * limit
+	fleet.Send(time.Now(), rate, measured, func(turn int) { c.get(turn / (2 * rate)) }) // it moves every 2 s
 	short := func(took time.Duration) bool { return took < long }
 	used := 100 * perSecond(uint64(len(c.served))) / limit
 	served, refused := len(slices.DeleteFunc(c.served, short)), len(slices.DeleteFunc(c.refused, short))
@@ -184,7 +175,7 @@ func TestTrafficThroughEnvoyGetsItsReserveBesideAFlood(t *testing.T) {
 	}
 	flood, client := dial(1, "/second/item"), dial(0, "/first/item")
 	var flooding sync.WaitGroup
-	flooding.Go(func() { atRate(200, warmUp+measured, func(time.Duration) { flood() }) })
+	flooding.Go(func() { fleet.Send(time.Now(), 200, warmUp+measured, func(int) { flood() }) })
 	<-time.After(warmUp)
 	rate := perSecond(uint64(pausingClient(time.Second/30, measured, client)))
 	flooding.Wait()
