@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 // This file checks that a client cannot choose the host, path, method or address under which a node
@@ -131,14 +132,14 @@ func balancedTraefik(r *stage, release, static, dynamic string) *rig.Process {
 }
 
 func balancedTraefikGuide(r *stage) *rig.Process {
-	r.listeners[traefikAddr] = freePorts(r.t, 1)[0]
+	r.listeners[traefikAddr] = fleet.FreeAddress(r.t)
 	_, added := r.snippet("traefik")
 	dynamic := replaceOnce(r.t, traefikFile(r.t, r, patient), "Host(`example.com`)", "PathPrefix(`/`)")
 	return balancedTraefik(r, "traefik", replaceOnce(r.t, added, traefikAddr, r.listeners[traefikAddr]), dynamic)
 }
 
 func balancedTraefikSnippet(r *stage) *rig.Process {
-	free := strings.NewReplacer(traefikAddr, freePorts(r.t, 1)[0],
+	free := strings.NewReplacer(traefikAddr, fleet.FreeAddress(r.t),
 		"  routers:\n", "  routers:\n    site: {rule: PathPrefix(`/`), entryPoints: [web], middlewares: [subak], service: site}\n",
 		"  services:\n", "  services:\n    site: {loadBalancer: {servers: [{url: 'http://"+r.origin.addr+"'}]}}\n")
 	text, added := r.snippet("traefik", "--fallback", "pass")
@@ -226,9 +227,7 @@ func TestAClientCannotChooseHowItsRequestIsCounted(t *testing.T) {
 			gossip := r.listeners[nginxListener]
 			r.listeners[nginxListener] = r.listeners[proxyListener]
 			r.write("subak.yaml", fmt.Sprintf(believingNode, r.dir+"/data", gossip, r.dir+"/admin.sock", r.listeners[proxyListener], p.listener)+p.limits)
-			r.launchNode("--bootstrap")
-			t.Cleanup(r.node.Kill) // a graceful stop would wait for the node's quotas to expire
-			r.until(r.node, "readiness", func() bool { return r.readyz() == http.StatusOK })
+			r.launchReady()
 			r.until(p.start(r), "its first decisions", func() bool {
 				return r.sendRaw(directAddr, "GET /closed HTTP/1.1", "Host: open.example") == http.StatusTooManyRequests &&
 					r.sendRaw(directAddr, "GET / HTTP/1.1", "Host: open.example") == http.StatusOK

@@ -18,7 +18,7 @@ func TestAProxyWithQuotasReadsClientsAndOverridesAsItsNodeDoes(t *testing.T) {
 	eachQuotaProxy(t, func(t *testing.T, name string) {
 		r := quotaStage(t, budgets, listener)
 		r.waits = true
-		r.until(r.node, "readiness", func() bool { return r.readyz() == http.StatusOK })
+		r.until(r.node, "readiness", r.server.Ready)
 		d := r.quotaProxy(name)
 		// The proxy takes the client's address from X-Real-IP, because the test cannot connect from
 		// those addresses.

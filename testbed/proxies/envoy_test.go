@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/subak-io/subak/enforce/envoy/quota"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 // The Envoy configuration files must agree with the node's configuration wherever their comments
@@ -120,7 +121,7 @@ func flat(t *testing.T, name string) map[string]string {
 func prepareEnvoyRig(t *testing.T) *stage {
 	t.Helper()
 	r := prepareStage(t)
-	r.listeners[envoyAddr] = freePorts(t, 1)[0]
+	r.listeners[envoyAddr] = fleet.FreeAddress(t)
 	r.configure(func(text string) string {
 		return replaceOnce(t, text, "term: 200ms", "term: 3s") + r.envoyFrontend()
 	})

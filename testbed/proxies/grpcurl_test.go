@@ -11,6 +11,8 @@ import (
 
 	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 const rateLimitService = "envoy.service.ratelimit.v3.RateLimitService"
@@ -19,7 +21,7 @@ const rateLimitService = "envoy.service.ratelimit.v3.RateLimitService"
 // returns the grpcurl arguments that connect to each of the three.
 func (r *stage) moreEnvoyFrontends() map[string][]string {
 	r.t.Helper()
-	tcp, socket, secure := r.listeners[envoyAddr], "unix:"+r.dir+"/envoy.sock", freePorts(r.t, 1)[0]
+	tcp, socket, secure := r.listeners[envoyAddr], "unix:"+r.dir+"/envoy.sock", fleet.FreeAddress(r.t)
 	cert, key := r.certify()
 	_, frontendText, _ := strings.Cut(r.envoyFrontend(), "envoy:\n")
 	again := func(name, listen string) string {
@@ -88,7 +90,7 @@ func TestANodeThatIsNotReadySaysSoByGRPCToo(t *testing.T) {
 	// use its share, so it stays unready.
 	r.configure(func(text string) string {
 		text = replaceOnce(t, text, "single: true, ", "")
-		text = replaceOnce(t, text, "profile: local", fmt.Sprintf("profile: local, seeds: [%q]", freePorts(t, 1)[0]))
+		text = replaceOnce(t, text, "profile: local", fmt.Sprintf("profile: local, seeds: [%q]", fleet.FreeAddress(t)))
 		return replaceOnce(t, text, "nodes: [{name: here, weight: 1}]", "nodes: [{name: here, weight: 1}, {name: there, weight: 1}]")
 	})
 	r.launchNode()

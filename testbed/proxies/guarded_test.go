@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 // This file checks that adding Subak never weakens a site's access control. Each proxy serves
@@ -119,7 +120,6 @@ func (in integration) prepare(t *testing.T, p policy) *guardedStage {
 		g.stage = prepareStage(t)
 	} else {
 		g.stage = in.node(t)
-		t.Cleanup(g.node.Kill) // a graceful stop would wait for the node's quotas to expire
 	}
 	serve := func(h http.HandlerFunc) string {
 		s := httptest.NewServer(h)
@@ -135,7 +135,7 @@ func (in integration) prepare(t *testing.T, p policy) *guardedStage {
 		fmt.Fprintf(w, "origin: user=%s.", r.Header.Get("X-User"))
 	})
 	g.names = strings.NewReplacer(
-		"ORIGIN", g.origin.addr, "HELPER", serve(serveLoginAndPages), "NOBODY", freePorts(t, 1)[0], "SITE", g.site, "DIR", g.dir,
+		"ORIGIN", g.origin.addr, "HELPER", serve(serveLoginAndPages), "NOBODY", fleet.FreeAddress(t), "SITE", g.site, "DIR", g.dir,
 	)
 	return g
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 // traefikGuarded is the sites' dynamic configuration, up to their routers.
@@ -62,7 +63,7 @@ func traefikIntegrations() (all []integration) {
 	add := func(name, release string, in integration, form func(g *guardedStage) (static, dynamic, middlewares string)) {
 		in.name = name
 		in.start = func(g *guardedStage) (*rig.Process, []guardedSite) {
-			g.listeners[traefikAddr] = freePorts(g.t, 1)[0]
+			g.listeners[traefikAddr] = fleet.FreeAddress(g.t)
 			static, dynamic, middlewares := form(g)
 			return g.startTraefikSites(release, static, dynamic, middlewares), traefikSites()
 		}

@@ -77,7 +77,7 @@ func TestAProxyWithQuotasAsksItsNodeAboutKeys(t *testing.T) {
 	eachQuotaProxy(t, func(t *testing.T, name string) {
 		r := quotaStage(t, "[]", onlyKeyLimits)
 		r.waits = true
-		r.until(r.node, "readiness", func() bool { return r.readyz() == http.StatusOK })
+		r.until(r.node, "readiness", r.server.Ready)
 		d := r.startQuotaProxy(name, 2)
 		d.await("/api/x", http.StatusOK, "X-Key: first")
 		if a := d.get("/api/x", "X-Key: b"); a.Header.Get("RateLimit") != `"per-key";r=39;t=3600` || a.Header.Get("X-Subak-Keep") != "" {

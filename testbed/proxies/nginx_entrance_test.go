@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 	"github.com/subak-io/subak/testbed/internal/operator"
 )
 
@@ -58,7 +59,7 @@ func TestNginxLimitsARequestThatErrorPageRescues(t *testing.T) {
 		r.current = current
 		cert, key := rig.NewCertificate()
 		r.write("site.pem", string(cert)+string(key))
-		secure := freePorts(t, 1)[0]
+		secure := fleet.FreeAddress(t)
 		servers := ""
 		for name, added := range nginxPlacements() {
 			servers += fmt.Sprintf("server { listen SITE; listen %s ssl; server_name %s; ssl_certificate DIR/site.pem; ssl_certificate_key DIR/site.pem;\n"+

@@ -11,6 +11,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 const tcpBalancer = `
@@ -37,7 +39,7 @@ func TestBehindATCPBalancerEachClientHasItsOwnAddress(t *testing.T) {
 		t.Run(fmt.Sprint(tc), func(t *testing.T) {
 			t.Parallel()
 			haproxy, r := program(t, "haproxy"), prepareStage(t)
-			frontendText, secure, roots := freePorts(t, 1)[0], "", x509.NewCertPool()
+			frontendText, secure, roots := fleet.FreeAddress(t), "", x509.NewCertPool()
 			if tc.scheme == "https" {
 				cert, key := r.certify()
 				pem, _ := os.ReadFile(cert)

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 // questions returns the number of requests that the node has decided itself.
@@ -113,7 +115,7 @@ func TestServerBlocksOfAReleaseRaiseTheAlarmUntilTheLastIsReplaced(t *testing.T)
 	r := quotaStage(t, "[{name: b, limit: 100/s, classes: [{name: c, reserve: 100%, tenants: {named: [{name: bad, limit: blocked}]}}]}]", "    budget: b\n    tenant: {header: X-Tenant}\n")
 	text, current := r.snippet("nginx", "--module", r.module("nginx"))
 	const released = `set_by_lua_block $subak { return package.loaded.subak.decide("text/plain") } if ($subak = 429) { return 429 "no"; }`
-	old := freePorts(t, 1)[0]
+	old := fleet.FreeAddress(t)
 	d := r.quotaProxy("nginx")
 	d.startNginx(2, text+r.nginxServer(old, released))
 	d.checkWith(r, false)

@@ -24,7 +24,7 @@ func TestAProxyWithQuotasKeepsTheTighterSetOfQuotaFields(t *testing.T) {
 		t.Cleanup(backend.Close)
 		r := quotaStage(t, "[]", "    headers: x\n"+onlyKeyLimits)
 		r.waits, r.origin.addr = true, backend.Listener.Addr().String()
-		r.until(r.node, "readiness", func() bool { return r.readyz() == http.StatusOK })
+		r.until(r.node, "readiness", r.server.Ready)
 		d := r.quotaProxy(name)
 		if name == "nginx" {
 			text, _ := r.snippet(name, "--module", d.module(name))

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
@@ -43,15 +42,12 @@ func quotaStage(t *testing.T, budgets, listener string) *stage {
 
 func (r *stage) subak(args ...string) string {
 	r.t.Helper()
-	var problems strings.Builder
-	cmd := exec.CommandContext(r.t.Context(), rig.Subak(), args...)
-	cmd.Env, cmd.Stderr = rig.CleanEnv(), &problems
-	out, err := cmd.Output()
+	out, problems, err := r.machine.Output(append([]string{"subak"}, args...)...)
 	if err != nil {
-		r.t.Fatalf("subak %v: %v\n%s", args, err, &problems)
+		r.t.Fatalf("subak %v: %v\n%s", args, err, problems)
 	}
-	r.warnings = problems.String()
-	return string(out)
+	r.warnings = problems
+	return out
 }
 
 // snippet returns the output of subak snippet, and the lines that it instructs the operator to add
@@ -139,7 +135,7 @@ backend site
 func (r *stage) startQuotaProxy(name string, workers int, fallbacks ...string) *quotaProxy {
 	r.t.Helper()
 	own := *r
-	own.site = freePorts(r.t, 1)[0]
+	own.site = fleet.FreeAddress(r.t)
 	var err error
 	if own.dir, err = os.MkdirTemp(r.dir, ""); err != nil {
 		r.t.Fatal(err)
@@ -184,10 +180,6 @@ func (d *quotaProxy) checkWith(r *stage, fallback bool) {
 		d.client.CloseIdleConnections()
 		if r.server.Running() {
 			r.wantReportsAccepted(fallback)
-		}
-		r.node.Kill() // a graceful stop would wait for the node's quotas to expire
-		if r.t.Failed() {
-			r.t.Logf("%s said:\n%s\nthe node said:\n%s", d.name, d.process.Last(20), r.node.Last(10))
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 func caddyOnSnippet(_ *testing.T, r *stage, text, added string) *rig.Process {
@@ -28,7 +29,7 @@ func traefikBehind(t *testing.T, r *stage, text, added, balancer string) *rig.Pr
 	if balancer != "" {
 		trust = ", forwardedHeaders: {trustedIPs: [" + balancer + "]}"
 	}
-	free := strings.NewReplacer(traefikAddr, freePorts(t, 1)[0])
+	free := strings.NewReplacer(traefikAddr, fleet.FreeAddress(t))
 	if err := os.Mkdir(r.dir+"/dynamic", 0o755); err != nil {
 		t.Fatal(err)
 	}

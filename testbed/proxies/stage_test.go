@@ -6,18 +6,16 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 	"github.com/subak-io/subak/testbed/internal/operator"
 )
 
@@ -35,8 +33,8 @@ const (
 type stage struct {
 	t         *testing.T
 	dir       string
-	rig       *rig.Rig
-	server    *rig.Node
+	machine   *fleet.Machine
+	server    *fleet.Node
 	origin    *origin
 	node      *rig.Process      // the current process of server
 	listeners map[string]string // actual address for each address in the documented files
@@ -66,18 +64,11 @@ func newStage(t *testing.T) *stage {
 // prepareStage is like newStage, but does not start the node.
 func prepareStage(t *testing.T) *stage {
 	t.Helper()
-	kids, err := rig.New("sbk")
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := &stage{t: t, dir: kids.Dir, rig: kids, origin: serveOrigin(t)}
-	t.Cleanup(func() { kids.Close(10 * time.Second) }) // stop gracefully: a killed proxy leaves its workers running
-	if r.server, err = kids.Node("subak", "unix:"+r.dir+"/admin.sock", time.Minute); err != nil {
-		t.Fatal(err)
-	}
-	ports := freePorts(t, 4)
-	r.site, r.listeners = ports[0], map[string]string{nginxListener: ports[1], proxyListener: ports[2]}
-	r.write("subak.yaml", fmt.Sprintf(clusterPart, r.dir+"/data", ports[3], r.dir+"/admin.sock")+r.addressed("listeners.yaml"))
+	r := &stage{t: t, origin: serveOrigin(t), machine: fleet.NewMachine(t, "stage", nil), site: fleet.FreeAddress(t)}
+	r.dir = r.machine.Dir
+	r.server = fleet.New(t, "").Add("here", "unix:"+r.dir+"/admin.sock")
+	r.listeners = map[string]string{nginxListener: fleet.FreeAddress(t), proxyListener: r.server.Listener}
+	r.write("subak.yaml", fmt.Sprintf(clusterPart, r.dir+"/data", r.server.Gossip, r.dir+"/admin.sock")+r.addressed("listeners.yaml"))
 	return r
 }
 
@@ -101,7 +92,7 @@ budgets:
 // serveOrigin starts an origin that echoes each request's method, target, client address and body.
 func serveOrigin(t *testing.T) *origin {
 	o := &origin{}
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	o.addr = fleet.Origin(t, func(w http.ResponseWriter, r *http.Request) {
 		o.requests.Add(1)
 		if r.URL.Path == "/v1/check" {
 			o.checks.Add(1)
@@ -112,19 +103,8 @@ func serveOrigin(t *testing.T) *origin {
 			return
 		}
 		fmt.Fprintf(w, "origin: %s %s %s for %s", r.Method, r.RequestURI, body, strings.Join(r.Header.Values("X-Forwarded-For"), ", "))
-	}))
-	t.Cleanup(s.Close)
-	o.addr = s.Listener.Addr().String()
+	})
 	return o
-}
-
-func freePorts(t *testing.T, n int) []string {
-	t.Helper()
-	ports, err := rig.FreePorts("127.0.0.1", n)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return ports
 }
 
 // addressed reads a file of this directory and substitutes the stage's addresses.
@@ -156,19 +136,13 @@ func (r *stage) write(name, text string) string {
 // configure edits the node's configuration file.
 func (r *stage) configure(change func(text string) string) {
 	r.t.Helper()
-	text, err := os.ReadFile(filepath.Join(r.dir, "subak.yaml"))
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	r.write("subak.yaml", change(string(text)))
+	r.machine.Edit(r.t, "subak.yaml", change)
 }
 
 // launchNode starts the node and does not wait for it.
 func (r *stage) launchNode(args ...string) {
 	r.t.Helper()
-	if err := r.server.Launch(rig.Launch{Path: rig.Subak(), Args: append([]string{"run", "--config", r.server.File}, args...)}); err != nil {
-		r.t.Fatal(err)
-	}
+	r.server.Launch(fleet.Options{Args: append([]string{"run", "--config", r.machine.Path("subak.yaml")}, args...)})
 	r.node = r.server.Process()
 }
 
@@ -178,11 +152,17 @@ func (r *stage) readyz() int {
 	return code
 }
 
-// startNode starts the node, or starts it again, and waits until it is ready.
-func (r *stage) startNode() {
+// launchReady starts the node, or starts it again, and waits until it is ready.
+func (r *stage) launchReady() {
 	r.t.Helper()
 	r.launchNode("--bootstrap")
-	r.until(r.node, "readiness", func() bool { return r.readyz() == http.StatusOK })
+	r.until(r.node, "readiness", r.server.Ready)
+}
+
+// startNode is like launchReady, but also waits for tokens.
+func (r *stage) startNode() {
+	r.t.Helper()
+	r.launchReady()
 	// Token buckets start empty, so wait until the class "confirmed" has tokens.
 	r.until(r.node, "tokens", func() bool { return ask(r.t, "http://"+r.listeners[proxyListener]+"/v1/check") == http.StatusOK })
 }
@@ -194,30 +174,10 @@ func ask(t *testing.T, url string) int {
 	return send(t, "GET", url, "", "X-Original-Method: POST", "X-Original-URI: /api/x").StatusCode
 }
 
-func (r *stage) start(l rig.Launch) *rig.Process {
-	r.t.Helper()
-	p, err := r.rig.Start(l)
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	return p
-}
-
 // startProxy starts a proxy and waits until it listens at the site's address.
 func (r *stage) startProxy(path string, args ...string) *rig.Process {
 	r.t.Helper()
-	p := r.start(rig.Launch{
-		Name: filepath.Base(path), Path: path, Args: args,
-		Env: append(os.Environ(), "XDG_DATA_HOME="+r.dir, "XDG_CONFIG_HOME="+r.dir, "HOME="+r.dir),
-	})
-	r.until(p, "its socket", func() bool {
-		c, err := net.Dial("tcp", r.site)
-		if err != nil {
-			return false
-		}
-		return c.Close() == nil
-	})
-	return p
+	return r.machine.StartServer(r.t, r.site, append([]string{path}, args...)...)
 }
 
 // until waits until the condition holds. It fails the test if process p exits first.

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 	"github.com/subak-io/subak/testbed/internal/operator"
 )
 
@@ -62,12 +63,8 @@ func nginxFile(t *testing.T, r *stage, p policy) string {
 
 // runNginx starts nginx with head at the top of its file and text in its http block.
 func runNginx(r *stage, head string, workers int, text string) *rig.Process {
-	return r.startProxy(r.program("nginx"), "-e", "stderr", "-p", r.dir, "-c", nginxMain(r, head, workers, text))
-}
-
-// nginxMain writes the file for runNginx and returns its path.
-func nginxMain(r *stage, head string, workers int, text string) string {
-	return r.write("main.conf", operator.NginxMain(r.dir, head, workers, r.write("site.conf", text)))
+	nginx := operator.Nginx{Program: r.program("nginx"), Head: head, Site: text, Workers: workers}
+	return r.machine.StartServer(r.t, r.site, nginx.Install(r.t, r.dir)...)
 }
 
 func startCaddy(t *testing.T, r *stage, p policy) *rig.Process {
@@ -86,7 +83,7 @@ func caddyFile(t *testing.T, r *stage, p policy) string {
 // withCaddyFallbackPort assigns a free port to the Caddy site that responds to checks when the node
 // is down.
 func (r *stage) withCaddyFallbackPort(text string) string {
-	_, port, _ := strings.Cut(freePorts(r.t, 1)[0], ":")
+	_, port, _ := strings.Cut(fleet.FreeAddress(r.t), ":")
 	return regexp.MustCompile(`:7950\b`).ReplaceAllString(text, ":"+port)
 }
 
@@ -104,7 +101,7 @@ func startHAProxy(t *testing.T, r *stage, p policy) *rig.Process {
 }
 
 func haproxyFile(t *testing.T, r *stage, p policy) string {
-	r.listeners[haproxyAddr] = freePorts(t, 1)[0]
+	r.listeners[haproxyAddr] = fleet.FreeAddress(t)
 	text := replaceOnce(t, r.addressed("haproxy.cfg"), "bind :80", "bind "+r.site)
 	text = replaceOnce(t, text, "/etc/haproxy/subak.lua", absolute(t, "subak.lua"))
 	if p == closed {
@@ -114,7 +111,7 @@ func haproxyFile(t *testing.T, r *stage, p policy) string {
 }
 
 func startTraefik(t *testing.T, r *stage, p policy) *rig.Process {
-	r.listeners[traefikAddr] = freePorts(t, 1)[0]
+	r.listeners[traefikAddr] = fleet.FreeAddress(t)
 	site := replaceOnce(t, traefikFile(t, r, p), "Host(`example.com`)", "PathPrefix(`/`)")
 	static := replaceOnce(t, r.addressed("traefik.yaml"), "address: :80", "address: "+r.site)
 	static = replaceOnce(t, static, "/etc/traefik/site.yaml", r.write("site.yaml", site))
@@ -139,7 +136,5 @@ func runTraefik(t *testing.T, r *stage, static string) *rig.Process {
 func launchTraefik(t *testing.T, r *stage, release, static string) *rig.Process {
 	static = replaceOnce(t, static, "providers:", "providers:\n  providersThrottleDuration: 1ms")
 	static += "global: {checkNewVersion: false, sendAnonymousUsage: false}\n"
-	proxy := r.startProxy(program(t, release), "--configFile="+r.write("traefik.yaml", static))
-	t.Cleanup(proxy.Kill) // a graceful shutdown of Traefik would take a second
-	return proxy
+	return r.startProxy(program(t, release), "--configFile="+r.write("traefik.yaml", static))
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/subak-io/subak"
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/enforce/limit/httplimit"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 // The kinds of frontend whose responses may differ from the common ones.
@@ -220,7 +221,7 @@ budgets:
 
 // tableFile returns a node configuration without frontends, and the listener rules of the cases.
 func (r *stage) tableFile(cases []frontendCase) (text string, rules []string) {
-	text = fmt.Sprintf(tableNode, freePorts(r.t, 1)[0], r.dir)
+	text = fmt.Sprintf(tableNode, fleet.FreeAddress(r.t), r.dir)
 	var keyLimits []string
 	for _, c := range cases {
 		if c.keys != "" {
@@ -249,11 +250,6 @@ func (r *stage) startListener(cases []frontendCase, address, fields string) {
 	r.write("subak.yaml", text+fmt.Sprintf("listeners:\n  - {name: table, listen: %q, budget: rest, tenant: {header: X-Tenant}, free_preflights: true, %s, rules: [%s]}\n",
 		address, fields, strings.Join(rules, ", ")))
 	r.launchReady()
-}
-
-func (r *stage) launchReady() {
-	r.launchNode("--bootstrap")
-	r.until(r.node, "readiness", func() bool { return r.readyz() == http.StatusOK })
 }
 
 func openProxy(r *stage, cases []frontendCase) requester {

@@ -72,7 +72,7 @@ func TestNginxFollowsExportedWeights(t *testing.T) {
 	t.Parallel()
 	nginx := program(t, "nginx")
 	r := newSteeredRig(t, func(dir string) string {
-		return strings.ReplaceAll("nginx: {file: DIR/servers.conf, interval: 100ms, reload: ["+nginx+", -e, stderr, -p, DIR, -c, DIR/main.conf, -s, reload]}", "DIR", dir)
+		return strings.ReplaceAll("nginx: {file: DIR/servers.conf, interval: 100ms, reload: ["+nginx+", -e, stderr, -p, DIR, -c, DIR/nginx.conf, -s, reload]}", "DIR", dir)
 	})
 	site := replaceOnce(t, replaceOnce(t, r.addressed("nginx.conf"), "listen 80;", "listen "+r.site+";"), r.origin.addr, "site")
 	servers := r.write("servers.conf", fmt.Sprintf("server %s;\nserver %s;\n", r.near, r.far))
