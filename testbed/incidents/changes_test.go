@@ -5,8 +5,6 @@ package incidents
 import (
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -19,9 +17,7 @@ import (
 // applyBudget applies the cluster's whole file at a node, with other settings for its budget. It removes
 // the key limit, for which requests would wait for other nodes.
 func (c *cluster) applyBudget(node int, settings string) string {
-	text, err := os.ReadFile(filepath.Join(c.rig.Dir, "subak.yaml"))
-	c.must(err)
-	changed := strings.Replace(string(text), "limit: 5000/s, takeover: 50%", "takeover: 0%, "+settings, 1)
+	changed := strings.Replace(c.files.Read(c.t, "subak.yaml"), "limit: 5000/s, takeover: 50%", "takeover: 0%, "+settings, 1)
 	changed = regexp.MustCompile(`key_limits: .*`).ReplaceAllString(changed, "key_limits: []")
 	return c.run(node, "apply", "--revert", "-f", c.write("changed.yaml", changed))
 }
@@ -64,7 +60,7 @@ func TestALimitFallsReturnsAndRisesWhileANodeIsCutOff(t *testing.T) {
 		t.Log(c.run(ams, "limit", "api", fmt.Sprint(limit, "/s")))
 		c.expectRate(limit*4/5, ams, fra, iad, gru)
 	}
-	c.processes[sin].Stop(time.Minute)
+	c.nodes[sin].Stop(time.Minute)
 	c.start(sin)
 	c.awaitStatus(sin, "ready     yes")
 	c.expectRate(10, sin)
@@ -87,7 +83,7 @@ func TestHealingKeepsAnEmergencyLimitAndNamesWhatWasDropped(t *testing.T) {
 
 func TestAForgottenNodeStaysOutAlthoughTheFileListsIt(t *testing.T) {
 	c := newCluster(t)
-	c.processes[sin].Kill()
+	c.nodes[sin].Kill()
 	killed := time.Now()
 	c.awaitStatus(ams, "4 of 5 nodes live")
 	t.Log(c.run(ams, "forget", "sin", "--wait"))

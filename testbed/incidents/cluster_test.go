@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -21,13 +20,7 @@ import (
 	"github.com/subak-io/subak/testbed/wan"
 )
 
-func TestMain(m *testing.M) {
-	if err := wan.Isolate(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
-	fleet.Main(m)
-}
+func TestMain(m *testing.M) { fleet.Main(m, wan.Isolate) }
 
 // The hosts, by their index in the network. Prometheus and the clients run on the last.
 const (
@@ -57,12 +50,13 @@ listeners: [{name: door, listen: "0.0.0.0:8080", check: {enabled: true, path: /c
 
 // cluster is five nodes that are 50 ms apart, and a Prometheus with the shipped alert rules.
 type cluster struct {
-	t         *testing.T
-	rig       *rig.Rig
-	net       *wan.Net
-	hosts     []*wan.Host
-	web       *http.Client
-	processes [monitor]*rig.Process
+	t        *testing.T
+	net      *wan.Net
+	hosts    []*wan.Host
+	web      *http.Client
+	files    *fleet.Machine // the monitor, whose directory all machines share
+	machines [monitor]*fleet.Machine
+	nodes    [monitor]*fleet.Daemon
 }
 
 // newHosts returns a cluster in which nothing runs yet.
@@ -73,7 +67,14 @@ func newHosts(t *testing.T) *cluster {
 	c.net, err = wan.New(wan.Config{Hosts: []string{"ams", "fra", "iad", "gru", "sin", "monitor"}})
 	c.must(err)
 	t.Cleanup(func() { c.net.Close() })
-	c.rig, c.hosts = fleet.Rig(t), c.net.Hosts()
+	c.hosts = c.net.Hosts()
+	c.files = fleet.NewMachine(t, "monitor", c.hosts[monitor])
+	for node, h := range c.hosts[:monitor] {
+		c.machines[node] = fleet.NewMachine(t, h.Name, h)
+		c.machines[node].Dir = c.files.Dir
+		c.nodes[node] = c.machines[node].Daemon(fmt.Sprintf("subak run --config subak.yaml --node %s --cluster-data-dir %s --gossip-listen %s:7946 --bootstrap",
+			h.Name, c.dataDir(node), h.V4))
+	}
 	c.web = &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DialContext: c.hosts[monitor].DialContext}}
 	c.cut()
 	return c
@@ -97,7 +98,7 @@ func (c *cluster) bootstrap() {
 		c.must(os.Mkdir(c.dataDir(node), 0o700))
 		c.must(syscall.Mount("tmpfs", c.dataDir(node), "tmpfs", 0, "size=2m,mode=700"))
 		c.t.Cleanup(func() { _ = syscall.Unmount(c.dataDir(node), syscall.MNT_DETACH) })
-		c.start(node, "--bootstrap")
+		c.start(node)
 	}
 	for node := range monitor {
 		c.awaitStatus(node, "ready     yes", "5 of 5 nodes live", "serving, 5 of 5")
@@ -111,26 +112,11 @@ func (c *cluster) must(err error) {
 	}
 }
 
-func (c *cluster) write(name, text string) string {
-	path, err := c.rig.Write(name, text)
-	c.must(err)
-	return path
-}
+func (c *cluster) write(name, text string) string { return c.files.Write(c.t, name, text) }
 
-func (c *cluster) dataDir(node int) string { return filepath.Join(c.rig.Dir, c.hosts[node].Name) }
+func (c *cluster) dataDir(node int) string { return c.files.Path(c.hosts[node].Name) }
 
-func subak() string { return cmp.Or(os.Getenv("SUBAK_BINARY"), rig.Subak()) }
-
-func (c *cluster) start(node int, flags ...string) {
-	h := c.hosts[node]
-	args := []string{
-		"run", "--config", filepath.Join(c.rig.Dir, "subak.yaml"), "--node", h.Name, "--cluster-data-dir", c.dataDir(node),
-		"--gossip-listen", h.V4.String() + ":7946",
-	}
-	p, err := c.rig.Start(rig.Launch{Name: h.Name, Path: subak(), Args: append(args, flags...), Env: rig.CleanEnv(), Start: h.Start})
-	c.must(err)
-	c.processes[node] = p
-}
+func (c *cluster) start(node int) { c.nodes[node].Start(c.t) }
 
 func (c *cluster) startPrometheus(targets []string) {
 	rules, err := filepath.Abs(cmp.Or(os.Getenv("SUBAK_ALERTS"), "../../docker/prometheus/alerts.yml"))
@@ -140,12 +126,7 @@ global: {scrape_interval: 3s, evaluation_interval: 3s}
 rule_files: [%q]
 scrape_configs: [{job_name: subak, authorization: {credentials: %s}, static_configs: [%s]}]
 `, rules, token, strings.Join(targets, ", ")))
-	path, err := exec.LookPath("prometheus")
-	c.must(err)
-	_, err = c.rig.Start(rig.Launch{Name: "prometheus", Path: path, Start: c.hosts[monitor].Start, Args: []string{
-		"--config.file", file, "--storage.tsdb.path", filepath.Join(c.rig.Dir, "tsdb"), "--web.listen-address", "127.0.0.1:9090",
-	}})
-	c.must(err)
+	c.files.Start(c.t, "prometheus", "--config.file", file, "--storage.tsdb.path", "tsdb", "--web.listen-address", "127.0.0.1:9090")
 	c.await("Prometheus scrapes all nodes", func() bool { return len(c.get("query?query=budget_node_ready").Result) == monitor })
 }
 
@@ -172,31 +153,15 @@ func (c *cluster) await(what string, ok func() bool) {
 
 // run runs a command of subak on a node's host, and returns its output.
 func (c *cluster) run(node int, args ...string) string {
-	var out strings.Builder
-	cmd := exec.CommandContext(c.t.Context(), subak(), args...)
-	cmd.Env = append(rig.CleanEnv(), "SUBAK_ADMIN=127.0.0.1:7947", "SUBAK_TOKEN_FILE="+filepath.Join(c.rig.Dir, "token"))
-	cmd.Dir = c.rig.Dir
-	cmd.Stdout, cmd.Stderr = &out, &out
-	c.must(c.hosts[node].Start(cmd))
-	_ = cmd.Wait() // the output says what is wrong
-	return out.String()
+	command := []string{"SUBAK_ADMIN=127.0.0.1:7947", "SUBAK_TOKEN_FILE=token", "subak"}
+	out, _ := c.machines[node].Run(append(command, args...)...) // the output says what is wrong
+	return out
 }
 
 // awaitStatus waits until a node's status contains all the texts, and returns it.
-func (c *cluster) awaitStatus(node int, texts ...string) (status string) {
+func (c *cluster) awaitStatus(node int, texts ...string) string {
 	c.t.Helper()
-	found := false
-	defer func() {
-		if !found {
-			c.t.Logf("%s\n%s", status, c.processes[node].Last(10))
-		}
-	}()
-	c.await(fmt.Sprintf("the status of %s has %q", c.hosts[node].Name, texts), func() bool {
-		status = c.run(node, "status")
-		found = !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(status, text) })
-		return found
-	})
-	return status
+	return c.machines[node].AwaitText(c.t, patience, func() string { return c.run(node, "status") }, texts...)
 }
 
 // admitted sends one request of each of 60 keys to a node, and returns how many passed.

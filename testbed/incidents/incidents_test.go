@@ -55,7 +55,7 @@ func TestACutOffNodeThatRestartsOutOfSightPagesOnce(t *testing.T) {
 	c.spendQuotas()
 	c.cut(ams, fra, iad, gru, monitor)
 	time.Sleep(15 * time.Second)
-	c.processes[sin].Stop(time.Minute)
+	c.nodes[sin].Stop(time.Minute)
 	c.start(sin)
 	c.expectOneAlert("ams, fra, gru, iad cannot reach sin.  Prometheus cannot reach sin either.")
 	c.expectNoFalseAdvice(sin)
@@ -65,8 +65,8 @@ func TestACutOffNodeThatRestartsOutOfSightPagesOnce(t *testing.T) {
 func TestTwoCrashesPageOnceAndAreALossOnlyWhenTheDisksAreGone(t *testing.T) {
 	c := newCluster(t)
 	c.spendQuotas()
-	c.processes[gru].Kill()
-	c.processes[sin].Kill()
+	c.nodes[gru].Kill()
+	c.nodes[sin].Kill()
 	c.expectOneAlert("ams, fra, iad cannot reach gru, sin.")
 	for _, node := range []int{gru, sin} {
 		c.loseDisk(node)
@@ -78,14 +78,14 @@ func TestTwoCrashesPageOnceAndAreALossOnlyWhenTheDisksAreGone(t *testing.T) {
 func TestAPausePagesOnce(t *testing.T) {
 	c := newCluster(t)
 	c.spendQuotas()
-	c.must(c.processes[sin].Pause())
+	c.must(c.nodes[sin].Pause())
 	c.expectOneAlert("ams, fra, gru, iad cannot reach sin.")
 	c.expectNoFalseAdvice(ams)
 }
 
 func TestAStopPagesOnce(t *testing.T) {
 	c := newCluster(t)
-	c.processes[sin].Stop(time.Minute)
+	c.nodes[sin].Stop(time.Minute)
 	c.expectOneAlert("sin does not answer")
 }
 
@@ -100,7 +100,7 @@ func TestAFullDiskPagesOnce(t *testing.T) {
 		t.Fatal("the disk is not full: ", err)
 	}
 	c.spendQuotas()
-	c.processes[gru].Stop(time.Minute) // sin must save the restart
+	c.nodes[gru].Stop(time.Minute) // sin must save the restart
 	c.start(gru)
 	c.expectOneAlert("sin cannot write to its data directory")
 	c.t.Log(c.run(sin, "status"), c.run(ams, "status"))
@@ -109,13 +109,11 @@ func TestAFullDiskPagesOnce(t *testing.T) {
 // The change of weights waits for gru, and a node without saved state gets no base until it is in force.
 func TestANodeWithAnEmptyDiskIsNotCalledFrozen(t *testing.T) {
 	c := newCluster(t)
-	c.processes[gru].Kill()
-	text, err := os.ReadFile(filepath.Join(c.rig.Dir, "subak.yaml"))
-	c.must(err)
-	changed := c.write("changed.yaml", strings.Replace(string(text), "{name: ams}", "{name: ams, weight: 2}", 1))
+	c.nodes[gru].Kill()
+	changed := c.write("changed.yaml", strings.Replace(c.files.Read(t, "subak.yaml"), "{name: ams}", "{name: ams, weight: 2}", 1))
 	c.t.Log(c.run(ams, "apply", "-f", changed))
 	c.awaitStatus(sin, "epoch 2")
-	c.processes[sin].Kill()
+	c.nodes[sin].Kill()
 	c.loseDisk(sin)
 	c.start(sin)
 	c.awaitStatus(sin, "no base")

@@ -10,7 +10,7 @@ import (
 
 func TestRetiringAStoppedNodeKeepsTheWholeLimit(t *testing.T) {
 	s := newSite(t)
-	s.processes[ams].Stop(time.Minute)
+	s.nodes[ams].Stop(time.Minute)
 	s.edit("{name: ams, weight: 3}, ", "")
 	s.edit(fmt.Sprintf(`"%s:7946", `, s.hosts[ams].V4), "")
 	s.reload(fra, iad, gru, sin)
@@ -22,7 +22,7 @@ func TestRetiringAStoppedNodeKeepsTheWholeLimit(t *testing.T) {
 
 func TestForgettingANodeDuringAnothersMaintenanceLosesNoCapacity(t *testing.T) {
 	s := newSite(t)
-	s.processes[ams].Stop(time.Minute)
+	s.nodes[ams].Stop(time.Minute)
 	s.killAndForget(sin, fra)
 	s.expectAtOrigin(45, fra, iad, gru)
 	s.restart(fra, iad, gru)
@@ -51,7 +51,7 @@ func TestAForgottenMachineThatBootsChangesNothingAndReportsWhatItLost(t *testing
 
 func TestAHandoverSurvivesAChangeOfALimit(t *testing.T) {
 	s := newSite(t)
-	s.processes[ams].Stop(time.Minute)
+	s.nodes[ams].Stop(time.Minute)
 	s.limit(fra, "per-key", "200k/month")
 	s.expectAtOrigin(50, fra, iad, gru, sin)
 	s.limit(fra, "api", "60/s")
@@ -64,7 +64,7 @@ func TestAReturningNodeDoesNotBringBackAnEmergencyLimitThatHasEnded(t *testing.T
 	s.limit(ams, "api", "25/s")
 	s.limit(ams, "api", "10/s")
 	s.limit(sin, "api", "10/s")
-	s.processes[sin].Kill()
+	s.nodes[sin].Kill()
 	s.limit(ams, "api", "50/s")
 	s.cut()
 	s.start(sin)

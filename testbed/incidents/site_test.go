@@ -6,8 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -28,18 +26,14 @@ type site struct {
 func newSite(t *testing.T) *site {
 	s := &site{cluster: newHosts(t)}
 	address := s.hosts[monitor].V4.String() + ":9000"
-	listener, err := s.hosts[monitor].Listen("tcp", address)
-	s.must(err)
-	origin := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { s.served.Add(1) })}
-	go func() { _ = origin.Serve(listener) }()
-	t.Cleanup(func() { origin.Close() })
+	s.files.Serve(t, address, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { s.served.Add(1) }))
 
 	var nodes []string
 	for _, h := range s.hosts[:monitor] {
 		nodes = append(nodes, h.Name+"="+h.V4.String())
 	}
 	s.write("token", token) // run names this file, although these nodes need no token
-	s.run(ams, "init", "--yes", "--nodes", strings.Join(nodes, ","), "--weights", "3,2,2,2,1",
+	s.files.Init(t, "--nodes", strings.Join(nodes, ","), "--weights", "3,2,2,2,1",
 		"--limit", "50/s", "--each", "100k/month", "--backend", "http://"+address)
 	s.bootstrap()
 	return s
@@ -48,17 +42,16 @@ func newSite(t *testing.T) *site {
 // edit replaces a text in the file that all nodes share.
 func (s *site) edit(from, to string) {
 	s.t.Helper()
-	text, err := os.ReadFile(filepath.Join(s.rig.Dir, "subak.yaml"))
-	s.must(err)
-	if !strings.Contains(string(text), from) {
+	text := s.files.Read(s.t, "subak.yaml")
+	if !strings.Contains(text, from) {
 		s.t.Fatalf("the file lacks %q:\n%s", from, text)
 	}
-	s.write("subak.yaml", strings.Replace(string(text), from, to, 1))
+	s.write("subak.yaml", strings.Replace(text, from, to, 1))
 }
 
 func (s *site) reload(nodes ...int) {
 	for _, node := range nodes {
-		s.must(s.processes[node].Signal(syscall.SIGHUP))
+		s.must(s.nodes[node].Signal(syscall.SIGHUP))
 	}
 }
 
@@ -66,7 +59,7 @@ func (s *site) reload(nodes ...int) {
 func (s *site) restart(nodes ...int) {
 	s.t.Helper()
 	for _, node := range nodes {
-		s.processes[node].Stop(time.Minute)
+		s.nodes[node].Stop(time.Minute)
 		s.start(node)
 		s.awaitStatus(node, "ready     yes")
 	}
@@ -76,7 +69,7 @@ func (s *site) limit(node int, name, amount string) { s.t.Log(s.run(node, "limit
 
 // killAndForget keeps the manual's condition that the node has been stopped for a minute.
 func (s *site) killAndForget(node, at int) {
-	s.processes[node].Kill()
+	s.nodes[node].Kill()
 	time.Sleep(time.Minute)
 	s.t.Log(s.run(at, "forget", s.hosts[node].Name))
 }
