@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -17,7 +16,7 @@ import (
 
 // fillDisk takes all free space, as another program's log would.
 func (s *site) fillDisk() {
-	f, err := os.OpenFile(filepath.Join(s.dir, "filler"), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	f, err := os.OpenFile(s.Path("filler"), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 	check(s.t, err)
 	defer f.Close()
 	for err == nil {
@@ -46,11 +45,11 @@ func TestOnAFullDiskALimitIsLoweredAndRestartedNodesServe(t *testing.T) {
 			for _, stop := range []func(){func() { s.nodes[0].Stop(time.Minute) }, func() { s.nodes[0].Kill() }} {
 				stop()
 				s.fillDisk()
-				s.start(0)
+				s.nodes[0].Start(t)
 				s.awaitReady()
 				s.awaitService()
 			}
-			if status, _ := s.try("status", "-c", s.fileOf(0)); !strings.Contains(status, c.to) {
+			if status, _, _ := s.Output("subak", "status", "-c", s.fileOf(0)); !strings.Contains(status, c.to) {
 				t.Errorf("the limit is not %s:\n%s", c.to, status)
 			}
 		})

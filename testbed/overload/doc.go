@@ -5,6 +5,6 @@
 // It also checks that the edge job serves visitors beside clients that cancel streams, never read or
 // reconnect at once.
 //
-// The tests need the build tag overload: run make overload-test. The flag -flood sets the duration
+// The tests need the build tag overload: run make suite NAME=overload. The flag -flood sets the duration
 // of the flood.
 package overload

@@ -9,8 +9,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -143,14 +141,14 @@ func (s *site) await(what string, holds func() bool) {
 	s.t.Helper()
 	for began := time.Now(); !holds(); time.Sleep(200 * time.Millisecond) {
 		if time.Since(began) > 2*time.Minute {
-			s.t.Fatalf("timed out waiting for %s\n%s", what, s.read("subak.log"))
+			s.t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }
 
 func TestTheEdgeJobServesVisitorsBesideClientsThatCancelNeverReadOrReconnect(t *testing.T) {
 	f := &flooded{site: newSite(t, "edge", floodDisk, []string{"--backend", stalledOrigin(t)})}
-	check(t, os.WriteFile(filepath.Join(f.dir, scaffold.DomainFile), []byte(floodedHost+",100/s\n"+calmHost+",100000/s\n"), 0o600))
+	f.Write(t, scaffold.DomainFile, floodedHost+",100/s\n"+calmHost+",100000/s\n")
 	f.await("the new caps", func() bool {
 		c, err := f.dialFrom(t.Context(), 6)
 		check(t, err)
@@ -165,7 +163,7 @@ func TestTheEdgeJobServesVisitorsBesideClientsThatCancelNeverReadOrReconnect(t *
 	defer stop()
 	f.attack(ctx, &attackers)
 	f.await("subak top to show the flood and its paused connections", func() bool {
-		top, _ := f.try("top") // the node may be too busy until it has paused the flood
+		top, _, _ := f.Output("subak", "top") // the node may be too busy until it has paused the flood
 		return strings.Contains(top, floodedHost+" in site") && strings.Contains(top, "has paused")
 	})
 	t.Logf("the attack takes %.2f cores, and then %.2f", f.cores(3*time.Second), f.cores(3*time.Second))
