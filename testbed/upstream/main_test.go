@@ -5,16 +5,17 @@ package upstream
 import (
 	"testing"
 
-	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 const nodes = 3
 
-func TestMain(m *testing.M) { rig.BuildSubak()(m.Run()) }
+func TestMain(m *testing.M) { fleet.Main(m) }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
+// addresses returns each node's address for the named listener.
+func addresses(f *fleet.Fleet, listener string) (all []string) {
+	for _, n := range f.Nodes() {
+		all = append(all, n.Address(listener))
 	}
+	return all
 }

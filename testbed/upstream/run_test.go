@@ -9,7 +9,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +17,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 // The timeline of every scenario, measured from the first request.
@@ -67,10 +67,7 @@ type call struct {
 
 // runScenarios runs the scenarios concurrently, in one cluster.
 func runScenarios(t *testing.T, scenarios []*scenario) {
-	c := start(t, scenarios)
-	starting, started := context.WithTimeout(t.Context(), time.Minute)
-	defer started()
-	must(t, c.AwaitReady(starting, nil, nil))
+	f := start(t, scenarios)
 	ctx, stop := context.WithTimeout(t.Context(), endAt)
 	defer stop()
 	began, client := time.Now(), &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 1000}}
@@ -91,47 +88,38 @@ func runScenarios(t *testing.T, scenarios []*scenario) {
 			})
 		}
 	}
-	wg.Go(func() { _ = rig.Every(ctx, time.Second, func() error { sampleLimits(ctx, c, scenarios); return nil }) })
+	wg.Go(func() {
+		_ = rig.Every(ctx, time.Second, func() error { sampleLimits(ctx, f.Nodes()[0], scenarios); return nil })
+	})
 	wg.Wait()
 	if errors.Is(ctx.Err(), context.Canceled) {
 		t.Fatalf("after %v, %d requests had no response: the machine is too busy, or a queue keeps growing; try fewer scenarios", time.Since(began), maxOpenRequests)
 	}
-	must(t, c.Crashed())
+	f.CheckNoCrash()
 }
 
-func start(t *testing.T, scenarios []*scenario) *rig.Cluster {
-	r, err := rig.New("adapt")
-	must(t, err)
-	t.Cleanup(func() { r.Close(time.Second) })
-	budgets, listeners := "budgets:\n", [nodes]string{}
+func start(t *testing.T, scenarios []*scenario) *fleet.Fleet {
+	budgets, listeners := "budgets:\n", "listeners:\n"
 	for _, s := range scenarios {
-		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		origin := fleet.Origin(t, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("X-Origin", "reached")
 			_, _ = io.Copy(io.Discard, r.Body) // otherwise the server would not notice a client disconnect
 			s.origin.ServeHTTP(w, r)
-		}))
-		t.Cleanup(server.Close)
-		s.listeners, err = rig.FreePorts("127.0.0.1", nodes)
-		must(t, err)
+		})
 		budgets += fmt.Sprintf("  - {name: %s, adapt: true, %s}\n", s.name, s.budget)
-		for i := range listeners {
-			listeners[i] += fmt.Sprintf("  - {name: %s, listen: %q, backends: [{url: %q}], response_timeout: 2m, %s}\n", s.name, s.listeners[i], server.URL, s.listener)
-		}
+		listeners += fmt.Sprintf("  - {name: %s, listen: '$LISTENER(%[1]s)', backends: [{url: 'http://%s'}], response_timeout: 2m, %s}\n", s.name, origin, s.listener)
 	}
-	c, err := rig.NewCluster(r, rig.ClusterConfig{
-		Binary: rig.Subak(), Nodes: []rig.ClusterNode{{Name: "a"}, {Name: "b"}, {Name: "c"}},
-		Policy: func(n rig.ClusterNode) string { return budgets + "listeners:\n" + listeners[n.Name[0]-'a'] },
-	})
-	must(t, err)
-	for i := range nodes {
-		must(t, c.Start(i))
+	f := fleet.NewCluster(t, budgets+listeners, fleet.Names(nodes)...)
+	f.Bootstrap()
+	for _, s := range scenarios {
+		s.listeners = addresses(f, s.name)
 	}
-	return c
+	return f
 }
 
 // sampleLimits records the fraction of each limit that the first node enforces.
-func sampleLimits(ctx context.Context, c *rig.Cluster, scenarios []*scenario) {
-	status, _ := c.Client(0).Status(ctx) // a busy node may miss a sample
+func sampleLimits(ctx context.Context, first *fleet.Node, scenarios []*scenario) {
+	status, _ := first.Admin.Status(ctx) // a busy node may miss a sample
 	for _, b := range status.Budgets {
 		part := 1.0
 		if b.ShedTo > 0 {

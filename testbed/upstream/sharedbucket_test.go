@@ -8,14 +8,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 const (
@@ -166,37 +165,20 @@ var bucketScenarios = map[string]func(*account){
 
 // TestThreeNodesActAsOneBucket runs all scenarios concurrently, as soon as the nodes are ready.
 func TestThreeNodesActAsOneBucket(t *testing.T) {
-	r, err := rig.New("joint")
-	must(t, err)
-	defer r.Close(time.Second)
-	budgets, listeners, accounts := "budgets:\n", [nodes]string{}, map[string]*account{}
+	budgets, listeners, accounts := "budgets:\n", "listeners:\n", map[string]*account{}
 	for name := range bucketScenarios {
 		a := &account{}
-		server := httptest.NewServer(a)
-		defer server.Close()
-		a.listeners, err = rig.FreePorts("127.0.0.1", nodes)
-		must(t, err)
 		accounts[name] = a
 		budgets += fmt.Sprintf("  - {name: %s-calls, limit: %d/min, adapt: true, tenants: {fair: true}}\n", name, perMinute)
 		budgets += fmt.Sprintf("  - {name: %s, limit: %d tokens/min, adapt: true, tenants: {fair: true}}\n", name, tokensMin)
-		for i := range listeners {
-			listeners[i] += fmt.Sprintf("  - {name: %[1]s, listen: %[2]q, backends: [{url: %[3]q}], tenant: {header: X-Team}, budget: %[1]s-calls,\n"+
-				"     charges: [{budget: %[1]s, measure: llm-tokens}], rules: [{match: {path: /patient/*}, wait: 5m}]}\n", name, a.listeners[i], server.URL)
-		}
+		listeners += fmt.Sprintf("  - {name: %[1]s, listen: '$LISTENER(%[1]s)', backends: [{url: 'http://%[2]s'}], tenant: {header: X-Team}, budget: %[1]s-calls,\n"+
+			"     charges: [{budget: %[1]s, measure: llm-tokens}], rules: [{match: {path: /patient/*}, wait: 5m}]}\n", name, fleet.Origin(t, a.ServeHTTP))
 	}
-	c, err := rig.NewCluster(r, rig.ClusterConfig{
-		Binary: rig.Subak(), Nodes: []rig.ClusterNode{{Name: "a"}, {Name: "b"}, {Name: "c"}},
-		Policy: func(n rig.ClusterNode) string { return budgets + "listeners:\n" + listeners[n.Name[0]-'a'] },
-	})
-	must(t, err)
-	for i := range nodes {
-		must(t, c.Start(i))
-	}
-	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
-	defer stop()
-	must(t, c.AwaitReady(ctx, nil, nil))
+	f := fleet.NewCluster(t, budgets+listeners, fleet.Names(nodes)...)
+	f.Bootstrap()
 	var wg sync.WaitGroup
 	for name, a := range accounts {
+		a.listeners = addresses(f, name)
 		wg.Go(func() {
 			t.Run(name, func(t *testing.T) {
 				a.t = t
@@ -208,5 +190,5 @@ func TestThreeNodesActAsOneBucket(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	must(t, c.Crashed())
+	f.CheckNoCrash()
 }
