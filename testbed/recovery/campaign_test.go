@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -96,8 +95,7 @@ func (c *processes) Start(machine int, config string) {
 }
 
 func (c *processes) Reload(machine int, config string) {
-	c.nodes[machine].Configure(strings.Replace(config, "$LIMIT_API", c.limitAPIs[machine], 1))
-	c.check(c.nodes[machine].Process().Signal(syscall.SIGHUP))
+	c.nodes[machine].Reload(strings.Replace(config, "$LIMIT_API", c.limitAPIs[machine], 1))
 }
 
 func (c *processes) Stop(set history.Set) {

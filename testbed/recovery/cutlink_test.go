@@ -17,7 +17,6 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/model/api"
-	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
@@ -138,15 +137,12 @@ func launchProxiedReplica(t *testing.T, f *fleet.Fleet, n *fleet.Node, advertise
 		t.Fatal(err)
 	}
 	port := func(address string) string { return strings.TrimPrefix(address, "127.0.0.1:") }
-	err := n.Node.Launch(rig.Launch{Path: cmp.Or(os.Getenv("SUBAK_BINARY"), rig.Subak()), Args: []string{"ratelimit"}, Env: []string{
+	n.Launch(fleet.Options{Args: []string{"ratelimit"}, Env: []string{
 		"RUNTIME_ROOT=" + root, "RUNTIME_SUBDIRECTORY=ratelimit", "USE_STATSD=false",
 		"HOST=127.0.0.1", "PORT=" + port(n.Listener), "GRPC_HOST=127.0.0.1", "GRPC_PORT=" + port(f.FreeAddress()), "DEBUG_HOST=127.0.0.1", "DEBUG_PORT=" + port(f.FreeAddress()),
 		"SUBAK_NODE_KEY_WAIT=1s", "SUBAK_ADMIN_LISTEN=" + n.AdminAddress, "SUBAK_PEERS=" + strings.Join(peers, ","),
 		"SUBAK_GOSSIP_KEYS=" + f.Key, "SUBAK_GOSSIP_LISTEN=" + n.Gossip, "SUBAK_GOSSIP_ADVERTISE=" + advertise,
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // Replicas of subak ratelimit share counts only with peers that gossip considers alive. So gossip
@@ -164,12 +160,7 @@ func TestRateLimitReplicasCountTogetherThroughAThird(t *testing.T) {
 	for i, n := range nodes {
 		launchProxiedReplica(t, f, n, peers[i], peers)
 	}
-	for _, n := range nodes {
-		f.Await(n.Name+" counts with all the others", func() bool {
-			s, err := n.Admin.Status(t.Context())
-			return err == nil && s.Keys != nil && s.Keys.State == "serving" && s.Keys.Live == len(nodes)
-		})
-	}
+	f.AwaitCounting(nodes...)
 	proxies[0].blocked.Store(nodes[1].Gossip, true)
 	proxies[1].blocked.Store(nodes[0].Gossip, true)
 	awaitSuspicion(f, nodes[0], proxies[1])

@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -94,10 +93,7 @@ func (f *keyFleet) reload(config string) {
 	f.Config = config
 	for _, n := range f.members {
 		before := n.Status().Reload.Succeeded
-		n.Configure(config)
-		if err := n.Process().Signal(syscall.SIGHUP); err != nil {
-			f.t.Fatal(err)
-		}
+		n.Reload(config)
 		f.Await(n.Name+" has reloaded", func() bool { return n.Status().Reload.Succeeded > before })
 	}
 }

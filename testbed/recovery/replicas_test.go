@@ -3,7 +3,6 @@
 package recovery
 
 import (
-	"cmp"
 	"fmt"
 	"net"
 	"net/http"
@@ -13,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/model/api"
-	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
@@ -34,32 +32,21 @@ func TestReplicasOfRateLimitKeepCountsAndBlocksOverARestartOfAllAndAsNodesWithAB
 			nodes, peers = append(nodes, f.Node(name)), append(peers, f.Node(name).Gossip)
 		}
 		for _, n := range nodes {
-			err := n.Node.Launch(rig.Launch{Path: cmp.Or(os.Getenv("SUBAK_BINARY"), rig.Subak()), Args: []string{"ratelimit"}, Env: []string{
+			n.Launch(fleet.Options{Args: []string{"ratelimit"}, Env: []string{
 				"RUNTIME_ROOT=" + root, "USE_STATSD=false", "HOST=127.0.0.1", "GRPC_HOST=127.0.0.1", "DEBUG_HOST=127.0.0.1",
 				"PORT=" + port(n.Listener), "GRPC_PORT=" + port(f.FreeAddress()), "DEBUG_PORT=" + port(f.FreeAddress()),
 				"SUBAK_GOSSIP_LISTEN=" + n.Gossip, "SUBAK_ADMIN_LISTEN=" + n.AdminAddress, "SUBAK_PEERS=" + strings.Join(peers, ","),
 				"SUBAK_GOSSIP_KEYS=" + f.Key, "SUBAK_NODE_KEY_WAIT=1s", "SUBAK_CLUSTER_DATA_DIR=" + volume,
 			}})
-			if err != nil {
-				t.Fatal(err)
-			}
 		}
 		return nodes
-	}
-	awaitCounting := func(nodes []*fleet.Node) {
-		for _, n := range nodes {
-			f.Await(n.Name+" counts with all", func() bool {
-				s, err := n.Admin.Status(t.Context())
-				return err == nil && s.Ready && s.Keys != nil && s.Keys.State == "serving" && s.Keys.Live == len(nodes)
-			})
-		}
 	}
 	passes := func(n *fleet.Node, user string) bool {
 		return send(http.MethodPost, "http://"+n.Listener+"/json", `{"domain": "shop", "descriptors": [{"entries": [{"key": "user", "value": "`+user+`"}]}]}`) == http.StatusOK
 	}
 	expect := func(when string, nodes []*fleet.Node, hits, want int) {
 		t.Helper()
-		awaitCounting(nodes)
+		f.AwaitCounting(nodes...)
 		got := 0
 		for i := range users * hits {
 			if passes(nodes[i%len(nodes)], fmt.Sprint("user", i%users)) {

@@ -13,12 +13,12 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
+	"github.com/subak-io/subak/testbed/internal/operator"
 )
 
 // The default response time exceeds the default drain time, so a node that ignored node.drain would
@@ -42,17 +42,10 @@ func startNginxBalancer(t *testing.T, f *fleet.Fleet, nodes []*fleet.Node) strin
 	for _, n := range nodes {
 		servers += "server " + n.Listener + " max_fails=0; "
 	}
-	dir := t.TempDir()
-	file := f.File(fmt.Sprintf(`daemon off; master_process off; pid %[1]s/pid; error_log stderr; events {}
-http {
-  access_log off; client_body_temp_path %[1]s; proxy_temp_path %[1]s;
-  fastcgi_temp_path %[1]s; uwsgi_temp_path %[1]s; scgi_temp_path %[1]s;
-  upstream subak { %[2]s }
-  server { listen %[3]s; location / { proxy_pass http://subak; proxy_http_version 1.1; proxy_buffering off; } }
-}`, dir, servers, listen))
-	if _, err := fleet.Rig(t).Start(rig.Launch{Name: "nginx", Path: "nginx", Args: []string{"-e", "stderr", "-c", file}}); err != nil {
-		t.Fatal(err)
-	}
+	nginx := operator.Nginx{Site: fmt.Sprintf(`upstream subak { %s }
+server { listen %s; location / { proxy_pass http://subak; proxy_http_version 1.1; proxy_buffering off; } }`, servers, listen)}
+	m := fleet.NewMachine(t, "balancer", nil)
+	m.Start(t, nginx.Install(t, m.Dir)...)
 	f.Await("nginx passes requests on", func() bool { return send(http.MethodGet, "http://"+listen, "") == http.StatusOK })
 	return "http://" + listen
 }
@@ -123,9 +116,7 @@ listeners:
 	}
 	reload := func(n *fleet.Node, keys, tokens string) {
 		give(n, keys, tokens)
-		if err := n.Process().Signal(syscall.SIGHUP); err != nil {
-			t.Fatal(err)
-		}
+		n.Reload(f.Config)
 	}
 	awaitSame := func(token string, keys int) {
 		for _, n := range nodes {
