@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -128,45 +127,36 @@ type program struct{ name, build string }
 // runCluster runs the programs as one cluster. Each program in turn must borrow capacity from its
 // peers, admit requests up to the limit and refuse the excess.
 func (u *user) runCluster(programs []program) {
-	origin := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	defer origin.Close()
-	r := fleet.Rig(u.t)
-	n := len(programs)
-	ports, err := rig.FreePorts("127.0.0.1", 3*n)
-	u.must(err)
-	gossip, admin, listeners := ports[:n], ports[n:2*n], ports[2*n:]
-	var roster []string
+	var roster, seeds []string
+	f := fleet.New(u.t, "")
 	for _, p := range programs {
-		roster = append(roster, "{name: "+p.name+"}")
+		roster, seeds = append(roster, "{name: "+p.name+"}"), append(seeds, f.Node(p.name).Gossip)
 	}
-	nodes := make([]*rig.Node, n)
-	for i, p := range programs {
-		nodes[i], err = r.Node(p.name, admin[i], time.Minute)
-		u.must(err)
-		file := nodes[i].File
-		args := []string{file, p.name, listeners[i]}
-		text := fmt.Appendf(nil, `cluster: {name: install, state: new}
+	nodes := f.Nodes()
+	for _, n := range nodes {
+		args := []string{n.File, n.Name, n.Listener}
+		text := fmt.Sprintf(`cluster: {name: install, state: new}
 gossip: {listen: %q, seeds: ["%s"], profile: local, tick: 100ms, term: 1s}
 admin: {listen: %q}
 nodes: [%s]
 budgets: [{name: origin, limit: 10/s, classes: [{name: high, reserve: 90%%}, {name: low, reserve: 10%%}]}]
-`, gossip[i], strings.Join(gossip, `", "`), admin[i], strings.Join(roster, ", "))
-		if p.name == "subak" {
-			args = []string{"run", "--config", file, "--node", p.name}
-			text = fmt.Appendf(text, "listeners: [{name: edge, listen: %q, backends: [{url: %q}], default: {budget: origin, class: high}}]", listeners[i], origin.URL)
+`, n.Gossip, strings.Join(seeds, `", "`), n.AdminAddress, strings.Join(roster, ", "))
+		if n.Name == "subak" {
+			args = []string{"run", "--config", n.File, "--node", n.Name}
+			text += fmt.Sprintf("listeners: [{name: edge, listen: $LISTENER, backends: [{url: 'http://%s'}], default: {budget: origin, class: high}}]", fleet.Origin(u.t, nil))
 		}
-		u.must(nodes[i].Configure(string(text)))
-		u.must(nodes[i].Launch(rig.Launch{Path: u.home + "/bin/" + p.name, Args: args}))
+		n.Configure(text)
+		n.Launch(fleet.Options{Binary: u.home + "/bin/" + n.Name, Args: args})
 	}
 	for i, p := range programs {
 		answers, share, metrics := map[int]int{}, 0.0, rig.Metrics("")
 		deadline := time.Now().Add(time.Minute)
 		for pace := time.Tick(50 * time.Millisecond); answers[200] == 0 || answers[429] == 0 || share < 5; <-pace {
 			if !nodes[i].Running() || time.Now().After(deadline) {
-				u.t.Fatalf("%s: answers %v, share %v/s\n%s", p.name, answers, share, nodes[i].Process().Last(10))
+				u.t.Fatalf("%s: answers %v, share %v/s", p.name, answers, share)
 			}
 			for range 5 {
-				answers[fleet.Get(&http.Client{Timeout: time.Minute}, fmt.Sprint("http://", listeners[i], "/", rand.Uint64()), nil)]++
+				answers[fleet.Get(&http.Client{Timeout: time.Minute}, fmt.Sprint("http://", nodes[i].Listener, "/", rand.Uint64()), nil)]++
 			}
 			metrics = nodes[i].Metrics()
 			share, _ = metrics.Sum("budget_share_rate")

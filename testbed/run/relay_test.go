@@ -3,10 +3,8 @@
 package run
 
 import (
-	"cmp"
 	"flag"
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,6 +13,7 @@ import (
 
 	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/internal/sim/topology"
+	"github.com/subak-io/subak/testbed/fleet"
 	"github.com/subak-io/subak/testbed/wan"
 )
 
@@ -29,7 +28,7 @@ type relayNetwork struct {
 	names []string
 	world topology.Topology
 	net   *wan.Net
-	nodes []*rig.Node
+	nodes []*fleet.Node
 }
 
 // TestTheRelayThatCoordinatesChooseIsNearerThanARandomOne cuts each link in turn, and reads from
@@ -81,39 +80,25 @@ func meanOf(times []time.Duration) (sum time.Duration) {
 
 func startRelayNetwork(t *testing.T, names []string) *relayNetwork {
 	w := &relayNetwork{t: t, names: names, world: topology.Cities22()}
-	r, err := rig.New("relay")
-	w.check(err)
-	w.net, err = wan.New(wan.Config{Hosts: names})
-	w.check(err)
-	t.Cleanup(func() { r.Close(0); w.net.Close() })
+	var err error
+	if w.net, err = wan.New(wan.Config{Hosts: names}); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { w.net.Close() })
 	w.net.Set(func(src, dst int, rule *wan.Rule) { rule.Delay = w.roundTrip(src, dst) / 2 })
-	config := fmt.Sprintf(`
-cluster: {name: relay}
-gossip: {profile: wan, keys: [%q], seeds: ["%s:7946"]}
+	f := fleet.New(t, fmt.Sprintf(`
+gossip: {profile: wan}
 nodes: [{name: %s}]
 listeners: [{name: door, listen: "127.0.0.1:8080", check: {enabled: true, path: /check}}]
 key_limits: [{name: api, per: {header: X-Key}, limit: 100/min}]
-`, rig.NewKey(), w.net.Hosts()[0].V4, strings.Join(names, "}, {name: "))
+`, strings.Join(names, "}, {name: ")))
 	for _, host := range w.net.Hosts() {
-		n, err := r.Node(host.Name, "", 10*time.Second)
-		w.check(err)
-		w.check(n.Configure(config))
-		w.check(n.Launch(rig.Launch{Path: cmp.Or(os.Getenv("SUBAK_BINARY"), rig.Subak()), Start: host.Start, Args: []string{
-			"run", "--config", n.File, "--node", n.Name, "--bootstrap", "--gossip-listen", host.V4.String() + ":7946", "--admin-listen", n.AdminAddress,
-		}}))
-		w.nodes = append(w.nodes, n)
+		n := f.Add(host.Name, "")
+		n.Gossip, w.nodes = host.V4.String()+":7946", append(w.nodes, n)
+		n.Launch(fleet.Options{Host: host, Seeds: w.nodes[:1], Flags: []string{"--bootstrap"}})
 	}
-	for _, n := range w.nodes {
-		w.check(n.Process().Await(t.Context(), "readiness", n.Ready))
-	}
+	f.AwaitReady(w.nodes...)
 	return w
-}
-
-func (w *relayNetwork) check(err error) {
-	w.t.Helper()
-	if err != nil {
-		w.t.Fatal(err)
-	}
 }
 
 func (w *relayNetwork) roundTrip(a, b int) time.Duration {
@@ -137,14 +122,14 @@ func (w *relayNetwork) cut(a, b int) (relays []int, took time.Duration) {
 	block := func(on bool) {
 		w.net.Set(func(src, dst int, rule *wan.Rule) { rule.Block = on && (src == a && dst == b || src == b && dst == a) })
 	}
-	ends, logged := [][2]int{{a, b}, {b, a}}, map[int]int{a: len(w.log(a)), b: len(w.log(b))}
+	ends, logged := [][2]int{{a, b}, {b, a}}, map[int]int{a: len(w.nodes[a].Log()), b: len(w.nodes[b].Log())}
 	block(true)
 	start := time.Now()
 	for _, end := range ends {
 		line := regexp.MustCompile(`peer\W+` + w.names[end[1]] + `\W+relay\W+(\w+)`)
 		var found []string
 		w.await(func() bool {
-			found = line.FindStringSubmatch(w.log(end[0])[logged[end[0]]:])
+			found = line.FindStringSubmatch(w.nodes[end[0]].Log()[logged[end[0]]:])
 			return found != nil
 		})
 		relays = append(relays, slices.Index(w.names, found[1]))
@@ -159,12 +144,6 @@ func (w *relayNetwork) cut(a, b int) (relays []int, took time.Duration) {
 		})
 	}
 	return relays, took
-}
-
-func (w *relayNetwork) log(node int) string {
-	text, err := os.ReadFile(w.nodes[node].LogFile)
-	w.check(err)
-	return string(text)
 }
 
 func (w *relayNetwork) await(holds func() bool) {

@@ -9,9 +9,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
-	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -21,7 +18,6 @@ import (
 
 	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
-	"github.com/subak-io/subak/testbed/internal/operator"
 )
 
 var (
@@ -49,7 +45,7 @@ func TestCalmTrafficCostsLittleCPU(t *testing.T) {
 	var was, is cost
 	for range *turns {
 		t.Run("older", func(t *testing.T) { was.add(measure(t, *older), 1) })
-		t.Run("newer", func(t *testing.T) { is.add(measure(t, cmp.Or(*newer, rig.Subak())), 1) })
+		t.Run("newer", func(t *testing.T) { is.add(measure(t, cmp.Or(*newer, fleet.Binary())), 1) })
 	}
 	if was.seconds == 0 || is.seconds == 0 {
 		return // a turn has failed, or -run has left out a binary
@@ -85,9 +81,8 @@ func (c cost) String() string {
 
 // measure runs a cluster of the binary under calm traffic, which must all reach the origin.
 func measure(t *testing.T, binary string) cost {
-	origin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "origin") }))
-	defer origin.Close()
-	nodes, urls := startFromInit(t, binary, origin.Listener.Addr().String())
+	origin := fleet.Origin(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "origin") })
+	nodes, urls := startFromInit(t, binary, origin)
 	random := rand.New(rand.NewPCG(1, 0))
 	offer(t, random, urls, warmUp)
 
@@ -106,33 +101,25 @@ func measure(t *testing.T, binary string) cost {
 
 // startFromInit starts nodes with the files of subak init, in which it changes only the addresses.
 // It returns when all are ready.
-func startFromInit(t *testing.T, binary, origin string) (nodes []*rig.Node, urls []string) {
-	r, dir := fleet.Rig(t), t.TempDir()
-	var machines []string
-	for i := range calmNodes {
-		machines = append(machines, fmt.Sprintf("n%d=10.0.0.%d", i, i+1))
+func startFromInit(t *testing.T, binary, origin string) (nodes []*fleet.Node, urls []string) {
+	desk, f := fleet.NewMachine(t, "desk", nil), fleet.New(t, "")
+	var machines, seeds []string
+	for i, name := range fleet.Names(calmNodes) {
+		machines, seeds = append(machines, fmt.Sprintf("%s=10.0.0.%d", name, i+1)), append(seeds, f.Add(name, "").Gossip)
 	}
-	operator.Init(t, dir, binary, "--nodes", strings.Join(machines, ","), "--limit", "200/s", "--backend", origin)
-	file, err := os.ReadFile(filepath.Join(dir, "subak.yaml"))
-	must(t, err)
-	free, err := rig.FreePorts("127.0.0.1", 2*calmNodes)
-	must(t, err)
-	gossip, listeners := free[:calmNodes], free[calmNodes:]
-	for i := range calmNodes {
-		n, err := r.Node(fmt.Sprint("n", i), "", 10*time.Second)
-		must(t, err)
-		own := filepath.Join(dir, n.Name+".yaml")
-		must(t, os.WriteFile(own, []byte(strings.Replace(string(file), "0.0.0.0:8080", listeners[i], 1)), 0o600))
-		must(t, n.Launch(rig.Launch{Path: binary, Dir: dir, Args: []string{
+	desk.Install(t, binary)
+	desk.Init(t, "--nodes", strings.Join(machines, ","), "--limit", "200/s", "--backend", origin)
+	for _, n := range f.Nodes() {
+		own := desk.Write(t, n.Name+".yaml", strings.Replace(desk.Read(t, "subak.yaml"), "0.0.0.0:8080", n.Listener, 1))
+		// With Args, the fleet sends no probes, which would cost CPU time.
+		n.Launch(fleet.Options{Binary: binary, Args: []string{
 			"run", "--config", own, "--node", n.Name, "--bootstrap", "--cluster-data-dir", n.DataDir,
-			"--gossip-listen", gossip[i], "--gossip-seeds", strings.Join(gossip, ","), "--admin-listen", n.AdminAddress,
-		}}))
-		nodes, urls = append(nodes, n), append(urls, "http://"+listeners[i])
+			"--gossip-listen", n.Gossip, "--gossip-seeds", strings.Join(seeds, ","), "--admin-listen", n.AdminAddress,
+		}})
+		urls = append(urls, "http://"+n.Listener)
 	}
-	for _, n := range nodes {
-		must(t, n.Process().Await(t.Context(), "readiness", n.Ready))
-	}
-	return nodes, urls
+	f.AwaitReady(f.Nodes()...)
+	return f.Nodes(), urls
 }
 
 // offer sends requests for d, at random times and to random nodes.
@@ -153,7 +140,7 @@ func offer(t *testing.T, random *rand.Rand, urls []string, d time.Duration) {
 	time.Sleep(time.Until(start.Add(d)))
 }
 
-func readMetrics(nodes []*rig.Node) (sum cost) {
+func readMetrics(nodes []*fleet.Node) (sum cost) {
 	for _, n := range nodes {
 		page := n.Metrics()
 		packets, _ := page.Sum("budget_gossip_sent_packets_total")
@@ -165,7 +152,7 @@ func readMetrics(nodes []*rig.Node) (sum cost) {
 
 // readProc reads the scheduler's statistics of each thread, which are in nanoseconds. The CPU time
 // in /proc/PID/stat has steps of 10 ms.
-func readProc(t *testing.T, nodes []*rig.Node) (sum cost) {
+func readProc(t *testing.T, nodes []*fleet.Node) (sum cost) {
 	for _, n := range nodes {
 		threads, err := procfs.AllThreads(n.Process().PID())
 		must(t, err)

@@ -6,8 +6,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"net"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -90,31 +88,18 @@ func check(t *testing.T, err error) {
 
 // startReal starts Redis and envoyproxy/ratelimit, configured with the files in root/config.
 func startReal(t *testing.T, root string) *side {
-	r, s := fleet.Rig(t), &side{name: "ratelimit and Redis"}
-	free, err := rig.FreePorts("127.0.0.1", 4)
-	check(t, err)
+	m, s := fleet.NewMachine(t, "theirs", nil), &side{name: "ratelimit and Redis"}
+	free := []string{fleet.FreeAddress(t), fleet.FreeAddress(t), fleet.FreeAddress(t), fleet.FreeAddress(t)}
 	port := func(i int) string { return strings.TrimPrefix(free[i], "127.0.0.1:") }
-	start := func(l rig.Launch, address string) {
-		p, err := r.Start(l)
-		check(t, err)
-		check(t, p.Await(t.Context(), "its port", func() bool {
-			conn, err := net.Dial("tcp", address)
-			return err == nil && conn.Close() == nil
-		}))
-		s.processes = append(s.processes, p)
-	}
-	redis, err := exec.LookPath("redis-server")
-	check(t, err)
-	start(rig.Launch{Name: "Redis", Path: redis, Args: []string{"--bind", "127.0.0.1", "--port", port(0), "--save", "", "--dir", r.Dir}}, free[0])
-	start(rig.Launch{Name: "ratelimit", Path: *realBinary, Env: []string{
-		"REDIS_SOCKET_TYPE=tcp", "REDIS_URL=" + free[0], "USE_STATSD=false", "DISABLE_STATS=true",
-		"GRPC_HOST=127.0.0.1", "GRPC_PORT=" + port(1), "HOST=127.0.0.1", "PORT=" + port(2), "DEBUG_HOST=127.0.0.1", "DEBUG_PORT=" + port(3),
-		"RUNTIME_ROOT=" + root, "RUNTIME_WATCH_ROOT=false",
-	}}, free[1])
+	redis := m.StartServer(t, free[0], "redis-server", "--bind", "127.0.0.1", "--port", port(0), "--save", "")
+	service := m.StartServer(t, free[1],
+		"REDIS_SOCKET_TYPE=tcp", "REDIS_URL="+free[0], "USE_STATSD=false", "DISABLE_STATS=true",
+		"GRPC_HOST=127.0.0.1", "GRPC_PORT="+port(1), "HOST=127.0.0.1", "PORT="+port(2), "DEBUG_HOST=127.0.0.1", "DEBUG_PORT="+port(3),
+		"RUNTIME_ROOT="+root, "RUNTIME_WATCH_ROOT=false", *realBinary)
+	s.processes = []*rig.Process{redis, service}
 	s.dial(t, free[1])
-	if _, err := s.ask(t.Context(), 0, single("features", "staff", "x", 1)); err != nil {
-		t.Fatalf("%v\n%s", err, s.processes[1].Last(10))
-	}
+	_, err := s.ask(t.Context(), 0, single("features", "staff", "x", 1))
+	check(t, err)
 	return s
 }
 
@@ -123,11 +108,8 @@ func startOurs(t *testing.T, count int, config string) (*side, []*fleet.Node) {
 	names := []string{"a", "b", "c"}[:count]
 	f := fleet.New(t, fmt.Sprintf("cluster: {single: %v}\nnodes: [{name: %s}]\n%s\n", count == 1, strings.Join(names, "}, {name: "), config))
 	s, nodes := &side{name: "Subak"}, f.Start(fleet.Options{Flags: []string{"--bootstrap"}}, names...)
+	f.AwaitCounting(nodes...)
 	for _, n := range nodes {
-		f.Await(n.Name+" counts with the others", func() bool {
-			st, err := n.Admin.Status(t.Context())
-			return err == nil && st.Ready && st.Keys != nil && st.Keys.State == "serving" && st.Keys.Live == count
-		})
 		s.dial(t, n.Listener)
 		s.processes = append(s.processes, n.Process())
 	}
