@@ -32,7 +32,7 @@ func startLoad(r *trio) *load {
 	for node := range nodes {
 		l.stops[node] = fleet.Pace(r.t, 2*limit, clients, func(int) {
 			if l.flooded.Load()>>node&1 == 1 {
-				l.send(client, r.Node(node).Proxy)
+				l.send(client, r.nodes[node].Listener)
 			}
 		})
 	}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -147,8 +146,7 @@ func keepsPoolFirst(t *testing.T, old release) {
 	f.filesMatch()
 
 	// Removing the mode from one file is a change of the cluster, which the release must decode.
-	ams.Configure(fmt.Sprintf(twoReserves, ""))
-	must(t, ams.Process().Signal(syscall.SIGHUP))
+	ams.Reload(fmt.Sprintf(twoReserves, ""))
 	f.awaitModes("class-first", "class-first", "pool-first")
 	f.replace(present, sin) // loads the epoch that the release stored
 	f.awaitModes("class-first", "class-first", "class-first")

@@ -5,7 +5,6 @@ package upgrade
 import (
 	"fmt"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/subak-io/subak/internal/model/api"
@@ -51,8 +50,7 @@ func TestUpgradeKeepsAnOverriddenLimitThroughAReload(t *testing.T) {
 					ams.MustRun("limit", "first", fmt.Sprint(emergency, "/s"), "--wait")
 					by(g, binary)
 					g.Config = strings.Replace(g.Config, fmt.Sprint("second, limit: ", ams.Status().Budgets[1].Limit), fmt.Sprint("second, limit: ", reloaded), 1)
-					ams.Configure(g.Config)
-					must(t, ams.Process().Signal(syscall.SIGHUP))
+					ams.Reload(g.Config)
 					awaitLimits(g.Fleet, float64(emergency), float64(reloaded))
 				}
 			})

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/subak-io/subak/testbed/fleet"
@@ -87,8 +86,7 @@ budgets: [{name: origin, limit: 10/s}]` + fleet.ListenerConfig
 	}
 
 	for _, n := range []*fleet.Node{ams, fra} {
-		n.Configure(config + "budgetz: []")
-		must(t, n.Process().Signal(syscall.SIGHUP))
+		n.Reload(config + "budgetz: []")
 	}
 	await(ams, ams, `RELOAD +At ams, fra: the reload at .*budgetz.*\s+Fix: did you mean`)
 	await(fra, fra, `(?s)RELOAD +At [^\n]*ams[^\n]*budgetz[^\n]*\s+Fix: did you mean`)

@@ -3,10 +3,10 @@
 package upgrade
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/subak-io/subak/internal/model/api"
-	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // A node of v0.5.0 waits with a raise while a member is down, beside a newer one that does not. Each must
@@ -14,8 +14,8 @@ import (
 func TestUpgradeAndRollbackDuringARaiseThatWaits(t *testing.T) {
 	since(t, v050, func(t *testing.T, old release) {
 		const newer, older, down = 0, 1, 2
-		r := newRig(t, old)
-		r.Use(newer, present)
+		r := newTrio(t, old)
+		r.binaries[newer] = present
 		r.startAll()
 		expectCeiling := func(node int, want float64) {
 			t.Helper()
@@ -23,14 +23,9 @@ func TestUpgradeAndRollbackDuringARaiseThatWaits(t *testing.T) {
 				return s.Ready && s.Budgets[0].Limit == 2*limit && s.Budgets[0].Ceiling == want
 			})
 		}
-		restart := func(node int, binary string) {
-			r.Stop(node)
-			r.Use(node, binary)
-			must(t, r.Start(node))
-		}
-		r.Kill(down)
-		_, err := r.Apply(t.Context(), newer, rig.Edit{Limit: 2 * limit})
-		must(t, err)
+		r.nodes[down].Kill()
+		r.budget.limit = 2 * limit
+		r.apply(newer, api.ChangeRequest{})
 		expectCeiling(newer, 2*limit/nodes)
 		if old.version == v050 {
 			expectCeiling(older, limit/nodes)
@@ -38,14 +33,20 @@ func TestUpgradeAndRollbackDuringARaiseThatWaits(t *testing.T) {
 			expectCeiling(older, 2*limit/nodes)
 		}
 		for _, binary := range []string{old.binary, present} {
-			restart(newer, binary)
+			r.restart(newer, binary)
 			expectCeiling(newer, 2*limit/nodes)
 		}
 
-		_, err = r.Apply(t.Context(), newer, rig.Edit{Forget: []int{down}})
-		must(t, err)
+		r.Await("sin may be forgotten", func() bool { // a node refuses that while it considers the peer alive
+			_, err := r.nodes[newer].Admin.Change(t.Context(), api.ChangeRequest{Forget: []string{"sin"}})
+			if _, refused := errors.AsType[*api.Refused](err); !refused {
+				must(t, err)
+			}
+			return err == nil
+		})
+		r.roster = "nodes: [{name: ams}, {name: fra}]\n"
 		expectCeiling(older, limit)
-		restart(older, old.binary)
+		r.restart(older, old.binary)
 		expectCeiling(older, limit)
 	})
 }

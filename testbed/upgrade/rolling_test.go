@@ -4,47 +4,88 @@ package upgrade
 
 import (
 	"context"
-	"net/http"
-	"net/http/httptest"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/subak-io/subak/gossip/wire"
 	"github.com/subak-io/subak/internal/model/api"
-	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
 const (
-	nodes    = 3
-	limit    = 150 // requests/s
-	burst    = 200 * time.Millisecond
-	term     = time.Second
-	patience = time.Minute
+	nodes     = 3
+	limit     = 150 // requests/s
+	burst     = 200 * time.Millisecond
+	term      = time.Second
+	patience  = time.Minute
+	stopGrace = 15 * time.Second
 )
 
 // trio is a three-node cluster whose nodes run the released binary unless they are given another.
 type trio struct {
-	*rig.Cluster
+	*fleet.Fleet
 	t    *testing.T
 	load *load
+
+	nodes    []*fleet.Node
+	binaries [nodes]string // for the next start of each node
+	// The parts of the file for the next start, which has the changes that were applied.
+	roster, rest string
+	budget       budget
 }
 
-func newRig(t *testing.T, old release) *trio {
-	origin := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	t.Cleanup(origin.Close)
-	cfg := rig.ClusterConfig{
-		Binary: old.binary, Origin: origin.Listener.Addr().String(),
-		Limit: limit, Burst: burst, Term: term, Tick: term / 10, Profile: "local",
-		Classes: []rig.Class{{Name: "high", Reserve: 600_000}, {Name: "low", Reserve: 400_000}},
+// budget is the trio's only budget.
+type budget struct {
+	limit int    // requests/s
+	high  int    // the reserve of the class high, in percent; low has the rest
+	more  string // further fields, each after a comma
+}
+
+func (b budget) String() string {
+	return fmt.Sprintf("budgets: [{name: origin, limit: %d/s, burst: %v, insurance: 0%%%s, classes: [{name: high, reserve: %d%%}, {name: low, reserve: %d%%}]}]\n",
+		b.limit, burst, b.more, b.high, 100-b.high)
+}
+
+func newTrio(t *testing.T, old release) *trio {
+	r := &trio{Fleet: fleet.New(t, ""), t: t, roster: "nodes: [{name: ams}, {name: fra}, {name: sin}]\n", budget: budget{limit: limit, high: 60}}
+	r.rest = fmt.Sprintf(`gossip: {profile: local, tick: %v, term: %v}
+listeners:
+  - {name: edge, listen: "$LISTENER", backends: [{url: "http://%s"}], trusted_hops: 1, default: {budget: origin, class: low},
+     rules: [{match: {path: "/high/*"}, budget: origin, class: high}]}
+`, term/10, term, fleet.Origin(t, nil))
+	for i, name := range [nodes]string{"ams", "fra", "sin"} {
+		r.nodes, r.binaries[i] = append(r.nodes, r.Node(name)), old.binary
 	}
-	for _, name := range [nodes]string{"ams", "fra", "sin"} {
-		cfg.Nodes = append(cfg.Nodes, rig.ClusterNode{Name: name})
+	return r
+}
+
+// start does not wait for the node.
+func (r *trio) start(node int) {
+	r.t.Helper()
+	o := fleet.Options{Disk: true, Binary: r.binaries[node]}
+	if r.nodes[node].Process() == nil {
+		o.Flags = first
 	}
-	c, err := rig.NewCluster(fleet.Rig(t), cfg)
-	must(t, err)
-	return &trio{Cluster: c, t: t}
+	r.Config = r.roster + r.budget.String() + r.rest
+	r.nodes[node].Launch(o)
+}
+
+// restart stops a node if it runs, and starts it with a binary.
+func (r *trio) restart(node int, binary string) {
+	r.t.Helper()
+	r.nodes[node].Stop(stopGrace)
+	r.binaries[node] = binary
+	r.start(node)
+}
+
+// apply submits the trio's budget to a node, with the options of change.
+func (r *trio) apply(node int, change api.ChangeRequest) {
+	r.t.Helper()
+	change.Name, change.File = "edit.yaml", r.budget.String()
+	_, err := r.nodes[node].Admin.Change(r.t.Context(), change)
+	must(r.t, err)
 }
 
 // await polls a node until it is ready, sees all peers and meets the condition. It fails
@@ -58,8 +99,8 @@ func (r *trio) await(node int, what string, met func(api.Status) bool) api.Statu
 		unreadable = append(unreadable, reason.String())
 	}
 	for poll := time.Tick(50 * time.Millisecond); ctx.Err() == nil; <-poll {
-		must(r.t, r.Crashed())
-		s, err := r.Client(node).Status(ctx)
+		r.CheckNoCrash()
+		s, err := r.nodes[node].Admin.Status(ctx)
 		for _, reason := range unreadable {
 			if s.Dropped[reason] > 0 {
 				r.t.Fatalf("%s (version %s) cannot read a peer's messages (%s): has the wire format changed?", s.Node, s.Version, reason)
@@ -69,7 +110,7 @@ func (r *trio) await(node int, what string, met func(api.Status) bool) api.Statu
 			return s
 		}
 	}
-	r.t.Fatalf("%s waited %s for %s\n%s", r.Node(node).Name, patience, what, r.LastLines(10))
+	r.t.Fatalf("%s waited %s for %s", r.nodes[node].Name, patience, what)
 	return api.Status{}
 }
 
@@ -78,7 +119,7 @@ func hasBase(s api.Status) bool { return s.Epoch.Active && s.Budgets[0].Ceiling 
 func (r *trio) startAll() {
 	r.t.Helper()
 	for i := range nodes {
-		must(r.t, r.Start(i))
+		r.start(i)
 	}
 	for i := range nodes {
 		r.await(i, "its base", hasBase)
@@ -105,13 +146,13 @@ func (r *trio) replace(step string, node int, binary string) (took, stalled time
 	signal := "TERM"
 	if node == 1 {
 		signal = "KILL"
-		r.Kill(node)
+		r.nodes[node].Kill()
 	} else {
-		r.Stop(node)
+		r.nodes[node].Stop(stopGrace)
 	}
-	r.Use(node, binary)
+	r.binaries[node] = binary
 	before := r.load.stalled.Load()
-	must(r.t, r.Start(node))
+	r.start(node)
 	s := r.await(node, "its base", hasBase)
 	took, stalled = time.Duration(s.Uptime*float64(time.Second)), time.Duration(r.load.stalled.Load()-before)
 	share := r.borrow(node)
@@ -132,9 +173,8 @@ func (r *trio) replace(step string, node int, binary string) (took, stalled time
 func (r *trio) change(node int) {
 	r.t.Helper()
 	version := r.await(node, "its base", hasBase).Epoch.Version
-	high := int64(version) * 100_000
-	_, err := r.Apply(r.t.Context(), node, rig.Edit{Reserve: []int64{high, 1_000_000 - high}})
-	must(r.t, err)
+	r.budget.high = 10 * int(version)
+	r.apply(node, api.ChangeRequest{})
 	for i := range nodes {
 		r.await(i, "the change", func(s api.Status) bool { return s.Epoch.Version > version && hasBase(s) })
 	}
@@ -143,7 +183,7 @@ func (r *trio) change(node int) {
 func TestUpgradeNodeByNodeAndBackUnderLoad(t *testing.T) { since(t, v010, nodeByNodeAndBack) }
 
 func nodeByNodeAndBack(t *testing.T, from release) {
-	old, r := from.binary, newRig(t, from)
+	old, r := from.binary, newTrio(t, from)
 	r.startAll()
 	r.load = startLoad(r)
 	t.Logf("%d nodes share %d/s, term %s", nodes, limit, term)
@@ -174,15 +214,15 @@ func TestUpgradeOpensTheOtherVersionsStateFiles(t *testing.T) { since(t, v010, o
 // first start, the nodes run different versions, so both versions must derive the same
 // configuration epoch from the same configuration file.
 func opensStateFiles(t *testing.T, old release) {
-	r := newRig(t, old)
-	r.Use(0, present)
+	r := newTrio(t, old)
+	r.binaries[0] = present
 	r.startAll()
 	r.change(0)
 	want := r.await(0, "its base", hasBase).Epoch
 	for _, binary := range []string{present, old.binary} {
 		for i := range nodes {
-			r.Kill(i)
-			r.Use(i, binary)
+			r.nodes[i].Kill()
+			r.binaries[i] = binary
 		}
 		r.startAll()
 		if s := r.await(0, "its base", hasBase); s.Epoch != want {

@@ -4,13 +4,11 @@ package upgrade
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/subak-io/subak/internal/model/api"
-	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
@@ -19,12 +17,10 @@ func TestUpgradePassesSizesThroughReleasedNodes(t *testing.T) { between(t, v010,
 // No node's configuration file has the budget's period or request cost, so nodes can get them only
 // from the cluster's configuration epoch.
 func passesSizesOn(t *testing.T, old release) {
-	r := newRig(t, old)
+	r := newTrio(t, old)
 	r.startAll()
 	restart := func(node int, binary string) api.Status {
-		r.Stop(node)
-		r.Use(node, binary)
-		must(t, r.Start(node))
+		r.restart(node, binary)
 		return r.await(node, "its base", hasBase)
 	}
 	allActive := func(version uint64) {
@@ -40,23 +36,23 @@ func passesSizesOn(t *testing.T, old release) {
 	}
 
 	restart(0, present)
-	file := strings.Replace(r.File(0, "existing"), fmt.Sprintf("limit: %d/s", limit), fmt.Sprintf("limit: %d/min\n    typical_cost: 3", 60*limit), 1)
-	_, err := r.Client(0).Change(t.Context(), api.ChangeRequest{File: file})
+	file := strings.Replace(read(t, r.nodes[0].File), fmt.Sprintf("limit: %d/s", limit), fmt.Sprintf("limit: %d/min, typical_cost: 3", 60*limit), 1)
+	_, err := r.nodes[0].Admin.Change(t.Context(), api.ChangeRequest{File: file})
 	must(t, err)
 	allActive(2)
 
 	restart(0, old.binary) // loads a state file that the current build wrote
-	r.Stop(1)
-	must(t, os.RemoveAll(r.Nodes[1].DataDir))
+	r.nodes[1].Stop(stopGrace)
+	r.nodes[1].LoseDisk()
 	restart(1, old.binary) // a released node joins late
-	r.Stop(2)
-	must(t, os.RemoveAll(r.Nodes[2].DataDir))
+	r.nodes[2].Stop(stopGrace)
+	r.nodes[2].LoseDisk()
 	check(restart(2, present), 60, 3) // gets the period and cost from peers that run the release
 	check(restart(1, present), 60, 3) // loads a state file that the release wrote
 	allActive(2)
 
-	_, err = r.Apply(t.Context(), 0, rig.Edit{Reserve: []int64{500_000, 500_000}})
-	must(t, err)
+	r.budget.high = 50
+	r.apply(0, api.ChangeRequest{})
 	allActive(3)
 	check(r.await(1, "its base", hasBase), 0, 0) // the release created a config epoch without period and cost
 }
@@ -121,8 +117,7 @@ func agreesOnSizes(t *testing.T, old release) {
 	if after := fra.Status().Epoch; after != before {
 		t.Errorf("an unchanged file made epoch %+v", after)
 	}
-	ams.Configure(cheaper)
-	must(t, ams.Process().Signal(syscall.SIGHUP))
+	ams.Reload(cheaper)
 	agree(60, 2)
 
 	// Apply the same rate with a different period. A file without listeners leaves the listeners'

@@ -131,11 +131,11 @@ func keepsCommandsAndFlags(t *testing.T, old release) {
 
 func TestAPIKeepsMetricsAndRoutes(t *testing.T) {
 	since(t, v010, func(t *testing.T, old release) {
-		r := newRig(t, old)
-		r.Use(1, present)
+		r := newTrio(t, old)
+		r.binaries[1] = present
 		r.startAll()
-		keepsMetrics(t, r.Node(0).Admin, r.Node(1).Admin)
-		keepsRoutes(t, old, r.Node(0).Admin, r.Node(1).Admin)
+		keepsMetrics(t, r.nodes[0].AdminAddress, r.nodes[1].AdminAddress)
+		keepsRoutes(t, old, r.nodes[0].AdminAddress, r.nodes[1].AdminAddress)
 	})
 }
 

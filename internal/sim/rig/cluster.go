@@ -108,18 +108,16 @@ type Cluster struct {
 
 	cfg ClusterConfig
 
-	mu       sync.Mutex // guards what follows
-	keys     []string
-	binaries []string
-	current  sharedConfig
+	mu      sync.Mutex // guards what follows
+	keys    []string
+	current sharedConfig
 }
 
 // sharedConfig is the changeable part of the configuration that all nodes share.
 type sharedConfig struct {
-	takeover string // replaces ClusterConfig.Takeover, if set
-	roster   []int  // node indexes
-	limit    int64
-	reserve  []int64 // ppm, by class
+	roster  []int // node indexes
+	limit   int64
+	reserve []int64 // ppm, by class
 }
 
 // NewCluster prepares the nodes and starts none.
@@ -152,7 +150,7 @@ func NewCluster(r *Rig, cfg ClusterConfig) (*Cluster, error) {
 			return nil, fmt.Errorf("cluster: socket %s is longer than the %d bytes that the kernel allows: use a shorter directory", path, socketMax)
 		}
 		n.Admin, n.Weight = node.AdminAddress, cmp.Or(n.Weight, 1)
-		c.Nodes, c.binaries = append(c.Nodes, node), append(c.binaries, cmp.Or(n.Binary, cfg.Binary))
+		c.Nodes = append(c.Nodes, node)
 		if !n.Absent {
 			c.current.roster = append(c.current.roster, i)
 		}
@@ -205,9 +203,7 @@ func (c *Cluster) Start(i int) error {
 	if err := errors.Join(os.MkdirAll(n.DataDir, 0o700), n.Configure(c.File(i, state))); err != nil {
 		return fmt.Errorf("start node %s: %w", n.Name, err)
 	}
-	c.mu.Lock()
-	l := Launch{Path: c.binaries[i], Args: append([]string{"run", "--config", n.File}, c.cfg.Args...)}
-	c.mu.Unlock()
+	l := Launch{Path: cmp.Or(c.Node(i).Binary, c.cfg.Binary), Args: append([]string{"run", "--config", n.File}, c.cfg.Args...)}
 	if host := c.Node(i).Host; host != nil {
 		l.Start = host.Start
 	}
@@ -221,13 +217,6 @@ func (c *Cluster) Kill(i int) { c.Nodes[i].Kill() }
 // killed after the grace period.
 func (c *Cluster) Stop(i int) (killed bool) {
 	return c.Nodes[i].Running() && c.Nodes[i].Process().Stop(grace)
-}
-
-// Use sets the binary for future starts of node i.
-func (c *Cluster) Use(i int, binary string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.binaries[i] = binary
 }
 
 // Roster returns the indexes of the nodes in the current roster.

@@ -15,17 +15,12 @@ type Edit struct {
 	Limit   int64   // requests/s
 	Reserve []int64 // ppm, by class
 	Roster  []int   // node indexes
-	// Takeover is a percentage such as "50%", or NoTakeover.
-	Takeover string
 	// Forget lists nodes to declare permanently dead, as subak forget does. It cannot be combined
 	// with other changes.
 	Forget []int
 	// Revert allows the change to restore a configuration that was in force earlier.
 	Revert bool
 }
-
-// NoTakeover turns takeover off in an [Edit].
-const NoTakeover = "off"
 
 // Apply submits a change to the given node, like subak apply or subak forget, and returns once it
 // is accepted; see [Cluster.AwaitChange]. A node refuses to forget a peer that it still considers
@@ -67,7 +62,7 @@ func (c *Cluster) request(e Edit) (api.ChangeRequest, sharedConfig) {
 }
 
 func (now sharedConfig) edited(e Edit) sharedConfig {
-	now.takeover, now.limit = cmp.Or(e.Takeover, now.takeover), cmp.Or(e.Limit, now.limit)
+	now.limit = cmp.Or(e.Limit, now.limit)
 	if len(e.Reserve) > 0 {
 		now.reserve = e.Reserve
 	}

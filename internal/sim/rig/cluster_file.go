@@ -100,8 +100,8 @@ func (c *ClusterConfig) budgets(now sharedConfig) string {
 			name = fmt.Sprintf("idle-%03d", k)
 		}
 		fmt.Fprintf(&b, "  - name: %s\n    limit: %d/s\n    burst: %s\n    insurance: %s\n", name, now.limit, c.Burst, percent(c.Insurance))
-		if t := cmp.Or(now.takeover, c.Takeover, NoTakeover); t != NoTakeover {
-			fmt.Fprintf(&b, "    takeover: %s\n", t)
+		if c.Takeover != "" {
+			fmt.Fprintf(&b, "    takeover: %s\n", c.Takeover)
 		}
 		if c.Adapt != "" && k == 0 {
 			fmt.Fprintf(&b, "    adapt: %s\n", c.Adapt)
@@ -131,7 +131,7 @@ func (c *ClusterConfig) edit(next sharedConfig, e Edit) string {
 	if len(e.Roster) > 0 {
 		text += c.roster(next.roster)
 	}
-	if e.Limit > 0 || len(e.Reserve) > 0 || e.Takeover != "" {
+	if e.Limit > 0 || len(e.Reserve) > 0 {
 		text += c.budgets(next)
 	}
 	return text

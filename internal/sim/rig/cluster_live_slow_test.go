@@ -24,11 +24,6 @@ func TestRestartsOfAllKindsComeBackAsOneCluster(t *testing.T) {
 		t.Errorf("stop: killed %v, alive %v", killed, c.Nodes[0].Alive())
 	}
 	must(t, os.RemoveAll(c.Nodes[0].DataDir))
-	c.Use(0, os.DevNull)
-	if err := c.Start(0); err == nil {
-		t.Error("the binary of a node cannot be changed")
-	}
-	c.Use(0, Subak())
 	must(t, c.Start(0))
 	must(t, c.AwaitReady(soon(t), nil, nil))
 }
