@@ -1,10 +1,8 @@
-// Package operator does for tests what an operator does by hand: it finds installed programs, runs
-// subak init, and follows the instructions at the top of a generated snippet.
+// Package operator does for tests what an operator does by hand: it finds installed programs, sets up
+// nginx, and follows the instructions at the top of a generated snippet.
 package operator
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -12,9 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/subak-io/subak/internal/admin/scaffold"
-	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // Program returns the absolute path of the first of the named programs that is installed, or calls
@@ -45,48 +40,6 @@ func Lacks(t *testing.T, name string) {
 		t.Fatal(text)
 	}
 	t.Skip(text)
-}
-
-// Run runs a command in dir, and returns its standard output. The command must succeed.
-func Run(t *testing.T, dir, path string, args ...string) string {
-	t.Helper()
-	var messages bytes.Buffer
-	cmd := exec.CommandContext(t.Context(), path, args...)
-	cmd.Dir = dir
-	cmd.Env = rig.CleanEnv()
-	cmd.Stderr = &messages
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("%s: %v\n%s%s", cmd, err, out, &messages)
-	}
-	return string(out)
-}
-
-// Init runs subak init in dir, for nodes on separate machines. It returns the arguments with which
-// init says to start each node.
-func Init(t *testing.T, dir, subak string, flags ...string) (starts [][]string) {
-	t.Helper()
-	out := Run(t, dir, subak, append([]string{"init", "--json", "--yes"}, flags...)...)
-	var printed struct{ Steps []scaffold.Step }
-	if err := json.Unmarshal([]byte(out), &printed); err != nil {
-		t.Fatalf("the output of subak init: %v\n%s", err, out)
-	}
-	for _, line := range printed.Steps[0].Commands {
-		command, _, _ := strings.Cut(line, " >")
-		starts = append(starts, strings.Fields(command)[1:])
-	}
-	return starts
-}
-
-// CopyFiles copies the files of subak init to a node's directory.
-func CopyFiles(t *testing.T, from, to string) {
-	t.Helper()
-	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Chmod(filepath.Join(to, scaffold.KeyFile), 0o600); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // LinesToAdd returns the lines that a snippet's comment tells users to add to their own file.
@@ -122,31 +75,6 @@ func NginxBehindCache(text, file, dir, pass string) (server, location string) {
 // NginxLua returns the lines that load nginx's Lua module from the Debian packages under root.
 func NginxLua(root string) string {
 	return fmt.Sprintf("load_module %[1]s/ndk_http_module.so;\nload_module %[1]s/ngx_http_lua_module.so;\n", root+"/usr/lib/nginx/modules")
-}
-
-// NginxMain returns the main file of an nginx that stays in the foreground and writes only to dir.
-// The file begins with head, and its http block includes the file site. The number of connections is
-// Debian's default.
-func NginxMain(dir, head string, workers int, site string) string {
-	if os.Geteuid() == 0 {
-		head += "user root;" // only root can read a test's directory
-	}
-	return fmt.Sprintf(`%s
-worker_processes %[4]d;
-daemon off;
-pid %[2]s/nginx.pid;
-error_log stderr warn;
-events { worker_connections 768; }
-http {
-    access_log off;
-    client_body_temp_path %[2]s/body;
-    proxy_temp_path       %[2]s/proxy;
-    fastcgi_temp_path     %[2]s/fastcgi;
-    uwsgi_temp_path       %[2]s/uwsgi;
-    scgi_temp_path        %[2]s/scgi;
-    include %[3]s;
-}
-`, head, dir, site, workers)
 }
 
 // Nginx describes an nginx that stays in the foreground, and writes only to its own directory.
