@@ -27,7 +27,7 @@ func newPathPattern(p string) pathPattern {
 	if literal {
 		// Normalizing the pattern with fold has removed a significant part of it, so it would match
 		// far too many paths. Only convert it to lower case instead.
-		folded = strings.ToLower(p)
+		folded = foldCase(p)
 		parent = folded
 	}
 	return pathPattern{
@@ -93,8 +93,10 @@ func (a *aliases) match(p *pathPattern) bool {
 	if p.folded.Matches(a.folded) || !a.named && p.parent.Matches(a.folded) {
 		return true
 	}
-	if p.literal && p.folded.Matches(strings.ToLower(a.reading)) {
-		return true
+	if p.literal {
+		if lower := foldCase(a.reading); p.folded.Matches(lower) || p.folded.Matches(trimSlash(lower)) {
+			return true
+		}
 	}
 	for _, other := range &a.related {
 		if other != "" && (p.folded.Matches(other) || p.parent.Matches(other)) {
@@ -114,8 +116,7 @@ func fold(p string) string {
 	case simple:
 		return strings.ToLower(trimSlash(p))
 	}
-	// Convert to upper case first, so that the dotless i and the long s become i and s.
-	names := strings.Split(strings.ToLower(strings.ToUpper(p)), "/")
+	names := strings.Split(foldCase(p), "/")
 	for i, name := range names {
 		name, _, _ = strings.Cut(name, ";")
 		name, _, _ = strings.Cut(name, "::$")
@@ -126,6 +127,14 @@ func fold(p string) string {
 		names[i] = strings.TrimSpace(name)
 	}
 	return trimSlash(mergeSlashes(strings.Join(names, "/")))
+}
+
+// foldCase converts a path to lower case. It does not allocate for an ASCII path in lower case.
+func foldCase(p string) string {
+	if strings.ContainsFunc(p, func(r rune) bool { return r >= utf8.RuneSelf }) {
+		p = strings.ToUpper(p) // so that the dotless i and the long s become i and s
+	}
+	return strings.ToLower(p)
 }
 
 // foldsEasily reports whether fold only needs to handle case and a trailing slash, and whether the

@@ -21,8 +21,8 @@ func TestARuleCoversTheSpellingsThatSomeRouterAcceptsAndNoOthers(t *testing.T) {
 		{"/c/*", "/index.php/c/d", "/index.php/d"},
 		{"/", "/index.html /./", "/index /a.html"},
 		{"/API/*", "/api /api/x /api.json /Api/X.json", "/apis"},
-		{"/api/*/", "/api/x/ /API/x/", "/api/x /apis/x/"},
-		{"/a;v=1", "/A;V=1", "/a /a;v=2"},
+		{"/api/*/", "/api/x/ /API/x/ /ap%C4%B1/x/", "/api/x /apis/x/"},
+		{"/a;v=1", "/A;V=1 /a;v=1/ /A;V=1/", "/a /a;v=2"},
 		{"/a/*.", "/A/b.", "/a/b /a"},
 		{"/a//b", "/a/b", "/a"},
 	} {
