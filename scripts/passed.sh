@@ -12,7 +12,7 @@ sources=(. ":!$file")
 
 # last_pass sets commit, seconds and cpu. It fails if the step has no record, or if this clone lacks that commit.
 last_pass() {
-    read -r _ commit seconds cpu < <(awk -v step="$step" '$1 == step' "$file") && git cat-file -e "$commit^{commit}" 2>/dev/null
+    read -r _ commit seconds cpu < <(flock --shared "$file" awk -v step="$step" '$1 == step' "$file") && git cat-file -e "$commit^{commit}" 2>/dev/null
 }
 
 case ${1:-} in

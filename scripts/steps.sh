@@ -14,6 +14,7 @@ name=${STEPS_NAME:-ci}
 make=("${MAKE:-make}" --no-print-directory)
 lanes=() work=$(mktemp -d) failed=0
 table=${STEPS_TABLE:-$work/table} # a lane adds its rows to the table of the whole run
+[[ -z ${SINCE:-} ]] || git rev-parse --verify "$SINCE^{commit}" >/dev/null || exit 2
 commit=$([[ -z ${STEPS_RESUME:-} ]] || scripts/passed.sh commit)
 trap 'for lane in "${lanes[@]}"; do kill -- "-$lane" 2>/dev/null; done; rm -rf "$work"' EXIT
 

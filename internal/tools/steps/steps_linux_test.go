@@ -2,16 +2,17 @@
 package steps
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 )
 
-// setUp makes a repository with the two scripts and one release. Each of its steps writes its name to the file ran.
+// setUp makes a repository with one release. Each of its steps writes its name to the file ran.
 // The step b fails while the file broken exists.
 const setUp = `
-git init -q && mkdir scripts .ci && cp "$SCRIPTS"/{steps,passed}.sh scripts && touch .ci/passed
+git init -q && mkdir .ci && touch .ci/passed
 printf 'ran\nbroken\n' >.gitignore
 printf 'a c:\n\t@echo $@ >>ran\nb:\n\t@echo $@ >>ran; test ! -e broken\n' >Makefile
 git add . && git commit -qm first && git rev-parse HEAD >.ci/released && git add . && git commit -qm release`
@@ -23,21 +24,21 @@ type repository struct {
 
 func newRepository(t *testing.T) repository {
 	r := repository{t, t.TempDir()}
+	// Go's test cache notices only the files that the test itself opens.
+	if err := os.CopyFS(filepath.Join(r.dir, "scripts"), os.DirFS("../../../scripts")); err != nil {
+		t.Fatal(err)
+	}
 	r.shell(setUp)
 	return r
 }
 
 func (r repository) shell(script string) string {
 	r.t.Helper()
-	scripts, err := filepath.Abs("../../../scripts")
-	if err != nil {
-		r.t.Fatal(err)
-	}
 	const prelude = `unset SINCE MAKEFLAGS "${!STEPS_@}"
 git() { command git -c user.name=a -c user.email=a@example.com -c commit.gpgsign=false "$@"; }
 `
 	cmd := exec.CommandContext(r.t.Context(), "bash", "-ec", prelude+script)
-	cmd.Dir, cmd.Env = r.dir, append(cmd.Environ(), "SCRIPTS="+scripts)
+	cmd.Dir = r.dir
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		r.t.Fatalf("%s: %v\n%s", script, err, out)
