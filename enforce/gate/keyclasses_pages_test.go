@@ -96,7 +96,7 @@ func TestAListenerThatNeverWaitsDoesNotQueueAPage(t *testing.T) {
 	})
 }
 
-func TestAPageThatExceedsItsClassIsSlowerInsteadOfBroken(t *testing.T) {
+func TestAPageThatExceedsItsClassIsDelayedInsteadOfRefused(t *testing.T) {
 	withDistantEdge(t, 5, gate.Config{}, func(t *testing.T, e *distantEdge) {
 		if served := e.load(e.gates[0], 20, 20, false); served != 20 {
 			t.Errorf("%d of 20 requests passed", served)

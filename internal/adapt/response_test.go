@@ -83,7 +83,7 @@ func TestOtherFormsOfThrottlingCountAsA429WithTheirDelay(t *testing.T) {
 	}
 }
 
-func TestNoDelayIsNotStated(t *testing.T) {
+func TestADelayOfZeroKeepsTheHeadersDelay(t *testing.T) {
 	if got := ReadHeaders(WithDelay(jsonHeader("Retry-After", "30"), 0), time.Time{}).RetryAfter; got != 30*time.Second {
 		t.Errorf("got %v, want the delay of the header", got)
 	}

@@ -26,9 +26,9 @@ func must(t *testing.T, err error) {
 
 // initSection runs subak init, and returns its file from a top-level key on. The rest is the fleet's to set.
 func initSection(t *testing.T, key string, flags ...string) string {
-	desk := fleet.NewMachine(t, "desk", nil)
-	desk.Init(t, flags...)
-	_, rest, _ := strings.Cut(desk.Read(t, scaffold.SharedFile), "\n"+key+":")
+	workstation := fleet.NewMachine(t, "workstation", nil)
+	workstation.Init(t, flags...)
+	_, rest, _ := strings.Cut(workstation.Read(t, scaffold.SharedFile), "\n"+key+":")
 	return key + ":" + rest
 }
 

@@ -187,7 +187,11 @@ func (m *Machine) start(t testing.TB, name string, command []string) *rig.Proces
 func (m *Machine) StartServer(t testing.TB, address string, command ...string) *rig.Process {
 	t.Helper()
 	p := m.Start(t, command...)
-	check(t, p.Await(t.Context(), "a listener at "+address, func() bool { return m.Listens(address) }))
+	check(t, p.Await(t.Context(), "a listener at "+address, func() bool {
+		// In another namespace each dial takes a thread, which would disturb the measurements of parallel tests.
+		time.Sleep(30 * time.Millisecond)
+		return m.Listens(address)
+	}))
 	return p
 }
 

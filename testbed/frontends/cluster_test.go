@@ -117,7 +117,7 @@ func (c *cluster) launch(t *testing.T) {
 }
 
 // initialize runs subak init. It returns the machine with its files, and the command that starts each node.
-func (c *cluster) initialize(t *testing.T, hosts []*wan.Host) (desk *fleet.Machine, starts []string) {
+func (c *cluster) initialize(t *testing.T, hosts []*wan.Host) (workstation *fleet.Machine, starts []string) {
 	var nodes []string
 	for _, host := range hosts {
 		nodes = append(nodes, host.Name+"="+host.V4.String())
@@ -127,17 +127,17 @@ func (c *cluster) initialize(t *testing.T, hosts []*wan.Host) (desk *fleet.Machi
 		flags = append(flags, "--proxy", c.frontend.initProxy)
 	}
 	flags = append(flags, c.frontend.initFlags...)
-	desk = fleet.NewMachine(t, "desk", nil)
+	workstation = fleet.NewMachine(t, "workstation", nil)
 	if c.policy.domains != "" {
-		desk.Write(t, scaffold.DomainFile, c.policy.domains)
+		workstation.Write(t, scaffold.DomainFile, c.policy.domains)
 	}
-	starts = desk.Init(t, flags...).Starts()
-	file := c.policy.complete(t, desk.Read(t, scaffold.SharedFile))
+	starts = workstation.Init(t, flags...).Starts()
+	file := c.policy.complete(t, workstation.Read(t, scaffold.SharedFile))
 	if c.frontend.edit != nil {
 		file = c.frontend.edit(t, file)
 	}
-	desk.Write(t, scaffold.SharedFile, file)
-	return desk, starts
+	workstation.Write(t, scaffold.SharedFile, file)
+	return workstation, starts
 }
 
 // report logs the end of each process's log.

@@ -42,7 +42,7 @@ func (m *machine) start(flags ...string) {
 			t.Logf("%s\nthe log of %s:\n%s", m.status(), m.Name, m.log())
 		}
 	})
-	m.setUp(true)
+	m.setRunning(true)
 }
 
 // join starts a node for which subak init has printed no command.
@@ -53,10 +53,10 @@ func (m *machine) join(name string, flags ...string) {
 
 func (m *machine) kill() {
 	m.node.Kill()
-	m.setUp(false)
+	m.setRunning(false)
 }
 
-func (m *machine) setUp(up bool) {
+func (m *machine) setRunning(up bool) {
 	m.site.mu.Lock()
 	defer m.site.mu.Unlock()
 	m.up = up

@@ -60,9 +60,9 @@ func TestAHangingDiskUnderTheLogsCostsNothing(t *testing.T) {
 	s := newSite(t, 3)
 	a, b := s.machines[0], s.machines[1]
 	freeze := a.mountDisk(".")
-	desk := s.init(s.machines)
+	workstation := s.init(s.machines)
 	a.node.Without("-c")
-	a.node.Line += " -c " + desk.Path("subak.yaml") + " --cluster-data-dir " + desk.Path("data")
+	a.node.Line += " -c " + workstation.Path("subak.yaml") + " --cluster-data-dir " + workstation.Path("data")
 	s.bootstrap(s.machines)
 	s.origin.checkSum(3)
 	s.offer(a)
@@ -71,7 +71,7 @@ func TestAHangingDiskUnderTheLogsCostsNothing(t *testing.T) {
 	// The node logs each of these events, and the reload opens a file on the disk.
 	b.subak("limit", "api", "29/s")
 	b.subak("limit", "api", "30/s")
-	desk.Edit(t, "subak.yaml", strings.NewReplacer("access_log: {", "access_log: {file: "+a.Path("new.log")+", ").Replace)
+	workstation.Edit(t, "subak.yaml", strings.NewReplacer("access_log: {", "access_log: {file: "+a.Path("new.log")+", ").Replace)
 	s.must(a.node.Signal(syscall.SIGHUP))
 	time.Sleep(5 * time.Second)
 	s.origin.expect(whole, "during the hang")

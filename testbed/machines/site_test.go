@@ -106,18 +106,18 @@ func (s *site) running(machines []*machine) (addresses []netip.Addr) {
 
 // init runs subak init for the machines, and gives each its files and its command. It returns the
 // machine on which subak init ran.
-func (s *site) init(machines []*machine, flags ...string) (desk *fleet.Machine) {
+func (s *site) init(machines []*machine, flags ...string) (workstation *fleet.Machine) {
 	var nodes []string
 	for _, m := range machines {
 		nodes = append(nodes, m.Name+"="+m.host.V4.String())
 	}
-	desk = fleet.NewMachine(s.t, "desk", nil)
+	workstation = fleet.NewMachine(s.t, "workstation", nil)
 	common := []string{"--nodes", strings.Join(nodes, ","), "--limit", fmt.Sprint(limit, "/s"), "--backend", s.origin.url}
-	for i, line := range desk.Init(s.t, append(common, flags...)...).Starts() {
-		machines[i].CopyFrom(s.t, desk)
+	for i, line := range workstation.Init(s.t, append(common, flags...)...).Starts() {
+		machines[i].CopyFrom(s.t, workstation)
 		machines[i].node = machines[i].Daemon(line)
 	}
-	return desk
+	return workstation
 }
 
 // bootstrap starts a cluster on the machines, and waits until all are its members.

@@ -102,15 +102,17 @@ func measure(t *testing.T, binary string) cost {
 // startFromInit starts nodes with the files of subak init, in which it changes only the addresses.
 // It returns when all are ready.
 func startFromInit(t *testing.T, binary, origin string) (nodes []*fleet.Node, urls []string) {
-	desk, f := fleet.NewMachine(t, "desk", nil), fleet.New(t, "")
+	workstation, f := fleet.NewMachine(t, "workstation", nil), fleet.New(t, "")
 	var machines, seeds []string
 	for i, name := range fleet.Names(calmNodes) {
 		machines, seeds = append(machines, fmt.Sprintf("%s=10.0.0.%d", name, i+1)), append(seeds, f.Add(name, "").Gossip)
 	}
-	desk.Install(t, binary)
-	desk.Init(t, "--nodes", strings.Join(machines, ","), "--limit", "200/s", "--backend", origin)
+	workstation.Install(t, binary)
+	workstation.Init(t, "--nodes", strings.Join(machines, ","), "--limit", "200/s", "--backend", origin)
 	for _, n := range f.Nodes() {
-		own := desk.Write(t, n.Name+".yaml", strings.Replace(desk.Read(t, "subak.yaml"), "0.0.0.0:8080", n.Listener, 1))
+		// Older releases look for the key file in the working directory.
+		local := strings.NewReplacer("0.0.0.0:8080", n.Listener, "key_file: gossip.keys", "key_file: "+workstation.Path("gossip.keys"))
+		own := workstation.Write(t, n.Name+".yaml", local.Replace(workstation.Read(t, "subak.yaml")))
 		// With Args, the fleet sends no probes, which would cost CPU time.
 		n.Launch(fleet.Options{Binary: binary, Args: []string{
 			"run", "--config", own, "--node", n.Name, "--bootstrap", "--cluster-data-dir", n.DataDir,

@@ -13,7 +13,6 @@ const large = 1_000_000
 
 // leasing returns full buckets of two classes, in which both cores hold tokens of class 0.
 func leasing() *Group {
-
 	g := earning(Config{Cores: 2}, large, large)
 	g.leaseNow(filled, 0)
 	for core := range 2 {
@@ -22,7 +21,7 @@ func leasing() *Group {
 	return g
 }
 
-func TestALeaseAdmitsNothingAfterItsStepOrAChangeOfShare(t *testing.T) {
+func TestALeaseAdmitsNothingOutsideItsStep(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*Group)
 		at     int64

@@ -122,7 +122,7 @@ func TestRecurringBurstsBecomeNoise(t *testing.T) {
 	}
 }
 
-func TestATrickleThatEndsReachesZero(t *testing.T) {
+func TestALowRateThatEndsReachesZero(t *testing.T) {
 	if got, _ := settled(meter.Config{BandPPM: 1e6}, 1).feed(repeat(0, 1000)...); got != 0 {
 		t.Errorf("got %v", got)
 	}

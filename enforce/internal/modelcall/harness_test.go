@@ -96,8 +96,8 @@ func (g *gateway) measure(m cost.Measure) {
 	g.Charges = g.charges
 }
 
-// trip is one request, its provider's response, and what the gateway has made of both.
-type trip struct {
+// exchange is one request, its provider's response, and what the gateway has made of both.
+type exchange struct {
 	route, body    string
 	header         http.Header
 	length         int64 // replaces the length of body
@@ -124,7 +124,7 @@ type tripKey struct{}
 type provider struct{}
 
 func (provider) RoundTrip(r *http.Request) (*http.Response, error) {
-	x := r.Context().Value(tripKey{}).(*trip)
+	x := r.Context().Value(tripKey{}).(*exchange)
 	x.forwarded = r
 	if r.Body != nil {
 		body, _ := io.ReadAll(r.Body)
@@ -146,7 +146,7 @@ func (provider) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // admit takes a request through the steps before forwarding, and returns their result as an HTTP status.
-func (g *gateway) admit(x *trip) int {
+func (g *gateway) admit(x *exchange) int {
 	method, target, _ := strings.Cut(x.route, " ")
 	x.r = httptest.NewRequestWithContext(context.WithValue(g.t.Context(), tripKey{}, x), method, target, strings.NewReader(x.body))
 	x.r.ContentLength = cmp.Or(x.length, x.r.ContentLength)
@@ -179,7 +179,7 @@ func (g *gateway) admit(x *trip) int {
 }
 
 // send also forwards an admitted request, and reads its response.
-func (g *gateway) send(x *trip) int {
+func (g *gateway) send(x *exchange) int {
 	if status := g.admit(x); status != http.StatusOK {
 		return status
 	}

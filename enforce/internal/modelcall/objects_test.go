@@ -24,7 +24,7 @@ func isolating(t *testing.T) *gateway {
 
 // upload stores a file for the team search. It returns the ID that the client gets, and the provider's host.
 func (g *gateway) upload() (id, host string) {
-	x := &trip{route: "POST /v1/files", body: "--B--", header: http.Header{"Content-Type": {"multipart/form-data; boundary=B"}}, response: storedFile}
+	x := &exchange{route: "POST /v1/files", body: "--B--", header: http.Header{"Content-Type": {"multipart/form-data; boundary=B"}}, response: storedFile}
 	status := g.send(x)
 	var file struct{ ID string }
 	if err := json.Unmarshal([]byte(x.delivered), &file); err != nil || x.relayed.ContentLength != int64(len(x.delivered)) {
@@ -36,7 +36,7 @@ func (g *gateway) upload() (id, host string) {
 func TestOnlyItsTeamReachesAnObjectAndAlwaysAtItsBackend(t *testing.T) {
 	g := isolating(t)
 	id, host := g.upload()
-	for _, request := range []trip{
+	for _, request := range []exchange{
 		{route: "GET /v1/files/" + id},
 		{route: "POST /v1/responses", body: `{"model":"lark","input":[{"role":"user","content":[{"type":"input_file","file_id":"` + id + `"}]}]}`},
 	} {
@@ -61,11 +61,11 @@ func TestOnlyAFetchFollowsItsObjectToTheBackendOfAnotherRule(t *testing.T) {
 	id, host := g.upload()
 	former := g.backends
 	g.setBackends("c.invalid")
-	if status := g.send(&trip{route: "GET /v1/files/" + id}); status != 404 {
+	if status := g.send(&exchange{route: "GET /v1/files/" + id}); status != 404 {
 		t.Errorf("without the backend: got %d", status)
 	}
 	g.BackendSets = []charging.BackendSet{g.backends, former}
-	for want, x := range map[string]*trip{
+	for want, x := range map[string]*exchange{
 		host:        {route: "GET /v1/files/" + id},
 		"c.invalid": {route: "POST /v1/responses", body: `{"model":"lark","input":[{"role":"user","content":[{"type":"input_file","file_id":"` + id + `"}]}]}`},
 	} {
@@ -79,16 +79,16 @@ func TestIsolationRefusesOrRemovesWhatItCannotCheck(t *testing.T) {
 	for isolate, want := range map[bool]int{true: 400, false: 200} {
 		g := newGateway(t)
 		g.Objects.Isolate = isolate
-		if got := g.admit(&trip{route: chat, body: `{"model":"lark"}`, header: http.Header{"X-Http-Method-Override": {"GET"}}}); got != want {
+		if got := g.admit(&exchange{route: chat, body: `{"model":"lark"}`, header: http.Header{"X-Http-Method-Override": {"GET"}}}); got != want {
 			t.Errorf("isolate %t: an override gets %d", isolate, got)
 		}
-		x := &trip{route: "POST /v1/responses", body: `{"model":"lark"}`, header: http.Header{"Anthropic-Workspace-Id": {"w"}, "Range": {"bytes=5-"}}}
+		x := &exchange{route: "POST /v1/responses", body: `{"model":"lark"}`, header: http.Header{"Anthropic-Workspace-Id": {"w"}, "Range": {"bytes=5-"}}}
 		g.send(x)
 		if h := x.forwarded.Header; (h["Anthropic-Workspace-Id"] == nil) != isolate || (h["Range"] == nil) != isolate {
 			t.Errorf("isolate %t: the provider gets %v", isolate, h)
 		}
 	}
-	g, x := isolating(t), &trip{route: "POST /v1/responses", body: `{"model":"lark"}`}
+	g, x := isolating(t), &exchange{route: "POST /v1/responses", body: `{"model":"lark"}`}
 	g.TagKeys = nil
 	if got := g.admit(x); got != 503 || !x.in.Problem.Retry {
 		t.Errorf("without the cluster's secret: got %d", got)
@@ -114,7 +114,7 @@ func TestASuccessfulResponseIsTaggedOrNotDelivered(t *testing.T) {
 		"empty":      {200, "br", "", 200, false, true},
 		"an error":   {400, "", state("failed", usage), 400, false, true},
 	} {
-		x := &trip{route: "POST /v1/responses", body: `{"model":"lark"}`, status: c.status, response: c.response, responseHeader: http.Header{"Content-Encoding": {c.encoding}}}
+		x := &exchange{route: "POST /v1/responses", body: `{"model":"lark"}`, status: c.status, response: c.response, responseHeader: http.Header{"Content-Encoding": {c.encoding}}}
 		got := isolating(t).send(x)
 		tagged := strings.Contains(x.delivered, `"resp_1`) && !strings.Contains(x.delivered, `"resp_1"`)
 		if got != c.want || tagged != c.tagged || got != 502 && (x.relayed.ContentLength == int64(len(x.delivered))) != c.sized {
@@ -128,7 +128,7 @@ func TestOnlyAForbiddenWebSocketForResponsesIsToldToUseHTTP(t *testing.T) {
 		path, upgrade string
 		status, want  int
 	}{{"responses", "WebSocket", 403, 426}, {"responses", "h2c", 403, 403}, {"realtime", "websocket", 403, 403}, {"responses", "websocket", 429, 429}} {
-		x := &trip{route: "GET /v1/" + c.path, header: http.Header{"Upgrade": {c.upgrade}}}
+		x := &exchange{route: "GET /v1/" + c.path, header: http.Header{"Upgrade": {c.upgrade}}}
 		newGateway(t).admit(x)
 		if got := x.call.WithFallback(x.r, &proxy.Problem{Status: c.status}).Status; got != c.want {
 			t.Errorf("%+v: got %d", c, got)
@@ -157,7 +157,7 @@ func TestABodyIsReadOnlyIfSomethingNeedsIt(t *testing.T) {
 			g.charges = g.Charges
 		}, true, true, false},
 	} {
-		g, x := newGateway(t), &trip{route: chat, body: `{"model":"lark","prompt_cache_key":"a"}`}
+		g, x := newGateway(t), &exchange{route: chat, body: `{"model":"lark","prompt_cache_key":"a"}`}
 		g.Objects, g.Prices, g.Spending, g.Bills, g.charges = nil, nil, nil, false, nil
 		c.change(g)
 		status := g.send(x)

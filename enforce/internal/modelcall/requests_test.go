@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/proxy"
@@ -19,30 +20,30 @@ func TestABodyIsSearchedForIDsOnlyWhereItMayHaveThemOrIsolationRequiresIt(t *tes
 	batch := "--B\r\nContent-Disposition: form-data; name=\"purpose\"\r\n\r\nbatch\r\n--B--\r\n"
 	one, several, isolated := objects.Policy{}, objects.Policy{Several: true}, objects.Policy{Isolate: true}
 	for name, c := range map[string]struct {
-		policy objects.Policy
-		trip   trip
-		want   bool
+		policy   objects.Policy
+		exchange exchange
+		want     bool
 	}{
-		"a provider's route":       {one, trip{route: chat, body: "{}"}, true},
-		"JSON of unknown length":   {one, trip{route: chat, body: "{}", length: -1}, true},
-		"no type":                  {one, trip{route: chat, body: "{}", length: -1, header: typed("")}, true},
-		"a small form":             {one, trip{route: chat, body: "--B--", header: typed(form)}, true},
-		"a form of unknown length": {one, trip{route: chat, body: "--B--", length: -1, header: typed(form)}, false},
-		"the same, isolated":       {isolated, trip{route: chat, body: "--B--", length: -1, header: typed(form)}, true},
-		"too large":                {one, trip{route: chat, body: "{}", length: large}, false},
-		"another route":            {one, trip{route: unknown, body: "{}"}, false},
-		"with several backends":    {several, trip{route: unknown, body: "{}"}, true},
-		"but not JSON":             {several, trip{route: unknown, body: "a", header: typed("text/plain")}, false},
-		"or of unknown length":     {several, trip{route: unknown, body: "{}", length: -1}, false},
-		"an upload":                {isolated, trip{route: "POST /v1/files", body: "--B--", header: typed(form)}, false},
-		"an upload as JSON":        {isolated, trip{route: "POST /v1/files", body: "{}"}, true},
-		"the input of a batch":     {isolated, trip{route: "POST /v1/files", body: batch, header: typed(form)}, true},
-		"a huge one":               {isolated, trip{route: "POST /v1/files", body: batch, length: large, header: typed(form)}, false},
+		"a provider's route":       {one, exchange{route: chat, body: "{}"}, true},
+		"JSON of unknown length":   {one, exchange{route: chat, body: "{}", length: -1}, true},
+		"no type":                  {one, exchange{route: chat, body: "{}", length: -1, header: typed("")}, true},
+		"a small form":             {one, exchange{route: chat, body: "--B--", header: typed(form)}, true},
+		"a form of unknown length": {one, exchange{route: chat, body: "--B--", length: -1, header: typed(form)}, false},
+		"the same, isolated":       {isolated, exchange{route: chat, body: "--B--", length: -1, header: typed(form)}, true},
+		"too large":                {one, exchange{route: chat, body: "{}", length: large}, false},
+		"another route":            {one, exchange{route: unknown, body: "{}"}, false},
+		"with several backends":    {several, exchange{route: unknown, body: "{}"}, true},
+		"but not JSON":             {several, exchange{route: unknown, body: "a", header: typed("text/plain")}, false},
+		"or of unknown length":     {several, exchange{route: unknown, body: "{}", length: -1}, false},
+		"an upload":                {isolated, exchange{route: "POST /v1/files", body: "--B--", header: typed(form)}, false},
+		"an upload as JSON":        {isolated, exchange{route: "POST /v1/files", body: "{}"}, true},
+		"the input of a batch":     {isolated, exchange{route: "POST /v1/files", body: batch, header: typed(form)}, true},
+		"a huge one":               {isolated, exchange{route: "POST /v1/files", body: batch, length: large, header: typed(form)}, false},
 	} {
 		g := newGateway(t)
 		g.Objects, g.Bills, g.charges = &c.policy, false, nil
-		g.admit(&c.trip)
-		if got := c.trip.in.BodyRead; got != c.want {
+		g.admit(&c.exchange)
+		if got := c.exchange.in.BodyRead; got != c.want {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}
@@ -50,7 +51,7 @@ func TestABodyIsSearchedForIDsOnlyWhereItMayHaveThemOrIsolationRequiresIt(t *tes
 
 func TestAnIsolatedTeamSeesNoFineTunedModelsAndLinksLeadBackToTheGateway(t *testing.T) {
 	g := isolating(t)
-	models := &trip{route: "GET /v1/models", response: `{"data":[{"id":"lark"},{"id":"ft:lark:acme::1"}]}`}
+	models := &exchange{route: "GET /v1/models", response: `{"data":[{"id":"lark"},{"id":"ft:lark:acme::1"}]}`}
 	g.send(models)
 	if !strings.Contains(models.delivered, `"lark"`) || strings.Contains(models.delivered, "acme") || models.forwarded.Header.Get("Accept-Encoding") != "identity" {
 		t.Errorf("got %s", models.delivered)
@@ -58,7 +59,7 @@ func TestAnIsolatedTeamSeesNoFineTunedModelsAndLinksLeadBackToTheGateway(t *test
 	for want, header := range map[string]http.Header{
 		"http://example.com/": nil, "https://ai.example/": {"X-Forwarded-Proto": {"https"}, "X-Forwarded-Host": {"ai.example,inner"}},
 	} {
-		x := &trip{
+		x := &exchange{
 			route: "POST /v1/messages/batches", body: `{"requests":[{"params":{"model":"lark","max_tokens":1}}]}`, header: header,
 			response: `{"id":"msgbatch_1","type":"message_batch","results_url":"https://api.anthropic.com/v1/messages/batches/msgbatch_1/results"}`,
 		}
@@ -70,7 +71,7 @@ func TestAnIsolatedTeamSeesNoFineTunedModelsAndLinksLeadBackToTheGateway(t *test
 }
 
 func TestATeamsFilesStayAtOneBackendWhileOtherCallsAreSpread(t *testing.T) {
-	g, other := isolating(t), &trip{route: "POST /v1/embeddings", body: `{"model":"lark"}`}
+	g, other := isolating(t), &exchange{route: "POST /v1/embeddings", body: `{"model":"lark"}`}
 	_, first := g.upload()
 	for range 3 {
 		if _, host := g.upload(); host != first {
@@ -92,7 +93,7 @@ func TestAForgedTagDoesNotLeadToTheBackendOfAnotherRule(t *testing.T) {
 	g.BackendSets = []charging.BackendSet{g.backends, former}
 	for secret, want := range map[string]string{"secret": host, "another secret": "c.invalid"} {
 		g.TagKeys.Store(&objects.Keys{List: []*objects.Key{objects.NewKey([]byte(secret))}, AllStrip: true})
-		x := &trip{route: "GET /v1/files/" + id}
+		x := &exchange{route: "GET /v1/files/" + id}
 		if status := g.send(x); status != 200 || x.forwarded.URL.Host != want {
 			t.Errorf("%s: got %d, want 200 from %s", secret, status, want)
 		}
@@ -101,26 +102,26 @@ func TestAForgedTagDoesNotLeadToTheBackendOfAnotherRule(t *testing.T) {
 
 func TestOnlyACallToAModelFailsOverAndOnlySynchronousInferenceIsRepeated(t *testing.T) {
 	for name, c := range map[string]struct {
-		trip            trip
+		exchange        exchange
 		moves, repeated bool
 	}{
-		"a completion":      {trip{route: chat, body: `{"model":"lark"}`}, true, true},
-		"without a model":   {trip{route: chat, body: `{}`}, true, true},
-		"in the background": {trip{route: "POST /v1/responses", body: `{"model":"lark","background":true}`}, true, false},
-		"an unknown API":    {trip{route: "POST /other", body: `{"model":"lark"}`}, true, false},
-		"no model at all":   {trip{route: "POST /other", body: `{}`}, false, false},
-		"counting tokens":   {trip{route: "POST /v1/messages/count_tokens", body: `{"model":"lark"}`}, false, false},
+		"a completion":      {exchange{route: chat, body: `{"model":"lark"}`}, true, true},
+		"without a model":   {exchange{route: chat, body: `{}`}, true, true},
+		"in the background": {exchange{route: "POST /v1/responses", body: `{"model":"lark","background":true}`}, true, false},
+		"an unknown API":    {exchange{route: "POST /other", body: `{"model":"lark"}`}, true, false},
+		"no model at all":   {exchange{route: "POST /other", body: `{}`}, false, false},
+		"counting tokens":   {exchange{route: "POST /v1/messages/count_tokens", body: `{"model":"lark"}`}, false, false},
 	} {
 		g := newGateway(t)
 		g.Prices, g.Spending, g.Bills = nil, nil, false
-		if status := g.send(&c.trip); status != 200 || c.trip.options.Failover != c.moves || c.trip.options.Repeatable != c.repeated {
-			t.Errorf("%s: got %d with %+v", name, status, c.trip.options)
+		if status := g.send(&c.exchange); status != 200 || c.exchange.options.Failover != c.moves || c.exchange.options.Repeatable != c.repeated {
+			t.Errorf("%s: got %d with %+v", name, status, c.exchange.options)
 		}
 	}
 }
 
 func TestOnlyAMeasuredCallHasAForecastAndAPricer(t *testing.T) {
-	for name, x := range map[string]*trip{
+	for name, x := range map[string]*exchange{
 		"allowed": {route: chat, body: `{"model":"lark"}`, exempt: true},
 		"denied":  {route: chat, body: `{"model":"lark"}`, denied: true},
 		"free":    {route: "POST /v1/messages/count_tokens", body: `{"model":"lark"}`},
@@ -137,30 +138,32 @@ func TestOnlyAMeasuredCallHasAForecastAndAPricer(t *testing.T) {
 func TestWorkWithoutAnEstimateNeedsADollar(t *testing.T) {
 	const short = `{"model":"lark","max_tokens":10}`
 	for name, c := range map[string]struct {
-		trip trip
-		want int
+		exchange exchange
+		want     int
 	}{
-		"a short call":          {trip{route: chat, body: short}, 200},
-		"allowed":               {trip{route: chat, body: short, exempt: true}, 200},
-		"training":              {trip{route: "POST /v1/fine_tuning/jobs", body: short}, 429},
-		"allowed training":      {trip{route: "POST /v1/fine_tuning/jobs", body: short, exempt: true}, 429},
-		"training a free model": {trip{route: "POST /v1/fine_tuning/jobs", body: `{"model":"free"}`}, 200},
+		"a short call":          {exchange{route: chat, body: short}, 200},
+		"allowed":               {exchange{route: chat, body: short, exempt: true}, 200},
+		"training":              {exchange{route: "POST /v1/fine_tuning/jobs", body: short}, 429},
+		"allowed training":      {exchange{route: "POST /v1/fine_tuning/jobs", body: short, exempt: true}, 429},
+		"training a free model": {exchange{route: "POST /v1/fine_tuning/jobs", body: `{"model":"free"}`}, 200},
 	} {
 		g := newGateway(t)
-		g.send(&trip{route: chat, body: short, exempt: true, response: `{"usage":{"prompt_tokens":999000,"completion_tokens":0}}`})
-		if got := g.admit(&c.trip); got != c.want {
+		g.send(&exchange{route: chat, body: short, exempt: true, response: `{"usage":{"prompt_tokens":999000,"completion_tokens":0}}`})
+		if got := g.admit(&c.exchange); got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
 	}
 }
 
 func TestAnAllowedCallWithoutStatedUsageIsBilledForItsText(t *testing.T) {
-	g, text := newGateway(t), strings.Repeat("word ", 100)
-	g.send(&trip{
-		route: chat, body: `{"model":"lark","messages":[{"role":"user","content":"` + text + `"}]}`, exempt: true,
-		response: `{"choices":[{"message":{"content":"` + text + `"}}]}`,
+	synctest.Test(t, func(t *testing.T) {
+		g, text := newGateway(t), strings.Repeat("word ", 100)
+		g.send(&exchange{
+			route: chat, body: `{"model":"lark","messages":[{"role":"user","content":"` + text + `"}]}`, exempt: true,
+			response: `{"choices":[{"message":{"content":"` + text + `"}}]}`,
+		})
+		if got := g.totals(); got.billed < 2000 || got.billed > 4000 || got.money != got.billed || got.unpriced != 0 {
+			t.Errorf("got %+v for about 250 tokens", got)
+		}
 	})
-	if got := g.totals(); got.billed < 2000 || got.billed > 4000 || got.money != got.billed || got.unpriced != 0 {
-		t.Errorf("got %+v for about 250 tokens", got)
-	}
 }

@@ -43,7 +43,7 @@ func TestHoweverAWaitEndsTheRequestIsCountedOnceAndNoLongerRegistered(t *testing
 	const most = 512 * time.Millisecond
 	for name, c := range map[string]struct {
 		rate      allocator.Rate
-		interrupt string // 50 ms after the arrival, when the node also receives a token
+		interrupt string // 52 ms after the arrival, when the node also receives a token
 		want      queue.EndReason
 		admitted  int64
 	}{

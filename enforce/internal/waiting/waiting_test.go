@@ -234,9 +234,14 @@ func TestARequestKeepsNoTokensFromOthersWhileItsKeyRefusesIt(t *testing.T) {
 		all.Go(func() { f.run(t.Context(), &request{key: "a"}, &waiting.Wait{Max: 90 * time.Second}) })
 		time.Sleep(time.Second + ms/2)
 		before, _ := f.limiter.Savings().Waiting(0)
-		for other := f.keys.Open(); other.AddCall(keycheck.Call{Limit: "per-key", Cost: 1}, []string{"a"}) == nil && !other.Pay(t.Context(), keycheck.Attempt{}); {
-			other = f.keys.Open()
-			time.Sleep(ms)
+		for began := time.Now(); ; time.Sleep(ms) {
+			other := f.keys.Open()
+			if err := other.AddCall(keycheck.Call{Limit: "per-key", Cost: 1}, []string{"a"}); err != nil || time.Since(began) > time.Minute {
+				t.Fatalf("another request cannot spend the key: %v", err)
+			}
+			if other.Pay(t.Context(), keycheck.Attempt{}) {
+				break
+			}
 		}
 		time.Sleep(time.Second)
 		if after, _ := f.limiter.Savings().Waiting(0); before != 1 || after != 0 {

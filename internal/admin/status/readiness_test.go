@@ -171,10 +171,11 @@ func TestANodeWithAFaultOfItsOwnGivesNoAdviceOnAbsentPeers(t *testing.T) {
 		if got := s.Keys.Conserved.Remedy.Advice; !strings.HasPrefix(got, c.want) {
 			t.Errorf("for the key limits: got %q, want %q", got, c.want)
 		}
-		for _, idle := range s.Budgets[0].Idle {
-			if slices.Contains(idle.Nodes, "b") && !strings.Contains(idle.Fix, c.want) {
-				t.Errorf("for the budget: got %q, want %q", idle.Fix, c.want)
-			}
+		namesTheFix := func(idle api.Idle) bool {
+			return slices.Contains(idle.Nodes, "b") && strings.Contains(idle.Fix, c.want)
+		}
+		if !slices.ContainsFunc(s.Budgets[0].Idle, namesTheFix) {
+			t.Errorf("for the budget: got %+v, want %q for b", s.Budgets[0].Idle, c.want)
 		}
 	}
 }

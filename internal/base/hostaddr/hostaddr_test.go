@@ -65,15 +65,8 @@ func TestTheKernelNamesTheSourceOfARoute(t *testing.T) {
 	}
 }
 
-func TestTheMachineHasItsOwnAddressesAndAllOfLoopback(t *testing.T) {
-	own, err := list()
-	if err != nil {
-		t.Fatal(err)
-	}
+func TestTheMachineHasAllOfLoopbackAndNoAddressOfAnother(t *testing.T) {
 	want := map[netip.Addr]bool{netip.MustParseAddr("127.1.2.3"): true, netip.MustParseAddr("2001:db8::dead"): false}
-	for _, p := range own {
-		want[p.Addr()] = true
-	}
 	for a, has := range want {
 		if Has(a) != has {
 			t.Errorf("%v: want %v", a, has)

@@ -43,10 +43,11 @@ func TestTheChangesOfBothSidesOfAPartitionAreMerged(t *testing.T) {
 			c := simtest.Started(t, 2)
 			loser, winner := c.Hosts[0], c.Hosts[1]
 			c.Isolate(loser)
-			for h, edits := range map[*engine.Host][]edit{loser: x.loser, winner: x.winner} {
-				for _, e := range edits {
-					c.Edit(h, e)
-				}
+			for _, e := range x.loser {
+				c.Edit(loser, e)
+			}
+			for _, e := range x.winner {
+				c.Edit(winner, e)
 			}
 			c.Heal()
 			c.Settle()

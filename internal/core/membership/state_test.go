@@ -17,7 +17,7 @@ func TestAnyBytesDecodeToAValidStateOrNone(t *testing.T) {
 	}
 }
 
-func TestAStateWithoutAWeightIsNoState(t *testing.T) {
+func TestAStateWithoutAWeightIsRefused(t *testing.T) {
 	for _, truncated := range [][]byte{{leaving}, {leaving, 0x80}} {
 		if n, ok := parseState(truncated); ok {
 			t.Errorf("%x is read as %+v", truncated, n)

@@ -22,7 +22,7 @@ func (n *node) burst(steps int) (admitted int) {
 }
 
 // A node owns three quarters of its base's bucket, and the other quarter follows its rate.
-func TestTheSizeOfABucketThatHoldsOneBurst(t *testing.T) {
+func TestABucketHoldsOnlyTheBurstThatNoOtherNodeMayUse(t *testing.T) {
 	lend := func(c *cluster) { c.nodes[1].demands(2000, 0) }
 	claim := func(c *cluster) { c.nodes[0].claims.Claim(c.now + int64(time.Hour)); lend(c) }
 	for name, x := range map[string]struct {

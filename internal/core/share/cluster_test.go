@@ -164,7 +164,7 @@ func (n *node) send(to string, note []byte) {
 	})
 }
 
-// derive makes a child of parent with the options the newest epoch.
+// derive applies the options to a child of parent, which becomes the newest epoch.
 func (c *cluster) derive(parent *epoch.Record, edit epoch.Edit, options ...option) *epoch.Record {
 	c.t.Helper()
 	c.config.doc = c.config.doc.Clone()

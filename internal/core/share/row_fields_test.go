@@ -72,12 +72,19 @@ func TestPeersSeeTheMeasuredTrafficWhereDemandDoesNotShowIt(t *testing.T) {
 		if ok != x.shown || ok && (got.Admitted < 30*unit || got.Admitted > 60*unit || got.Refused != 0 || other.Admitted != 0) {
 			t.Errorf("%s: got %+v, %v", name, got, ok)
 		}
-		for what, change := range map[string]option{"other classes": withLimit(1200, time.Second, 1), "another name": func(c *config) { c.subject().Name = "c" }} {
-			c.derive(c.record, epoch.Edit{}, change)
-			n.adopt()
-			if _, ok := n.Traffic.OfPeer(peer.local.ID, n.budget(), 0); ok {
-				t.Errorf("%s: the peer's traffic is shown for a budget with %s", name, what)
-			}
+	}
+}
+
+func TestAPeersTrafficIsNotShownForABudgetThatHasChanged(t *testing.T) {
+	for what, change := range map[string]option{"other classes": withLimit(1200, time.Second, 1), "another name": func(c *config) { c.subject().Name = "c" }} {
+		c := started(t, withPeriodBucket)
+		n, peer := c.nodes[0], c.nodes[1]
+		c.each = func() { peer.offer(5) }
+		c.run(3 * time.Second)
+		c.derive(c.record, epoch.Edit{}, change)
+		n.adopt()
+		if _, ok := n.Traffic.OfPeer(peer.local.ID, n.budget(), 0); ok {
+			t.Errorf("the peer's traffic is shown for a budget with %s", what)
 		}
 	}
 }

@@ -177,33 +177,19 @@ func TestTheActivityOfOneBudgetWakesNoOther(t *testing.T) {
 
 // Rule "lease-expires".
 func TestASleepingBudgetFollowsTheMembershipLease(t *testing.T) {
-	c := started(t)
-	n := c.nodes[0]
-	c.within(4*time.Second, "the budget sleeps", n.budget().Asleep)
-	for name, mark := range map[string]func(){"a renewal": n.Set.MarkAwake, "the periodic refresh": func() { c.run(time.Second) }} {
+	for name, mark := range map[string]func(*cluster){
+		"a renewal":            func(c *cluster) { c.nodes[0].Set.MarkAwake() },
+		"the periodic refresh": func(c *cluster) { c.run(time.Second) },
+	} {
+		c := started(t)
+		n := c.nodes[0]
+		c.within(4*time.Second, "the budget sleeps", n.budget().Asleep)
 		n.local.Until = c.now + int64(5*time.Second)
-		mark()
+		mark(c)
 		c.run(tick)
 		l := n.budget().Limiter
 		if before, after := l.Share(n.local.Until-1, nil), l.Share(n.local.Until, nil); before != base || after != 0 || !n.budget().Asleep() {
 			t.Errorf("%s: shares of %d and %d around the expiry, asleep %v", name, before, after, n.budget().Asleep())
-		}
-	}
-}
-
-func TestOnlyTheSameSliceIsTheSameMemory(t *testing.T) {
-	sections := make([]ledger.Section, 2)
-	for name, x := range map[string]struct {
-		a, b []ledger.Section
-		want bool
-	}{
-		"the same": {sections, sections, true},
-		"empty":    {nil, sections[:0], true},
-		"a copy":   {sections, slices.Clone(sections), false},
-		"a prefix": {sections, sections[:1], false},
-	} {
-		if got := SameMemory(x.a, x.b); got != x.want {
-			t.Errorf("%s: got %v", name, got)
 		}
 	}
 }

@@ -125,11 +125,11 @@ func TestAQuietClassKeepsARateOnlyIfTheOthersCanUseItsTokens(t *testing.T) {
 		"a class does not lend":   {func(b *epoch.Budget) { b.Spec.Classes[1].Lend = 0 }, true, false},
 		"a class does not borrow": {func(b *epoch.Budget) { b.Spec.Classes[0].Borrow = 0 }, true, false},
 	} {
-		c := started(t, withBudget(x.edit))
-		for _, n := range c.nodes {
-			n.demands(0, 2000)
-		}
 		for to, want := range map[allocator.Rate]bool{0: x.keeps, 900: x.ifLowered} {
+			c := started(t, withBudget(x.edit))
+			for _, n := range c.nodes {
+				n.demands(0, 2000)
+			}
 			c.lower(to)
 			if _, classes := c.nodes[0].share(); (classes[0] > 0) != want {
 				t.Errorf("%s, lowered to %d: the classes have %v", name, to, classes)

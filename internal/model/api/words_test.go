@@ -62,7 +62,7 @@ func TestOnlyProblemsThatClientsCanCauseAreMiscounts(t *testing.T) {
 	}
 }
 
-func TestWhichClassesASettingCanRefuse(t *testing.T) {
+func TestOnlyATighterSettingCanRefuseAndOnlyItsClasses(t *testing.T) {
 	for effect, want := range map[SettingEffect][3]bool{ // for any class, paid and free
 		{Only: "paid"}:                   {},
 		{Tightens: true}:                 {true, true, true},

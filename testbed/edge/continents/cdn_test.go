@@ -110,22 +110,22 @@ func (c *cdn) newClient(t *testing.T, node int) *http.Client {
 }
 
 // initialize runs subak init. It returns the machine with its files, and the command that starts each node.
-func (c *cdn) initialize(t *testing.T, binary string) (desk *fleet.Machine, starts []string) {
-	desk = fleet.NewMachine(t, "desk", nil)
-	desk.Install(t, binary)
+func (c *cdn) initialize(t *testing.T, binary string) (workstation *fleet.Machine, starts []string) {
+	workstation = fleet.NewMachine(t, "workstation", nil)
+	workstation.Install(t, binary)
 	list := []string{unlimited + ",unlimited"}
 	for _, rate := range []int{5, 10, 100} {
 		for i := range c.perRate {
 			list = append(list, fmt.Sprintf("%s,%d/s", domain(rate, i), rate))
 		}
 	}
-	desk.Write(t, scaffold.DomainFile, strings.Join(list, "\n")+"\n")
+	workstation.Write(t, scaffold.DomainFile, strings.Join(list, "\n")+"\n")
 	var addresses []string
 	for _, host := range c.net.Hosts() {
 		addresses = append(addresses, host.V4.String())
 	}
 	flags := append([]string{"--job", "edge", "--nodes", strings.Join(addresses, ","), "--backend", originAddress}, c.flags...)
-	return desk, desk.Init(t, flags...).Starts()
+	return workstation, workstation.Init(t, flags...).Starts()
 }
 
 func domain(rate, number int) string { return fmt.Sprintf("site%d-%d.example", rate, number) }
