@@ -272,11 +272,7 @@ suite_clients-burst() { ## compare the clients' stores with Redis at up to 10,00
 
 suite_sdks() { ## the providers' Node.js SDKs and four coding agents at three gateways
     setup sdks
-    PATH=$PWD/bin/tools/bin:$PATH tagged "$@"
-}
-
-suite_sdks-figures() { ## the same as sdks, with checks of delays and utilization
-    suite_sdks -run . -timing
+    PATH=$PWD/bin/tools/bin:$PATH tagged
 }
 
 # With input from outside the repository

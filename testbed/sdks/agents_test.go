@@ -72,7 +72,6 @@ func (m *team) runAgent(agent program) string {
 // The sessions need twice the account's bucket, and Codex CLI gives up after a few refusals.
 func TestFiveBusyCodexSessionsOfOneTeamFinish(t *testing.T) {
 	const sessions = 5
-	parallelUnlessTimed(t)
 	limits := provider.Limits{Requests: 500, Tokens: 75_000}
 	m := newClusterWith(t, "openai", limits).newTeam(t)
 	var running sync.WaitGroup
@@ -117,8 +116,8 @@ func (m *team) wantStopped(name string, agent program) {
 		m.t.Fatalf("after %d calls, %s ends with %v, and does not show the limit and its renewal: %s\n%s", len(calls), name, err, out, log)
 	}
 	took, sinceRefusal := time.Since(began), time.Since(calls[0].at)
-	m.unlessStalled(sinceRefusal < soon, "%s ends %.1f s after the first of %d refusals", name, sinceRefusal.Seconds(), len(calls))
-	m.timed(took < soon, "%s ends %.1f s after its start", name, took.Seconds())
+	m.expect(sinceRefusal < soon, "%s ends %.1f s after the first of %d refusals", name, sinceRefusal.Seconds(), len(calls))
+	m.figure(took < soon, took < 2*soon, "%s ends %.1f s after its start", name, took.Seconds())
 }
 
 // post is a request that an agent has sent.

@@ -51,6 +51,9 @@ type outcome struct {
 	retriedFor             map[string]int
 }
 
+// fewRetried reports whether a stall of the machine could explain the retries: one, or one call in twenty.
+func (o outcome) fewRetried() bool { return o.retried <= max(1, o.calls/20) }
+
 func (o outcome) String() string {
 	text := fmt.Sprintf("%d of %d calls failed, %d were retried, the slowest took %v", o.failed, o.calls, o.retried, o.slowest)
 	if o.retried > 0 {

@@ -76,7 +76,7 @@ func (a *account) wantFewRefusals(t *testing.T) {
 
 func TestCachedSessionsFinishAsManyTurnsAsDirectlyAndAColdCacheOverrunsNothing(t *testing.T) {
 	const sessions = 8
-	parallelUnlessTimed(t)
+	t.Parallel()
 	tested, g := agentsThrough(t, len(allNodes), sessions)
 	other := newSlowAccount(t)
 	other.Key = "" // the SDK sends its key in Authorization, and the mock reads only X-Api-Key
@@ -98,7 +98,7 @@ func TestCachedSessionsFinishAsManyTurnsAsDirectlyAndAColdCacheOverrunsNothing(t
 
 func TestCachedSessionsFinishAsManyTurnsOnThreeNodesAsOnOne(t *testing.T) {
 	const sessions = 4
-	parallelUnlessTimed(t)
+	t.Parallel()
 	three, _ := agentsThrough(t, len(allNodes), sessions)
 	one, _ := agentsThrough(t, 1, sessions)
 	three.wantTurnsAsBy(one)
@@ -112,7 +112,7 @@ func uncached(sdk string, prompt, output int) invocation {
 
 func TestLongCallsWithinTheirSharePassBesideAFlood(t *testing.T) {
 	const calls, interval = 3, 20 * time.Second // 450k tokens a minute, of a share of 1M
-	parallelUnlessTimed(t)
+	t.Parallel()
 	a := newCachingAccount(t, openAILimits)
 	g := newGateway(t, "openai", a.url, openAILimits).withEarlierFile().start()
 	batch, long := g.callerOf("batch"), g.callerOf("search")
@@ -132,7 +132,7 @@ func TestLongCallsWithinTheirSharePassBesideAFlood(t *testing.T) {
 
 // The flood stays far below the limits on calls and input.
 func TestAnthropicsLimitOnOutputIsKept(t *testing.T) {
-	parallelUnlessTimed(t)
+	t.Parallel()
 	a := newCachingAccount(t, anthropicLimits)
 	g := newGateway(t, "anthropic", a.url, anthropicLimits).withEarlierFile().start()
 	batch := g.callerOf("batch")
@@ -147,7 +147,7 @@ func TestAnthropicsLimitOnOutputIsKept(t *testing.T) {
 
 func TestInterruptedSessionsAreBilledNearlyAsByTheProvider(t *testing.T) {
 	interrupted := [...]bool{false, true, true, false, true, true, false, true}
-	parallelUnlessTimed(t)
+	t.Parallel()
 	eachSDK(t, func(t *testing.T, sdk string) {
 		a := newCachingAccount(t, openAILimits)
 		g := newGateway(t, sdk, a.url, openAILimits)

@@ -9,6 +9,6 @@
 // Google's SDK (gemini_test.go) and four real coding agents (agents_test.go, programs_test.go) use the same mock.
 //
 // The tests run in a network namespace that has only loopback. They need the build tag sdks.
-// make suite NAME=sdks installs the SDKs and runs the tests; make suite NAME=sdks-figures also checks the timing figures,
-// which need an idle machine.
+// make suite NAME=sdks installs the SDKs and runs the tests. It needs an idle machine, because an SDK stops retrying
+// after about two seconds.
 package sdks

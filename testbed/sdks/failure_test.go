@@ -23,14 +23,6 @@ key_limits:
   - {name: spend, per: {tenant: true}, limit: $100/366d, keys: {support: $0.02/366d}}
 `
 
-// parallelUnlessTimed runs a lightweight test in parallel with others, unless timing figures are
-// being checked.
-func parallelUnlessTimed(t *testing.T) {
-	if !*timing {
-		t.Parallel()
-	}
-}
-
 // addDeployment gives the listener a second backend.
 func (g *gateway) addDeployment(first, second *account) {
 	g.edit(scaffold.SharedFile, func(file string) string {
@@ -40,7 +32,6 @@ func (g *gateway) addDeployment(first, second *account) {
 }
 
 func TestNoCallFailsWhileOneDeploymentServesAndAnOutageCostsNothing(t *testing.T) {
-	parallelUnlessTimed(t)
 	eachSDK(t, func(t *testing.T, sdk string) {
 		a, b := newAccount(t, roomy), newAccount(t, roomy)
 		g := newGateway(t, sdk, a.url, roomy)
@@ -59,8 +50,8 @@ func TestNoCallFailsWhileOneDeploymentServesAndAnOutageCostsNothing(t *testing.T
 			a.SetState(phase.a)
 			b.SetState(phase.b)
 			got := g.run(calls)[0]
-			g.unlessStalled(got.failed == 0, "%s: %v", phase.name, got)
-			g.timed(got.retried == 0, "%s: %d calls needed a retry of the SDK", phase.name, got.retried)
+			g.expect(got.failed == 0, "%s: %v", phase.name, got)
+			g.figure(got.retried == 0, got.fewRetried(), "%s: %d calls needed a retry of the SDK", phase.name, got.retried)
 		}
 		if a.Totals().Refused == 0 || b.Totals().Failed == 0 {
 			t.Errorf("no call has met a fault: %+v, %+v", a.Totals(), b.Totals())
@@ -77,7 +68,6 @@ func TestNoCallFailsWhileOneDeploymentServesAndAnOutageCostsNothing(t *testing.T
 }
 
 func TestASpentAllowanceFailsAtOnceWithItsName(t *testing.T) {
-	parallelUnlessTimed(t)
 	eachSDK(t, func(t *testing.T, sdk string) {
 		g := newGateway(t, sdk, newAccount(t, roomy).url, roomy).withEarlierFile()
 		g.add("    wait: 2m\n" + teamLimits)
@@ -94,15 +84,15 @@ func TestASpentAllowanceFailsAtOnceWithItsName(t *testing.T) {
 			if got.failure.Kind != "RateLimitError" {
 				t.Errorf("%s: %v", team, got)
 			}
-			g.unlessStalled(got.retried == 0, "%s: %v", team, got)
-			g.timed(got.slowest <= time.Second, "%s: the refusal took %v; at most 1s", team, got.slowest)
+			g.expect(got.retried == 0, "%s: %v", team, got)
+			g.figure(got.slowest <= time.Second, got.slowest <= 2*time.Second, "%s: the refusal took %v; at most 1s", team, got.slowest)
 		}
 		g.await("another team to be served", func() bool { return g.one("search", 0).failed == 0 })
 	})
 }
 
 func TestARevokedKeyStopsWorkingAtEveryNodeWithoutARestart(t *testing.T) {
-	parallelUnlessTimed(t)
+	t.Parallel()
 	eachSDK(t, func(t *testing.T, sdk string) {
 		g := newGateway(t, sdk, newAccount(t, roomy).url, roomy).start()
 		everywhere := func(what, team string, status int) {

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -15,7 +14,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,14 +24,10 @@ import (
 	"github.com/subak-io/subak/testbed/wan"
 )
 
-var timing = flag.Bool("timing", false, "also check the figures that need an idle machine")
-
 const (
 	patience     = 5 * time.Minute // for one step, on a very busy machine
 	providerKey  = "sk-provider-4f1c9e7a0b3d5e6f8a2c"
 	defaultAdmin = "127.0.0.1:7947"
-	// stall is how long a node may take to respond to a probe before the machine counts as stalled.
-	stall = 700 * time.Millisecond
 )
 
 var loopback = regexp.MustCompile(`127\.0\.0\.1:\d+`)
@@ -41,17 +35,11 @@ var loopback = regexp.MustCompile(`127\.0\.0\.1:\d+`)
 // The agents are programs that may contact their makers, so the tests have no network but loopback.
 func TestMain(m *testing.M) { fleet.Main(m, wan.Isolate) }
 
-// eachSDK runs a test for both providers' SDKs. They run concurrently, however few cores there are,
-// because they mostly wait.
+// eachSDK runs a test for both providers' SDKs, one after the other, so that neither delays the other's calls.
 func eachSDK(t *testing.T, test func(t *testing.T, sdk string)) {
-	var wg sync.WaitGroup
 	for _, sdk := range []string{"openai", "anthropic"} {
-		wg.Go(func() { t.Run(sdk, func(t *testing.T) { test(t, sdk) }) })
-		if *timing {
-			wg.Wait()
-		}
+		t.Run(sdk, func(t *testing.T) { test(t, sdk) })
 	}
-	wg.Wait()
 }
 
 // account is a simulated provider account, served over HTTP.
@@ -90,7 +78,6 @@ type gateway struct {
 	admins    []string          // the URL of each node's admin interface
 	keys      map[string]string // API key of each team
 	nodes     []*rig.Process
-	stalled   atomic.Bool
 }
 
 // newGateway runs subak init for three nodes and an account, and starts nothing yet.
@@ -172,25 +159,10 @@ func (g *gateway) start() *gateway {
 	for _, command := range g.starts {
 		g.nodes = append(g.nodes, g.machine.Daemon(command).Start(g.t).Process)
 	}
-	var probes sync.WaitGroup
-	g.t.Cleanup(probes.Wait)
 	for _, admin := range g.admins {
 		g.await("a node to be ready", func() bool { return get(admin+"/readyz", "").status == http.StatusOK })
-		probes.Go(func() { g.watchForStalls(admin) })
 	}
 	return g
-}
-
-func (g *gateway) watchForStalls(admin string) {
-	last := time.Now()
-	_ = rig.Every(g.t.Context(), 100*time.Millisecond, func() error {
-		get(admin+"/healthz", "")
-		if time.Since(last) > stall {
-			g.stalled.Store(true)
-		}
-		last = time.Now()
-		return nil
-	})
 }
 
 func (g *gateway) await(what string, holds func() bool) {
@@ -203,33 +175,21 @@ func (g *gateway) await(what string, holds func() bool) {
 	}
 }
 
-// unlessStalled logs and checks an expectation. It ignores a failure if the machine has stalled,
-// because an SDK stops retrying after about two seconds, so a stall alone can fail a call.
-func (g *gateway) unlessStalled(holds bool, format string, args ...any) {
+// expect logs and checks an expectation.
+func (g *gateway) expect(holds bool, format string, args ...any) {
 	g.t.Helper()
-	if !holds && !*timing {
-		time.Sleep(stall) // gives a blocked probe time to detect the stall
+	if holds {
+		g.t.Logf("holds: "+format, args...)
+	} else {
+		g.t.Errorf("BROKEN: "+format, args...)
 	}
-	g.check(holds, *timing || !g.stalled.Load(), "the machine has stalled", fmt.Sprintf(format, args...))
 }
 
-// timed logs a timing figure. It checks the figure only under make suite NAME=sdks-figures, because that needs
-// an idle machine.
-func (g *gateway) timed(holds bool, format string, args ...any) {
+// figure logs a figure that depends on the machine's speed. It may miss its goal, but not the bound that
+// marks a regression.
+func (g *gateway) figure(goalMet, withinBound bool, format string, args ...any) {
 	g.t.Helper()
-	g.check(holds, *timing, "make suite NAME=sdks-figures checks it", fmt.Sprintf(format, args...))
-}
-
-func (g *gateway) check(holds, counts bool, whyNot, expectation string) {
-	g.t.Helper()
-	switch {
-	case holds:
-		g.t.Log("holds: " + expectation)
-	case counts:
-		g.t.Error("BROKEN: " + expectation)
-	default:
-		g.t.Logf("missed, and not checked (%s): %s", whyNot, expectation)
-	}
+	g.expect(withinBound, "%s; goal met: %t", fmt.Sprintf(format, args...), goalMet)
 }
 
 type reply struct {

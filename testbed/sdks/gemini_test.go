@@ -5,7 +5,7 @@ package sdks
 import "testing"
 
 func TestTeamsWithGooglesSDK(t *testing.T) {
-	parallelUnlessTimed(t)
+	t.Parallel()
 	c := newCluster(t, "gemini")
 	t.Run("a sandbox serves only its team", func(t *testing.T) { useSandbox(c.newTeam(t)) })
 	t.Run("a background interaction and its searches are billed once", func(t *testing.T) { researchInBackground(c.newTeam(t)) })

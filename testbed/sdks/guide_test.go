@@ -32,7 +32,7 @@ func startWithBothProviders(t *testing.T, accounts map[string]*account) (*gatewa
 }
 
 func TestTheGuidesFileServesBothProvidersEachWithinItsLimits(t *testing.T) {
-	parallelUnlessTimed(t)
+	t.Parallel()
 	accounts := map[string]*account{"openai": newCachingAccount(t, openAILimits), "anthropic": newCachingAccount(t, anthropicLimits)}
 	accounts["anthropic"].Key = newSecret()
 	g, listeners := startWithBothProviders(t, accounts)

@@ -111,5 +111,5 @@ key_limits:
 		}
 	}
 	g.fleet.CheckNoCrash()
-	g.unlessStalled(time.Since(killed) < time.Minute, "all teams had nine new streams %v after the kill", time.Since(killed))
+	g.expect(time.Since(killed) < time.Minute, "all teams had nine new streams %v after the kill", time.Since(killed))
 }

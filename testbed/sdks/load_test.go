@@ -20,7 +20,7 @@ func (g *gateway) served(a *account, outcomes []outcome) {
 	if got.Served != want || want == 0 || got.Unauthorized > 0 {
 		g.t.Errorf("the applications got %d answers, and the provider has seen %+v", want, got)
 	}
-	g.unlessStalled(got.Refused == 0, "the provider refused %d calls", got.Refused)
+	g.expect(got.Refused == 0, "the provider refused %d calls", got.Refused)
 }
 
 // All calls go to one node, and together need more than a third of the account's tokens.
@@ -31,8 +31,8 @@ func TestFiftyParallelCallsToAnIdleAccountPass(t *testing.T) {
 		g := newGateway(t, sdk, a.url, limits).start()
 		got := g.run(traffic{team: "search", nodes: []int{0}, count: 50, prompt: 1500, output: 500})
 		g.served(a, got)
-		g.unlessStalled(got[0].failed == 0, "%v", got[0])
-		g.timed(got[0].retried == 0, "%d calls needed a retry", got[0].retried)
+		g.expect(got[0].failed == 0, "%v", got[0])
+		g.figure(got[0].retried == 0, got[0].fewRetried(), "%d calls needed a retry", got[0].retried)
 	})
 }
 
@@ -45,9 +45,9 @@ func TestLargePromptsAtHalfLoadDelayNoSmallCall(t *testing.T) {
 			traffic{team: "search", nodes: allNodes, count: 100, prompt: 400, output: 100, every: 100 * time.Millisecond},
 			traffic{team: "batch", nodes: []int{0}, count: 4, prompt: 100_000, output: 500, from: 2 * time.Second, every: time.Second})
 		g.served(a, got)
-		g.unlessStalled(got[1].failed == 0, "large: %v", got[1])
-		g.unlessStalled(got[0].failed == 0, "small: %v", got[0])
-		g.timed(got[0].slowest <= time.Second, "the slowest small call took %v; at most 1s", got[0].slowest)
+		g.expect(got[1].failed == 0, "large: %v", got[1])
+		g.expect(got[0].failed == 0, "small: %v", got[0])
+		g.figure(got[0].slowest <= time.Second, got[0].slowest <= 2*time.Second, "the slowest small call took %v; at most 1s", got[0].slowest)
 	})
 }
 
@@ -66,9 +66,10 @@ func TestABatchThatWaitsUsesTheLimitAndASmallTeamNoticesNothing(t *testing.T) {
 			traffic{team: "batch", nodes: []int{0}, count: 1000, prompt: each - 100, output: 100},
 			traffic{team: "search", nodes: allNodes, count: 15, prompt: each - 100, output: 100, every: time.Second})
 		g.served(a, got)
-		g.unlessStalled(got[0].failed == 0, "batch: %v", got[0])
-		g.unlessStalled(got[1].failed == 0, "small team: %v", got[1])
-		g.timed(got[1].retried == 0 && got[1].slowest <= time.Second, "the small team had %d retries, and its slowest call took %v; none, and at most 1s", got[1].retried, got[1].slowest)
+		g.expect(got[0].failed == 0, "batch: %v", got[0])
+		g.expect(got[1].failed == 0, "small team: %v", got[1])
+		g.figure(got[1].retried == 0, got[1].fewRetried(), "%d calls of the small team needed a retry", got[1].retried)
+		g.figure(got[1].slowest <= time.Second, got[1].slowest <= 2*time.Second, "its slowest call took %v; at most 1s", got[1].slowest)
 
 		a.mu.Lock()
 		defer a.mu.Unlock()
@@ -76,7 +77,7 @@ func TestABatchThatWaitsUsesTheLimitAndASmallTeamNoticesNothing(t *testing.T) {
 			use := 100 * measured * counted / a.arrivals[last].Sub(a.arrivals[last-measured]).Minutes() / float64(limits.Tokens)
 			// The upper bound detects an invalid measurement: if the machine was too slow to empty
 			// the bucket earlier, the measured calls use stored tokens and far exceed the limit.
-			g.timed(use >= 97 && use <= 110, "the last %d calls used %.1f %% of the limit; 97 to 110 %%", measured, use)
+			g.figure(use >= 97, use >= 94 && use <= 110, "the last %d calls used %.1f %% of the limit; 97 to 110 %%", measured, use)
 		}
 	})
 }

@@ -23,7 +23,7 @@ import (
 // The scenarios share a cluster and run in turn, so that the growth of the invoice during one of
 // them is what its teams owe.
 func TestTeamsAtTwoDeployments(t *testing.T) {
-	parallelUnlessTimed(t)
+	t.Parallel()
 	eachSDK(t, func(t *testing.T, sdk string) {
 		c := newCluster(t, sdk)
 		for _, s := range []struct {

@@ -59,7 +59,7 @@ func (o *outputs) echoBackend(t *testing.T, name string) string {
 
 func TestAKeyGoesToItsOwnBackendAndIntoNoOutput(t *testing.T) {
 	const fromFile, rotated, literal, stranger = "sk-file-7d2e9b4a6c1f3e5d", "sk-next-8e3f0c5b7d2a4f6e", "sk-literal-5a6b7c8d9e0f", "sk-stranger-1a2b3c4d5e6f"
-	parallelUnlessTimed(t)
+	t.Parallel()
 	o := &outputs{all: map[string]string{}}
 	first, second := o.echoBackend(t, "first backend"), o.echoBackend(t, "second backend")
 	g := newGateway(t, "openai", first+"/base", roomy)

@@ -1,4 +1,4 @@
-//go:build sdks && figures
+//go:build sdks
 
 package sdks
 
@@ -15,7 +15,6 @@ import (
 	"github.com/subak-io/subak/internal/sim/provider"
 )
 
-// This measures utilization over a minute, which needs an idle machine. make suite NAME=sdks-figures runs it.
 func TestARefusedBatchUsesWhatSmallCallsWithAnExplicitCostLeave(t *testing.T) {
 	const limit, large, small = 600_000, 2000, 100
 	a := newAccount(t, provider.Limits{Requests: 100_000, Tokens: 10 * limit})
@@ -46,5 +45,6 @@ func TestARefusedBatchUsesWhatSmallCallsWithAnExplicitCostLeave(t *testing.T) {
 	smallRefused.Store(0)
 	time.Sleep(time.Minute)
 	percent := 100 * float64(used.Load()) / limit
-	g.timed(percent >= 95 && percent <= 108 && smallRefused.Load() == 0, "%.1f %% of the limit was used, and %d small calls were refused; 95 to 108 %%, and none", percent, smallRefused.Load())
+	g.expect(smallRefused.Load() == 0, "%d small calls were refused", smallRefused.Load())
+	g.figure(percent >= 95, percent >= 90 && percent <= 108, "%.1f %% of the limit was used; 95 to 108 %%", percent)
 }
