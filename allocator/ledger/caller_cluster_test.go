@@ -87,7 +87,8 @@ func (w *callers) edit(n *caller) {
 	for _, m := range parent.Roster {
 		ep.ParentRoster = append(ep.ParentRoster, m.ID)
 	}
-	switch budget := &ep.Budgets[w.rand.IntN(len(ep.Budgets))]; w.rand.IntN(4) {
+	budget := &ep.Budgets[w.rand.IntN(len(ep.Budgets))]
+	switch w.rand.IntN(4) {
 	case 0:
 		w.drawBases(ep, budget)
 	case 1:

@@ -68,7 +68,8 @@ func TestALinkDeliversEachItemOrItsFallbackExactlyOnce(t *testing.T) {
 		}
 		for step := range byte(200) {
 			e.now += int64(5 * time.Millisecond)
-			switch item := bytes.Repeat([]byte{step}, size); {
+			item := bytes.Repeat([]byte{step}, size)
+			switch {
 			case step < 24 || step >= 128: // 24 is above all kinds, such as that which marks a fallback
 			case step%3 == 0:
 				e.near.AddWithFallback(e.now, item, bytes.Repeat([]byte{step + 128}, 3*size))
