@@ -30,7 +30,7 @@ func contendedKey(t *testing.T, rule count.Rule) (*node, *peer, key) {
 	return n, b, k
 }
 
-func TestWhichFloodedKeysSendEachRequestToTheOwner(t *testing.T) {
+func TestOnlyAFloodedKeyWithAShortPeriodSendsEachRequestToItsFarOwner(t *testing.T) {
 	type scenario struct {
 		rule     count.Rule
 		refusals int

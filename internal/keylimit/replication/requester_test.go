@@ -124,7 +124,7 @@ func TestARequestThatCanNeverPassIsRefusedAtOnce(t *testing.T) {
 	equal(t, "a command gets no result", n.submit(command(wire.Take, k.part(1))).timedOut, true)
 }
 
-func TestWhichKeysLeaseTokensFromANearOwner(t *testing.T) {
+func TestOnlyBusyKeysOfOrdinaryLimitsLeaseTokensFromANearOwner(t *testing.T) {
 	type scenario struct {
 		rule                 count.Rule
 		requests             int
