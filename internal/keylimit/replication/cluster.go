@@ -179,6 +179,15 @@ func (c *cluster) enqueue(peers ...*peer) {
 	}
 }
 
+// enqueueBulk is enqueue for an item of a bulk transfer. The caller checks takesBulk first.
+func (c *cluster) enqueueBulk(p *peer) {
+	p.link.AddBulk(c.items.Take())
+	c.pending = true
+}
+
+// takesBulk reports whether a bulk transfer to the peer may continue now.
+func (p *peer) takesBulk() bool { return p.link.HasBulkCapacity() && !p.congested() }
+
 // accepts reports whether items for the peer, which may be nil, are queued rather than dropped.
 func (p *peer) accepts() bool { return p != nil && p.live && p.link.Backlog() < backlogMax }
 

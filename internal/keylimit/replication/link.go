@@ -33,7 +33,7 @@ const (
 	// window is the maximum distance between the oldest unacknowledged packet and the newest
 	// packet.
 	window = 64
-	// bulkWindow is how many unacknowledged packets a bulk transfer of counts may have. The rest of
+	// bulkWindow is how many unacknowledged packets the bulk transfers of counts may fill. The rest of
 	// the send window stays free for token requests.
 	bulkWindow = 24
 	// An acknowledgement is delayed by up to ackDelay or ackEvery packets, so that it can be
@@ -66,6 +66,7 @@ type Link struct {
 	flight  []packet // unacknowledged packets, by sequence number
 	free    [][]byte
 	nextSeq uint64
+	bulk    uint64 // the bytes of all bulk items so far
 
 	ack, ackSet uint64
 	unacked     int   // packets received since the last packet was sent
@@ -81,6 +82,7 @@ type Link struct {
 
 type packet struct {
 	seq             uint64
+	bulkBefore      uint64 // Link.bulk before the packet's first item
 	body, fallback  []byte
 	fallbackAt      int64 // when the first fallback item was added
 	first, resendAt int64 // the first transmission, and the next retransmission
@@ -93,6 +95,12 @@ func NewLink(self uint64, now int64) *Link { return &Link{self: self, nextSeq: 1
 
 // Add queues an item of at most MaxLinkBody bytes.
 func (l *Link) Add(item []byte) { l.add(item, 0) }
+
+// AddBulk is Add for an item of a bulk transfer; see HasBulkCapacity.
+func (l *Link) AddBulk(item []byte) {
+	l.Add(item)
+	l.bulk += uint64(len(item))
+}
 
 // AddWithFallback queues an item, and another that replaces it if the packet is abandoned. The
 // packet expires if it is not received within maxEchoAge; see Expired.
@@ -108,7 +116,7 @@ func (l *Link) AddWithFallback(now int64, item, fallback []byte) {
 func (l *Link) add(item []byte, fallbackSize int) *packet {
 	last := len(l.queue) - 1
 	if last < 0 || len(l.queue[last].body)+len(item) > MaxLinkBody || len(l.queue[last].fallback)+fallbackSize > MaxLinkBody {
-		l.queue = append(l.queue, packet{body: l.buffer()})
+		l.queue = append(l.queue, packet{body: l.buffer(), bulkBefore: l.bulk})
 		last++
 	}
 	p := &l.queue[last]
@@ -208,8 +216,19 @@ func (l *Link) AckSoon() { l.ackDue = 0 }
 // Backlog returns the number of packets that have not been acknowledged.
 func (l *Link) Backlog() int { return len(l.queue) + len(l.flight) }
 
-// HasBulkCapacity reports whether bulk data can be added without delaying other items.
-func (l *Link) HasBulkCapacity() bool { return l.nextSeq-l.floor()+uint64(len(l.queue)) < bulkWindow }
+// HasSpareCapacity reports whether optional data can be added without delaying other items.
+func (l *Link) HasSpareCapacity() bool { return l.nextSeq-l.floor()+uint64(len(l.queue)) < bulkWindow }
+
+// HasBulkCapacity reports whether bulk items fill less than their share of the send window. Other
+// items do not count, or steady traffic on a long link would keep a transfer from ever ending.
+func (l *Link) HasBulkCapacity() bool {
+	for _, packets := range [...][]packet{l.flight, l.queue} {
+		if len(packets) > 0 {
+			return l.bulk-packets[0].bulkBefore < bulkWindow*MaxLinkBody
+		}
+	}
+	return true
+}
 
 // Mark returns the current position in the send queue. Pass it to Delivered later to check whether
 // all items added so far have been acknowledged.

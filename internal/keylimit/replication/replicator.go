@@ -40,7 +40,7 @@ type handover struct {
 	cursor cursor
 	mark   uint64 // the Link.Mark after the last complete slot
 	// queued is set while all slots and rights are on the link, and never for this node itself. Only then is
-	// each charge copied at once (see cluster.nextOwner), because such copies leave a handover no capacity.
+	// each charge copied at once (see cluster.nextOwner), because such copies would slow the handover down.
 	queued bool
 }
 
@@ -61,7 +61,7 @@ type cursor struct {
 // streamSlot sends a slot's shards to a peer, starting at the cursor, until the link is full. It
 // reports whether the slot is complete. It omits the shards that skip selects, if that is not nil.
 func (c *cluster) streamSlot(p *peer, kind wire.Kind, from *count.Counts, at *cursor, skip func(*peer, count.Copy) bool) bool {
-	for p.link.HasBulkCapacity() {
+	for p.takesBulk() {
 		shards := from.Next(at.slot, max(at.id, table.First(at.slot)))
 		for i := range shards {
 			if shards[i].End() <= c.now {
@@ -70,7 +70,7 @@ func (c *cluster) streamSlot(p *peer, kind wire.Kind, from *count.Counts, at *cu
 			shard := count.CopyOf(c.now, &shards[i])
 			if skip == nil || !skip(p, shard) {
 				c.begin(kind).Copy(&shard)
-				c.enqueue(p)
+				c.enqueueBulk(p)
 			}
 		}
 		if len(shards) == 0 || shards[0].ID+1 == 0 {

@@ -85,7 +85,7 @@ func (r *rights) send() (more bool) {
 		serves := r.slots[slot][0] == r.self
 		replicates := r.slots[slot][1] == r.self && !r.leaving
 		for shards := r.counts.Next(slot, max(r.at.id, table.First(slot))); shards != nil; shards = r.counts.After(shards[0].ID) {
-			if keys++; keys > rightsKeys || !to.link.HasBulkCapacity() {
+			if keys++; keys > rightsKeys || !to.takesBulk() {
 				r.at.id = shards[0].ID
 				return keys > rightsKeys
 			}
@@ -94,7 +94,7 @@ func (r *rights) send() (more bool) {
 					r.begin(wire.KindCopy).Copy(&refunds)
 				}
 				r.begin(wire.KindRight).Copy(&shard)
-				r.enqueue(to)
+				r.enqueueBulk(to)
 				to.handover.mark = to.link.Mark()
 			})
 		}

@@ -10,7 +10,7 @@ import (
 // key from zero. So the count of a spent quota is copied to every node (rule "spread-spent"; see
 // count/spent.go). The copies are the same shards, so they never add to a count or to an invoice.
 //
-// These copies use only spare resources. They are sent while a link has capacity for bulk data, and
+// These copies use only spare resources. They are sent while a link has spare capacity, and
 // stored while the table has room. A flood of made-up keys that spend their quotas therefore
 // displaces no other counts and no other messages.
 
@@ -38,7 +38,7 @@ func (r *replicator) spread(shards []table.Shard) {
 	for _, p := range r.peers {
 		switch {
 		case !r.getsSpent(p, table.SlotOf(shards[0].ID)):
-		case p.link.HasBulkCapacity():
+		case p.link.HasSpareCapacity():
 			r.sendSpent(p, shards)
 		default:
 			r.spreadAgain(p)
@@ -69,7 +69,7 @@ func (r *replicator) spreadSlot(slot int) {
 		if r.swept > p.spreadUntil || !r.getsSpent(p, slot) {
 			continue
 		}
-		if !p.link.HasBulkCapacity() {
+		if !p.link.HasSpareCapacity() {
 			r.spreadAgain(p)
 			continue
 		}

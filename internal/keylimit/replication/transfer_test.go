@@ -161,7 +161,7 @@ func (p *peer) reconnectCongested() {
 	n.flush()
 	p.emit(p.link.Header(n.now, 0), encode(p.features.Announcement()))
 	n.flush()
-	n.FillLink(p.name, 24)
+	n.FillLink(p.name, 384)
 	p.announce()
 }
 
