@@ -162,6 +162,16 @@ func (c *Counts) Changed() bool { return len(c.dirty) > 0 }
 // DirtyKeys returns the approximate number of keys with a dirty shard.
 func (c *Counts) DirtyKeys() int { return len(c.dirty) }
 
+// DirtyIDs returns the IDs of the keys with a dirty shard that keep selects. An ID may appear twice.
+func (c *Counts) DirtyIDs(keep func(id uint64) bool) (ids []uint64) {
+	for _, id := range c.dirty {
+		if keep(id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
 // open adds an empty shard to a key, reusing an expired one if possible. It returns all shards of
 // the key and the new shard, which is nil if the table is full.
 func (c *Counts) open(now int64, id uint64, tag uint32, shards []table.Shard) ([]table.Shard, *table.Shard) {

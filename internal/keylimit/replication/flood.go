@@ -29,11 +29,13 @@ const (
 	maxRemoteKeysHard  = 2 * maxRemoteKeys
 )
 
+func (p *peer) busy() bool { return p.link.Backlog() >= backlogBusy }
+
 func (p *peer) congested() bool { return p.link.Backlog() >= backlogHigh }
 
 func (r *replicator) shouldDelayCopies() bool {
 	return r.counts.DirtyKeys() < maxDirtyKeys &&
-		slices.ContainsFunc(r.peers, func(p *peer) bool { return !p.silent && p.link.Backlog() >= backlogBusy })
+		slices.ContainsFunc(r.peers, func(p *peer) bool { return !p.silent && p.busy() })
 }
 
 // flooded reports whether a key is new to this node, and there is no capacity for its token

@@ -66,9 +66,7 @@ func (o *owner) charge(k *count.Key, n int64, substitute bool, validFor time.Dur
 		o.stats.Uncounted++
 		got.Until = o.now + int64(time.Second+validFor)
 	}
-	if next := o.nextOwner(k.ID()); next != nil { // it may take over before the next interval, and would admit the units again
-		o.replicator.copyNowTo(placement{next}, k.ID())
-	}
+	o.replicator.copyToNextOwners(k.ID())
 	return got
 }
 

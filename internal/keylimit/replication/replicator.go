@@ -38,10 +38,11 @@ type replicator struct {
 type handover struct {
 	sent   [table.Slots / 64]uint64
 	cursor cursor
-	mark   uint64 // the Link.Mark after the last complete slot
+	mark   uint64 // the Link.Mark after the last item that the peer must acknowledge
 	// queued is set while all slots and rights are on the link, and never for this node itself. Only then is
-	// each charge copied at once (see cluster.nextOwner), because such copies would slow the handover down.
-	queued bool
+	// each charge copied at once (see copyToNextOwners), because such copies would slow the handover down.
+	queued  bool
+	changed []uint64 // the keys that catchUp has yet to send
 }
 
 // markUnsent schedules a slot to be sent in full again once the link has capacity.
@@ -63,22 +64,26 @@ type cursor struct {
 func (c *cluster) streamSlot(p *peer, kind wire.Kind, from *count.Counts, at *cursor, skip func(*peer, count.Copy) bool) bool {
 	for p.takesBulk() {
 		shards := from.Next(at.slot, max(at.id, table.First(at.slot)))
-		for i := range shards {
-			if shards[i].End() <= c.now {
-				continue
-			}
-			shard := count.CopyOf(c.now, &shards[i])
-			if skip == nil || !skip(p, shard) {
-				c.begin(kind).Copy(&shard)
-				c.enqueueBulk(p)
-			}
-		}
+		c.streamKey(p, kind, shards, skip)
 		if len(shards) == 0 || shards[0].ID+1 == 0 {
 			return true
 		}
 		at.id = shards[0].ID + 1
 	}
 	return false
+}
+
+func (c *cluster) streamKey(p *peer, kind wire.Kind, shards []table.Shard, skip func(*peer, count.Copy) bool) {
+	for i := range shards {
+		if shards[i].End() <= c.now {
+			continue
+		}
+		shard := count.CopyOf(c.now, &shards[i])
+		if skip == nil || !skip(p, shard) {
+			c.begin(kind).Copy(&shard)
+			c.enqueueBulk(p)
+		}
+	}
 }
 
 func (c *Core) readCopy(now int64, kind wire.Kind) {
@@ -115,6 +120,7 @@ func (r *replicator) newView() {
 			}
 		}
 		p.handover.cursor = cursor{}
+		p.handover.queued, p.handover.changed = false, nil
 		r.spreadAgain(p)
 	}
 }
@@ -130,22 +136,32 @@ func (r *replicator) send() (more bool) {
 	for _, p := range r.peers {
 		if p.live && p != r.self {
 			r.handOver(p)
-			more = r.noteQueued(p) || more
+			r.catchUp(p)
 		}
 	}
 	return more
 }
 
-// noteQueued records whether a peer's handover is on the link. A joining peer may take over soon after
-// that, so the changes that were made meanwhile are then due. It reports whether they have become due.
-func (r *replicator) noteQueued(p *peer) (due bool) {
-	queued := r.allQueued(p)
-	due = queued && !p.handover.queued && p.hello.State == wire.Joining
-	p.handover.queued = queued
-	if due {
-		r.due = 0
+// catchUp ends a handover with the keys that a peer may take over, and that have changed since their last
+// copy. The regular copies would not do, because any busy link postpones them. The keys are listed once,
+// when all slots are on the link, so that further charges cannot keep the handover from ending.
+func (r *replicator) catchUp(p *peer) {
+	h := &p.handover
+	if !r.allQueued(p) {
+		h.queued, h.changed = false, nil
+		return
 	}
-	return due
+	if !h.queued && (r.state() == wire.Leaving || p.hello.State == wire.Joining) {
+		h.changed = r.counts.DirtyIDs(func(id uint64) bool { return r.mayTakeOver(p, table.SlotOf(id)) })
+		if !p.silent { // a leave must not wait until a failed peer is declared dead
+			h.mark = p.link.Mark() // covers the regular copies so far
+		}
+	}
+	h.queued = true
+	for len(h.changed) > 0 && p.takesBulk() {
+		r.streamKey(p, wire.KindCopy, r.counts.Find(h.changed[0]), nil)
+		h.changed, h.mark = h.changed[1:], p.link.Mark()
+	}
 }
 
 func (r *replicator) allQueued(p *peer) bool {
@@ -155,6 +171,17 @@ func (r *replicator) allQueued(p *peer) bool {
 // copyNow replicates the changed shards of one key immediately, without waiting for the next
 // interval.
 func (r *replicator) copyNow(id uint64) { r.copyNowTo(*r.placementOf(id), id) }
+
+// copyToNextOwners is copyNow for the nodes that may take the key over before the next interval, and would
+// then admit its latest units again. Like the regular copies, these are postponed while the link is busy.
+// Otherwise one key could congest it, which restarts the handover.
+func (r *replicator) copyToNextOwners(id uint64) {
+	for _, p := range r.placementOf(id) {
+		if p != nil && p.handover.queued && !p.busy() && r.mayTakeOver(p, table.SlotOf(id)) {
+			r.copyNowTo(placement{p}, id)
+		}
+	}
+}
 
 // copyNowTo is copyNow for some of the nodes that store the key's slot.
 func (r *replicator) copyNowTo(nodes placement, id uint64) {
@@ -217,7 +244,8 @@ func (r *replicator) handOver(p *peer) {
 // handedOver reports whether a peer has acknowledged the counts of all slots that are assigned to
 // it, and the rights to increment their counter shards.
 func (r *replicator) handedOver(p *peer) bool {
-	return p.live && r.allQueued(p) && p.link.Delivered(p.handover.mark)
+	h := &p.handover
+	return p.live && r.allQueued(p) && h.queued && len(h.changed) == 0 && p.link.Delivered(h.mark)
 }
 
 // done reports whether the handover to every live peer is complete.

@@ -135,14 +135,14 @@ func (c *cluster) inherits(id uint64) bool {
 	return c.slots[slot][0] != c.self || c.viewChangedRecently() && c.gained[slot/64]>>(slot%64)&1 != 0
 }
 
-// nextOwner returns the node that may take a key over from this one at any moment, or nil. That is so
-// once a join or leave in progress gives the key to that node, and all of its handover is on the link.
-func (c *cluster) nextOwner(id uint64) *peer {
-	slot := table.SlotOf(id)
-	if next := c.successors[slot]; next != nil && next.handover.queued && c.slots[slot][0] == c.self {
-		return next
+// mayTakeOver reports whether a join or leave in progress can pass a slot from this node to a peer.
+// Several peers may qualify, because simultaneous joins and leaves end in any order.
+func (c *cluster) mayTakeOver(p *peer, slot int) bool {
+	o := &c.slots[slot]
+	if o[0] != c.self || p == c.self || !o.has(p) {
+		return false
 	}
-	return nil
+	return c.state() == wire.Leaving || p.hello.State == wire.Joining && rankOf(slot, p) > rankOf(slot, c.self)
 }
 
 func (c *cluster) countMember(p *peer) {
