@@ -32,7 +32,7 @@ func TestALedgerStartsOnlyWithinTheBoundsOfItsConfigurationAndState(t *testing.T
 		{"the longest durations", func(c *Config) { c.Term, c.Live, c.Stored.Term = MaxTerm, MaxTerm, MaxTerm }, true},
 		{"a longer term", func(c *Config) { c.Term = MaxTerm + 1 }, false},
 		{"a longer liveness window", func(c *Config) { c.Live = MaxTerm + 1 }, false},
-		{"the largest margins", func(c *Config) { c.EpsPPM, c.Guard = 1_000_000, term/2-1 }, true},
+		{"the largest margins", func(c *Config) { c.EpsPPM, c.Guard = 1_000_000, term/2 }, true},
 		{"more drift", func(c *Config) { c.EpsPPM = 1_000_001 }, false},
 		{"a guard above half the term", func(c *Config) { c.Guard = term/2 + 1 }, false},
 		{"a negative stored term", func(c *Config) { c.Stored.Term = -1 }, false},

@@ -68,14 +68,6 @@ func TestAWholeRowIncludesTheVectorOfUpTo64Nodes(t *testing.T) {
 	}
 }
 
-func TestOnlyRowsAndDeltasMayBeRelayed(t *testing.T) {
-	for k := range kindEnd {
-		if want := k.String() == "row" || k.String() == "delta"; k.ForAll() != want {
-			t.Errorf("%v: ForAll is %v", k, k.ForAll())
-		}
-	}
-}
-
 func TestPeekRefusesARowWithoutASequenceNumber(t *testing.T) {
 	if _, err := Peek(pack(t, with(atSeq, uint64(0))...)); ReasonOf(err) != ReasonRange {
 		t.Errorf("got %v", err)

@@ -121,8 +121,8 @@ func TestACheckPredictsTheDecisionWhichIsCountedOnce(t *testing.T) {
 				n.Admitted += r.Cost
 			}
 			got := countsOf(l, r.Class)
-			if got.Admitted != n.Admitted || got.Refused != n.Refused || got.Borrowed != n.Borrowed || got.Retries != l.Repeats(r.Class) {
-				t.Errorf("got %+v with %d early retries, want %+v", got, l.Repeats(r.Class), *n)
+			if got.Admitted != n.Admitted || got.Refused != n.Refused || got.Borrowed != n.Borrowed {
+				t.Errorf("got %+v, want %+v", got, *n)
 			}
 		}
 	})

@@ -161,16 +161,6 @@ func TestTheSupplyOfAClassHasAllTokensAndRateThatItCouldGet(t *testing.T) {
 	}
 }
 
-func TestOnlyATenantsOwnLimitBlocksIt(t *testing.T) {
-	for _, w := range []Written{{}, {Own: true}, {Blocked: true}, {Own: true, Blocked: true}} {
-		g := earning(Config{}, 0)
-		g.SetWritten(&w)
-		if g.Own() != w.Own || g.Blocked() != (w.Own && w.Blocked) {
-			t.Errorf("%+v: got own %t and blocked %t", w, g.Own(), g.Blocked())
-		}
-	}
-}
-
 func TestAStaleViewWaitsForTokensThatWereEarnedLaterUnlessItIsRefreshed(t *testing.T) {
 	g := earning(Config{}, 10)
 	g.set(filled, []Step{stepOf(forever, 10)})

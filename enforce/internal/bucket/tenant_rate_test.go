@@ -141,7 +141,9 @@ func TestAFixedRateIsEarnedWhateverHappensToTheClass(t *testing.T) {
 	g := limitingTenants(TenantRateConfig{Rate: 5 * allocator.Unit}, 100)
 	g.set(sec, nil)
 	p := g.TenantRate(0)
-	if _, dt := p.Current(g, filled); dt != filled || creditAt(t, g, filled) != 500 || int64(p.Terms(g.At(filled), 1).Late)/Unit > 5*3600 {
+	_, dt := p.Current(g, filled)
+	late := int64(p.Terms(g.At(filled), 1).Late) / Unit
+	if dt != filled || creditAt(t, g, filled) != 500 || late < 5*3600-1 || late > 5*3600 {
 		t.Errorf("got %+v after %d", p.Terms(g.At(filled), 1), dt)
 	}
 }

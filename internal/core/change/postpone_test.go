@@ -1,10 +1,12 @@
 package change_test
 
 import (
+	"errors"
 	"reflect"
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/core/change"
 	"github.com/subak-io/subak/internal/sim/simtest"
 )
@@ -51,8 +53,8 @@ func TestHalfOfTheMembersCannotBeForgottenNowOrLater(t *testing.T) {
 	c := simtest.Started(t, 6)
 	h := c.Hosts[0]
 	c.Crash(c.Hosts[2:]...)
-	if _, err := c.Try(h, forget("n03", "n04", "n05")); err == nil {
-		t.Error("the declaration is accepted")
+	if _, err := c.Try(h, forget("n03", "n04", "n05")); !errors.Is(err, ledger.ErrTooManyForced) {
+		t.Errorf("got %v, want the declaration refused for its size", err)
 	}
 	if p := c.Edit(h, simtest.WithWeight(0, 2)); p.Postponed.MayForget {
 		t.Errorf("the plan suggests a forget: %+v", p.Postponed)

@@ -43,6 +43,7 @@ func TestANodeGetsTheWeightThatItRequestsAndOtherwiseKeepsItsOwn(t *testing.T) {
 	restart(c.Hosts[1])
 	c.add("x1", "x2")
 	c.Run(simtest.Term + 3*time.Second)
+	wantNames(t, "members", c.Hosts[0].Core.Document().NodeNames(), "n00", "n01", "n02", "x1", "x2")
 	for i, n := range c.Hosts[0].Core.Document().Nodes {
 		if want := []int64{5, 2, 1, 1, 3}[i]; n.Weight != want {
 			t.Errorf("%s has a weight of %d, want %d", n.Name, n.Weight, want)
@@ -212,6 +213,7 @@ func TestWithoutRemoveAfterADeadMemberEndsNoTrial(t *testing.T) {
 	h := c.Hosts[0]
 	c.Apply(h, core.Change{Document: simtest.Edited(h, simtest.WithLimit(600)), Canary: "n01"})
 	c.Crash(c.Hosts[2])
+	c.staysUnchanged(12 * time.Second) // longer than the default of remove_after
 	c.wantSizes(3)
 }
 

@@ -39,6 +39,9 @@ func TestARemovedBudgetAdmitsNothing(t *testing.T) {
 	kept, removed := c.nodes[0].budget().Limiter, c.nodes[0].Set.Budgets()[2].Limiter
 	c.change(func(cfg *config) { cfg.doc.Budgets = cfg.doc.Budgets[:2] })
 	wantRates(t, "shares", rates{kept.Share(c.now, nil), removed.Share(c.now, nil)}, 400, 0)
+	if removed.Decide(c.now, 0, 1).OK {
+		t.Error("the removed budget admits a request")
+	}
 }
 
 func withTenantBudget(rate allocator.Rate, allowances ...epoch.Allowance) option {

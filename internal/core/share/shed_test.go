@@ -170,7 +170,7 @@ func TestAResumedLoopReplacesTheWatchdogsScheduleEvenByAnUnchangedOne(t *testing
 	n.budget().SetFactor(allocator.Whole, c.now+int64(time.Minute))
 	c.run(tick)
 	n.budget().Plane.TakeOver(c.now, func() bool { return true })
-	wantRates(t, "a stalled loop cannot end a pause", rates{n.total()}, 400)
+	wantRates(t, "the watchdog ends the pause", rates{n.total()}, 400)
 	c.run(time.Second + tick)
 	wantRates(t, "after the stall", rates{n.total()}, 0)
 }

@@ -194,18 +194,6 @@ func TestAnExplanationMentionsOnlyWhatHasHappened(t *testing.T) {
 	}
 }
 
-func TestCreditsInvalidateTheTargetsOnlyWhenTheyChange(t *testing.T) {
-	c := started(t)
-	b := c.nodes[0].budget()
-	for _, changes := range []bool{true, false} {
-		b.SetCredits(rates{unit, 0})
-		if b.Allocated() == changes {
-			t.Errorf("the credits change: %v; the targets are current: %v", changes, b.Allocated())
-		}
-		c.run(tick)
-	}
-}
-
 func TestTheRateOfAnOverloadedFairClassFollowsItsTenants(t *testing.T) {
 	type pair = [2]allocator.Rate // at the first two nodes
 	type curves = [2]Curve

@@ -78,9 +78,12 @@ func TestOnlyTheNamedIncarnationAcceptsTheFirstRequest(t *testing.T) {
 
 func TestNodesTakeTurnsInProportionToTheirWeights(t *testing.T) {
 	c := withoutFirstRequest(t, withWeight(2, 2))
-	order := c.admissions(9*turnTime, 0, 1, 2)[:8]
+	order := c.admissions(9*turnTime, 0, 1, 2)
+	if len(order) < 8 {
+		t.Fatalf("admitted at %v, want at least eight requests", order)
+	}
 	counts := make([]int, 3)
-	for _, i := range order {
+	for _, i := range order[:8] {
 		counts[i]++
 	}
 	if counts[0] != 2 || counts[1] != 2 {
@@ -241,11 +244,12 @@ func TestATicketCountsOnlyIfItIsWellFormedAndOfTheSameEpoch(t *testing.T) {
 func TestANodeThatIsNoMemberDrawsNoTicketAndAdmitsNothing(t *testing.T) {
 	c := withoutFirstRequest(t, withBudget(func(b *epoch.Budget) { b.Tenants = []epoch.Tenants{{Class: "high", SharePPM: 1000, Keys: 1}} }))
 	guest := c.start(3, nil, false)
-	guest.offer(1)
+	admitted := guest.offer(1)
 	c.run(time.Second)
 	guest.budget().Plane.TakeOver(c.now, func() bool { return true })
-	if part := guest.Turns.AppendPart(c.now, nil); len(part) > 0 || guest.total() != 0 {
-		t.Errorf("the node has a share of %d, and its row %v", guest.total(), part)
+	admitted += guest.offer(1)
+	if part := guest.Turns.AppendPart(c.now, nil); len(part) > 0 || guest.total() != 0 || admitted > 0 {
+		t.Errorf("the node admits %d requests, has a share of %d, and its row %v", admitted, guest.total(), part)
 	}
 }
 

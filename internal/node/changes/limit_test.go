@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/subak-io/subak/internal/admin/web"
@@ -161,25 +162,27 @@ func TestAnAppliedFileBecomesOutdatedAlsoIfItsResultHadOtherLimits(t *testing.T)
 }
 
 func TestAFileIsParsedAgainIfTheConfigurationChangesMeanwhile(t *testing.T) {
-	c := started(t, "api=100", epoch.Operators)
-	m := c.members[0]
-	done := make(chan error)
-	go func() {
-		_, err := m.Change(api.ChangeRequest{File: "budgets: [{name: api, limit: 50/s}]"})
-		done <- err
-	}()
-	(<-m.calls)(m.turn())
-	c.Edit(c.Hosts[1], simtest.WithWeight(0, 2))
-	c.Run(time.Second)
-	m.serve(func() {
-		if err := <-done; err != nil {
-			t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		c := started(t, "api=100", epoch.Operators)
+		m := c.members[0]
+		done := make(chan error)
+		go func() {
+			_, err := m.Change(api.ChangeRequest{File: "budgets: [{name: api, limit: 50/s}]"})
+			done <- err
+		}()
+		(<-m.calls)(m.turn())
+		c.Edit(c.Hosts[1], simtest.WithWeight(0, 2))
+		c.Run(time.Second)
+		m.serve(func() {
+			if err := <-done; err != nil {
+				t.Error(err)
+			}
+		})
+		c.wantLimits("the file", "api=50")
+		if got := m.host.Core.Document().Nodes[0].Weight; got != 2 {
+			t.Errorf("a weight of %d, want the other change's", got)
 		}
 	})
-	c.wantLimits("the file", "api=50")
-	if got := m.host.Core.Document().Nodes[0].Weight; got != 2 {
-		t.Errorf("a weight of %d, want the other change's", got)
-	}
 }
 
 func TestAReportOfAChangeSaysWhatItWaitsFor(t *testing.T) {

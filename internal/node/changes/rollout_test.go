@@ -170,7 +170,7 @@ func TestTheTimerOfRemovalsCountsFromTheLastSignOfADeploy(t *testing.T) {
 		"a replica differs":            {false, differing, false, true},
 		"it is down":                   {false, replicas{differ: true}, false, false},
 		"it has just adopted an epoch": {false, replicas{unsure: true}, true, true},
-		"a replica is new":             {false, replicas{differ: true, differing: []string{"b"}, anyNew: true}, false, false},
+		"a replica is new":             {false, replicas{differ: true, differing: []string{"b"}, anyNew: true}, true, false},
 	} {
 		var w removalTimer
 		start := int64(time.Hour)
@@ -181,8 +181,8 @@ func TestTheTimerOfRemovalsCountsFromTheLastSignOfADeploy(t *testing.T) {
 			}
 		}
 		end := start + int64(newFor+returnMax)
-		if w.mayRemove(end, replicas{}) != x.mayRemove || w.isStuck(end) != x.stuck {
-			t.Errorf("%s: may remove %v, stuck %v", name, w.mayRemove(end, replicas{}), w.isStuck(end))
+		if mayRemove := w.mayRemove(end, replicas{anyNew: x.peers.anyNew}); mayRemove != x.mayRemove || w.isStuck(end) != x.stuck {
+			t.Errorf("%s: may remove %v, stuck %v", name, mayRemove, w.isStuck(end))
 		}
 		w.observe(end, 2, false, x.peers)
 		if !w.mayRemove(end, replicas{}) {

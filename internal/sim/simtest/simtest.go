@@ -58,6 +58,11 @@ func New(t testing.TB, s engine.Setup) *Cluster {
 	for _, h := range c.Hosts {
 		c.attach(h)
 	}
+	t.Cleanup(func() { // for a violation after the last Run
+		if err := c.Err(); err != nil && !t.Failed() {
+			t.Error(err)
+		}
+	})
 	return c
 }
 
