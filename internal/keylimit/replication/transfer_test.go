@@ -48,10 +48,14 @@ func TestATransferIsNotAnnouncedBeforeItHasBegun(t *testing.T) {
 	b.wantCounts()
 	none[strictCopy](b)
 	b.hello.Roster--
-	b.congest(24)
+	b.congest(384)
 	b.announce()
 	n.run(heartbeat)
-	equal(t, "done behind a busy link", b.heard.TransferDone, false)
+	equal(t, "done behind a congested link", b.heard.TransferDone, false)
+	b.drain()
+	n.run(heartbeat)
+	equal(t, "done", b.heard.TransferDone, true)
+	equal(t, "copies", len(all[strictCopy](b)), 3)
 }
 
 func TestATransferIsRepeatedOnceItsSenderHasCaughtUp(t *testing.T) {

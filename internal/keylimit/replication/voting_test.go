@@ -81,15 +81,16 @@ func TestAVoteWithOtherUnitsDecidesTheRound(t *testing.T) {
 		tableSize int
 		want      string
 		retried   int64 // the amount of the next proposal
+		counted   int64 // the 3 earlier units, 2 for each round, and those of another shard that is stored
 	}
 	each(t, map[string]scenario{
-		"the same earlier units":   {tag: ownersTag, used: 3, want: admitted},
-		"a number is taken":        {tag: ownersTag, used: 4, want: waiting, retried: 7},
-		"only this round's claim":  {tag: ownersTag, used: 5, want: waiting},
-		"another shard that fits":  {tag: 2, used: 5, want: admitted},
-		"one that does not":        {tag: 2, used: 6, want: refused},
-		"one that has expired":     {tag: ownersTag, used: 3, expired: true, want: admitted},
-		"one that cannot be saved": {tag: 2, used: 1, tableSize: 1, want: waiting},
+		"the same earlier units":   {tag: ownersTag, used: 3, want: admitted, counted: 5},
+		"a number is taken":        {tag: ownersTag, used: 4, want: waiting, retried: 7, counted: 7},
+		"only this round's claim":  {tag: ownersTag, used: 5, want: waiting, counted: 5},
+		"another shard that fits":  {tag: 2, used: 5, want: admitted, counted: 10},
+		"one that does not":        {tag: 2, used: 6, want: refused, counted: 11},
+		"one that has expired":     {tag: ownersTag, used: 3, expired: true, want: admitted, counted: 5},
+		"one that cannot be saved": {tag: 2, used: 1, tableSize: 1, want: waiting, counted: 5},
 	}, func(t *testing.T, s scenario) {
 		n, b, _, k := voted(t)
 		n.setTableSize(cmp.Or(s.tableSize, 100))
@@ -106,7 +107,7 @@ func TestAVoteWithOtherUnitsDecidesTheRound(t *testing.T) {
 			retried = p.Shard.Used
 		}
 		equal(t, "the next proposal", retried, s.retried)
-		between(t, "used", n.used(k), 5, 11)
+		equal(t, "used", n.used(k), s.counted)
 	})
 }
 
