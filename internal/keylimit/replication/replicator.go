@@ -23,7 +23,7 @@ const (
 )
 
 // replicator copies the counts of non-strict limits to the nodes that store each slot: its owner,
-// its replica, and the nodes that will take those roles after the joins and leaves in progress. It
+// its replica, and the nodes that may take those roles in the joins and leaves in progress. It
 // sends each of these nodes the entire slot once (the handover), and after that only the counter
 // shards that this node changes.
 type replicator struct {
@@ -115,7 +115,7 @@ func (r *replicator) newView() {
 			continue
 		}
 		for slot := range r.slots {
-			if !r.slots[slot].has(p) {
+			if !r.getsCopies(p, slot) {
 				p.handover.sent[slot/64] &^= 1 << (slot % 64)
 			}
 		}
@@ -176,10 +176,22 @@ func (r *replicator) copyNow(id uint64) { r.copyNowTo(*r.placementOf(id), id) }
 // then admit its latest units again. Like the regular copies, these are postponed while the link is busy.
 // Otherwise one key could congest it, which restarts the handover.
 func (r *replicator) copyToNextOwners(id uint64) {
-	for _, p := range r.placementOf(id) {
-		if p != nil && p.handover.queued && !p.busy() && r.mayTakeOver(p, table.SlotOf(id)) {
-			r.copyNowTo(placement{p}, id)
+	o := r.placementOf(id)
+	for _, p := range o {
+		if p != nil {
+			r.copyToNextOwner(p, id)
 		}
+	}
+	for _, p := range r.moving {
+		if !o.has(p) {
+			r.copyToNextOwner(p, id)
+		}
+	}
+}
+
+func (r *replicator) copyToNextOwner(p *peer, id uint64) {
+	if p.handover.queued && !p.busy() && r.mayTakeOver(p, table.SlotOf(id)) {
+		r.copyNowTo(placement{p}, id)
 	}
 }
 
@@ -193,8 +205,16 @@ func (r *replicator) copyNowTo(nodes placement, id uint64) {
 	}
 }
 
-// copy sends one changed shard to the other nodes in its slot's placement.
-func (r *replicator) copy(shard count.Copy) { r.copyTo(*r.placementOf(shard.ID), shard) }
+// copy sends one changed shard to the other nodes in its slot's placement, and to those that may take it over.
+func (r *replicator) copy(shard count.Copy) {
+	o := r.placementOf(shard.ID)
+	r.copyTo(*o, shard)
+	for _, p := range r.moving {
+		if !o.has(p) && r.mayTakeOver(p, table.SlotOf(shard.ID)) {
+			r.copyTo(placement{p}, shard)
+		}
+	}
+}
 
 // copyTo skips a congested peer, which is sent the entire slot later.
 func (r *replicator) copyTo(o placement, shard count.Copy) {
@@ -220,7 +240,7 @@ func (r *replicator) handOver(p *peer) {
 	h := &p.handover
 	for at := &h.cursor; at.slot < len(r.slots); *at = (cursor{slot: at.slot + 1}) {
 		word, bit := &h.sent[at.slot/64], uint64(1)<<(at.slot%64)
-		if *word&bit != 0 || !r.slots[at.slot].has(p) {
+		if *word&bit != 0 || !r.getsCopies(p, at.slot) {
 			continue
 		}
 		// Expired shards are not sent, so last month's must be archived first. That can move the
@@ -263,7 +283,8 @@ func (r *replicator) sweep(slot int) {
 	}
 	// While the owner runs a release without commands, this node may be executing them in its place.
 	// A stopping node keeps its counts, so that its disk has them if its successors are lost.
-	lost := !r.leaving && o[0] != nil && r.takesCommands(o[0]) && !o.has(r.self) && r.now-r.changedAt > dropAfter && r.done()
+	stores := o.has(r.self) || r.mayOwn(r.self, slot)
+	lost := !r.leaving && o[0] != nil && r.takesCommands(o[0]) && !stores && r.now-r.changedAt > dropAfter && r.done()
 	switch {
 	case !lost:
 		r.counts.Sweep(r.now, slot)

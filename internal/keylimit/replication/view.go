@@ -19,6 +19,10 @@ const stableAfter = int64(time.Minute)
 type view struct {
 	slots      []placement
 	successors []*peer // the owner of each slot after the joins and leaves in progress
+	// keepers has each slot's highest-ranked node that is neither joining nor leaving, or nil. No node below it
+	// can become the owner. If all nodes are leaving, it has the owner, since a handover would save nothing.
+	keepers []*peer
+	moving  []*peer // the live peers that are joining or leaving
 	// Bitmap of the slots that this node owns; atomic because Prefetch runs without the lock.
 	ownedSlots [table.Slots / 64]atomic.Uint64
 	gained     [table.Slots / 64]uint64 // the owned slots that were acquired shortly before rankedAt
@@ -56,6 +60,10 @@ func rankOf(slot int, p *peer) uint64 { return mix(p.hash + uint64(slot)*0x9e377
 
 func (p *peer) serves() bool { return p.hello.State == wire.Serving || p.hello.State == wire.Leaving }
 
+func (p *peer) moves() bool {
+	return p.live && (p.hello.State == wire.Joining || p.hello.State == wire.Leaving)
+}
+
 // topTwo returns the two peers with the highest rendezvous hash for a slot. The second becomes the
 // first if the first fails, so the replica is always the next owner.
 func topTwo(slot int, peers []*peer) (first, second *peer) {
@@ -76,7 +84,8 @@ func topTwo(slot int, peers []*peer) (first, second *peer) {
 
 // rank recomputes the placement of every slot from the peers' liveness and states.
 func (c *cluster) rank() {
-	var now, soon []*peer
+	var now, soon, staying []*peer
+	c.moving = nil
 	c.present = 0
 	c.counted = 0
 	c.expected = 0
@@ -88,6 +97,12 @@ func (c *cluster) rank() {
 		if p.live && (s == wire.Serving || s == wire.Joining) {
 			soon = append(soon, p)
 		}
+		if p.live && s == wire.Serving {
+			staying = append(staying, p)
+		}
+		if p.moves() {
+			c.moving = append(c.moving, p)
+		}
 		c.countMember(p)
 	}
 	steady := slices.Equal(now, soon)
@@ -96,6 +111,10 @@ func (c *cluster) rank() {
 		var o placement
 		o[0], o[1] = topTwo(slot, now)
 		c.successors[slot] = o[0]
+		c.keepers[slot] = o[0]
+		if !steady && len(soon) > 0 {
+			c.keepers[slot], _ = topTwo(slot, staying)
+		}
 		if !steady {
 			first, second := topTwo(slot, soon)
 			c.successors[slot] = first
@@ -135,14 +154,27 @@ func (c *cluster) inherits(id uint64) bool {
 	return c.slots[slot][0] != c.self || c.viewChangedRecently() && c.gained[slot/64]>>(slot%64)&1 != 0
 }
 
+// mayOwn reports whether a joining or leaving node can own a slot before all joins and leaves have ended.
+// With three or more of them, such a node need not be in the slot's placement.
+func (c *cluster) mayOwn(p *peer, slot int) bool {
+	keeper := c.keepers[slot]
+	return p.moves() && (keeper == nil || rankOf(slot, p) > rankOf(slot, keeper))
+}
+
 // mayTakeOver reports whether a join or leave in progress can pass a slot from this node to a peer.
 // Several peers may qualify, because simultaneous joins and leaves end in any order.
 func (c *cluster) mayTakeOver(p *peer, slot int) bool {
 	o := &c.slots[slot]
-	if o[0] != c.self || p == c.self || !o.has(p) {
+	if o[0] != c.self || p == c.self {
 		return false
 	}
-	return c.state() == wire.Leaving || p.hello.State == wire.Joining && rankOf(slot, p) > rankOf(slot, c.self)
+	return c.state() == wire.Leaving && o.has(p) || c.mayOwn(p, slot)
+}
+
+// getsCopies reports whether this node sends a slot's counts to a peer. Only the owner sends them to nodes
+// outside the placement. Otherwise all nodes of a cluster that starts would be sent all saved counts.
+func (c *cluster) getsCopies(p *peer, slot int) bool {
+	return c.slots[slot].has(p) || c.mayTakeOver(p, slot)
 }
 
 func (c *cluster) countMember(p *peer) {
