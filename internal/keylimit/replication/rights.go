@@ -82,6 +82,10 @@ func (r *rights) send() (more bool) {
 		if *word&bit == 0 || to == nil || to == r.self || !to.live || to.silent || to.features&wire.TakesRights == 0 {
 			continue
 		}
+		// All handovers wait for this scan, and the replica of a slot that stays here can do without a right.
+		if r.successors[slot] == r.self && to.congested() {
+			continue
+		}
 		serves := r.slots[slot][0] == r.self
 		replicates := r.slots[slot][1] == r.self && !r.leaving
 		for shards := r.counts.Next(slot, max(r.at.id, table.First(slot))); shards != nil; shards = r.counts.After(shards[0].ID) {

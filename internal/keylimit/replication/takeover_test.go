@@ -147,6 +147,18 @@ func TestAnOverloadedLinkToAThirdNodeNeitherHoldsUpAJoinNorLosesItsCharges(t *te
 	equal(t, "admitted again", admittedAsOwner(t, joining, spent), 0)
 }
 
+func TestACongestedLinkToTheReplicaOfOtherSlotsDoesNotHoldUpAJoin(t *testing.T) {
+	w := threeMachines(1, 2)
+	setRoundTrip(w, 100*time.Millisecond)
+	joining, owner, third := w.Nodes[0], w.Nodes[1], w.Nodes[2]
+	fill(w, owner)
+	spent := spend(t, w, owner)
+	repeat(w, time.Millisecond, func() { owner.Core.FillLink(third.Name, 500) })
+	joining.Start()
+	equal(t, "has joined", reaches(w, joining, wire.Serving, 2*time.Second), true)
+	equal(t, "admitted again", admittedAsOwner(t, joining, spent), 0)
+}
+
 // A copy of each charge would be several times what the link can carry.
 func TestVeryBusyKeysDoNotHoldUpAJoinOrALeave(t *testing.T) {
 	for name, running := range map[string][]int{"join": {1, 2}, "leave": {0, 1, 2}} {
