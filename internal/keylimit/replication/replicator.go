@@ -151,17 +151,24 @@ func (r *replicator) catchUp(p *peer) {
 		h.queued, h.changed = false, nil
 		return
 	}
+	if !h.queued && r.leavesWithout(p) {
+		return
+	}
 	if !h.queued && (r.state() == wire.Leaving || p.hello.State == wire.Joining) {
 		h.changed = r.counts.DirtyIDs(func(id uint64) bool { return r.mayTakeOver(p, table.SlotOf(id)) })
-		if !p.silent { // a leave must not wait until a failed peer is declared dead
-			h.mark = p.link.Mark() // covers the regular copies so far
-		}
+		h.mark = p.link.Mark() // covers the regular copies so far
 	}
 	h.queued = true
 	for len(h.changed) > 0 && p.takesBulk() {
 		r.streamKey(p, wire.KindCopy, r.counts.Find(h.changed[0]), nil)
 		h.changed, h.mark = h.changed[1:], p.link.Mark()
 	}
+}
+
+// leavesWithout reports whether this node may leave before catchUp has begun for a peer. It must not wait
+// until a failed peer is declared dead. A joining peer is no exception, since it serves once the handover ends.
+func (r *replicator) leavesWithout(p *peer) bool {
+	return r.state() == wire.Leaving && p.silent && p.hello.State != wire.Joining
 }
 
 func (r *replicator) allQueued(p *peer) bool {
@@ -265,7 +272,8 @@ func (r *replicator) handOver(p *peer) {
 // it, and the rights to increment their counter shards.
 func (r *replicator) handedOver(p *peer) bool {
 	h := &p.handover
-	return p.live && r.allQueued(p) && h.queued && len(h.changed) == 0 && p.link.Delivered(h.mark)
+	caughtUp := h.queued && len(h.changed) == 0 || !h.queued && r.leavesWithout(p)
+	return p.live && r.allQueued(p) && caughtUp && p.link.Delivered(h.mark)
 }
 
 // done reports whether the handover to every live peer is complete.
