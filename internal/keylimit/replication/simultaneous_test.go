@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/keylimit/table"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 	"github.com/subak-io/subak/internal/sim/keynet"
 )
@@ -27,14 +28,9 @@ func TestTheFirstOfFourJoiningNodesDoesNotAdmitSpentKeysAgain(t *testing.T) {
 	}
 	for _, n := range joiners {
 		cutOff[n] = true
-	}
-	// The owner hears of the first node last, so that it never ranks that node without the others.
-	for _, n := range joiners[1:] {
 		n.Start()
 	}
-	w.Run(50 * time.Millisecond)
-	first.Start()
-	w.Run(450 * time.Millisecond)
+	w.Run(500 * time.Millisecond)
 	cutOff[first] = false
 	var during []replication.Request
 	for range 100 {
@@ -80,4 +76,29 @@ func TestTheLastOfFourLeavingNodesDoesNotAdmitSpentKeysAgain(t *testing.T) {
 	equal(t, "another node has left earlier", outlasted, true)
 	equal(t, "the last node's state", last.Core.Stats().State, wire.Guest)
 	equal(t, "admitted again", again, 0)
+}
+
+func TestANodeKeepsTheCountsThatItMayOwnDuringALongJoinOfSeveralNodes(t *testing.T) {
+	n := newNode(t, "a", "b", "c", "d", "e")
+	owner := n.connect("b", func(p *peer) { p.hello.HandedOver = false })
+	for _, name := range n.members[2:] {
+		n.connect(name, func(p *peer) { p.hello.State = wire.Joining })
+	}
+	n.run(time.Second)
+	var keys []key
+	for slot := range testSlots {
+		k := key{table.First(slot) | 1, hourly(10)}
+		owner.send(plainCopy(k.shard(ownersTag, 3)))
+		keys = append(keys, k)
+	}
+	n.run(80 * time.Second) // every slot is swept
+	equal(t, "the state during the handover", n.Stats().State, wire.Joining)
+	owner.hello.HandedOver = true
+	owner.announce()
+	equal(t, "the state after it", n.Stats().State, wire.Serving)
+	for _, k := range keys {
+		if n.OwnerOf(k.costing(0).ID) == "a" {
+			equal(t, "used", n.used(k), 3)
+		}
+	}
 }
