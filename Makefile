@@ -26,13 +26,13 @@ help: ## list the targets
 
 build: ## build the static binary bin/subak
 	@[[ -e $(BIN) ]] || echo "build: compiling, which can take a few minutes the first time"
-	@$(GO) build -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/subak
+	@GOGC=400 $(GO) build -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/subak
 	@echo "build: ok, $$(du -h $(BIN) | cut -f1) $(BIN)"
 
 demo: build ## run five nodes under a flood for a minute, and check that the budget holds and pages arrive whole
 	@$(BIN) demo
 
-# Tests have small heaps, so that by default collections would take a quarter of their time.
+# Tests and the compiler have small heaps, so that by default collections would take a quarter of their time.
 test test-repeat faults: export GOGC := 400
 # make test repeats the same cases of each property, so that its verdict depends only on the code.
 # make ci-full and make test-repeat search new ones.

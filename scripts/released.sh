@@ -17,7 +17,7 @@ build() {
     mkdir -p "$dir/src"
     git archive "$commit" | tar -x -C "$dir/src"
     [[ -d $dir/src/$main ]] || main=./cmd/node # v0.1.0
-    CGO_ENABLED=0 go -C "$dir/src" build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=${commit:0:7}" -o ../subak $main
+    CGO_ENABLED=0 GOGC=400 go -C "$dir/src" build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=${commit:0:7}" -o ../subak $main
 }
 
 for commit in $(<.ci/released); do
