@@ -124,6 +124,7 @@ func TestAPredictionReportsWhatEnforcementWouldHaveDoneWithoutDelayingItsRequest
 			request[1].Request.Cost = 3
 			p.Correct(request, now)
 			time.Sleep(2 * time.Second)
+			synctest.Wait() // orders the reads below after the goroutine of the prediction
 			ticket, by := p.Refusal()
 			if p.Refused() != (c.want != cause.None) || ticket != nil && by != source || source.Decisions[c.want].Load() != 1 || countsOf(l).Admitted != c.charged {
 				t.Errorf("%s: refused %t by %+v, with %+v", name, p.Refused(), by, countsOf(l))
