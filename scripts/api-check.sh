@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Compares the Go API with that of each released commit, and checks that compat/ is
-# current. With -write, generates compat/ again.
+# Compares the Go API with that of each released commit, or of the commit RELEASE, and checks that
+# compat/ is current. With -write, generates compat/ again.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-releases=$(scripts/released.sh)
+releases=$(scripts/released.sh "${RELEASE:-}")
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 while read -r released; do

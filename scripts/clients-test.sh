@@ -2,7 +2,7 @@
 # clients-test.sh VERSION [GO TEST FLAGS]: lints and type-checks the clients, installs their packages
 # outside the checkout, and runs testbed/clients and the clients' guide with that installation.
 # It also installs them from a git URL, and limits an application with each.
-# It then repeats the first part with the clients and test suites of each release, or with LAST_RELEASE=1 of the last one.
+# It then repeats the first part with the clients and test suites of each release, or of the commit RELEASE.
 # The nodes are always today's.
 set -Eeuo pipefail
 cd "$(dirname "$0")/.."
@@ -52,8 +52,7 @@ git init --quiet --bare "$work/subak.git"
 "${repository[@]}" commit --quiet --no-verify --message "the clients"
 run_suites clients-git "git+file://$work/subak.git" testbed/clients -run TestCurrentApplications ./testbed/clients
 
-releases=$(scripts/released.sh)
-[[ -z ${LAST_RELEASE:-} ]] || releases=$(tail -n 1 <<<"$releases")
+releases=$(scripts/released.sh "${RELEASE:-}")
 while read -r released <&3; do
     commit=$(basename "$released" | cut -c1-7) src=$released/src
     [[ -d $src/clients ]] || continue # v0.4.0 is the first release with clients

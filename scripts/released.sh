@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Unpacks and builds each commit named in .ci/released, once. Prints a line for each, oldest
-# first: the directory that contains its source (src) and its binary (subak).
+# released.sh [COMMIT]: unpacks and builds each commit in .ci/released, or the one that begins with COMMIT, once.
+# Prints a line for each, oldest first: the directory that contains its source (src) and its binary (subak).
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -20,7 +20,8 @@ build() {
     CGO_ENABLED=0 GOGC=400 go -C "$dir/src" build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=${commit:0:7}" -o ../subak $main
 }
 
-for commit in $(<.ci/released); do
+commits=$(grep "^${1:-}" .ci/released) || { echo "$1 is not a released commit (.ci/released)" >&2 && exit 1; }
+for commit in $commits; do
     dir=$PWD/bin/released/$commit
     [[ -x $dir/subak ]] || build "$commit" "$dir"
     echo "$dir"

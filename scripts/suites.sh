@@ -129,22 +129,29 @@ suite_tables() { ## compare the manual's simulated tables with their commands' o
 
 # Releases and packages
 
-suite_api() { ## every release's Go API, flags, routes, configuration fields and metrics are still there
+# build_releases builds the releases of this tier, before any test that depends on timing. It sets release to the name
+# that the last one has in subtests, or to nothing for all releases.
+build_releases() {
+    release=$([[ $tier == full ]] || tail -n 1 .ci/released | cut -c1-7)
+    scripts/released.sh "$release" >/dev/null
+}
+
+suite_api() { ## every release's Go API, flags, routes, configuration fields and metrics are still there; TIER=ci for the last release
     make build
-    scripts/api-check.sh
-    go_test -tags upgrade -count 1 -v -parallel 4 -run '^TestAPI' ./testbed/upgrade
+    build_releases
+    RELEASE=$release scripts/api-check.sh
+    go_test -tags upgrade -count 1 -v -parallel 4 -run "^TestAPI/$release" ./testbed/upgrade
 }
 
 suite_upgrade() { ## upgrade a cluster of each release under load, and roll it back; TIER=ci for the last release
     make build
-    scripts/released.sh >/dev/null
-    # Each test has a subtest for each release, named after the first seven digits of its commit.
-    slice "Upgrade/$(tail -n 1 .ci/released | cut -c1-7)"
+    build_releases
+    slice "Upgrade/$release"
     tagged -parallel 4 -skip '^TestAPI'
 }
 
 suite_install() { ## go install, go get and compat/ from a local git URL, run as one cluster
-    scripts/released.sh >/dev/null
+    build_releases
     tagged
 }
 
@@ -179,7 +186,7 @@ suite_demos() { ## each form of subak demo
 }
 
 suite_recovery() { ## accidents: nothing is lost, and service returns
-    scripts/released.sh >/dev/null
+    build_releases
     slice TestCampaignOnRealProcesses
     tagged -parallel 8
 }
@@ -262,7 +269,8 @@ suite_relaychoice() { ## the relays that serf's coordinates choose, beside rando
 
 suite_clients() { ## lint and build the Node.js and Python clients, and run them and those of each release beside Redis; TIER=ci for the last release
     setup clients
-    LAST_RELEASE=$([[ $tier == full ]] || echo 1) scripts/clients-test.sh "$VERSION" -run "$run"
+    build_releases
+    RELEASE=$release scripts/clients-test.sh "$VERSION" -run "$run"
 }
 
 suite_clients-burst() { ## compare the clients' stores with Redis at up to 10,000 simultaneous calls

@@ -1,36 +1,50 @@
 package fleet
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 )
 
-// Releases returns the binaries of all released commits, oldest first. The directory of each is named
-// after its commit. It builds the releases if this clone has not done so yet.
-func Releases(t *testing.T) (binaries []string) {
+// ReleasedCommits returns the first seven digits of each released commit, oldest first.
+func ReleasedCommits(t *testing.T) (commits []string) {
 	t.Helper()
-	script := exec.CommandContext(t.Context(), "bash", "-c", `"$(git rev-parse --show-toplevel)/scripts/released.sh"`)
-	dirs, err := script.Output()
+	list, err := os.ReadFile(filepath.Join(checkout(t), ".ci", "released"))
 	if err != nil {
-		t.Fatalf("building the releases: %v", err)
+		t.Fatal(err)
 	}
-	for dir := range strings.Lines(string(dirs)) {
-		binaries = append(binaries, filepath.Join(strings.TrimSpace(dir), "subak"))
+	for line := range strings.Lines(string(list)) {
+		commits = append(commits, line[:7])
 	}
-	return binaries
+	return commits
 }
 
-// Released returns the one of [Releases] whose commit ID begins with commit.
+// building keeps two tests from building a release at once.
+var building sync.Mutex //nolint:gochecknoglobals // the builds are shared by all tests
+
+// Released returns the binary of the released commit whose ID begins with commit. Its directory is named
+// after the commit, and has the source in src. It builds the release if this clone has not done so yet.
 func Released(t *testing.T, commit string) string {
 	t.Helper()
-	binaries := Releases(t)
-	for _, binary := range binaries {
-		if strings.HasPrefix(filepath.Base(filepath.Dir(binary)), commit) {
-			return binary
-		}
+	building.Lock()
+	defer building.Unlock()
+	script := exec.CommandContext(t.Context(), filepath.Join(checkout(t), "scripts", "released.sh"), commit)
+	script.Stderr = os.Stderr
+	dir, err := script.Output()
+	if err != nil {
+		t.Fatalf("building the release %s: %v", commit, err)
 	}
-	t.Fatalf("%s is not among %s", commit, binaries)
-	return ""
+	return filepath.Join(strings.TrimSpace(string(dir)), "subak")
+}
+
+func checkout(t *testing.T) string {
+	t.Helper()
+	dir, err := exec.CommandContext(t.Context(), "git", "rev-parse", "--show-toplevel").Output()
+	if err != nil {
+		t.Fatalf("the releases need a clone of the repository: %v", err)
+	}
+	return strings.TrimSpace(string(dir))
 }

@@ -19,7 +19,10 @@ const refuseWithoutAsking = "9c4feb8 24db86e 2fa0ad5 fb2bc64 bdeecd9"
 // An upgrade of the node leaves a proxy's snippet and Lua module as an earlier release wrote them. Each
 // machine of a cluster has the files of another release.
 func TestReleasedSnippetsWorkWithThisNode(t *testing.T) {
-	releases := fleet.Releases(t)[1:] // the first had no snippets
+	var releases []string
+	for _, commit := range fleet.ReleasedCommits(t)[1:] { // the first had no snippets
+		releases = append(releases, fleet.Released(t, commit))
+	}
 	shared := newComputer(t)
 	for _, f := range frontends() {
 		if !slices.Contains([]string{"nginx-4", "haproxy-4", "caddy", "traefik", "envoy"}, f.name) {

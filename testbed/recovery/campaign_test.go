@@ -7,8 +7,6 @@ import (
 	"flag"
 	"net/http"
 	"net/http/httptest"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -28,14 +26,10 @@ func TestCampaignOnRealProcesses(t *testing.T) {
 func TestCampaignBesideEachReleaseWithKeyLimits(t *testing.T) {
 	const firstWithKeyLimits = 2 // the index of v0.3.0 in .ci/released
 	t.Parallel()
-	dirs, err := exec.CommandContext(t.Context(), "../../scripts/released.sh").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, dir := range strings.Split(strings.TrimSpace(string(dirs)), "\n")[firstWithKeyLimits:] {
-		t.Run(filepath.Base(dir)[:7], func(t *testing.T) {
+	for _, commit := range fleet.ReleasedCommits(t)[firstWithKeyLimits:] {
+		t.Run(commit, func(t *testing.T) {
 			t.Parallel()
-			runCampaign(t, nodes.GenerateShort(cmp.Or(*campaignSeed, 2), true), filepath.Join(dir, "subak"))
+			runCampaign(t, nodes.GenerateShort(cmp.Or(*campaignSeed, 2), true), fleet.Released(t, commit))
 		})
 	}
 }

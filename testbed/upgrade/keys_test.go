@@ -4,7 +4,6 @@ package upgrade
 
 import (
 	"net/http"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -14,8 +13,7 @@ import (
 
 // This test is not parallel, because its count is exact only while no node has to wait for the CPU.
 func TestUpgradeThenKeyLimitsAndBack(t *testing.T) {
-	dir := releases(t)[v020]
-	t.Run(filepath.Base(dir)[:7], func(t *testing.T) { addsKeyLimits(t, releaseIn(v020, dir)) })
+	t.Run(fleet.ReleasedCommits(t)[v020], func(t *testing.T) { addsKeyLimits(t, released(t, v020)) })
 }
 
 func addsKeyLimits(t *testing.T, old release) {

@@ -21,8 +21,7 @@ func underTest(t *testing.T) release {
 	if !*ofRelease {
 		return thisTree
 	}
-	all := releases(t)
-	return releaseIn(len(all)-1, all[len(all)-1])
+	return released(t, lastRelease(t))
 }
 
 func TestAWorkersReloadKeepsTheBudgetOfAnotherProgram(t *testing.T) {

@@ -13,10 +13,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 const present = "../../bin/subak"
@@ -41,32 +41,26 @@ type release struct {
 
 // since runs a subtest for the given release and for each later one, all in parallel.
 func since(t *testing.T, first int, test func(*testing.T, release)) {
-	between(t, first, len(releases(t))-1, test)
+	between(t, first, lastRelease(t), test)
 }
 
 // between is like since, but stops at the release last. It is for features that later releases
 // already have.
 func between(t *testing.T, first, last int, test func(*testing.T, release)) {
 	t.Parallel()
-	for i, dir := range releases(t)[first : last+1] {
-		t.Run(filepath.Base(dir)[:7], func(t *testing.T) {
+	for version := first; version <= last; version++ {
+		t.Run(fleet.ReleasedCommits(t)[version], func(t *testing.T) {
 			t.Parallel()
-			test(t, releaseIn(first+i, dir))
+			test(t, released(t, version))
 		})
 	}
 }
 
-func releaseIn(index int, dir string) release {
-	return release{index, filepath.Join(dir, "src"), filepath.Join(dir, "subak")}
-}
+func lastRelease(t *testing.T) int { return len(fleet.ReleasedCommits(t)) - 1 }
 
-// listing keeps two tests from building a release at once.
-var listing sync.Mutex
-
-func releases(t *testing.T) (dirs []string) {
-	listing.Lock()
-	defer listing.Unlock()
-	return strings.Split(strings.TrimSpace(run(t, "../../scripts/released.sh")), "\n")
+func released(t *testing.T, version int) release {
+	binary := fleet.Released(t, fleet.ReleasedCommits(t)[version])
+	return release{version, filepath.Join(filepath.Dir(binary), "src"), binary}
 }
 
 func must(t *testing.T, err error) {

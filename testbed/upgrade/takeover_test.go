@@ -3,7 +3,6 @@
 package upgrade
 
 import (
-	"path/filepath"
 	"testing"
 
 	"github.com/subak-io/subak/internal/model/api"
@@ -22,9 +21,9 @@ func (r *trio) eventually(node int, what string, met func(api.Status) bool) (s a
 }
 
 // v0.1.0 does not support takeover.
-func TestUpgradeThenTakeoverAndBack(t *testing.T) {
-	t.Parallel()
-	old := release{binary: filepath.Join(releases(t)[v010], "subak")}
+func TestUpgradeThenTakeoverAndBack(t *testing.T) { between(t, v010, v010, addsTakeover) }
+
+func addsTakeover(t *testing.T, old release) {
 	r := newTrio(t, old)
 	r.startAll()
 	r.load = startLoad(r)
