@@ -98,7 +98,7 @@ func newCluster(cfg Config, now int64) *cluster {
 	c := &cluster{Config: cfg, now: now, began: now, byName: map[string]*peer{}, items: wire.NewWriter(), head: wire.NewWriter(), fallbacks: wire.NewWriter()}
 	c.slots = make([]placement, cmp.Or(cfg.Slots, table.Slots))
 	c.successors = make([]*peer, len(c.slots))
-	c.keepers = make([]*peer, len(c.slots))
+	c.stableOwners = make([]*peer, len(c.slots))
 	c.bySlot = make([]int32, len(c.slots))
 	c.classStates.byID = map[uint64]*classState{}
 	c.self = c.peerNamed(cfg.Name)

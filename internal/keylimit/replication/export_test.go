@@ -2,8 +2,10 @@ package replication
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/subak-io/subak/internal/keylimit/wire"
@@ -33,6 +35,15 @@ func (c *Core) Holders(id uint64) (names [2]string) {
 		if p != nil {
 			names[i] = p.name
 		}
+	}
+	return names
+}
+
+// Ranking returns the names of all known nodes, in the order in which they would own a slot.
+func (c *Core) Ranking(slot int) (names []string) {
+	byRank := func(a, b *peer) int { return cmp.Compare(rankOf(slot, b), rankOf(slot, a)) }
+	for _, p := range slices.SortedFunc(slices.Values(c.cluster.peers), byRank) {
+		names = append(names, p.name)
 	}
 	return names
 }

@@ -151,7 +151,7 @@ func (r *replicator) catchUp(p *peer) {
 		h.queued, h.changed = false, nil
 		return
 	}
-	if !h.queued && r.leavesWithout(p) {
+	if r.leavesWithout(p) {
 		return
 	}
 	if !h.queued && (r.state() == wire.Leaving || p.hello.State == wire.Joining) {
@@ -165,8 +165,8 @@ func (r *replicator) catchUp(p *peer) {
 	}
 }
 
-// leavesWithout reports whether this node may leave before catchUp has begun for a peer. It must not wait
-// until a failed peer is declared dead. A joining peer is no exception, since it serves once the handover ends.
+// leavesWithout reports whether this node may leave without catchUp for a peer. It must not wait until a failed
+// peer is declared dead. It does wait for a joining peer, which serves once it hears that the handover has ended.
 func (r *replicator) leavesWithout(p *peer) bool {
 	return r.state() == wire.Leaving && p.silent && p.hello.State != wire.Joining
 }
@@ -272,7 +272,7 @@ func (r *replicator) handOver(p *peer) {
 // it, and the rights to increment their counter shards.
 func (r *replicator) handedOver(p *peer) bool {
 	h := &p.handover
-	caughtUp := h.queued && len(h.changed) == 0 || !h.queued && r.leavesWithout(p)
+	caughtUp := h.queued && len(h.changed) == 0 || r.leavesWithout(p)
 	return p.live && r.allQueued(p) && caughtUp && p.link.Delivered(h.mark)
 }
 

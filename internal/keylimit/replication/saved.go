@@ -129,7 +129,7 @@ func (c *Core) HandedOver() bool {
 func (c *Core) Placement() (holders uint64, rankedAt int64, moving bool) {
 	for slot := range c.cluster.slots {
 		o := &c.cluster.slots[slot]
-		for _, p := range o {
+		for _, p := range o[:4] { // as earlier releases do, whose digests are compared with this one
 			holders = mix(holders + 1)
 			if p != nil {
 				holders ^= p.hash

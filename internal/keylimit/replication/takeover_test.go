@@ -184,3 +184,27 @@ func TestVeryBusyKeysDoNotHoldUpAJoinOrALeave(t *testing.T) {
 		equal(t, "the "+name+" has ended", reaches(w, moving, want, 5*time.Second), true)
 	}
 }
+
+// The last charges before a takeover need several round trips, and the link has no room for them for a while.
+func TestAJoinWaitsForTheLastChargesWheneverItsLinkBecomesCongested(t *testing.T) {
+	const roundTrip = 40 * time.Millisecond
+	for trips := range time.Duration(10) {
+		w := threeMachines(1, 2)
+		setRoundTrip(w, roundTrip)
+		joining, owner, third := w.Nodes[0], w.Nodes[1], w.Nodes[2]
+		fill(w, owner)
+		overload(w, owner, third)
+		joining.Start()
+		w.Run(3 * roundTrip)
+		var spent []replication.Request
+		for range 40 {
+			spent = append(spent, spend(t, w, owner)...)
+		}
+		w.Run(trips * roundTrip)
+		for end := w.Now + 15*roundTrip; w.Now < end && !reaches(w, joining, wire.Serving, 5*time.Millisecond); {
+			owner.Core.FillLink(joining.Name, 500)
+		}
+		equal(t, "has joined", reaches(w, joining, wire.Serving, 2*time.Second), true)
+		equal(t, "admitted again", admittedAsOwner(t, joining, spent), 0)
+	}
+}

@@ -19,10 +19,10 @@ const stableAfter = int64(time.Minute)
 type view struct {
 	slots      []placement
 	successors []*peer // the owner of each slot after the joins and leaves in progress
-	// keepers has each slot's highest-ranked node that is neither joining nor leaving, or nil. No node below it
-	// can become the owner. If all nodes are leaving, it has the owner, since a handover would save nothing.
-	keepers []*peer
-	moving  []*peer // the live peers that are joining or leaving
+	// stableOwners has each slot's highest-ranked node that is neither joining nor leaving, or nil. No node below
+	// it can become the owner. If all nodes are leaving, it has the owner, since a handover would save nothing.
+	stableOwners []*peer
+	moving       []*peer // the live peers that are joining or leaving
 	// Bitmap of the slots that this node owns; atomic because Prefetch runs without the lock.
 	ownedSlots [table.Slots / 64]atomic.Uint64
 	gained     [table.Slots / 64]uint64 // the owned slots that were acquired shortly before rankedAt
@@ -37,8 +37,9 @@ type view struct {
 
 // placement lists the nodes that store a slot's counts, chosen by rendezvous hashing. [0] is the
 // owner, and [1] is the replica. [2] and [3] are the owner and the replica after the joins and
-// leaves in progress. No node appears twice, and any element may be nil.
-type placement [4]*peer
+// leaves in progress. [4] is the stable owner, which has the slot if the leaves end before the joins.
+// No node appears twice, and any element may be nil.
+type placement [5]*peer
 
 func (pl *placement) has(p *peer) bool { return slices.Contains(pl[:], p) }
 
@@ -111,11 +112,11 @@ func (c *cluster) rank() {
 		var o placement
 		o[0], o[1] = topTwo(slot, now)
 		c.successors[slot] = o[0]
-		c.keepers[slot] = o[0]
-		if !steady && len(soon) > 0 {
-			c.keepers[slot], _ = topTwo(slot, staying)
-		}
+		c.stableOwners[slot] = o[0]
 		if !steady {
+			if len(soon) > 0 {
+				c.stableOwners[slot], _ = topTwo(slot, staying)
+			}
 			first, second := topTwo(slot, soon)
 			c.successors[slot] = first
 			if !o.has(first) {
@@ -123,6 +124,9 @@ func (c *cluster) rank() {
 			}
 			if !o.has(second) {
 				o[3] = second
+			}
+			if !o.has(c.stableOwners[slot]) {
+				o[4] = c.stableOwners[slot]
 			}
 		}
 		c.slots[slot] = o
@@ -157,8 +161,8 @@ func (c *cluster) inherits(id uint64) bool {
 // mayOwn reports whether a joining or leaving node can own a slot before all joins and leaves have ended.
 // With three or more of them, such a node need not be in the slot's placement.
 func (c *cluster) mayOwn(p *peer, slot int) bool {
-	keeper := c.keepers[slot]
-	return p.moves() && (keeper == nil || rankOf(slot, p) > rankOf(slot, keeper))
+	stable := c.stableOwners[slot]
+	return p.moves() && (stable == nil || rankOf(slot, p) > rankOf(slot, stable))
 }
 
 // mayTakeOver reports whether a join or leave in progress can pass a slot from this node to a peer.
