@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	update       = flag.Bool("update", false, "write the cells that ran into the manual")
+	update       = flag.Bool("update", false, "write the cells that ran into the manual, instead of into its copy in bin/reports")
 	nodesFlag    = flag.String("nodes", "", "the absolute path of another executable for the nodes")
 	snippetsFlag = flag.String("snippets", "", "the absolute path of another executable that writes the proxies' files")
 )
@@ -31,9 +31,11 @@ func TestPromises(t *testing.T) {
 	shared := newComputer(t)
 	generators := []string{cmp.Or(*snippetsFlag, fleet.Binary())}
 	results := &table{}
+	page := reportPage
 	if *update {
-		t.Cleanup(func() { must(t, results.writeInto(manualPage)) })
+		page = manualPage
 	}
+	t.Cleanup(func() { must(t, results.write(manualPage, page)) })
 	for _, d := range distances() {
 		t.Run(d.name, func(t *testing.T) {
 			t.Parallel()

@@ -15,6 +15,7 @@ import (
 
 const (
 	manualPage = "../../docs/reference/promises.md"
+	reportPage = "../../bin/reports/promises.md"
 	// tablesMarker precedes the generated part of that page, which extends to its end.
 	tablesMarker = "<!-- Written from here on by make frontends-test FLAGS=-update. -->\n"
 	notRun       = "-"
@@ -41,8 +42,8 @@ func (tb *table) set(at cell, figure string, failed bool) {
 	tb.figures[at] = figure
 }
 
-// writeInto replaces the collected figures in a page, and keeps all others.
-func (tb *table) writeInto(path string) error {
+// write copies a page, in which it replaces the collected figures and keeps all others.
+func (tb *table) write(path, to string) error {
 	tb.mu.Lock()
 	defer tb.mu.Unlock()
 	page, err := os.ReadFile(path)
@@ -55,7 +56,10 @@ func (tb *table) writeInto(path string) error {
 	}
 	figures := parseTables(tables)
 	maps.Copy(figures, tb.figures)
-	return os.WriteFile(path, []byte(prose+tablesMarker+formatTables(figures)), 0o644)
+	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile(to, []byte(prose+tablesMarker+formatTables(figures)), 0o644)
 }
 
 func parseTables(text string) map[cell]string {
@@ -106,9 +110,9 @@ func TestAPartialRunUpdatesOnlyItsCells(t *testing.T) {
 	var full, partial table
 	full.set(near, "12/12, 95%", false)
 	full.set(far, "12/12, 93%", false)
-	must(t, full.writeInto(path))
+	must(t, full.write(path, path))
 	partial.set(far, "0/12, 67%", true)
-	must(t, partial.writeInto(path))
+	must(t, partial.write(path, path))
 
 	got, err := os.ReadFile(path)
 	must(t, err)
