@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -43,16 +44,22 @@ func TestNoCallFailsWhileOneDeploymentServesAndAnOutageCostsNothing(t *testing.T
 		g.add(teamLimits + "  - {name: volume, per: {tenant: true}, limit: 10M tokens/366d, cost_of: " + budget + "}\n")
 		g.start()
 		calls := traffic{team: "search", nodes: allNodes, count: 30, prompt: 900, output: 100, every: 50 * time.Millisecond}
-		for _, phase := range []struct {
-			name string
-			a, b provider.State
-		}{{"one is spent", provider.Spent, provider.Up}, {"the other is down", provider.Up, provider.Down}} {
-			a.SetState(phase.a)
-			b.SetState(phase.b)
+		expectAllServed := func(phase string) {
 			got := g.run(calls)[0]
-			g.expect(got.failed == 0, "%s: %v", phase.name, got)
-			g.figure(got.retried == 0, got.fewRetried(), "%s: %d calls needed a retry of the SDK", phase.name, got.retried)
+			g.expect(got.failed == 0, "%s: %v", phase, got)
+			g.figure(got.retried == 0, got.fewRetried(), "%s: %d calls needed a retry of the SDK", phase, got.retried)
 		}
+		a.SetState(provider.Spent)
+		expectAllServed("one is spent")
+		a.SetState(provider.Up)
+		g.await("each node to find that the key works again", func() bool {
+			expectAllServed("it has credit again")
+			return !slices.ContainsFunc(g.admins, func(admin string) bool {
+				return strings.Contains(get(admin+"/v1/status", "").text, "out of credit")
+			})
+		})
+		b.SetState(provider.Down)
+		expectAllServed("the other is down")
 		if a.Totals().Refused == 0 || b.Totals().Failed == 0 {
 			t.Errorf("no call has met a fault: %+v, %+v", a.Totals(), b.Totals())
 		}
