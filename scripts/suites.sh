@@ -140,6 +140,7 @@ suite_api() { ## every release's Go API, flags, routes, configuration fields and
     make build
     build_releases
     RELEASE=$release scripts/api-check.sh
+    [[ -z $release ]] || RELEASE=$(head -n 1 .ci/released) scripts/api-check.sh # compat/ is for the first release
     go_test -tags upgrade -count 1 -v -parallel 4 -run "^TestAPI/$release" ./testbed/upgrade
 }
 
@@ -270,6 +271,7 @@ suite_relaychoice() { ## the relays that serf's coordinates choose, beside rando
 suite_clients() { ## lint and build the Node.js and Python clients, and run them and those of each release beside Redis; TIER=ci for the last release
     setup clients
     build_releases
+    scripts/released.sh bdeecd9 >/dev/null # every tier has a test with its node, from before batches
     RELEASE=$release scripts/clients-test.sh "$VERSION" -run "$run"
 }
 
