@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/keylimit/table"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
@@ -47,14 +48,15 @@ func (m moves) recipients(ranking []string) []string {
 	return names
 }
 
-// allMoves returns each choice of states for a and four peers, one of which may be dead. The order of the peers does
-// not matter, because the slots rank them in all orders.
+// allMoves returns each choice of states for a and four peers, one of which may be dead. The quick tier takes one order
+// of the peers' states, and leaves it to the slots to rank them, which gives most orders but not all.
 func allMoves() (all []moves) {
 	const dead = wire.Guest
 	states := []wire.State{dead, wire.Joining, wire.Serving, wire.Leaving}
 	for choice := range 1 << 8 {
 		chosen := []int{choice & 3, choice >> 2 & 3, choice >> 4 & 3, choice >> 6}
-		if !slices.IsSorted(chosen) || states[chosen[1]] == dead {
+		sorted := slices.Sorted(slices.Values(chosen))
+		if states[sorted[1]] == dead || tier.Pick(true, false, false) && !slices.Equal(chosen, sorted) {
 			continue
 		}
 		for _, own := range []wire.State{wire.Serving, wire.Leaving} {

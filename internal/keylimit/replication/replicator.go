@@ -165,8 +165,8 @@ func (r *replicator) catchUp(p *peer) {
 	}
 }
 
-// leavesWithout reports whether this node may leave without catchUp for a peer. It must not wait until a failed
-// peer is declared dead. It does wait for a joining peer, which serves once it hears that the handover has ended.
+// leavesWithout reports whether this node may leave without catchUp for a peer. Otherwise every leave would wait until
+// a failed peer is declared dead. It does wait for a joining peer, which serves once it hears that the handover has ended.
 func (r *replicator) leavesWithout(p *peer) bool {
 	return r.state() == wire.Leaving && p.silent && p.hello.State != wire.Joining
 }
