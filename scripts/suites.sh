@@ -202,7 +202,12 @@ suite_machines() { ## machines vanish, hang, move and sit behind firewalls; as r
     tagged -parallel 4
 }
 
-suite_frontends() { ## every promise and wish through every frontend; RUN=Promises/near/nginx/pages for some, FLAGS=-update writes the manual's table
+suite_promises() { ## every promise through every frontend, on an idle machine; RUN=Promises/near/nginx/pages for some, FLAGS=-update writes the manual's table
+    setup
+    name=frontends run=${run:-TestPromises} tagged -parallel 4
+}
+
+suite_frontends() { ## wishes, recipes, caches and released files at every frontend; RUN=Wishes/prefix/caddy for some
     setup
     # Separately, or it would hide a pattern below that matches nothing.
     if [[ $tier == ci && -z $run ]]; then
@@ -211,6 +216,7 @@ suite_frontends() { ## every promise and wish through every frontend; RUN=Promis
     fi
     # These need little CPU, measure no rate, and wait for no distant node.
     slice 'Promises/near/(nginx-4|haproxy-4|caddy|traefik|envoy)/pages|RealSite/one/(nginx-4|haproxy-4|caddy)/visitors|CachedSites/passwords'
+    [[ -n $run ]] || flags+=(-skip TestPromises) # a suite of its own, so that make ci-full can resume between the two
     tagged -parallel 4
 }
 
