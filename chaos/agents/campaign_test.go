@@ -101,6 +101,9 @@ func (f *figures) add(t *testing.T, p *plan, kind family) {
 	}
 	if overloads && reference.used > 0.95 {
 		f.used.add(got.used, 1)
+		if got.used < 0.5 { // the mean of all plans would hide a cluster that has stopped serving
+			t.Error("want at least half of the account used")
+		}
 	}
 	refused.add(float64(got.provider.Refused), float64(got.provider.Refused+got.provider.Served))
 }

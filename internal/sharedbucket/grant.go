@@ -14,7 +14,7 @@ type loan struct {
 	capacity int64 // bucket capacity that this node does not use while the grant is outstanding
 	until    int64
 	since    uint64 // Message.Since of the request
-	wanted   int64  // the capacity that the peer uses or has asked for, including that for tokens in transit
+	wanted   int64  // the capacity that the peer uses or has asked for, in a bucket of one burst also for tokens in transit
 	goal     int64  // Message.Goal of the request
 }
 
@@ -63,13 +63,16 @@ func (a *Account) handleRequest(now int64, d *peerState, class int, request *Mes
 	if request.Urgency == Sustained {
 		a.peerShortUntil = now + peerShortFor
 	}
-	d.lent = loan{capacity: request.InUse, until: now + withheldFor, since: request.Since, wanted: request.InUse + request.Capacity + request.Tokens, goal: request.Goal}
+	d.lent = loan{capacity: request.InUse, until: now + withheldFor, since: request.Since, wanted: request.InUse + request.Capacity, goal: request.Goal}
+	if a.Burst != 0 {
+		d.lent.wanted += request.Tokens
+	}
 	a.resize(now)
 
 	grant := Message{Kind: Grant, Budget: a.Budget, Class: request.Class, ID: request.ID}
 	var withdrawn, withhold int64
 	if a.Burst == 0 {
-		withdrawn, grant.Capacity, withhold = a.grantForCall(now, d.name, class, request)
+		withdrawn, grant.Capacity, withhold = a.grantForCall(now, d, class, request)
 	} else {
 		withdrawn, grant.Capacity, withhold = a.grantForBurst(now, d, class, request)
 	}
@@ -82,10 +85,10 @@ func (a *Account) handleRequest(now int64, d *peerState, class int, request *Mes
 
 // grantForCall withdraws the tokens for a request in a bucket that holds a period. It returns the
 // amounts of the grant, and the capacity that the node must withhold in addition to request.InUse.
-func (a *Account) grantForCall(now int64, from string, class int, request *Message) (granted, capacity, withhold int64) {
+func (a *Account) grantForCall(now int64, d *peerState, class int, request *Message) (granted, capacity, withhold int64) {
 	lendable := a.own - a.own/keptCapacityParts - a.lentCapacity(now)
-	renewed, more := min(request.InUse, max(lendable, 0)), int64(0)
-	oldest := request.Since != 0 && a.hasOldestClaim(now, request.Since, from)
+	renewed, more := min(request.InUse, max(lendable, 0), a.leftByOlderCalls(now, d)), int64(0)
+	oldest := request.Since != 0 && a.hasOldestClaim(now, request.Since, d.name)
 	if oldest {
 		more = min(request.Capacity, lendable-renewed)
 	}
@@ -102,6 +105,21 @@ func (a *Account) grantForCall(now int64, from string, class int, request *Messa
 	}
 	more = max(min(more, a.size(now)-max(tokens, 0)), 0)
 	return spilled + saved, renewed + more, max(more, saved)
+}
+
+// leftByOlderCalls returns how much capacity a peer may go on borrowing. The peer can have borrowed it before this node
+// heard of an older call. If the peer's bucket is full, it has nothing to return, and both would wait for each other.
+func (a *Account) leftByOlderCalls(now int64, to *peerState) int64 {
+	left := a.own - a.own/keptCapacityParts
+	if precedes(a.since, a.Self, to) {
+		left = min(left, to.lent.capacity+a.size(now)-a.largestGoal())
+	}
+	for _, d := range a.peerStates {
+		if now < d.lent.until && precedes(d.lent.since, d.name, to) {
+			left = max(left, 0) - d.lent.wanted
+		}
+	}
+	return max(left, 0)
 }
 
 // grantLimits returns the maximum number of tokens that a request may be granted, and the number
