@@ -114,7 +114,7 @@ suite_hour() { ## an hour of deploys, scaling and pauses in virtual time, which 
     go_test -tags slow -count 1 -run DeploysScalingAndPauses ./chaos/nodes -routine 1h
 }
 
-suite_agents() { ## coding agents and floods at a model gateway, beside direct calls; fifteen minutes; FLAGS='-from 1 -seeds 8' for other plans
+suite_agents() { ## coding agents and floods at a model gateway, beside direct calls; FLAGS='-from 1 -seeds 8' for other plans
     GOGC=400 tagged
 }
 

@@ -12,8 +12,12 @@ import (
 
 var (
 	firstSeed = flag.Uint64("from", 2000, "the first seed of the generated plans")
-	seedCount = flag.Int("seeds", 49, "the number of generated plans")
+	seedCount = flag.Int("seeds", 49, "the number of generated plans, before interruptedFactor")
 )
+
+// interruptedFactor is how many times as many plans that family gets. An interrupted call does not show whether it
+// missed the cache, and a single miss can be a third of a plan's bill. The mean of a few plans would judge their luck.
+const interruptedFactor = 4
 
 // ratio sums a figure over the plans, and keeps the lowest and the highest of them.
 type ratio struct {
@@ -119,9 +123,11 @@ func (f *figures) addInterrupted(t *testing.T, p *plan, got *result) {
 
 func TestGeneratedSessionsAreServedAsWithoutAGateway(t *testing.T) {
 	f := figures{interruptedBills: map[string]*ratio{"Anthropic": {}, "Gemini": {}, "OpenAI": {}}}
-	for seed := *firstSeed; seed < *firstSeed+uint64(*seedCount); seed++ {
-		p, kind := generate(seed)
-		t.Run(fmt.Sprintf("%v/%d", kind, seed), func(t *testing.T) { f.add(t, p, kind) })
+	for i := range *seedCount * interruptedFactor {
+		p, kind := generate(*firstSeed + uint64(i))
+		if i < *seedCount || kind == interrupted {
+			t.Run(fmt.Sprintf("%v/%d", kind, p.seed), func(t *testing.T) { f.add(t, p, kind) })
+		}
 	}
 	f.turns.judge(t, "turns, beside direct calls", 0.95, 2)
 	f.turnsBesideOneNode.judge(t, "turns on several nodes, beside one", 0.95, 2)
