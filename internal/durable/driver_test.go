@@ -3,6 +3,7 @@ package durable
 import (
 	"context"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -137,7 +138,11 @@ func TestANodeWithIntactFilesIsACopyEvenIfItStoppedBeforeItWasListed(t *testing.
 	})
 }
 
+// No datagram leaves a node with a log of gaps that it cannot save.
 func FuzzReceive(f *testing.F) {
+	for _, seconds := range []int64{math.MinInt64, -1 << 40, 1 << 40, math.MaxInt64} {
+		f.Add(encode(gapMessage, Gap{ID: "x", To: time.UnixMilli(1), Accepted: time.Unix(seconds, 0)}))
+	}
 	f.Add(encode(gapMessage, Gap{ID: "x", To: time.UnixMilli(1), Missing: []Copy{{1, 2}}, Fatal: 1}))
 	f.Add(encode(reportMessage, report{Version: 1, Kinds: map[string]kindReport{"facts": {Generation: 1, Until: 1 << 60, CaughtUp: true}}}))
 	f.Fuzz(func(t *testing.T, packet []byte) {

@@ -34,7 +34,7 @@ func normalized(g Gap) Gap {
 	g.Cause = cut(g.Cause, maxCause)
 	for _, t := range []*time.Time{&g.From, &g.To, &g.Expires, &g.Accepted, &g.Recovered} {
 		switch {
-		case t.Year() < 1970:
+		case t.Before(time.Unix(0, 0)): // not Year, which disagrees with After about a time that has overflowed
 			*t = time.Time{}
 		case t.After(Forever):
 			*t = Forever
