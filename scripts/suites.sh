@@ -129,8 +129,9 @@ suite_tables() { ## compare the manual's simulated tables with their commands' o
 
 # Releases and packages
 
-# build_releases builds the releases of this tier, before any test that depends on timing. It sets release to the name
-# that the last one has in subtests, or to nothing for all releases.
+# build_releases builds the releases of this tier, before any test that depends on timing, or that runs in a network
+# namespace and so cannot download their modules. It sets release to the name that the last one has in subtests, or to
+# nothing for all releases.
 build_releases() {
     release=$([[ $tier == full ]] || tail -n 1 .ci/released | cut -c1-7)
     scripts/released.sh "$release" >/dev/null
@@ -209,6 +210,7 @@ suite_promises() { ## every promise through every frontend, on an idle machine; 
 
 suite_frontends() { ## wishes, recipes, caches and released files at every frontend; RUN=Wishes/prefix/caddy for some
     setup
+    build_releases
     # Separately, or it would hide a pattern below that matches nothing.
     if [[ $tier == ci && -z $run ]]; then
         tagged -run PartialRun
@@ -226,6 +228,7 @@ suite_pages() { ## pages and downloads during a flood, beside one node; PAGES=fi
 
 suite_edge() { ## domains' caps, clearance and the challenge, in Chromium and behind proxies
     setup
+    build_releases
     tagged
 }
 
