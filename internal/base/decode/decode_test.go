@@ -3,6 +3,7 @@ package decode
 import (
 	"runtime"
 	"testing"
+	"time"
 )
 
 func TestAFalseLengthTakesLittleMemory(t *testing.T) {
@@ -26,5 +27,13 @@ func TestAFalseLengthTakesLittleMemory(t *testing.T) {
 		if after.TotalAlloc-before.TotalAlloc > times*most {
 			t.Errorf("%q took %d MiB each time", damaged, (after.TotalAlloc-before.TotalAlloc)/times>>20)
 		}
+	}
+}
+
+// A damaged packet must not end the node.
+func TestNilInPlaceOfATimeIsAnError(t *testing.T) {
+	var v struct{ At time.Time }
+	if Msgpack([]byte("\x81\xa2At\xc0"), &v) == nil {
+		t.Errorf("got %v, want an error", v.At)
 	}
 }
