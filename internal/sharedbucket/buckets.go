@@ -191,7 +191,8 @@ type Advice struct {
 type Standing struct {
 	// Behind means that it has received clearly less than some other tenant in the last period.
 	Behind bool
-	// Spare is the units by which its requests of the last seconds are below its fair share. It is 0
-	// unless tenants compete.
+	// Spare is the units by which its requests of the last seconds are below its fair share.
 	Spare int64
+	// Alone means that no other tenant was active at the last tick. It then has no share, and Spare is 0.
+	Alone bool
 }

@@ -163,7 +163,8 @@ func (t *Ticket) need(now int64) need {
 	}
 	standing := t.standing()
 	n.behind, n.withinShare = standing.Behind, t.size() <= standing.Spare
-	if now < w.owedUntil.Load() && !n.behind && !n.withinShare {
+	// The share of a tenant that was alone is unknown until the next tick.
+	if now < w.owedUntil.Load() && !n.behind && !n.withinShare && !standing.Alone {
 		n.left = max(n.left, w.owed.Load())
 	}
 	if claim := w.claimed(now); !meets(n.call(), claim) && !t.tenant.FarBehind() {

@@ -275,6 +275,24 @@ func TestOtherTenantsLeaveTheTokensForTheWaitingCallOfOneThatIsBehind(t *testing
 	}
 }
 
+// Small calls pass while a large one waits, also before the next tick has given their tenant a share.
+func TestTheFirstCallOfANewTenantDoesNotBlockATenantThatWasAlone(t *testing.T) {
+	l := holdingPeriod(fair(enforce.LimiterConfig{}, nil), 0, advice())
+	l.Savings().SetStandings(0, func(tenant string) sharedbucket.Standing {
+		return sharedbucket.Standing{Behind: tenant == "acme", Alone: tenant == "other"}
+	})
+	var w admit.Wait
+	ts := []admit.Ticket{*callOf(l, 400)}
+	ts[0].Waits = true
+	admit.DecideAll(now, ts)
+	w.Lead(now, ts, admit.Outlook{}, 0)
+	setTokens(l, 400)
+	other := admit.Ticket{Limiter: admit.Of(l), Request: admit.Request{Cost: 1, Tenant: 8, Name: "other"}}
+	if !other.Decide(now) {
+		t.Errorf("got %v", other.Cause())
+	}
+}
+
 func TestATenantWithinItsShareLeavesNoTokensForOthers(t *testing.T) {
 	l := withStanding(sharedbucket.Standing{Spare: 1}, 100, advice())
 	for decided(l, 1).OK() {

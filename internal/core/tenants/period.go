@@ -28,14 +28,15 @@ func (s periodService) fade(keep, least float64) {
 }
 
 // standings returns the function that describes a tenant. It refers to nothing that changes.
-func (s periodService) standings(spare func(epoch.TenantID) int64) func(tenant string) sharedbucket.Standing {
+func (s periodService) standings(spare func(epoch.TenantID) (int64, bool)) func(tenant string) sharedbucket.Standing {
 	most := 0.0
 	for _, service := range s {
 		most = max(most, service)
 	}
 	all := make(map[epoch.TenantID]sharedbucket.Standing, len(s))
 	for id, service := range s {
-		all[id] = sharedbucket.Standing{Behind: service < most-most/behindParts, Spare: spare(id)}
+		units, alone := spare(id)
+		all[id] = sharedbucket.Standing{Behind: service < most-most/behindParts, Spare: units, Alone: alone}
 	}
 	newcomer := sharedbucket.Standing{Behind: most > 0}
 	return func(tenant string) sharedbucket.Standing {
@@ -50,12 +51,12 @@ func (s periodService) standings(spare func(epoch.TenantID) int64) func(tenant s
 // weighted part of the limit, among the tenants that are active. A window has only a few calls, so a tenant
 // at exactly its part would often seem to be above it. One that has received less than its part of the last
 // period therefore gets a margin.
-func (c *class) spares() func(epoch.TenantID) int64 {
+func (c *class) spares() func(epoch.TenantID) (spare int64, alone bool) {
 	weights := 0.0
 	for _, x := range c.known {
 		weights += x.weight
 	}
-	return func(id epoch.TenantID) int64 {
+	return func(id epoch.TenantID) (int64, bool) {
 		weight, others, requested := c.weightOf(id), weights, 0.0
 		if x := c.known[id]; x != nil {
 			others, requested = weights-weight, x.requested
@@ -64,13 +65,13 @@ func (c *class) spares() func(epoch.TenantID) int64 {
 			}
 		}
 		if others < weight/negligible { // its own requests have emptied the bucket
-			return 0
+			return 0, others <= 0
 		}
 		share := units(c.budget.Doc.Spec.Budget) * weight / (weight + others)
 		if c.service[id] < share*c.budget.Pace().Period.Seconds() {
 			share += share / 2
 		}
-		return int64(max(share-requested, 0) * c.window)
+		return int64(max(share-requested, 0) * c.window), false
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 
 func TestATenantIsBehindIfAnotherHasClearlyMore(t *testing.T) {
 	s := periodService{epoch.IDOf("flood"): 1000, epoch.IDOf("rival"): 950, epoch.IDOf("small"): 700}
-	none := func(epoch.TenantID) int64 { return 0 }
+	none := func(epoch.TenantID) (int64, bool) { return 0, false }
 	of := s.standings(none)
 	for name, want := range map[string]bool{"flood": false, "rival": false, "small": true, "new": true} {
 		if of(name).Behind != want {
@@ -34,25 +34,26 @@ func periodClass(kind pace.Kind) *class {
 }
 
 func TestATenantsSpareUnitsAreWhatItHasNotRequestedOfItsPart(t *testing.T) {
-	const own, other = 1, 2
+	own, other := epoch.IDOf("own"), epoch.IDOf("other")
 	for name, x := range map[string]struct {
 		requested, service float64
-		alone              bool
+		otherWeight        float64
 		want               int64
 	}{
-		"below its half":                  {20, 3000, false, 300},
-		"above its half":                  {60, 3000, false, 0},
-		"above, but behind over a period": {60, 2000, false, 150},
-		"the only tenant":                 {20, 3000, true, 0},
+		"below its half":                  {20, 3000, 1, 300},
+		"above its half":                  {60, 3000, 1, 0},
+		"above, but behind over a period": {60, 2000, 1, 150},
+		"the only tenant":                 {20, 3000, 0, 0},
+		"beside a very light one":         {20, 3000, 0.01, 0},
 	} {
 		c := periodClass(pace.SharedBucket)
 		c.known[own] = &tenant{weight: 1, rates: rates{requested: x.requested}}
-		if !x.alone {
-			c.known[other] = &tenant{weight: 1}
+		if x.otherWeight > 0 {
+			c.known[other] = &tenant{weight: x.otherWeight}
 		}
 		c.addService(own, x.service)
-		if got := c.spares()(own); got != x.want {
-			t.Errorf("%s: got %d, want %d", name, got, x.want)
+		if got := c.service.standings(c.spares())("own"); got.Spare != x.want || got.Alone != (x.otherWeight == 0) {
+			t.Errorf("%s: got %+v, want %d", name, got, x.want)
 		}
 	}
 }
