@@ -166,7 +166,7 @@ func TestADonorRenewsNoCapacityThatAnOlderClaimNeeds(t *testing.T) {
 		s := newBurstNode(t, 1)
 		s.setTokens(750)
 		s.ask("b", request{capacity: 600, since: test.since, urgency: brief})
-		s.ask(test.rival, request{capacity: 500, since: test.rivalSince, urgency: brief})
+		s.ask(test.rival, request{tokens: 100, capacity: 400, since: test.rivalSince, urgency: brief}) // tokens in transit need capacity too
 		s.sleep(test.later)
 		wantEqual(t, name, s.ask("b", request{inUse: 600, since: test.since, urgency: noShortage}).capacity, test.want)
 	}

@@ -97,6 +97,38 @@ func TestOnlyTheOldestCallBorrowsCapacity(t *testing.T) {
 	}
 }
 
+// An older call gets its capacity, and a newer one loses no more than that. The donor can lend 14,250 units.
+func TestADonorRenewsTheCapacityThatNoOlderCallNeeds(t *testing.T) {
+	const older, since, newer = 1, 2000, 3000
+	atPeer := func(since uint64, later time.Duration) func(*scripted) {
+		return func(s *scripted) {
+			s.ask("a", request{tokens: 1000, capacity: 6000, since: since, urgency: brief})
+			s.sleep(later)
+		}
+	}
+	atDonor := func(since uint64) func(*scripted) {
+		return func(s *scripted) {
+			s.wall, s.buckets.wants[0] = since, demand(0, 15_000)
+			s.step()
+		}
+	}
+	for name, test := range map[string]struct {
+		other func(*scripted)
+		want  int64
+	}{
+		"an older call at a peer":    {atPeer(older, 0), 14_250 - 6000},
+		"a newer call at a peer":     {atPeer(newer, 0), 10_000},
+		"an older call has expired":  {atPeer(older, 2250*time.Millisecond), 10_000},
+		"an older call at the donor": {atDonor(older), 19_000 - 15_000},
+		"a newer call at the donor":  {atDonor(newer), 10_000},
+	} {
+		s := newPeriodNode(t, 1)
+		s.ask("b", request{capacity: 10_000, since: since, urgency: brief})
+		test.other(s)
+		wantEqual(t, name, s.ask("b", request{inUse: 10_000, since: since, urgency: brief}).capacity, test.want)
+	}
+}
+
 func TestADonorLendsNeitherItsLastQuarterNorCapacityWhoseTokensItKeeps(t *testing.T) {
 	all := request{capacity: 19_000, goal: 50_000, since: 1, urgency: brief}
 	s := newPeriodNode(t, 1)

@@ -275,21 +275,23 @@ func TestOtherTenantsLeaveTheTokensForTheWaitingCallOfOneThatIsBehind(t *testing
 	}
 }
 
-// Small calls pass while a large one waits, also before the next tick has given their tenant a share.
-func TestTheFirstCallOfANewTenantDoesNotBlockATenantThatWasAlone(t *testing.T) {
-	l := holdingPeriod(fair(enforce.LimiterConfig{}, nil), 0, advice())
-	l.Savings().SetStandings(0, func(tenant string) sharedbucket.Standing {
-		return sharedbucket.Standing{Behind: tenant == "acme", Alone: tenant == "other"}
-	})
-	var w admit.Wait
-	ts := []admit.Ticket{*callOf(l, 400)}
-	ts[0].Waits = true
-	admit.DecideAll(now, ts)
-	w.Lead(now, ts, admit.Outlook{}, 0)
-	setTokens(l, 400)
-	other := admit.Ticket{Limiter: admit.Of(l), Request: admit.Request{Cost: 1, Tenant: 8, Name: "other"}}
-	if !other.Decide(now) {
-		t.Errorf("got %v", other.Cause())
+// Small calls within their tenant's share pass while a large one waits, also before the next tick has computed that share.
+func TestAWaitingCallDoesNotBlockATenantThatIsWithinItsShareOrWasAlone(t *testing.T) {
+	for _, standing := range []sharedbucket.Standing{{Spare: 1}, {Alone: true}} {
+		l := holdingPeriod(fair(enforce.LimiterConfig{}, nil), 0, advice())
+		l.Savings().SetStandings(0, func(tenant string) sharedbucket.Standing {
+			return map[string]sharedbucket.Standing{"acme": {Behind: true}, "other": standing}[tenant]
+		})
+		var w admit.Wait
+		ts := []admit.Ticket{*callOf(l, 400)}
+		ts[0].Waits = true
+		admit.DecideAll(now, ts)
+		w.Lead(now, ts, admit.Outlook{}, 0)
+		setTokens(l, 400)
+		other := admit.Ticket{Limiter: admit.Of(l), Request: admit.Request{Cost: 1, Tenant: 8, Name: "other"}}
+		if !other.Decide(now) {
+			t.Errorf("%+v: got %v", standing, other.Cause())
+		}
 	}
 }
 
