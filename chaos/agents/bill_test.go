@@ -63,7 +63,12 @@ func TestInterruptedTurnsAreBilledNearlyAsByTheProviderInAnyCircumstances(t *tes
 		s.account.Evict()
 		left(ctx, s, c)
 	}
-	thinking := func(_ context.Context, _ *sdk, c *call) { c.reasoning, c.giveUpAfter = 300, 3*time.Second }
+	thinking := func(ctx context.Context, _ *sdk, c *call) {
+		// The gateway learns from a silent call when it notices the hang-up, after exactly the pause between turns.
+		// Without this delay, the scheduler would decide which comes first.
+		clock.Sleep(ctx, time.Millisecond)
+		c.reasoning, c.giveUpAfter = 300, 3*time.Second
+	}
 	choices := func(_ context.Context, _ *sdk, c *call) { c.choices = 16 }
 	choicesLeft := func(_ context.Context, _ *sdk, c *call) {
 		c.choices, c.reasoning, c.leaveAfter = 16, 300, 3*time.Second
