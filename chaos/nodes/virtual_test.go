@@ -39,6 +39,7 @@ type virtual struct {
 	kube      *apiServer
 	began     time.Time
 	name      func(machine int) string
+	load      func(machine int, text string) *config.Config
 	programs  map[int]string // of the machines that embed their node
 
 	dirs      []string   // by machine
@@ -66,7 +67,7 @@ type process struct {
 
 func newVirtual(t *testing.T, p *Plan, root string, log slog.Handler) *virtual {
 	v := &virtual{t: t, plan: p, root: root, log: log, net: newNetwork(p.Seed), began: time.Now(), processes: make([]*process, p.Nodes)}
-	v.name, v.replaced = v.currentName, make([]int, p.Nodes)
+	v.name, v.load, v.replaced = v.currentName, v.parse, make([]int, p.Nodes)
 	v.transport = &http.Transport{DialContext: v.net.Dial, DisableCompression: true, MaxIdleConnsPerHost: 4}
 	v.kube = &apiServer{pods: v.pods, objects: map[string]object{}}
 	for machine := range p.Nodes {
@@ -122,7 +123,7 @@ func (v *virtual) parse(machine int, text string) *config.Config {
 
 func (v *virtual) Start(machine int, text string) {
 	v.starts++
-	cfg := v.parse(machine, text)
+	cfg := v.load(machine, text)
 	p := &process{pod: fmt.Sprintf("%s-%d", v.name(machine), v.starts), reload: make(chan os.Signal, 1), done: make(chan struct{}), file: cfg}
 	v.mu.Lock()
 	p.Endpoint, v.processes[machine] = v.net.Attach(v.addresses[machine]), p
@@ -170,7 +171,7 @@ func (v *virtual) wallClock(machine int) func() time.Time {
 }
 
 func (v *virtual) Reload(machine int, text string) {
-	p, cfg := v.processes[machine], v.parse(machine, text)
+	p, cfg := v.processes[machine], v.load(machine, text)
 	v.mu.Lock()
 	p.file = cfg
 	v.mu.Unlock()
@@ -198,12 +199,23 @@ func (v *virtual) Stop(nodes history.Set) {
 func (v *virtual) Kill(nodes history.Set) {
 	synctest.Wait() // afterwards a file is half written only if its writer is blocked
 	for machine := range nodes.Each {
-		v.FillDisk(machine, false)
-		image, err := readDisk(v.dirs[machine])
-		v.dirs[machine] += "+"
-		v.check(errors.Join(err, image.write(v.dirs[machine])))
+		v.copyDisk(machine)
 	}
 	v.discard(nodes)
+}
+
+// crash is Kill for one machine, which need not fit in a [history.Set].
+func (v *virtual) crash(machine int) {
+	synctest.Wait()
+	v.copyDisk(machine)
+	v.processes[machine].discard()
+}
+
+func (v *virtual) copyDisk(machine int) {
+	v.FillDisk(machine, false)
+	image, err := readDisk(v.dirs[machine])
+	v.dirs[machine] += "+"
+	v.check(errors.Join(err, image.write(v.dirs[machine])))
 }
 
 func (v *virtual) discard(nodes history.Set) {
