@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/sim/keynet"
 	"github.com/subak-io/subak/internal/sim/visitors"
 )
 
@@ -113,6 +114,10 @@ func TestRuleClassCredit_APageAtAnIdleDomainWaitsAtMostOneRoundTrip(t *testing.T
 func TestRuleClassCredit_AFullLinkOfTheOwnerAddsUnderASecond(t *testing.T) {
 	t.Parallel()
 	w := continents()
+	// With three more members that are down, the others are too few to demote the node with the full link.
+	for _, n := range w.Nodes {
+		n.SetMembers(append(keynet.Names(w.Nodes), "x", "y", "z"))
+	}
 	healthy, full := w.Delay, w.Nodes[4]
 	w.Delay = func(from, to *Node) time.Duration {
 		switch {

@@ -223,7 +223,8 @@ func TestASnapshotFromAnEarlierMinorityDoesNotReduceTheFractionOfALaterOne(t *te
 	w.isolate(n.Index)
 	send(3)
 	snapshot := n.Export(0)
-	w.cut(func(_, _ int) bool { return false })
+	w.connect()
+	w.Run(demotedFor) // so that n owns the key again
 	send(6)
 	w.isolate(n.Index)
 	send(0)

@@ -64,6 +64,7 @@ type peer struct {
 	markerChecked     bool   // the peer has reported the last incarnation of this node that it saw; see marker.go
 
 	supporter
+	suspect
 }
 
 // cluster holds the membership, the liveness of peers and the links to them. All components of a
@@ -72,6 +73,7 @@ type cluster struct {
 	Config
 	view
 	support
+	demotion
 	now, began int64
 	self       *peer
 	peers      []*peer // includes this node
@@ -134,6 +136,7 @@ func (c *cluster) setMembers(names []string) (changed bool) {
 	}
 	for _, p := range c.peers {
 		p.member = false
+		p.reliability.Late = wire.Set{} // it refers to the previous roster
 	}
 	c.roll = c.roll[:0]
 	c.dropCachedParts()
@@ -218,18 +221,16 @@ func (c *cluster) sendHello(p *peer, h wire.Hello) {
 		p.sentVersion = c.version
 		c.stated.Code(c.begin(wire.KindSupport))
 	}
+	c.writeReliability(p)
 	h.Code(c.begin(wire.KindHello))
 	c.emit(p, p.link.Header(c.now, 0), c.items.Take())
 }
 
 // handleHello records a peer's hello, and reports whether its content or the peer's liveness
-// changed. It ignores a hello only if a later hello has arrived. If any later packet had that effect,
-// a busy node could miss a change of owners until the next heartbeat, and compete with the new owner.
+// changed.
 func (c *cluster) handleHello(p *peer, h wire.Hello, sentAt int64) bool {
-	if p.hasHello && sentAt < p.helloAt {
-		return false
-	}
-	p.helloAt = sentAt
+	c.checkLate(p)
+	p.helloAt, p.helloArrivedAt = sentAt, c.now
 	changed, known := !p.hasHello || h != p.hello, p.hasHello
 	c.stale = c.stale || h.State != p.hello.State
 	if !known || h.Roster != p.hello.Roster {
@@ -250,11 +251,13 @@ func (c *cluster) handleHello(p *peer, h wire.Hello, sentAt int64) bool {
 }
 
 func (c *cluster) handleRestart(p *peer) {
+	c.noteRestart(p)
 	c.setLive(p, false)
 	p.link.MoveFallbacks(c.self.link)
 	p.restarts++
 	p.features = 0
 	p.supporter = supporter{standing: p.standing}
+	p.reliability, p.demote = wire.Reliability{}, false
 	p.hello = wire.Hello{}
 	p.hasHello = false
 	p.helloDue = 0
@@ -300,6 +303,7 @@ func (c *cluster) checkPeers() {
 				c.changedAt = c.now
 			}
 		}
+		c.checkLate(p)
 		return false
 	})
 }
@@ -317,8 +321,13 @@ func (c *cluster) metAll() bool {
 	return c.now-c.began > c.heartbeat()*deadHeartbeats || !slices.ContainsFunc(c.peers, func(p *peer) bool { return p.member && !p.live })
 }
 
+// storesCounts reports whether a peer takes part in handovers. A demoted one has no slots, and must not delay a deploy.
+func (c *cluster) storesCounts(p *peer) bool {
+	return p != c.self && p.live && p.hello.State != wire.Demoted
+}
+
 func (c *cluster) receivedAllHandovers() bool {
-	return !slices.ContainsFunc(c.peers, func(p *peer) bool { return p != c.self && p.live && !p.hello.HandedOver })
+	return !slices.ContainsFunc(c.peers, func(p *peer) bool { return c.storesCounts(p) && !p.hello.HandedOver })
 }
 
 func (c *cluster) delivered() bool {

@@ -82,6 +82,7 @@ type Core struct {
 	tokenReturn wire.TokenReturn
 	vote        wire.Vote
 	support     wire.Support
+	reliability wire.Reliability // zero, unless a hello follows in the packet
 
 	reader   *wire.Coder
 	deferred []deferredRequest
@@ -251,6 +252,7 @@ func (c *Core) Left() bool {
 // strict counts may depend on absent nodes, so Ready waits only briefly for them.
 func (c *Core) Ready() bool {
 	s := c.cluster.state()
-	return (s == wire.Serving || s == wire.Guest && !c.cluster.self.member) &&
-		(c.voter.caughtUp || c.cluster.now-c.cluster.began > 2*roundTimeout)
+	ownsNothing := s == wire.Demoted || s == wire.Guest && !c.cluster.self.member
+	mayVote := c.voter.caughtUp || c.cluster.now-c.cluster.began > 2*roundTimeout
+	return (s == wire.Serving || ownsNothing) && mayVote
 }

@@ -35,7 +35,7 @@ func (p *peer) congested() bool { return p.link.Backlog() >= backlogHigh }
 
 func (r *replicator) shouldDelayCopies() bool {
 	return r.counts.DirtyKeys() < maxDirtyKeys &&
-		slices.ContainsFunc(r.peers, func(p *peer) bool { return !p.silent && p.busy() })
+		slices.ContainsFunc(r.peers, func(p *peer) bool { return !p.silent && p.busy() && p.hello.State != wire.Demoted })
 }
 
 // flooded reports whether a key is new to this node, and there is no capacity for its token

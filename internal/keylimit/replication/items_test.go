@@ -103,6 +103,8 @@ func encode(item any) []byte {
 	switch item := item.(type) {
 	case wire.Hello:
 		item.Code(out.Begin(wire.KindHello))
+	case wire.Reliability:
+		item.Code(out.Begin(wire.KindReliability))
 	case wire.Support:
 		item.Code(out.Begin(wire.KindSupport))
 	case wire.TokenRequest:
@@ -150,6 +152,8 @@ func decode(kind wire.Kind, in *wire.Coder) any {
 	switch kind {
 	case wire.KindHello:
 		return read(in, wire.Hello{})
+	case wire.KindReliability:
+		return read(in, wire.Reliability{})
 	case wire.KindSupport:
 		return read(in, wire.Support{})
 	case wire.KindTokenRequest, wire.KindClassRequest:

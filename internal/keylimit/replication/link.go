@@ -74,7 +74,8 @@ type Link struct {
 
 	stamp, stampAt     int64 // the peer's latest timestamp, and when it arrived
 	receivedAt, echoed int64 // when a packet last arrived; the latest local timestamp that the peer has echoed
-	rtt                int64 // smoothed
+	contactAt          int64 // echoed, without the time that DiscountStall adds
+	rtt, latestRTT     int64 // smoothed; the last sample
 	minRTT             [2]int64
 	minRTTSince        int64
 	measured           bool // the link has been measured for farAfter
@@ -327,6 +328,7 @@ func (l *Link) Receive(now int64, h *wire.Header) (a LinkArrival) {
 	if h.Stamp >= l.stamp {
 		l.stamp, l.stampAt = h.Stamp, now
 	}
+	l.contactAt = max(l.contactAt, h.Echo)
 	if h.Echo > l.echoed {
 		l.echoed = h.Echo
 		l.measure(now, max(1, now-h.Echo-int64(h.EchoDelay)))
@@ -373,6 +375,7 @@ func (l *Link) measure(now, rtt int64) {
 	if now-l.minRTTSince > rttSpan {
 		l.minRTT, l.minRTTSince = [2]int64{rtt, l.minRTT[0]}, now
 	}
+	l.latestRTT = rtt
 	l.rtt += (min(rtt, maxEchoAge) - l.rtt) / 8
 	l.minRTT[0] = min(l.minRTT[0], rtt)
 }
@@ -382,6 +385,9 @@ func (l *Link) PeerIncarnation() uint64 { return l.peerIncarnation }
 
 // RTT returns the smoothed round-trip time.
 func (l *Link) RTT() int64 { return l.rtt }
+
+// LatestRTT returns the last round-trip time that was measured.
+func (l *Link) LatestRTT() int64 { return l.latestRTT }
 
 // Distance returns the minimum recent round-trip time. Unlike RTT, it does not rise when a machine
 // is busy.
@@ -404,7 +410,8 @@ func (l *Link) Live(now, silence int64) bool {
 func (l *Link) ReceivedSince(t int64) bool { return l.receivedAt > t }
 
 // ContactSince reports whether the peer has echoed a packet that this node sent after the time t.
-func (l *Link) ContactSince(t int64) bool { return l.peerIncarnation != 0 && l.echoed > t }
+// Unlike Live, it makes no allowance for stalls of this process.
+func (l *Link) ContactSince(t int64) bool { return l.peerIncarnation != 0 && l.contactAt > t }
 
 // Overdue reports whether a packet has been unacknowledged, with nothing else received from the
 // peer, for longer than two round trips plus grace.

@@ -27,9 +27,10 @@ type peer struct {
 	name string
 	link *replication.Link
 
-	hello    wire.Hello
-	support  wire.Support
-	features wire.Features
+	hello       wire.Hello
+	support     wire.Support
+	reliability wire.Reliability
+	features    wire.Features
 	// roundTrip is what the node measures. The peer backdates its echoes by it, and delays no packet.
 	roundTrip time.Duration
 
@@ -38,9 +39,11 @@ type peer struct {
 
 	heard        wire.Hello
 	heardSupport wire.Support
-	inbox        []any
-	packets      int
-	numbers      uint64
+	// heardReliability came with the last hello, and nextReliability waits for its hello.
+	heardReliability, nextReliability wire.Reliability
+	inbox                             []any
+	packets                           int
+	numbers                           uint64
 }
 
 // The items that carry a shard.
@@ -113,6 +116,9 @@ func (p *peer) beat() {
 	if p.features&wire.StatesSupport != 0 {
 		body = append(body, encode(p.support)...)
 	}
+	if p.reliability != (wire.Reliability{}) {
+		body = append(body, encode(p.reliability)...)
+	}
 	p.emit(p.link.Header(p.n.now, 0), append(body, encode(p.hello)...))
 	p.link.Send(p.n.now, p.emit)
 }
@@ -174,6 +180,9 @@ func (p *peer) store(item any) {
 	case nil:
 	case wire.Hello:
 		p.heard = item
+		p.heardReliability, p.nextReliability = p.nextReliability, wire.Reliability{}
+	case wire.Reliability:
+		p.nextReliability = item
 	case wire.Support:
 		p.heardSupport = item
 	case wire.LeaseReport:

@@ -182,10 +182,10 @@ func (pr *proposer) awaitsNextWindow(k *count.Key, a *pendingRequest) bool {
 	return left <= pr.slowestVote()+a.from.link.Distance() && pr.now+left+idleTick-a.arrived <= roundTimeout
 }
 
-// slowestVote returns the round trip to the most distant voter.
+// slowestVote returns the round trip to the most distant voter that is not demoted.
 func (pr *proposer) slowestVote() (rtt int64) {
 	for _, p := range pr.peers {
-		if p.member && p != pr.self {
+		if p.member && p != pr.self && p.hello.State != wire.Demoted {
 			rtt = max(rtt, p.link.Distance())
 		}
 	}

@@ -144,11 +144,18 @@ func (c *cluster) holdsPartFor(p *peer) bool {
 func (c *cluster) standingOf(p *peer) standing {
 	s := standing{stopped: p.hasHello && p.hello.State == wire.Guest}
 	current := p.rosterDiffersAt == 0 || c.now-p.rosterDiffersAt < c.deadAfter(p)
-	s.supports = p.live && !s.stopped && current && (p.hasSupport || p.features&wire.StatesSupport == 0)
-	if p.live {
-		s.excused = !p.serves() || p.silent && c.mayReplace(p)
-	} else {
-		s.excused = p.link.ContactSince(c.now-c.deadAfter(p)) && (s.stopped || quietSince(p.returnedAt, p.lostAt))
+	hasStated := p.hasSupport || p.features&wire.StatesSupport == 0
+	// A node that keeps stalling declares its peers dead late, but they give their parts to other nodes in time.
+	//mutant:part-follows-route/stall set true at 2
+	inContact := p == c.self || p.link.ContactSince(c.now-c.deadAfter(p))
+	s.supports = p.live && inContact && !s.stopped && current && hasStated
+	switch {
+	case !p.live:
+		s.excused = inContact && (s.stopped || quietSince(p.returnedAt, p.lostAt))
+	case p.serves():
+		s.excused = inContact && p.silent && c.mayReplace(p)
+	default:
+		s.excused = true
 	}
 	return s
 }
@@ -229,6 +236,9 @@ func (c *cluster) partOf(id uint64, r *count.Rule) int64 {
 
 // supportersOf returns the members that prefer no other node to this one for a slot.
 func (c *cluster) supportersOf(slot int) (supporters []*peer) {
+	if c.state() == wire.Demoted && len(c.self.prefers) > 0 { // it still gives its part to an owner that it has lost
+		return nil
+	}
 	if !c.self.serves() { // no node serves, so each counts for itself
 		return []*peer{c.self}
 	}

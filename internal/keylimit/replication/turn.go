@@ -71,11 +71,10 @@ func (c *Core) read(from *peer, sentAt int64) {
 	for kind, ok := in.Next(); ok; kind, ok = in.Next() {
 		switch kind {
 		case wire.KindHello:
-			var h wire.Hello
-			h.Code(in)
-			if in.OK() && c.cluster.handleHello(from, h, sentAt) {
-				c.advanceState()
-			}
+			c.readHello(from, sentAt)
+		case wire.KindReliability:
+			c.reliability = wire.Reliability{}
+			c.reliability.Code(in)
 		case wire.KindSupport:
 			c.readSupport(from, sentAt)
 		case wire.KindTokenRequest, wire.KindClassRequest:
@@ -158,6 +157,23 @@ func (c *Core) read(from *peer, sentAt int64) {
 	}
 	if !in.OK() {
 		c.cluster.stats.Dropped++
+		c.reliability = wire.Reliability{}
+	}
+}
+
+func (c *Core) readHello(from *peer, sentAt int64) {
+	var h wire.Hello
+	h.Code(c.reader)
+	reliability := c.reliability
+	c.reliability = wire.Reliability{}
+	// A hello is ignored only if a later hello has arrived. If any later packet had that effect, a busy node
+	// could miss a change of owners until the next heartbeat, and compete with the new owner.
+	if !c.reader.OK() || from.hasHello && sentAt < from.helloAt {
+		return
+	}
+	changed := c.cluster.handleHello(from, h, sentAt)
+	if c.cluster.handleReliability(from, &reliability) || changed {
+		c.advanceState()
 	}
 }
 
@@ -261,6 +277,7 @@ func (c *Core) advanceState() {
 	cl := c.cluster
 	c.voter.update()
 	for {
+		cl.updateDemotions()
 		if cl.stale {
 			cl.rank()
 			c.replicator.newView()
@@ -289,9 +306,11 @@ func (c *Core) nextState() wire.State {
 	cl := c.cluster
 	wanted := cl.self.member && !c.leaving
 	switch state := cl.state(); {
-	case state == wire.Guest && wanted:
+	case wanted && cl.isDemoted():
+		return wire.Demoted
+	case (state == wire.Guest || state == wire.Demoted) && wanted:
 		return wire.Joining
-	case state == wire.Joining && !wanted:
+	case (state == wire.Joining || state == wire.Demoted) && !wanted:
 		return wire.Guest
 	case state == wire.Joining && cl.metAll() && cl.receivedAllHandovers():
 		return wire.Serving
@@ -308,6 +327,9 @@ func (c *Core) nextState() wire.State {
 
 func (c *Core) helloTo(p *peer) wire.Hello {
 	h := wire.Hello{State: c.cluster.state(), HandedOver: p.hello.State == wire.Joining && c.replicator.handedOver(p)}
+	if h.State == wire.Demoted && p.features&wire.TakesDemotions == 0 {
+		h.State = wire.Joining // owns no slots either, and keeps its part
+	}
 	c.voter.describe(p, &h)
 	return h
 }

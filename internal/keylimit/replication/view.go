@@ -141,6 +141,9 @@ func (c *cluster) rank() {
 		c.gained[i] |= own[i] &^ c.ownedSlots[i].Swap(own[i])
 	}
 	c.serving = len(now)
+	if c.serving == 0 && c.state() == wire.Demoted { // each node of this side counts for itself
+		c.counted = 1
+	}
 	c.stale = false
 	c.changedAt = c.now
 	c.rankedAt = c.now

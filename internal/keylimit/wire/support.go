@@ -3,7 +3,7 @@ package wire
 // setWords bounds a Set. It has room for more members than a cluster is designed for.
 const setWords = 16
 
-// Set is a set of members, each given by its index in the sorted roster. It ignores an index that is too high.
+// Set is a set of members, each given by its index in the sorted roster. It ignores an index that is out of range.
 type Set [setWords]uint64
 
 // Add adds a member.
@@ -14,7 +14,9 @@ func (s *Set) Add(index int) {
 }
 
 // Has reports whether a member is in the set.
-func (s *Set) Has(index int) bool { return index < 64*setWords && s[index/64]>>(index%64)&1 != 0 }
+func (s *Set) Has(index int) bool {
+	return index >= 0 && index < 64*setWords && s[index/64]>>(index%64)&1 != 0
+}
 
 // code leaves out the words after the last member, so that an empty set takes one byte.
 func (s *Set) code(c *Coder) {

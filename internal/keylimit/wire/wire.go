@@ -75,20 +75,24 @@ const (
 	// The next two are only for a peer that has announced AnnouncesClasses.
 	KindClassState
 	KindRefusals
-	KindWaitlist // only for a peer that has announced TakesWaitlists
-	KindSupport  // only for a peer that has announced StatesSupport
+	KindWaitlist    // only for a peer that has announced TakesWaitlists
+	KindSupport     // only for a peer that has announced StatesSupport
+	KindReliability // only for a peer that has announced TakesDemotions
 	kinds
 )
 
 // State is a node's lifecycle state as an owner of slots.
 type State uint8
 
-// The states. A node cycles through them in this order.
+// The states. A node cycles through the first four in this order.
 const (
 	Guest   State = iota // owns no slots, and only requests tokens
 	Joining              // is receiving the counts of its future slots
 	Serving
 	Leaving // still serves, and is handing its counts over
+	// Demoted is a member that owns no slots, because its peers cannot rely on it. It is sent only to a peer
+	// that has announced TakesDemotions.
+	Demoted
 	states
 )
 
@@ -346,8 +350,10 @@ const (
 	AnnouncesClasses
 	TakesWaitlists
 	StatesSupport
+	TakesDemotions
 
-	AllFeatures = TakesRights | TakesCommands | ArchivesMonths | TakesAdjustments | KeepsTotals | TakesClasses | KeepsSpent | AnnouncesClasses | TakesWaitlists | StatesSupport
+	AllFeatures = TakesRights | TakesCommands | ArchivesMonths | TakesAdjustments | KeepsTotals | TakesClasses | KeepsSpent | AnnouncesClasses | TakesWaitlists | StatesSupport |
+		TakesDemotions
 )
 
 // featuresID cannot collide with the ID of a count, since those are odd.

@@ -67,7 +67,7 @@ func (k *Keys) report() *report {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	r := &report{stats: s, secrets: len(k.secrets.list), KeyCounter: api.KeyCounter{
-		State: [...]string{wire.Guest: "guest", wire.Joining: "joining", wire.Serving: "serving", wire.Leaving: "leaving"}[s.State],
+		State: [...]string{wire.Guest: "guest", wire.Joining: "joining", wire.Serving: "serving", wire.Leaving: "leaving", wire.Demoted: "demoted"}[s.State],
 		Live:  s.Live, Members: s.Members, Minority: s.Minority, StrictServes: s.StrictServes,
 		Counts: s.Shards, StrictCounts: s.StrictShards, Most: k.setting.MaxShards, Bytes: s.Bytes, Evicted: s.Evicted, Uncounted: s.Uncounted,
 		Limits: []api.KeyLimitCount{},

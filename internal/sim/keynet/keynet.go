@@ -255,6 +255,9 @@ func (n *Node) do(f func()) {
 func (n *Node) send(name string, packet []byte) {
 	w := n.w
 	to := n.w.byName[name]
+	if to == nil { // a member without a machine
+		return
+	}
 	copies := 1
 	w.Packets++
 	if w.DuplicateRate > 0 && w.Rand.Float64() < w.DuplicateRate {

@@ -1,0 +1,304 @@
+package keylimits
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/base/tier"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/keylimit/wire"
+)
+
+// demotedFor covers the time in which the peers report a failure, and the minute after it.
+const demotedFor = 72 * second
+
+func (w *World) demoted() (indexes []int) {
+	for _, n := range w.Nodes {
+		if n.Core != nil && n.Core.Stats().State == wire.Demoted {
+			indexes = append(indexes, n.Index)
+		}
+	}
+	return indexes
+}
+
+func (w *World) wantDemoted(t *testing.T, want ...int) {
+	t.Helper()
+	if got := w.demoted(); !slices.Equal(got, want) {
+		failChecker(t, len(got), max(1, len(want)), "at %v, the demoted nodes are %v, want %v", w.Now, got, want)
+	}
+}
+
+// repeat calls begin and end in turn, for as long as the world runs.
+func (w *World) repeat(badFor, wellFor time.Duration, begin, end func()) {
+	begin()
+	w.After(badFor, end)
+	w.After(badFor+wellFor, func() { w.repeat(badFor, wellFor, begin, end) })
+}
+
+func (w *World) flap(node int, badFor, wellFor time.Duration) {
+	w.repeat(badFor, wellFor, func() { w.isolate(node) }, w.connect)
+}
+
+// interrupt cuts a node off for long enough to be declared dead, and then lets the nodes settle.
+func (w *World) interrupt(node int) {
+	w.isolate(node)
+	w.Run(3 * second)
+	w.connect()
+	w.Run(second)
+}
+
+// sendCalm sends 1/s to each of some domains of 10/s. It returns how many were not admitted within half a second.
+func (w *World) sendCalm(nodes []*Node, length time.Duration) (harmed int) {
+	var all []*domain
+	for range conservedDomains {
+		all = append(all, w.conserved(10))
+	}
+	const every = second / conservedDomains
+	for i := range int(length / every) {
+		began := w.Now
+		harmed++
+		all[i%len(all)].send(nodes[w.Rand.IntN(len(nodes))], uncleared, replication.Intent{}, func(v replication.Verdict) {
+			if v.OK && w.Now-began < second/2 {
+				harmed--
+			}
+		})
+		w.Run(every)
+	}
+	w.Run(second / 2)
+	return harmed
+}
+
+func TestRuleUnreliableOwnsNothing_DomainsStayOpen(t *testing.T) {
+	t.Parallel()
+	const ms = time.Millisecond
+	pauses := func(length, between time.Duration) func(*World) {
+		return func(w *World) { w.repeat(length, between, func() { w.Nodes[3].Pause(length) }, func() {}) }
+	}
+	withLinks := func(delay func(w *World) time.Duration) func(*World) {
+		return func(w *World) {
+			w.Delay = func(from, to *Node) time.Duration {
+				if from.Index == 3 || to.Index == 3 {
+					return delay(w)
+				}
+				return 250 * time.Microsecond
+			}
+		}
+	}
+	for name, sicken := range map[string]func(*World){
+		"long cuts":      func(w *World) { w.flap(3, 4*second, 4*second) },
+		"short cuts":     func(w *World) { w.flap(3, second, second) },
+		"brief returns":  func(w *World) { w.flap(3, 6*second, 300*ms) },
+		"pauses":         pauses(2*second, 3*second),
+		"starvation":     pauses(700*ms, 50*ms),
+		"a slow link":    withLinks(func(*World) time.Duration { return 400 * ms }),
+		"a lossy link":   withLinks(func(w *World) time.Duration { return time.Duration(w.Rand.IntN(100) - 85) }),
+		"a loop of kill": func(w *World) { w.repeat(second, 2*second, w.Nodes[3].Kill, w.Nodes[3].Start) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := conserving(1, 1, 1, 1)
+			sicken(w)
+			w.sendCalm(w.Nodes[:3], 10*second)
+			if harmed := w.sendCalm(w.Nodes[:3], 10*second); harmed > 0 {
+				failChecker(t, harmed, 1, "%d calm requests at the healthy nodes were refused or slow", harmed)
+			}
+			w.wantDemoted(t, 3)
+		})
+	}
+}
+
+func TestADemotedNodeKeepsItsPartAndReturnsAfterAMinute(t *testing.T) {
+	t.Parallel()
+	w := conserving(1, 1, 1, 1)
+	w.interrupt(3)
+	w.wantDemoted(t, 3)
+	if !w.Nodes[3].Core.Ready() {
+		t.Error("a demoted node is not ready")
+	}
+	w.wantPercent(t, w.floodedAt(w.Nodes[3:], 12*second), 12*second, 99, 110)
+	w.Run(45 * second)
+	w.wantDemoted(t, 3)
+	w.Run(demotedFor - 57*second)
+	if state := w.Nodes[3].Core.Stats().State; state != wire.Serving {
+		t.Errorf("the node has the state %v", state)
+	}
+}
+
+func TestADemotionLosesNoCount(t *testing.T) {
+	t.Parallel()
+	for _, strict := range []bool{false, true} {
+		w := NewWorld(1, 3)
+		w.Slots = 32
+		w.startAll()
+		var keys []*client
+		for range 20 {
+			rule := perHour(30)
+			rule.Strict = strict
+			keys = append(keys, w.client(rule))
+		}
+		callEach(w, keys, 2, 10)
+		for range 2 { // never long enough to be declared dead, so its peers do not take its slots by themselves
+			w.Nodes[2].Pause(700 * time.Millisecond)
+			w.Run(2 * second)
+		}
+		w.wantDemoted(t, 2)
+		callEach(w, keys, 2, 10)
+		w.Run(demotedFor)
+		w.wantDemoted(t)
+		callEach(w, keys, 2, 20)
+		exactly(t, keys, 30)
+	}
+}
+
+func TestADemotedNodeStillVotes(t *testing.T) {
+	t.Parallel()
+	w := conserving(1, 1, 1)
+	w.interrupt(2)
+	w.stop(w.Nodes[1])
+	w.wantDemoted(t, 2)
+	rule := perHour(5)
+	rule.Strict = true
+	keys := []*client{w.client(rule)}
+	callEach(w, keys, 0, 10)
+	exactly(t, keys, 5)
+}
+
+func TestADemotedNodeTakesTheCountsOfTheLastOwner(t *testing.T) {
+	t.Parallel()
+	w := conserving(1, 1, 1)
+	w.interrupt(2)
+	keys := []*client{w.client(perHour(10)), w.client(perHour(10)), w.client(perHour(10))}
+	callEach(w, keys, 0, 6)
+	w.stop(w.Nodes[0])
+	w.stop(w.Nodes[1])
+	callEach(w, keys, 2, 10)
+	exactly(t, keys, 10)
+}
+
+func TestDemotedNodesThatAreCutOffTogetherShareTheirFraction(t *testing.T) {
+	t.Parallel()
+	w := conserving(1, 1, 1, 1, 1)
+	w.interrupt(3)
+	w.interrupt(4)
+	w.wantDemoted(t, 3, 4)
+	w.cut(func(a, b int) bool { return a < 3 != (b < 3) })
+	w.Run(3 * second)
+	key := w.client(perHour(100))
+	for range 50 {
+		key.call(w.Nodes[3])
+		key.call(w.Nodes[4])
+	}
+	key.want(t, 40, 60)
+}
+
+func TestRuleUnreliableOwnsNothing_NoHealthyNodeIsDemoted(t *testing.T) {
+	t.Parallel()
+	flapping := func(apart func(a, b int) bool) func(*World) {
+		return func(w *World) { w.repeat(2*second, 2*second, func() { w.cut(apart) }, w.connect) }
+	}
+	for name, c := range map[string]struct {
+		nodes int
+		fault func(*World)
+	}{
+		"one bad link":      {3, flapping(func(a, b int) bool { return a+b == 1 })},
+		"halves":            {4, flapping(inHalves)},
+		"all links":         {3, flapping(func(int, int) bool { return true })},
+		"one of two":        {2, flapping(func(int, int) bool { return true })},
+		"one short pause":   {3, func(w *World) { w.Nodes[0].Pause(800 * time.Millisecond) }},
+		"one crash":         {5, func(w *World) { w.repeat(3*second, time.Hour, w.Nodes[0].Kill, w.Nodes[0].Start) }},
+		"graceful restarts": {3, func(w *World) { w.repeat(3*second, 3*second, func() { w.Nodes[0].Stop(false) }, w.Nodes[0].Start) }},
+		"a loss of 1 %": {3, func(w *World) {
+			w.Delay = func(_, _ *Node) time.Duration { return time.Duration(w.Rand.IntN(100) - 1) }
+		}},
+		"a distance of 0.4s": {3, func(w *World) { w.Delay = distantFirst }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := conserving(slices.Repeat([]int64{1}, c.nodes)...)
+			c.fault(w)
+			for range 300 {
+				w.Run(second / 10)
+				if w.wantDemoted(t); t.Failed() {
+					return
+				}
+			}
+		})
+	}
+}
+
+func distantFirst(from, to *Node) time.Duration {
+	if from.Index == 0 || to.Index == 0 {
+		return 200 * time.Millisecond
+	}
+	return time.Millisecond
+}
+
+func TestRuleUnreliableOwnsNothing_AnEarlierDemotionGivesWay(t *testing.T) {
+	t.Parallel()
+	w := conserving(1, 1, 1, 1)
+	w.interrupt(0)
+	w.Run(15 * second)
+	w.interrupt(1)
+	w.wantDemoted(t, 1)
+}
+
+func TestRuleUnreliableOwnsNothing_FewerThanHalfAreDemoted(t *testing.T) {
+	t.Parallel()
+	sawDemotion := false
+	for seed := range tier.Pick[uint64](10, 100, 1000) {
+		rng := rand.New(rand.NewPCG(seed, 1))
+		w := conserving(slices.Repeat([]int64{1}, 3+rng.IntN(5))...)
+		var cuts []string
+		for range 12 {
+			sick := rng.Uint32() & rng.Uint32()
+			w.cut(func(a, b int) bool { return (sick>>a|sick>>b)&1 != 0 })
+			cuts = append(cuts, fmt.Sprintf("%v: %07b", w.Now, sick%128))
+			for range 1 + rng.IntN(80) {
+				w.Run(second / 10)
+				demoted := w.demoted()
+				sawDemotion = sawDemotion || len(demoted) > 0
+				if 2*len(demoted) >= len(w.Nodes) {
+					failChecker(t, 2*len(demoted), len(w.Nodes), "seed %d: at %v, %v of %d are demoted, after %v", seed, w.Now, demoted, len(w.Nodes), cuts)
+					return
+				}
+			}
+		}
+	}
+	if !sawDemotion {
+		t.Error("no node was ever demoted")
+	}
+}
+
+func TestAFloodAtAFlappingNodeAndItsPeersGetsAtMostTheCap(t *testing.T) {
+	t.Parallel()
+	for _, length := range []time.Duration{second, 2 * second, 4 * second} {
+		w := conserving(1, 1, 1)
+		all := w.floodedAt(w.Nodes, 45*second)
+		w.flap(2, length, length)
+		w.Run(settleFor)
+		w.wantPercent(t, all, 40*second, 66, 101)
+	}
+}
+
+// A node whose membership lease has expired has no parts.
+func TestANodeWithoutPartsOwnsNoKeys(t *testing.T) {
+	t.Parallel()
+	w := conserving(1, 1, 1, 1)
+	w.Nodes[3].SetParts(replication.Parts{LongestFill: second})
+	w.Run(second / 10)
+	if harmed := w.sendCalm(w.Nodes[:3], demotedFor+5*second); harmed > 0 {
+		t.Errorf("%d calm requests at the other nodes were refused or slow", harmed)
+	}
+}
+
+func TestRulePartFollowsRoute_ANodeThatKeepsStallingLosesItsPartsInTime(t *testing.T) {
+	t.Parallel()
+	w := conserving(1, 1) // two nodes demote nobody
+	all := w.floodedAt(w.Nodes, 20*second)
+	w.repeat(400*time.Millisecond, 20*time.Millisecond, func() { w.Nodes[1].Pause(400 * time.Millisecond) }, func() {})
+	w.Run(3 * second)
+	w.isolate(1)
+	w.Run(settleFor)
+	w.wantPercent(t, all, 5*second, 50, 110)
+}

@@ -1,0 +1,170 @@
+package replication
+
+import (
+	"slices"
+
+	"github.com/subak-io/subak/internal/keylimit/wire"
+)
+
+// This file keeps a node that is half alive from owning keys (rule "unreliable-owns-nothing").
+//
+// A dead owner costs its keys one short delay, after which the replica serves them. An owner that keeps failing
+// and returning costs that delay each time, and under "repeated-loss-waits" it closes its conserved keys. So such a node
+// is demoted: for quietFor it owns no slots, and sends its requests to the owners, like any other requester. It keeps
+// its vote on strict counts and its part of the conserved limits.
+//
+// Each hello lists the members whose link to the sender has failed (lateness.go). A link has failed if either
+// end says so. A member is *unreliable* if its other links connect it with no majority. Only its peers can demote it,
+// and a peer does so only if it is one of a majority of reliable members that are live. So:
+//
+//   - The unreliable members are fewer than half. If a failure hits most links, nobody is demoted.
+//   - A sick node demotes no other, whatever it reports. It has one link to each, and is in no such majority.
+//   - A node that is cut off does not demote itself, but the decision waits for it in the hellos of its peers. They
+//     take it for live again only after it has echoed one of these, so its slots do not return to it in between.
+//
+// A demotion moves slots exactly as the owner's death would: each goes to its replica. But the demoted node knows of it, so it
+// stops counting, and sends its counts and its write rights to the slots' new nodes. No two nodes count a key for
+// longer than a hello takes to arrive. The node returns through the state Joining, like one that starts.
+
+// demotion is this node's knowledge of who is unreliable.
+type demotion struct {
+	reported wire.Reliability // what this node's hellos say, except for Demotes
+	// outdated is set if a report, a peer's state or the roster has changed since the last call of judge.
+	outdated     bool
+	demotedUntil int64
+}
+
+// suspect is what a node knows of one peer's reliability.
+type suspect struct {
+	lateness       lateness
+	helloArrivedAt int64
+	reliability    wire.Reliability // from the peer's latest hello
+	unreliable     bool
+	demote         bool // this node's hellos tell the peer to stop owning keys
+}
+
+func (c *cluster) isDemoted() bool { return c.now < c.demotedUntil }
+
+// lacksParts reports whether this node would refuse all requests for the conserved keys that it owns.
+func (c *cluster) lacksParts() bool { return c.parts.Of == nil && c.parts.LongestFill > 0 }
+
+// handleReliability records what a peer's latest hello has reported, and reports whether that demotes this node.
+func (c *cluster) handleReliability(p *peer, r *wire.Reliability) (demotes bool) {
+	if p.hello.Roster != c.roster {
+		r.Late = wire.Set{}
+	}
+	if *r != p.reliability {
+		p.reliability = *r
+		c.outdated = true
+	}
+	if r.Demotes {
+		demotes = !c.isDemoted()
+		c.outdated = c.outdated || demotes // judge may have a reason to refuse
+		c.demotedUntil = c.now + quietFor
+	}
+	return demotes
+}
+
+// updateDemotions brings this node's report and its decisions up to date.
+func (c *cluster) updateDemotions() {
+	own := wire.Reliability{LacksParts: c.self.serves() && c.lacksParts()}
+	for i, p := range c.roll {
+		if c.hasFailed(p) {
+			own.Late.Add(i)
+		}
+	}
+	if own != c.reported {
+		c.reported, c.self.reliability = own, own
+		c.version++
+		c.outdated = true
+	}
+	if c.outdated || c.stale {
+		c.outdated = false
+		c.judge()
+	}
+}
+
+// judge decides which peers this node demotes, and whether it must end its own demotion.
+func (c *cluster) judge() {
+	unreliable, reliableLive := c.findUnreliable()
+	mayDemoteAll := 2*unreliable < len(c.members)
+	// An earlier demotion gives way if another member needs its place.
+	wanted := func(p *peer) bool { return p.unreliable && mayDemoteAll }
+	idle := c.countMembers(func(p *peer) bool { return wanted(p) || p.hello.State == wire.Demoted })
+	//mutant:unreliable-owns-nothing/minority set false
+	tooMany := 2*idle >= len(c.members)
+	hasOlderRelease := slices.ContainsFunc(c.roll, c.predatesDemotion)
+	hasOtherOwner := slices.ContainsFunc(c.roll, func(p *peer) bool { return p != c.self && p.staysOwner() })
+
+	givesWay := tooMany && !wanted(c.self)
+	if givesWay || hasOlderRelease || !hasOtherOwner {
+		c.demotedUntil = 0
+	}
+	//mutant:unreliable-owns-nothing/majority set true at 1
+	decides := reliableLive >= c.majority() && !c.self.unreliable && !tooMany && !hasOlderRelease
+	position := slices.Index(c.roll, c.self)
+	for _, p := range c.peers {
+		// A node that was removed while it was lost still takes itself for an owner when it returns.
+		removed := !p.member && c.hasFailed(p)
+		// The other members' reports may be about the peer's previous process.
+		sawFailure := c.hasFailed(p) || p.reliability.Late.Has(position)
+		//mutant:unreliable-owns-nothing set false at 1
+		if demote := decides && (p.unreliable && sawFailure || removed); demote != p.demote {
+			p.demote = demote
+			c.version++
+		}
+	}
+}
+
+// findUnreliable marks the members whose working links connect them with no majority. It returns their number,
+// and that of the other members that are live.
+func (c *cluster) findUnreliable() (unreliable, reliableLive int) {
+	for _, p := range c.peers {
+		p.unreliable = false
+	}
+	for i, p := range c.roll {
+		working := 0 // includes the member itself
+		for j, other := range c.roll {
+			if !p.reportsLate(j) && !other.reportsLate(i) {
+				working++
+			}
+		}
+		p.unreliable = working < c.majority()
+		if p.unreliable {
+			unreliable++
+		} else if p.live {
+			reliableLive++
+		}
+	}
+	return unreliable, reliableLive
+}
+
+func (p *peer) reportsLate(index int) bool { return p.live && p.reliability.Late.Has(index) }
+
+// staysOwner reports whether a peer owned slots or was about to, when it was last heard.
+func (p *peer) staysOwner() bool {
+	return p.hello.State == wire.Serving || p.hello.State == wire.Joining
+}
+
+// predatesDemotion reports whether a member runs a release that would neither report links nor obey a demotion.
+func (c *cluster) predatesDemotion(p *peer) bool {
+	return p != c.self && p.hello.State != wire.Guest && p.features&wire.TakesDemotions == 0
+}
+
+func (c *cluster) countMembers(is func(*peer) bool) (n int) {
+	for _, p := range c.roll {
+		if is(p) {
+			n++
+		}
+	}
+	return n
+}
+
+// writeReliability adds this node's report to the hello for a peer, unless there is nothing to report.
+func (c *cluster) writeReliability(p *peer) {
+	r := c.reported
+	r.Demotes = p.demote
+	if r != (wire.Reliability{}) && p.features&wire.TakesDemotions != 0 {
+		r.Code(c.begin(wire.KindReliability))
+	}
+}

@@ -1,0 +1,74 @@
+package replication
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/wire"
+)
+
+// This file decides whether the link to one peer is reliable. demotion.go combines the links of all members.
+
+const (
+	// reportFor is how long a link counts as failed after it was last late. It is short, so that an event
+	// that hit all links does not hide a sick node for long.
+	reportFor = int64(10 * time.Second)
+	// lateRoundTrip is longer than any path between two data centres needs.
+	lateRoundTrip = 2 * slowestRoundTrip
+)
+
+// lateness is a series of times at which a peer was late, each less than quietFor after the one before. It
+// outlasts the peer's restarts.
+type lateness struct {
+	first, last int64 // 0 if there is none
+	// lost is set if the peer has been dead during the series, or could not count keys.
+	lost bool
+}
+
+func (l *lateness) add(now int64) {
+	if quietSince(l.last, now) {
+		*l = lateness{first: now}
+	}
+	l.last = now
+}
+
+// isLate reports whether a request that needed the peer would now have to wait. One lost heartbeat does not count,
+// since every network loses some.
+func (c *cluster) isLate(p *peer) bool {
+	missesHeartbeats := c.now-p.helloArrivedAt > 2*c.heartbeat()+silenceTimeout
+	return p.silent || missesHeartbeats || p.link.LatestRTT() > lateRoundTrip
+}
+
+// checkLate records it if a peer is late or lost. A peer that has stopped gracefully, or has not been met, is neither.
+func (c *cluster) checkLate(p *peer) {
+	if p == c.self || !p.hasHello || p.hello.State == wire.Guest {
+		return
+	}
+	lost := p.wasLost() || p.reliability.LacksParts
+	if lost || c.isLate(p) {
+		p.lateness.add(c.now)
+		p.lateness.lost = p.lateness.lost || lost
+	}
+}
+
+// wasLost reports whether a peer is dead now, as opposed to a new process whose handshake is not complete.
+func (p *peer) wasLost() bool { return !p.live && p.lostAt != 0 }
+
+// noteRestart lets a single crash count as one short delay, so that only a node that keeps crashing is demoted.
+// Call it before the hello of the previous process is discarded.
+func (c *cluster) noteRestart(p *peer) {
+	if !p.hasHello || p.hello.State == wire.Guest {
+		return
+	}
+	if beganWithThisCrash := p.lateness.first > p.helloArrivedAt; beganWithThisCrash {
+		p.lateness = lateness{}
+	}
+	p.lateness.add(c.now)
+}
+
+// hasFailed reports whether the link to a peer has recently failed: the peer was lost, or it has been late again
+// after the time in which it would have been declared dead. A single short delay is thus no failure.
+func (c *cluster) hasFailed(p *peer) bool {
+	l := &p.lateness
+	repeated := l.last-l.first > c.heartbeat()*deadHeartbeats
+	return (l.lost || repeated) && c.now-l.last < reportFor
+}
