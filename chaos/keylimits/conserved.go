@@ -88,6 +88,7 @@ func newConservedRun(seed uint64) *conservedRun {
 		r.weights = append(r.weights, 1+r.Rand.Int64N(heaviest))
 	}
 	for _, n := range r.Nodes {
+		n.SaveDelay = []time.Duration{0, time.Millisecond, time.Millisecond, 2 * time.Second}[r.Rand.IntN(4)]
 		n.SetParts(r.parts())
 		n.Start()
 	}

@@ -264,6 +264,8 @@ func Mutants() []Mutant {
 		{"part-follows-route/full-table", "a conserved key that finds no room passes uncounted", keys},
 		{"part-follows-route/stall", "a node that keeps stalling uses the parts of peers that it has not heard for long", keys},
 		{"repeated-loss-waits", "every loss of a peer is treated like its first", keys},
+		{"stops-are-saved", "a node announces its stop while its disk says that it has its part", keys},
+		{"stops-are-saved/return", "a node confirms a member's return while its disk says that the member has stopped", keys},
 		{"unreliable-owns-nothing", "a node that keeps failing takes its keys back each time", keys},
 		{"unreliable-owns-nothing/majority", "a node demotes peers without a live majority", keys},
 		{"unreliable-owns-nothing/minority", "any number of members can be demoted at once", keys},

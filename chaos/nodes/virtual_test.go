@@ -216,6 +216,11 @@ func (v *virtual) copyDisk(machine int) {
 	image, err := readDisk(v.dirs[machine])
 	v.dirs[machine] += "+"
 	v.check(errors.Join(err, image.write(v.dirs[machine])))
+	// A node ignores this file if it is a copy, which it would not be after a real crash.
+	if name := filepath.Join("keys", "counts.parts"); image[name] != nil {
+		original, link := filepath.Join(strings.TrimSuffix(v.dirs[machine], "+"), name), filepath.Join(v.dirs[machine], name)
+		v.check(errors.Join(os.Remove(link), os.Link(original, link)))
+	}
 }
 
 func (v *virtual) discard(nodes history.Set) {

@@ -24,10 +24,11 @@ type Config struct {
 
 // Counter admits or refuses the charges of requests, and exchanges key counts with the other nodes.
 type Counter struct {
-	now   func() int64
-	send  func(string, []byte)
-	wake  chan struct{}
-	waits sync.Pool
+	now               func() int64
+	send              func(string, []byte)
+	wake              chan struct{}
+	partRecordChanged chan struct{}
+	waits             sync.Pool
 
 	turnedAt, backlogUntil atomic.Int64 // see late.go
 
@@ -60,7 +61,11 @@ type outgoing struct {
 // NewCounter returns an empty Counter. It serves no requests from other nodes until Run is called.
 func NewCounter(cfg Config) *Counter {
 	c := &Counter{now: cfg.Now, send: cfg.Send, wake: make(chan struct{}, 1), waits: sync.Pool{New: newWait}}
-	c.core = replication.New(replication.Config{Name: cfg.Name, Incarnation: rand.Uint64() | 1, Random: rand.Uint64, Send: c.queue, Tuning: cfg.Tuning}, cfg.Now(), cfg.Members)
+	c.partRecordChanged = make(chan struct{}, 1)
+	c.core = replication.New(replication.Config{
+		Name: cfg.Name, Incarnation: rand.Uint64() | 1, Random: rand.Uint64, Send: c.queue, Tuning: cfg.Tuning,
+		PartRecordChanged: func() { signal(c.partRecordChanged) },
+	}, cfg.Now(), cfg.Members)
 	c.turnedAt.Store(cfg.Now())
 	c.backlog.init()
 	return c
@@ -129,6 +134,9 @@ func (c *Counter) With(f func(core *replication.Core, now int64)) {
 	c.mu.Unlock()
 	c.signalWake()
 }
+
+// PartRecordChanged signals that [replication.Core.PartRecordToSave] has a new record.
+func (c *Counter) PartRecordChanged() <-chan struct{} { return c.partRecordChanged }
 
 // PeersMayWait is [replication.Core.PeersMayWait]. It takes no lock.
 func (c *Counter) PeersMayWait(id uint64) bool { return c.core.PeersMayWait(id) }

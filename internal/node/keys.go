@@ -164,6 +164,7 @@ func (n *Node) followKeys(t loop.Turn) {
 	s.Lineage = from.lineage
 	s.Regroups = from.regroups
 	s.Bootstrapped = from.bootstrapped
+	s.QuickRestart = n.quickRestart
 	s.Merges = from.merges
 	s.Unconfirmed = from.unconfirmed
 	s.Group = n.group

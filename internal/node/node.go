@@ -160,6 +160,7 @@ type Node struct {
 	backups      *snapshot.Service
 	checkpointer *snapshot.Checkpointer // nil without a witness
 	resumed      bool                   // the node found its persisted state at startup
+	quickRestart bool                   // the previous process ran a moment ago
 	joining      *joining.Manager
 	network      *netcheck.Watch
 	changes      *changes.Manager

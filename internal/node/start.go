@@ -32,6 +32,7 @@ func (n *Node) openCore() error {
 	}
 	n.reportReplicaCounts()
 	n.resumed = stored != nil
+	n.quickRestart = n.restartsQuickly(stored)
 	n.watchdog.beat(n.clock.Now())
 	if err := n.joining.Start(stored, torn); err != nil {
 		return err

@@ -73,6 +73,7 @@ type cluster struct {
 	Config
 	view
 	support
+	stops
 	demotion
 	now, began int64
 	self       *peer
@@ -209,6 +210,9 @@ func (c *cluster) emit(p *peer, h wire.Header, body []byte) {
 // sendHello sends a hello (a heartbeat with this node's state) to a peer, if one is due or the
 // state has changed.
 func (c *cluster) sendHello(p *peer, h wire.Hello) {
+	if c.withholdsHellos(p) {
+		return
+	}
 	statesSupport := p.features&wire.StatesSupport != 0
 	unchanged := h == p.sentHello && (!statesSupport || p.sentVersion == c.version)
 	if c.now < p.helloDue && (unchanged || !p.live) || !p.member && !p.live && c.now-p.liveAt > c.heartbeat()*deadHeartbeats {
@@ -255,6 +259,7 @@ func (c *cluster) handleRestart(p *peer) {
 	c.setLive(p, false)
 	p.link.MoveFallbacks(c.self.link)
 	p.restarts++
+	delete(c.restored, p.name)
 	p.features = 0
 	p.supporter = supporter{standing: p.standing}
 	p.reliability, p.demote = wire.Reliability{}, false

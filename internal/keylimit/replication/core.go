@@ -15,6 +15,9 @@ type Config struct {
 	// Send passes a packet to the network, which may drop it. It must not retain the bytes or call
 	// the Core.
 	Send func(peer string, packet []byte)
+	// PartRecordChanged is called when [Core.PartRecordToSave] has a new record. It must not call the Core,
+	// and may be nil.
+	PartRecordChanged func()
 	// Slots is 0 in production. A simulation can run faster by setting it, if all its IDs lie in
 	// the first Slots slots.
 	Slots int
@@ -244,7 +247,7 @@ func (c *Core) Left() bool {
 	cl := c.cluster
 	return c.leaving && cl.state() == wire.Guest && cl.now-cl.stateAt > silenceTimeout && // lets packets that are in flight to this node arrive
 		!c.counts.Changed() && c.replicator.rights.done() && c.requester.drained() && !c.owner.relaying() && cl.delivered() &&
-		cl.oldestAdjustment() == never && len(c.commander.calls) == 0 && !c.voter.transferPending()
+		cl.oldestAdjustment() == never && len(c.commander.calls) == 0 && !c.voter.transferPending() && !cl.awaitsStopRecord()
 }
 
 // Ready reports whether the node has received the counts of the keys that it owns, and the counts

@@ -32,9 +32,7 @@ import (
 //     loss and the parts have been idle for long enough to fill their buckets twice. One filling pays for the
 //     tokens that the next node starts with, and one for those that the peer starts with when it returns.
 //   - A member that has stopped gracefully gives its part to the node that has the support of a majority
-//     which knows of that stop (rule "stopped-part-needs-majority"). A starting member does not know whether
-//     its part is used in that way. It claims the part only once it has met half of the members, one of which is in
-//     every majority.
+//     which knows of that stop; see stops.go.
 
 // quietFor is how long a peer must have been reachable for its next loss to count as a first one.
 const quietFor = int64(time.Minute)
@@ -86,6 +84,7 @@ type supporter struct {
 	hasSupport       bool
 	lastSupport      wire.Support
 	prefers, sawStop []*peer
+	listsNoStop      bool  // in its latest Support, whatever the roster
 	rosterDiffersAt  int64 // since when its items have been for another roster, or 0
 	sentVersion      uint64
 
@@ -141,14 +140,16 @@ func (c *cluster) holdsPartFor(p *peer) bool {
 	return !p.live && p.serves() && !quietSince(p.returnedAt, p.lostAt) && c.now-p.lostAt < hold
 }
 
+// hasStated reports whether a peer has said where its part goes, or runs a release that never does.
+func (p *peer) hasStated() bool { return p.hasSupport || p.features&wire.StatesSupport == 0 }
+
 func (c *cluster) standingOf(p *peer) standing {
 	s := standing{stopped: p.hasHello && p.hello.State == wire.Guest}
 	current := p.rosterDiffersAt == 0 || c.now-p.rosterDiffersAt < c.deadAfter(p)
-	hasStated := p.hasSupport || p.features&wire.StatesSupport == 0
 	// A node that keeps stalling declares its peers dead late, but they give their parts to other nodes in time.
 	//mutant:part-follows-route/stall set true at 2
 	inContact := p == c.self || p.link.ContactSince(c.now-c.deadAfter(p))
-	s.supports = p.live && inContact && !s.stopped && current && hasStated
+	s.supports = p.live && inContact && !s.stopped && current && p.hasStated()
 	switch {
 	case !p.live:
 		s.excused = inContact && (s.stopped || quietSince(p.returnedAt, p.lostAt))
@@ -163,14 +164,14 @@ func (c *cluster) standingOf(p *peer) standing {
 // updateSupport brings this node's own Support up to date, and drops the cached parts if anything that they
 // depend on has changed.
 func (c *cluster) updateSupport() {
-	//mutant:stopped-part-needs-majority/claim set true at 2
-	claims := c.stated.HasPart || c.parts.NewCluster || 2*c.present >= len(c.members)
-	own := wire.Support{Roster: c.roster, HasPart: claims && c.state() != wire.Guest}
+	c.updateClaim()
+	c.updatePartRecord()
+	own := wire.Support{Roster: c.roster, HasPart: c.claimed}
 	for i, p := range c.roll {
 		if !(p.live && p.serves() || c.holdsPartFor(p)) {
 			own.Skips.Add(i)
 		}
-		if p.hasHello && p.hello.State == wire.Guest {
+		if c.listsAsStopped(p) {
 			own.Stopped.Add(i)
 		}
 	}
@@ -190,6 +191,7 @@ func (c *cluster) updateSupport() {
 // handleSupport records the Support in a peer's latest hello. While the rosters differ, as they briefly do
 // during a change, the previous one stays in force.
 func (c *cluster) handleSupport(p *peer, s *wire.Support) {
+	p.listsNoStop = s.Stopped == wire.Set{}
 	if s.Roster != c.roster {
 		if p.rosterDiffersAt == 0 {
 			p.rosterDiffersAt = c.now
@@ -260,8 +262,9 @@ func (c *cluster) sumParts(supporters []*peer) (sum int64) {
 			sum += c.parts.Of[p.name]
 		}
 	}
-	for _, p := range c.roll {
-		if p.standing.stopped && !slices.Contains(supporters, p) && c.mayUseStopped(p, supporters) {
+	for _, p := range c.self.sawStop {
+		counted := slices.Contains(supporters, p) && c.givesPart(p)
+		if !counted && c.mayUseStopped(p, supporters) {
 			sum += c.parts.Of[p.name]
 		}
 	}
@@ -272,17 +275,6 @@ func (c *cluster) sumParts(supporters []*peer) (sum int64) {
 // is still pending. A node that is stopping may use its part while it is the only one that counts.
 func (c *cluster) givesPart(p *peer) bool {
 	return p.lastSupport.HasPart || !p.hasSupport || p == c.self && c.state() == wire.Guest
-}
-
-func (c *cluster) mayUseStopped(stopped *peer, supporters []*peer) bool {
-	witnesses := 0
-	for _, p := range supporters {
-		if !p.hasSupport || slices.Contains(p.sawStop, stopped) {
-			witnesses++
-		}
-	}
-	//mutant:stopped-part-needs-majority set true
-	return witnesses >= c.majority()
 }
 
 // reachable returns the members whose parts this node's side has, if all of them reach each other.
@@ -316,7 +308,9 @@ func (c *Core) IdleParts() (part int64, idle []string) {
 	cl := c.cluster
 	side := cl.reachable()
 	for _, p := range cl.roll {
-		if !(p.standing.supports && cl.givesPart(p) || p.standing.stopped && cl.mayUseStopped(p, side)) {
+		given := p.standing.supports && cl.givesPart(p)
+		inherited := slices.Contains(cl.self.sawStop, p) && cl.mayUseStopped(p, side)
+		if !given && !inherited {
 			idle = append(idle, p.name)
 		}
 	}

@@ -135,23 +135,6 @@ func TestAStoppedMembersPartNeedsAMajorityThatKnowsOfTheStop(t *testing.T) {
 	equal(t, "idle members then", len(idle), 0)
 }
 
-func TestAStartingMemberClaimsItsPartOnlyAfterMeetingHalfOfTheMembers(t *testing.T) {
-	for _, newCluster := range []bool{false, true} {
-		n := newNode(t, "a", "b", "c", "d")
-		n.SetParts(n.now, replication.Parts{Of: replication.Apportion(n.members, []int64{1, 1, 1, 1}), NewCluster: newCluster})
-		k := key{1, conserved(bucket(1000, 1000*time.Hour))}
-		is(t, "a request while the node tries to meet its peers", n.request(k, 1), waiting)
-		n.run(2 * time.Second)
-		equal(t, "has a part alone", n.part(k) > 0, newCluster)
-		b := n.connect("b")
-		n.run(time.Second)
-		equal(t, "claims it after meeting a peer", b.heardSupport.HasPart, true)
-		b.die()
-		n.run(3 * time.Second)
-		equal(t, "keeps it alone", n.part(k), 250)
-	}
-}
-
 func TestAStoppingNodeUsesItsPartOnlyWhileNoOtherNodeServes(t *testing.T) {
 	n, b, c := weighted(t)
 	k := n.conservedKey("a", "b")

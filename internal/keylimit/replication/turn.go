@@ -327,8 +327,11 @@ func (c *Core) nextState() wire.State {
 
 func (c *Core) helloTo(p *peer) wire.Hello {
 	h := wire.Hello{State: c.cluster.state(), HandedOver: p.hello.State == wire.Joining && c.replicator.handedOver(p)}
+	if c.cluster.hidesStop() {
+		h.State = wire.Demoted // owns no slots either, but its peers do not use its part when it is gone
+	}
 	if h.State == wire.Demoted && p.features&wire.TakesDemotions == 0 {
-		h.State = wire.Joining // owns no slots either, and keeps its part
+		h.State = wire.Joining // the closest state that its release knows
 	}
 	c.voter.describe(p, &h)
 	return h

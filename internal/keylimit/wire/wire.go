@@ -351,9 +351,10 @@ const (
 	TakesWaitlists
 	StatesSupport
 	TakesDemotions
+	SavesStops // adds no item, but announces that the node needs a majority to claim its part after a stop
 
 	AllFeatures = TakesRights | TakesCommands | ArchivesMonths | TakesAdjustments | KeepsTotals | TakesClasses | KeepsSpent | AnnouncesClasses | TakesWaitlists | StatesSupport |
-		TakesDemotions
+		TakesDemotions | SavesStops
 )
 
 // featuresID cannot collide with the ID of a count, since those are odd.

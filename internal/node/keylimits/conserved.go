@@ -54,5 +54,5 @@ func (k *Keys) Unready() string {
 	if part, _ := k.sideLocked(); part > 0 {
 		return ""
 	}
-	return "no part of the conserved key limits: a starting node gets its part once it has met half of the members; start them, or open UDP on the gossip port"
+	return "no part of the conserved key limits: a starting node gets its part once it has met a majority of the members; start them, or open UDP on the gossip port"
 }

@@ -72,7 +72,8 @@ func (d *disk) loadCounts(counter *keylimit.Counter) {
 	defer d.mu.Unlock()
 	entries, _ := os.ReadDir(d.path(""))
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), countsFile+".") || strings.HasPrefix(e.Name(), correctionsFile+".") { // the temporary file of a save that was interrupted by a crash
+		temporary := strings.HasPrefix(e.Name(), countsFile+".") || strings.HasPrefix(e.Name(), correctionsFile+".") // of a save that a crash has interrupted
+		if temporary && e.Name() != partsFile {
 			_ = d.writes.Do(func() error { return os.Remove(d.path(e.Name())) })
 		}
 	}

@@ -7,6 +7,7 @@
 //   - tags.go, clearance.go: the keys that listeners derive from those secrets
 //   - counts.go, disk.go, file.go: the counts on disk and in snapshots
 //   - corrections.go: the corrections of jobs' estimates that wait for other nodes, on disk
+//   - conserved.go, parts.go: the members' parts of conserved limits, and what a restart must keep of them
 //   - voter.go, marker.go: this node's vote on strict counts after a restart
 //   - status.go: status, alarms and metrics
 //
@@ -93,6 +94,8 @@ type Setting struct {
 	// Bootstrapped is set if the operator started this node with the confirmation that the cluster
 	// is new.
 	Bootstrapped bool
+	// QuickRestart is set if the previous process ran a moment ago; see [replication.Core.UsePartRecord].
+	QuickRestart bool
 	replication.Tuning
 }
 

@@ -23,27 +23,39 @@ import (
 const markerFile = countsFile + ".vote"
 
 type markerHeader struct {
-	Cluster string `json:"cluster"`
-	Node    string `json:"node"`
-	Lineage uint64 `json:"lineage"`
-	// Inode is the inode of the marker file itself. A copy restored from a backup usually has a
-	// different inode, so the copy is detected even if no peer knows that the node has run since.
-	Inode uint64 `json:"inode"`
+	fileOrigin
 	replication.Marker
 }
 
-func inodeOf(file *os.File) (uint64, error) {
-	info, err := file.Stat()
-	if err != nil {
-		return 0, err
+// fileOrigin identifies a file that must not be used by another node, or from a backup.
+type fileOrigin struct {
+	Cluster string `json:"cluster"`
+	Node    string `json:"node"`
+	Lineage uint64 `json:"lineage"`
+	// Inode is the inode of the file itself. A copy restored from a backup usually has a
+	// different inode, so the copy is detected even if no peer knows that the node has run since.
+	Inode uint64 `json:"inode"`
+}
+
+// originOf returns the origin that a file has if this node has written it.
+func (d *disk) originOf(w io.Writer, lineage uint64) (fileOrigin, error) {
+	origin := fileOrigin{Cluster: d.deps.Cluster, Node: d.deps.Name, Lineage: lineage}
+	file, ok := w.(*os.File)
+	if !ok {
+		return origin, nil
 	}
-	return info.Sys().(*syscall.Stat_t).Ino, nil
+	info, err := file.Stat()
+	if err == nil {
+		origin.Inode = info.Sys().(*syscall.Stat_t).Ino
+	}
+	return origin, err
 }
 
 // saveMarker writes the clean-stop marker if this node is a caught-up voter. The counter must have
 // stopped.
 func (d *disk) saveMarker(counter *keylimit.Counter, lineage uint64) error {
-	h, voted := markerHeader{Cluster: d.deps.Cluster, Node: d.deps.Name, Lineage: lineage}, false
+	var h markerHeader
+	var voted bool
 	counter.With(func(core *replication.Core, now int64) { h.Marker, voted = core.Marker(now) })
 	if d.deps.DataDir == "" || !voted {
 		return nil
@@ -51,10 +63,8 @@ func (d *disk) saveMarker(counter *keylimit.Counter, lineage uint64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.stream(markerFile, func(w io.Writer, progress func()) (err error) {
-		if file, ok := w.(*os.File); ok {
-			if h.Inode, err = inodeOf(file); err != nil {
-				return err
-			}
+		if h.fileOrigin, err = d.originOf(w, lineage); err != nil {
+			return err
 		}
 		out := bufio.NewWriterSize(w, 1<<16) // Flush returns the first error
 		_ = json.NewEncoder(out).Encode(h)
@@ -116,12 +126,12 @@ func (d *disk) readMarker(file *os.File, counter *keylimit.Counter) (h markerHea
 			}
 		})
 	})
-	switch inode, err := inodeOf(file); {
+	switch origin, err := d.originOf(file, h.Lineage); {
 	case damage != nil || err != nil:
 		return h, errors.Join(damage, err)
 	case !fits:
 		return h, errors.New("its counts do not fit node.key_table")
-	case inode != h.Inode:
+	case origin.Inode != h.Inode:
 		return h, errors.New("it is a copy, so the original may have been used")
 	}
 	return h, nil

@@ -72,6 +72,11 @@ func (k *Keys) startLocked() {
 	if err := k.disk.loadCorrections(keylimit.NewLimits(nil, env)); err != nil {
 		k.deps.Log.Warn("cannot read the saved corrections of batches and background responses, so key limits may keep their estimates", "file", k.disk.path(correctionsFile), "err", err)
 	}
+	parts, err := k.disk.loadParts(k.setting.Lineage)
+	if err != nil {
+		k.deps.Log.Warn("cannot read which nodes have stopped, so conserved key limits may lack their parts until they return", "file", k.disk.path(partsFile), "err", err)
+	}
+	counter.With(func(core *replication.Core, _ int64) { core.UsePartRecord(parts, k.setting.QuickRestart) })
 	counter.With(k.setting.awaitGroup)
 	counter.With(k.setting.setParts)
 	if k.leaving {
@@ -91,6 +96,9 @@ func (k *Keys) startLocked() {
 	k.wg.Go(func() { k.maintenanceLoop(ctx, r) })
 	k.wg.Go(func() { k.saveAfterDepartures(ctx, r) })
 	k.wg.Go(func() { k.saveChangedCorrections(ctx, r) })
+	if k.deps.DataDir != "" {
+		k.wg.Go(func() { k.saveChangedParts(ctx, r) })
+	}
 	if k.admin != nil {
 		k.wg.Go(func() { k.admin.Run(ctx) })
 	}

@@ -44,11 +44,15 @@ type Node struct {
 	Parts   replication.Parts // this machine's view of the division of conserved limits
 	Disk    []saved
 	Marker  *replication.Marker // persisted by a clean stop
+	// PartRecord is saved SaveDelay after each change. Without a delay, the machine has no disk for it.
+	PartRecord replication.PartRecord
+	SaveDelay  time.Duration
 
 	w       *World
 	offset  int64 // of its clock from World.Now, in ns
 	paused  time.Duration
 	turnDue time.Duration
+	saving  bool
 }
 
 type saved struct {
@@ -126,7 +130,9 @@ func (n *Node) Start() {
 	n.offset = 1 + w.Rand.Int64N(int64(100*time.Hour))
 	n.paused = 0
 	n.turnDue = -1
+	n.saving = false
 	n.Core = replication.New(replication.Config{Name: n.Name, Incarnation: w.Rand.Uint64() | 1, Random: w.Rand.Uint64, Send: n.send, Slots: w.Slots, Tuning: w.Tuning}, n.now(), n.Members)
+	n.Core.UsePartRecord(n.PartRecord, true)
 	n.Core.SetParts(n.now(), n.Parts)
 	for _, s := range n.Disk {
 		s.TTL -= w.Now - s.at
@@ -241,6 +247,7 @@ func (n *Node) do(f func()) {
 	}
 	f()
 	due := max(w.Now, time.Duration(core.Turn(n.now())-n.offset))
+	n.savePartRecord()
 	if n.turnDue > w.Now && n.turnDue <= due {
 		return
 	}
@@ -248,6 +255,24 @@ func (n *Node) do(f func()) {
 	w.After(due-w.Now, func() {
 		if n.Core == core && n.turnDue == due {
 			n.do(func() {})
+		}
+	})
+}
+
+func (n *Node) savePartRecord() {
+	if n.SaveDelay == 0 || n.saving {
+		return
+	}
+	core := n.Core
+	record, differs := core.PartRecordToSave()
+	if !differs {
+		return
+	}
+	n.saving = true
+	n.w.After(n.SaveDelay, func() {
+		if n.Core == core {
+			n.PartRecord, n.saving = record, false
+			n.With(func(core *replication.Core, now int64) { core.PartRecordSaved(now, record) })
 		}
 	})
 }

@@ -1,0 +1,139 @@
+package replication_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/wire"
+)
+
+// report sends a heartbeat that lists the members with these indexes as late.
+func (p *peer) report(indexes ...int) {
+	p.reliability.Late = members(indexes...)
+	p.announce()
+}
+
+func (p *peer) demote() {
+	p.reliability.Demotes = true
+	p.announce()
+	p.reliability.Demotes = false
+}
+
+func TestAHealthyClusterSendsNoReports(t *testing.T) {
+	_, b, _ := trio(t)
+	equal(t, "the report", b.heardReliability, wire.Reliability{})
+}
+
+func TestALostPeerIsDemotedOnceItsLinksToAMajorityHaveFailed(t *testing.T) {
+	n, b, c := trio(t)
+	c.die()
+	equal(t, "the report", b.heardReliability, wire.Reliability{Late: members(2)})
+	c.reconnect()
+	equal(t, "demoted while its other link works", c.heardReliability.Demotes, false)
+	b.report(2)
+	n.run(heartbeat)
+	equal(t, "demoted once that has failed too", c.heardReliability.Demotes, true)
+	equal(t, "the healthy peer is demoted", b.heardReliability.Demotes, false)
+	n.run(11 * time.Second)
+	equal(t, "the report some time later", c.heardReliability, wire.Reliability{})
+}
+
+func TestAPeersOwnReportCanDemoteOnlyItself(t *testing.T) {
+	n, b, c := trio(t)
+	c.report(0, 1)
+	n.run(heartbeat)
+	equal(t, "that peer is demoted", c.heardReliability.Demotes, true)
+	equal(t, "the other is", b.heardReliability.Demotes, false)
+
+	c.adopt("a", "b", "c", "d")
+	c.report(0, 1)
+	n.run(heartbeat)
+	equal(t, "it is demoted for a report under another roster", c.heardReliability.Demotes, false)
+}
+
+func TestRuleUnreliableOwnsNothing_OnlyALiveMajorityDemotes(t *testing.T) {
+	n := quintet(t)
+	n.peer("b").become(wire.Guest)
+	n.peer("c").become(wire.Guest)
+	n.peer("b").die()
+	n.peer("c").die()
+	e := n.peer("e")
+	e.report(0, 1, 2, 3)
+	n.run(heartbeat)
+	equal(t, "demoted by two of five", e.heardReliability.Demotes, false)
+}
+
+func TestARemovedNodeThatReturnsIsDemoted(t *testing.T) {
+	n := quintet(t)
+	e := n.peer("e")
+	e.die()
+	n.setMembers("a", "b", "c", "d")
+	e.reconnect()
+	n.run(2 * heartbeat)
+	equal(t, "demoted", e.heardReliability.Demotes, true)
+}
+
+func TestADemotedNodeOwnsNothingAndSendsItsCounts(t *testing.T) {
+	n, b, c := trio(t)
+	k := n.key("a", "b", hourly(9))
+	n.request(k, 3)
+	n.run(time.Second)
+	none[plainCopy](c)
+	b.demote()
+	equal(t, "its state", c.heard.State, wire.Demoted)
+	equal(t, "the key's nodes", n.Holders(k.ID), [2]string{"b", "c"})
+	equal(t, "the count at the new replica", one[plainCopy](c).Used, 3)
+	equal(t, "the new owner has the write right", has[right](b), true)
+
+	n.run(59 * time.Second)
+	equal(t, "its state within a minute", c.heard.State, wire.Demoted)
+	n.run(2 * time.Second)
+	equal(t, "its state after that", c.heard.State, wire.Serving)
+}
+
+func TestNoNodeIsDemotedBesideAnOlderRelease(t *testing.T) {
+	n := quintet(t)
+	b, e := n.peer("b"), n.peer("e")
+	b.demote()
+	equal(t, "its state among new releases", e.heard.State, wire.Demoted)
+
+	b.features &^= wire.TakesDemotions
+	b.restart()
+	e.report(0, 1, 2, 3)
+	n.run(2 * heartbeat)
+	equal(t, "its state after a peer's rollback", b.heard.State, wire.Serving)
+	equal(t, "an unreliable peer is demoted", e.heardReliability.Demotes, false)
+}
+
+func TestAnOlderReleaseOutsideTheRosterSeesADemotedNodeAsJoining(t *testing.T) {
+	n, b, c := trio(t)
+	guest := n.connect("guest", without(wire.TakesDemotions), func(p *peer) { p.hello.State = wire.Guest })
+	c.reliability.LacksParts = true
+	n.run(time.Second)
+	equal(t, "the report that it gets", guest.heardReliability, wire.Reliability{})
+	c.reliability.LacksParts = false
+	n.run(11 * time.Second)
+	b.demote()
+	equal(t, "the state that it sees", guest.heard.State, wire.Joining)
+}
+
+func TestADemotedPeerDelaysNoJoinAndNoLeave(t *testing.T) {
+	n := newNode(t, "a", "b", "c")
+	n.connect("b")
+	c := n.connect("c", func(p *peer) { p.hello.State, p.hello.HandedOver = wire.Demoted, false })
+	n.run(time.Second)
+	equal(t, "the state after a start", n.Stats().State, wire.Serving)
+	c.congest(1)
+	n.Leave()
+	n.run(11 * tick)
+	equal(t, "the state after a leave", n.Stats().State, wire.Guest)
+}
+
+func TestABusyLinkToADemotedPeerPostponesNoCopies(t *testing.T) {
+	n, b, c := trio(t, far)
+	c.become(wire.Demoted)
+	c.congest(200)
+	n.request(n.key("a", "b", hourly(9)), 1)
+	n.run(150 * time.Millisecond)
+	equal(t, "the replica has a copy", has[plainCopy](b), true)
+}

@@ -1,0 +1,184 @@
+package replication
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/subak-io/subak/internal/keylimit/wire"
+)
+
+// This file decides who uses the part of a member that has stopped gracefully (rule "stopped-part-needs-majority").
+//
+// That part goes to the node whose supporters include a majority of the other members, all of which know of the stop.
+// Those are the stop's *witnesses*. Two such groups overlap, so only one node uses the part. When the member starts
+// again, it claims its part once it and the members that no longer list it as stopped are a majority of all members.
+// Every group of witnesses has one of them.
+//
+// A release without wire.SavesStops claims its part with only half of the members, so its stop needs a majority of all
+// members as witnesses. The two rules differ for an even number of members: one of two nodes is such a
+// majority of the others, but not of all.
+//
+// Both facts outlast a restart in a [PartRecord] (rule "stops-are-saved"). A missing record only leaves parts unused,
+// but an outdated one could have a part used twice. So a node announces the end of a fact only after the record has lost it:
+//
+//   - It goes on listing a member that has returned as stopped, until the stop is no longer on its disk.
+//   - It announces its own stop only once its disk no longer says that it has its part.
+
+// PartRecord is what a node saves about the parts of the conserved limits.
+type PartRecord struct {
+	// HasPart is set if the node has claimed its part, and has announced no stop since.
+	HasPart bool `json:"has_part"`
+	// Stopped has the members that have stopped, and for each whether it has announced wire.SavesStops.
+	Stopped map[string]bool `json:"stopped,omitempty"`
+}
+
+// Equal reports whether two records have the same facts.
+func (r PartRecord) Equal(other PartRecord) bool {
+	return r.HasPart == other.HasPart && maps.Equal(r.Stopped, other.Stopped)
+}
+
+// stops is this node's state for the rules above.
+type stops struct {
+	claimed bool // this process has claimed its part
+	// keptPart is set if no member can know of a stop of this node, in this process or an earlier one.
+	keptPart bool
+	// restored has the stops that the previous process knew of, except for the members that this one has met.
+	restored map[string]bool
+	// mayBeSaved has every fact that the disk may have: those of the last record that was saved, and of later attempts.
+	mayBeSaved  PartRecord
+	saveInDoubt bool // the disk may lack some of those
+	wanted      PartRecord
+}
+
+// UsePartRecord passes in the record of the previous process. Call it before the first Turn or Receive. quick is set if that
+// process ran so recently that no operator can have removed the node since. It then keeps its part without meeting any peer.
+func (c *Core) UsePartRecord(r PartRecord, quick bool) {
+	cl := c.cluster
+	cl.keptPart, cl.claimed = r.HasPart, r.HasPart && quick
+	cl.restored = maps.Clone(r.Stopped)
+	cl.wanted, cl.mayBeSaved = r, PartRecord{r.HasPart, maps.Clone(r.Stopped)}
+}
+
+// PartRecordToSave returns the record that the disk should have, and whether the disk may have another. In that case,
+// the caller must save it, and call PartRecordSaved if it succeeds.
+func (c *Core) PartRecordToSave() (r PartRecord, differs bool) {
+	cl := c.cluster
+	if cl.wanted.Equal(cl.mayBeSaved) && !cl.saveInDoubt {
+		return cl.wanted, false
+	}
+	cl.saveInDoubt = true
+	cl.mayBeSaved.HasPart = cl.mayBeSaved.HasPart || cl.wanted.HasPart
+	if cl.mayBeSaved.Stopped == nil {
+		cl.mayBeSaved.Stopped = map[string]bool{}
+	}
+	maps.Copy(cl.mayBeSaved.Stopped, cl.wanted.Stopped)
+	return cl.wanted, true
+}
+
+// PartRecordSaved reports that the disk durably has the given record. The zero value stands for none.
+func (c *Core) PartRecordSaved(now int64, r PartRecord) {
+	cl := c.cluster
+	cl.now = now
+	if cl.awaitsStopRecord() {
+		cl.stateAt = now // the peers learn of the stop only now
+	}
+	cl.mayBeSaved, cl.saveInDoubt = PartRecord{r.HasPart, maps.Clone(r.Stopped)}, false
+	cl.updateSupport()
+}
+
+// knowsStop reports whether a member has stopped as far as this node knows, and whether it has announced wire.SavesStops.
+func (c *cluster) knowsStop(p *peer) (stopped, savesStops bool) {
+	if p.hasHello {
+		return p.hello.State == wire.Guest, p.features&wire.SavesStops != 0
+	}
+	savesStops, stopped = c.restored[p.name]
+	return stopped, savesStops
+}
+
+// listsAsStopped reports whether this node's hellos name a member as stopped.
+func (c *cluster) listsAsStopped(p *peer) bool {
+	stopped, _ := c.knowsStop(p)
+	//mutant:stops-are-saved/return set false at 2
+	return stopped || c.mayHaveSavedStop(p)
+}
+
+func (c *cluster) mayHaveSavedStop(p *peer) bool {
+	_, saved := c.mayBeSaved.Stopped[p.name]
+	return saved
+}
+
+// withholdsHellos reports whether a member must not meet this node yet. A release without wire.SavesStops
+// would count this node towards its claim, whatever the hellos list.
+func (c *cluster) withholdsHellos(p *peer) bool {
+	stopped, savesStops := c.knowsStop(p)
+	return !savesStops && !stopped && c.mayHaveSavedStop(p)
+}
+
+// hidesStop reports whether this node has handed over its slots, but may not announce its stop yet.
+func (c *cluster) hidesStop() bool {
+	//mutant:stops-are-saved set false at 2
+	return c.state() == wire.Guest && c.mayBeSaved.HasPart && c.leaving
+}
+
+// awaitsStopRecord reports whether this node will announce its stop once the record is saved.
+func (c *cluster) awaitsStopRecord() bool { return c.hidesStop() && !c.wanted.HasPart }
+
+// updateClaim claims this node's part if that is safe, and gives it up when the node stops or is removed.
+func (c *cluster) updateClaim() {
+	met := c.countMembers(func(p *peer) bool {
+		knowsOfStart := p.listsNoStop || p.hasStated() && !slices.Contains(p.sawStop, c.self)
+		return p == c.self || p.live && knowsOfStart
+	})
+	// Without a stop there are no witnesses, and half of the members show that the node has not been removed.
+	hasMetEnough := met >= c.majority() || c.keptPart && 2*met >= len(c.members)
+	//mutant:stopped-part-needs-majority/claim set true at 2
+	claims := c.claimed || c.parts.NewCluster || hasMetEnough
+	c.claimed = claims && c.state() != wire.Guest
+
+	// A node that stops while it is alone has nobody to give its part to.
+	heard := slices.ContainsFunc(c.peers, func(p *peer) bool { return p != c.self && p.live })
+	switch {
+	case !c.self.member || c.leaving && heard:
+		c.keptPart = false
+	case c.claimed && !c.leaving:
+		c.keptPart = true
+	}
+}
+
+// updatePartRecord tells the caller of the Core if the record that the disk should have has changed.
+func (c *cluster) updatePartRecord() {
+	var r PartRecord
+	if c.parts.LongestFill > 0 {
+		r.HasPart = c.keptPart
+		for _, p := range c.roll {
+			if stopped, savesStops := c.knowsStop(p); stopped && p != c.self {
+				if r.Stopped == nil {
+					r.Stopped = map[string]bool{}
+				}
+				r.Stopped[p.name] = savesStops
+			}
+		}
+	}
+	if !r.Equal(c.wanted) {
+		c.wanted = r
+		if c.PartRecordChanged != nil {
+			c.PartRecordChanged()
+		}
+	}
+}
+
+// mayUseStopped reports whether a node with these supporters may use the part of a member that this node lists as stopped.
+func (c *cluster) mayUseStopped(stopped *peer, supporters []*peer) bool {
+	witnesses := 0
+	for _, p := range supporters {
+		if p != stopped && (!p.hasSupport || slices.Contains(p.sawStop, stopped)) {
+			witnesses++
+		}
+	}
+	needed := c.majority()
+	if _, savesStops := c.knowsStop(stopped); savesStops {
+		needed = (len(c.members)-1)/2 + 1
+	}
+	//mutant:stopped-part-needs-majority set true
+	return witnesses >= needed
+}
