@@ -98,6 +98,9 @@ func (t *table) explainKey(r *row) (string, api.Remedy) {
 		return "These keys are blocked.", which
 	case r.Cause == CauseBlocked:
 		return "The key is blocked.", api.Remedy{Advice: "To see by what:", Command: command("subak key show", r.Name, key)}
+	case t.followsLoss(r):
+		return "Contact with " + listWords(t.in.Status.Keys.RecentlyLost) + " was lost within the last seconds, which can refuse a key below its limit.",
+			api.Remedy{Advice: "Restore that contact first. To see what this node reaches:", Command: "subak members"}
 	case key == "":
 		return "These keys are over their limits.", which
 	case r.Key.Empty:
@@ -117,6 +120,20 @@ func (t *table) explainKey(r *row) (string, api.Remedy) {
 		why += " It may be a secret, so only its fingerprint is shown."
 	}
 	return why, api.Remedy{Advice: "Do nothing if the limit is right. To give the key more, until you run subak key unset:", Command: setCommand(r.Name, key)}
+}
+
+// followsLoss reports whether the loss of a node may have caused a key limit's refusals. It lowers a conserved
+// limit at every node, and any other at a node that is cut off. A lasting loss has its own explanation.
+func (t *table) followsLoss(r *row) bool {
+	s := t.in.Status
+	if s.Keys == nil || len(s.Keys.RecentlyLost) == 0 || s.Keys.Conserved != nil {
+		return false
+	}
+	isConserved := slices.ContainsFunc(s.Keys.Limits, func(l api.KeyLimitCount) bool { return l.Name == r.Name && l.Conserved })
+	wasCutOff := func(node string) bool {
+		return slices.Contains(s.Keys.RecentlyLost, node) || node == s.Node && 2*len(s.Keys.RecentlyLost) > s.Keys.Members
+	}
+	return isConserved || slices.ContainsFunc(ranked(r.byNode), wasCutOff)
 }
 
 func setCommand(limit, fingerprint string) string {

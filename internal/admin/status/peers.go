@@ -25,7 +25,7 @@ func (b *Reporter) logPeers(v *view) {
 			if seen.Members == nil {
 				v.members(&seen)
 			}
-			b.logLoss(name, seen.Members[i].Absence(v.Config.LiveFor()), m.Age)
+			b.noteLoss(name, seen.Members[i].Absence(v.Config.LiveFor()), m.Age, v.Now)
 		case known && !was && m.Live:
 			b.log.Info("a peer is back", "peer", name)
 		}
@@ -38,10 +38,11 @@ func (b *Reporter) logPeers(v *view) {
 	b.live = live
 }
 
-func (b *Reporter) logLoss(peer string, cause api.Cause, silent time.Duration) {
+func (b *Reporter) noteLoss(peer string, cause api.Cause, silent time.Duration, now int64) {
 	if cause == api.CauseStopped {
 		b.log.Info("a peer has stopped", "peer", peer)
 		return
 	}
+	b.countLoss(peer, now)
 	b.log.Warn("a peer is lost; subak status shows the effect on capacity", "peer", peer, "cause", string(cause), "silent_for", silent.Round(100*time.Millisecond))
 }

@@ -87,7 +87,8 @@ type Reporter struct {
 	live    map[string]bool    // whether each peer is live, for the peers that have been live before
 	// unreached has the time since which each member has been out of reach, on the lease clock.
 	unreached map[string]int64
-	lowered   []string // the budgets that have been logged as lowered by adapt
+	losses    map[string]losses // by peer
+	lowered   []string          // the budgets that have been logged as lowered by adapt
 	// The peers that are too old for adaptive limits; cached by Watch, because Sums has no access
 	// to gossip.
 	older       []string
@@ -105,7 +106,8 @@ type view struct {
 	ledger    *ledger.Status
 	absent    map[ledger.NodeID]absence
 	periods   *Periods
-	unreached map[string]int64 // see Reporter.unreached
+	unreached map[string]int64  // see Reporter.unreached
+	losses    map[string]losses // see Reporter.losses
 	// silent memoizes [core.Core.Silent], which is too expensive to call for each budget.
 	silent func() ([]string, core.Remedy)
 	older  []string              // see Reporter.older
@@ -120,6 +122,8 @@ func (b *Reporter) view(f Facts) *view {
 	v.absent = b.absent
 	b.unreached = v.outOfReach(b.unreached)
 	v.unreached = b.unreached
+	b.forgetOldLosses(f.Now)
+	v.losses = b.losses
 	return v
 }
 
@@ -173,6 +177,7 @@ func (b *Reporter) Status(f Facts, withCells func(budget string) bool) *api.Stat
 	v.describeReplicas(s)
 	v.markUnreachable(s)
 	s.Describe(f.Config.LiveFor())
+	v.markUnstable(s)
 	for _, budget := range c.Budgets() {
 		s.Budgets = append(s.Budgets, v.budgetStatus(budget, withCells(budget.Name)))
 	}

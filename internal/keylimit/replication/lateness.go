@@ -14,6 +14,8 @@ const (
 	reportFor = int64(10 * time.Second)
 	// lateRoundTrip is longer than any path between two data centres needs.
 	lateRoundTrip = 2 * slowestRoundTrip
+	// longLapse is the time after which a peer that stays late without being dead is reported to have another lapse.
+	longLapse = int64(3 * time.Second)
 )
 
 // lateness is a series of times at which a peer was late, each less than quietFor after the one before. It
@@ -22,11 +24,19 @@ type lateness struct {
 	first, last int64 // 0 if there is none
 	// lost is set if the peer has been dead during the series, or could not count keys.
 	lost bool
+
+	// For operators: the number of separate lapses, when the latest began, and since when the peer has been both live and late.
+	lapses              int
+	lapsedAt, slowSince int64
 }
 
 func (l *lateness) add(now int64) {
 	if quietSince(l.last, now) {
 		*l = lateness{first: now}
+	}
+	if now-l.last > 2*idleTick || now-l.slowSince > longLapse {
+		l.lapses++
+		l.lapsedAt, l.slowSince = now, now
 	}
 	l.last = now
 }
@@ -45,6 +55,9 @@ func (c *cluster) checkLate(p *peer) {
 	}
 	lost := p.wasLost() || p.reliability.LacksParts
 	if lost || c.isLate(p) {
+		if lost {
+			p.lateness.slowSince = c.now
+		}
 		p.lateness.add(c.now)
 		p.lateness.lost = p.lateness.lost || lost
 	}
@@ -71,4 +84,31 @@ func (c *cluster) hasFailed(p *peer) bool {
 	l := &p.lateness
 	repeated := l.last-l.first > c.heartbeat()*deadHeartbeats
 	return (l.lost || repeated) && c.now-l.last < reportFor
+}
+
+// PeerLapses describes a peer that was lost or demoted, and has been late within the last minute.
+type PeerLapses struct {
+	Name string
+	// Count is the number of its lapses in a row, or 0 if the latest began over a minute ago.
+	Count int
+	// RecentlyLost is set if it was lost, and has been out of reach or late within the last seconds.
+	RecentlyLost, Demoted bool
+}
+
+// Lapses returns the peers that an operator should know about.
+func (c *Core) Lapses() (list []PeerLapses) {
+	cl := c.cluster
+	for _, p := range cl.peers {
+		l, demoted := &p.lateness, p.hello.State == wire.Demoted
+		matters := l.lost || demoted
+		if !matters || quietSince(l.last, cl.now) {
+			continue
+		}
+		peer := PeerLapses{Name: p.name, RecentlyLost: l.lost && cl.hasFailed(p), Demoted: demoted}
+		if !quietSince(l.lapsedAt, cl.now) {
+			peer.Count = l.lapses
+		}
+		list = append(list, peer)
+	}
+	return list
 }

@@ -56,6 +56,7 @@ const (
 	AlarmStaleState    AlarmKind = "memory" // the persisted state was an outdated copy
 
 	AlarmUnreachable AlarmKind = "unreachable" // members are down or cut off
+	AlarmUnstable    AlarmKind = "unstable"    // a member keeps being lost and returning
 	AlarmNetwork     AlarmKind = "network"     // a firewall blocks gossip, or the node's gossip address is wrong
 
 	AlarmDescriptors AlarmKind = "descriptors" // the process cannot open more files or connections

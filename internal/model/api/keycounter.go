@@ -19,7 +19,7 @@ const AlarmUntrustedProxy AlarmKind = "untrusted-proxy"
 // KeyCounter is the state of this node's counting for key limits.
 type KeyCounter struct {
 	// State is joining while the node fetches its counts, serving, leaving while it hands them
-	// over, or guest if it owns no keys.
+	// over, demoted while its peers cannot rely on it, or guest if it owns no keys for another reason.
 	State string `json:"state"`
 	// Live is how many of the Members respond, including this node.
 	Live    int `json:"live"`
@@ -31,6 +31,10 @@ type KeyCounter struct {
 	StrictServes bool `json:"strict_serves"`
 	// Conserved is present once the conserved limits have lacked some members' parts for a few seconds.
 	Conserved *IdleParts `json:"conserved,omitempty"`
+	// RecentlyLost names the members that have been out of reach within the last 10 s, without having stopped.
+	RecentlyLost []string `json:"recently_lost,omitempty"`
+	// Lapses has the peers that were lost or demoted, and have had a lapse within the last minute.
+	Lapses map[string]Lapses `json:"lapses,omitempty"`
 	// Counts and StrictCounts are the entries in the ordinary and the strict table, including
 	// replicas. Most is each table's capacity.
 	Counts       int `json:"counts"`
@@ -45,6 +49,13 @@ type KeyCounter struct {
 	Cluster *KeyTraffic `json:"cluster,omitempty"`
 }
 
+// Lapses describes the times that a peer was lost or late, each less than a minute after the one before.
+type Lapses struct {
+	Count int `json:"count"`
+	// Demoted is true if the peer owns no keys because of them.
+	Demoted bool `json:"demoted,omitempty"`
+}
+
 // IdleParts describes the part of each conserved limit that a node and its live peers cannot use.
 type IdleParts struct {
 	Limits []string `json:"limits"`
@@ -57,10 +68,11 @@ type IdleParts struct {
 
 // KeyLimitCount holds one key limit's decisions at this node since it started.
 type KeyLimitCount struct {
-	Name    string `json:"name"`
-	Default string `json:"default"` // what a key without a plan may use
-	Strict  bool   `json:"strict,omitempty"`
-	Shadow  bool   `json:"shadow,omitempty"`
+	Name      string `json:"name"`
+	Default   string `json:"default"` // what a key without a plan may use
+	Strict    bool   `json:"strict,omitempty"`
+	Conserved bool   `json:"conserved,omitempty"`
+	Shadow    bool   `json:"shadow,omitempty"`
 	// Requests counts requests by result: admitted, refused, blocked, no-majority, table-full or
 	// shadowed.
 	Requests map[string]int64 `json:"requests"`

@@ -58,8 +58,9 @@ func (k *Keys) report() *report {
 		return nil
 	}
 	var s replication.Stats
+	var lapses []replication.PeerLapses
 	running.counter.With(func(core *replication.Core, now int64) {
-		s = core.Stats()
+		s, lapses = core.Stats(), core.Lapses()
 		if longest := running.vote.longest.Load(); longest > 0 {
 			s.StrictServes = core.ServesStrict(now, time.Duration(longest))
 		}
@@ -72,11 +73,12 @@ func (k *Keys) report() *report {
 		Counts: s.Shards, StrictCounts: s.StrictShards, Most: k.setting.MaxShards, Bytes: s.Bytes, Evicted: s.Evicted, Uncounted: s.Uncounted,
 		Limits: []api.KeyLimitCount{},
 	}}
+	r.addLapses(lapses)
 	for _, l := range k.setting.Limits {
 		if i := slices.IndexFunc(k.setting.Outgoing, func(o policy.Limit) bool { return o.Name == l.Name && l.Default.Raises(o.Default) }); i >= 0 {
 			l = k.setting.Outgoing[i]
 		}
-		c := api.KeyLimitCount{Name: l.Name, Default: l.Default.Format(l.Unit), Strict: l.Strict, Shadow: l.Shadow, Requests: byResult(k.registry.Of(l.Name))}
+		c := api.KeyLimitCount{Name: l.Name, Default: l.Default.Format(l.Unit), Strict: l.Strict, Conserved: l.Conserved, Shadow: l.Shadow, Requests: byResult(k.registry.Of(l.Name))}
 		c.Classes = api.KeyClassesOf(&l)
 		for i := range c.Classes {
 			c.Classes[i].Requests = byResult(k.registry.OfClass(l.Name, c.Classes[i].Name))
@@ -94,6 +96,19 @@ func (k *Keys) report() *report {
 		r.Limits = append(r.Limits, c)
 	}
 	return r
+}
+
+func (r *report) addLapses(peers []replication.PeerLapses) {
+	r.Lapses = map[string]api.Lapses{}
+	for _, p := range peers {
+		if p.RecentlyLost {
+			r.RecentlyLost = append(r.RecentlyLost, p.Name)
+		}
+		if p.Count > 0 {
+			r.Lapses[p.Name] = api.Lapses{Count: p.Count, Demoted: p.Demoted}
+		}
+	}
+	slices.Sort(r.RecentlyLost)
 }
 
 func byResult(counts *keylimit.Counts) map[string]int64 {
