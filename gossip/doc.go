@@ -69,7 +69,8 @@
 //
 // Packets are at most MaxPacket bytes, the state blob at most MaxState. The inbox, the relay queue,
 // the duplicate table, the peer table, re-sends and streams in flight are all bounded; overflow is
-// dropped and counted.
+// dropped and counted. Whatever waits for a peer is bounded for each peer (slots.go), so one that has
+// vanished or stalls cannot use up what the others need.
 //
 // # Concurrency
 //

@@ -263,7 +263,10 @@ func TestAStreamTakesTheRelayToo(t *testing.T) {
 			t.Errorf("%d bytes came back as %d", len(request), len(got))
 		}
 		time.Sleep(time.Second)
-		if m.nodes[2].relayedStreams.Load() != 0 {
+		relayed := &m.nodes[2].relayedStreams
+		relayed.mu.Lock()
+		defer relayed.mu.Unlock()
+		if len(relayed.used) != 0 {
 			t.Error("the relay keeps the stream open")
 		}
 	})

@@ -113,7 +113,7 @@ func (g *Gossip) connect() {
 	g.network = network{sharedState: s, delegate: delegate{g}, streams: &g.streams, membership: &g.membership}
 	g.membership = membership{sharedState: s, joiner: &g.joiner, sender: &g.sender, announcing: make(chan struct{}, 1)}
 	g.joiner = joiner{sharedState: s, reconnects: make(chan string, maxReconnects), conflicts: make(chan nameConflict, maxQueuedConflicts)}
-	g.sender = sender{sharedState: s, shortcut: newShortcut(s), reliable: make(chan struct{}, maxReliable)}
+	g.sender = sender{sharedState: s, shortcut: newShortcut(s)}
 	g.receiver = receiver{sharedState: s, membership: &g.membership, inbox: make(chan Message, s.cfg.QueueLen)}
 	g.rows = rows{
 		sharedState: s, sender: &g.sender, receiver: &g.receiver, joiner: &g.joiner,

@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"context"
 	"log/slog"
 	"maps"
 	"net/netip"
@@ -21,9 +22,10 @@ const (
 	// eagerEvery is the shorter mean interval between contacts to seeds that applies while no peer
 	// is live. It also applies to the first eagerTries contacts in any case, because nodes that all
 	// start at once form disconnected groups around different seeds.
-	eagerEvery  = 1500 * time.Millisecond
-	eagerTries  = 5
-	seedTimeout = time.Second
+	eagerEvery = 1500 * time.Millisecond
+	eagerTries = 5
+	// contactWait is how long a contact that gets no response may delay the next one.
+	contactWait = time.Second
 	// isolatedEvery is how often isolation is logged.
 	isolatedEvery = time.Minute
 	// reconnectEvery is the minimum interval between contacts to a peer that is marked dead but is
@@ -33,6 +35,9 @@ const (
 	// attempt to reconnect has failed.
 	reconnectRetry = 200 * time.Millisecond
 	maxReconnects  = 32
+	// maxReconnecting bounds the attempts in flight to reconnect to one peer. The second is for a request
+	// that arrives during the first, which may have sent an outdated fingerprint.
+	maxReconnecting = 2
 	// maxContacted bounds the addresses of one seed that are contacted together.
 	maxContacted = 8
 )
@@ -41,9 +46,10 @@ const (
 // and nodes with conflicting names.
 type joiner struct {
 	*sharedState
-	seeds      seedTable
-	reconnects chan string
-	conflicts  chan nameConflict
+	seeds        seedTable
+	reconnects   chan string
+	reconnecting peerSlots
+	conflicts    chan nameConflict
 }
 
 // rejoinLoop keeps contacting one random seed and one member marked dead. It does so even when no
@@ -85,7 +91,7 @@ func (k *joiner) rejoinSeed() {
 }
 
 // contactSeed does a push/pull with a seed, like contact. If this node has no peers yet, it waits
-// only seedTimeout, because a connection to a machine that is gone would otherwise block for the
+// only contactWait, because a connection to a machine that is gone would otherwise block for the
 // full TCP timeout.
 func (k *joiner) contactSeed(seed string, addrs []string) bool {
 	if len(*k.peers.reach.Load()) > 0 {
@@ -95,7 +101,7 @@ func (k *joiner) contactSeed(seed string, addrs []string) bool {
 	for _, addr := range addrs {
 		k.wg.Go(func() { done <- k.contact(seed, []string{addr}) })
 	}
-	timeout := time.After(seedTimeout)
+	timeout := time.After(contactWait)
 	for range addrs {
 		select {
 		case ok := <-done:
@@ -226,12 +232,28 @@ func (k *joiner) requestReconnect(name string) {
 
 // reconnectLoop contacts peers that are marked dead but still send rows. From the push/pull, such a
 // peer sees that it was declared dead, and refutes that with a higher memberlist incarnation.
+//
+// Contacts run one after another, because each carries the whole state, and many are due when a
+// partition ends. One that takes longer than contactWait continues in the background.
 func (k *joiner) reconnectLoop() {
 	consume(k.ctx, k.reconnects, func(name string) {
-		if addr, ok := k.peers.address(name); ok && !k.leaving.Load() && !k.contactMember(name, addr) {
-			k.peers.reconnectFailed(name, time.Now())
+		if !k.reconnecting.tryTake(name, maxReconnecting) {
+			return
 		}
+		wait, done := context.WithTimeout(k.ctx, contactWait)
+		k.wg.Go(func() {
+			defer done()
+			defer k.reconnecting.release(name)
+			k.reconnect(name)
+		})
+		<-wait.Done()
 	})
+}
+
+func (k *joiner) reconnect(name string) {
+	if addr, ok := k.peers.address(name); ok && !k.leaving.Load() && !k.contactMember(name, addr) {
+		k.peers.reconnectFailed(name, time.Now())
+	}
 }
 
 // A seed that has just restarted may have no record of any other node, and may be about to

@@ -32,7 +32,7 @@ const (
 	maxReachPeers = 3
 	maxReachText  = 200
 
-	maxDialBacks   = 4 // maximum number of concurrent connections back to requesters
+	maxDialBacks   = 4 // concurrent connections back to one requester, and the burst for all
 	dialBackEvery  = 250 * time.Millisecond
 	dialBacksKnown = 32
 )
@@ -106,32 +106,32 @@ type reach struct {
 	waiting map[uint64]chan reachMessage // this node's outstanding requests, by nonce
 
 	pace   *rate.Limiter
-	slots  chan struct{}
+	slots  peerSlots
 	served [dialBacksKnown]uint64 // nonces already handled, since a request arrives over both UDP and TCP
 	next   int
 }
 
 func newReach(s *sharedState, k *joiner) reach {
 	return reach{
-		sharedState: s, joiner: k, waiting: map[uint64]chan reachMessage{}, slots: make(chan struct{}, maxDialBacks),
+		sharedState: s, joiner: k, waiting: map[uint64]chan reachMessage{},
 		pace: rate.NewLimiter(rate.Every(dialBackEvery), maxDialBacks),
 	}
 }
 
 // admit decides whether to serve a peer's request to connect back. fresh reports that the nonce is
 // new, and ok that the request is also within the rate and concurrency limits. If ok is set, admit
-// has taken one of x.slots, which the caller must free.
-func (x *reach) admit(nonce uint64) (fresh, ok bool) {
+// has taken one of the peer's slots, which the caller must free.
+func (x *reach) admit(peer string, nonce uint64) (fresh, ok bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if slices.Contains(x.served[:], nonce) {
 		return false, false
 	}
-	if !offer(x.slots, struct{}{}) {
+	if !x.slots.tryTake(peer, maxDialBacks) {
 		return true, false
 	}
 	if !x.pace.Allow() {
-		<-x.slots
+		x.slots.release(peer)
 		return true, false
 	}
 	x.served[x.next%dialBacksKnown] = nonce
@@ -336,7 +336,7 @@ func (x *reach) dialBack(name string, nonce uint64) {
 		x.metrics.dropped.WithLabelValues(reasonUnknownPeer).Inc()
 		return
 	}
-	fresh, ok := x.admit(nonce)
+	fresh, ok := x.admit(name, nonce)
 	if !ok {
 		if fresh {
 			x.metrics.dropped.WithLabelValues(reasonBusy).Inc()
@@ -344,7 +344,7 @@ func (x *reach) dialBack(name string, nonce uint64) {
 		return
 	}
 	started := x.background(&x.wg, func() {
-		defer func() { <-x.slots }()
+		defer x.slots.release(name)
 		ml := x.ml.Load()
 		_ = ml.SendBestEffort(node, x.reachFrame(reachMessage{op: reachByUDP, nonce: nonce}))
 		if err := ml.SendReliable(node, x.reachFrame(reachMessage{op: reachByTCP, nonce: nonce})); err != nil {
@@ -352,6 +352,6 @@ func (x *reach) dialBack(name string, nonce uint64) {
 		}
 	})
 	if !started {
-		<-x.slots
+		x.slots.release(name)
 	}
 }

@@ -179,8 +179,9 @@ func TestCallsBackGoToAnnouncedAddressesAndAreLimited(t *testing.T) {
 			t.Errorf("%v of 200 requests were served, want at most %v", got, maximum)
 		}
 		time.Sleep(time.Second)
+		before := dropped(reasonBusy) + dropped(reasonUnknownPeer)
 		ask("n02", 1000)
-		if len(g.reach.slots) != 1 {
+		if dropped(reasonBusy)+dropped(reasonUnknownPeer) != before {
 			t.Error("after the flood nobody is answered")
 		}
 		for _, b := range [][]byte{nil, make([]byte, 8), make([]byte, 9), fmt.Appendf(nil, "\x05%300d", 0)} {

@@ -5,14 +5,15 @@ import (
 	"slices"
 )
 
-// maxReliable bounds SendReliable calls in flight.
+// maxReliable bounds the sends over TCP that are in flight to one peer. Each has its own connection for a
+// round trip, so this allows 200 sends a second at a round trip of 300 ms.
 const maxReliable = 64
 
 // sender sends frames to single peers, in a datagram or over TCP.
 type sender struct {
 	*sharedState
 	shortcut *shortcut
-	reliable chan struct{} // semaphore that bounds SendReliable calls in flight
+	reliable peerSlots // by address, so that a node's replacement does not wait for the sends to its predecessor
 }
 
 // Overhead is the number of bytes around a packet in a datagram, without IP and
@@ -71,8 +72,8 @@ func (s *sender) SendTo(name string, packet []byte) error {
 }
 
 // SendReliable sends a packet to one live peer over TCP, in the background. Failures
-// are only counted: a packet over MaxLong, an unknown peer, too many streams in flight,
-// or a network error.
+// are only counted: a packet over MaxLong, an unknown peer, too many sends in flight to
+// that peer, or a network error.
 func (s *sender) SendReliable(name string, packet []byte) {
 	if !s.fits(packet, MaxLong) {
 		return
@@ -92,12 +93,13 @@ func (s *sender) sendByTCP(t target, f []byte) {
 		s.metrics.sendFailed.WithLabelValues(reasonClosed).Inc()
 		return
 	}
-	if !offer(s.reliable, struct{}{}) {
+	addr := t.node.Address()
+	if !s.reliable.tryTake(addr, maxReliable) {
 		s.metrics.sendFailed.WithLabelValues(reasonBusy).Inc()
 		return
 	}
 	s.wg.Go(func() {
-		defer func() { <-s.reliable }()
+		defer s.reliable.release(addr)
 		s.count(t, viaReliableOut, f, s.ml.Load().SendReliable(t.node, f))
 	})
 }

@@ -40,8 +40,8 @@ const (
 	maxRecord       = 64 << 10
 	maxIntroduction = 8 + 4*MaxName + 3
 	recordHeader    = 4
-	// maxRelayedStreams bounds the streams that a node relays at once.
-	maxRelayedStreams = 64
+	// maxRelayedStreams bounds the streams that a node relays at once from one peer to one other.
+	maxRelayedStreams = 16
 	tagBytes          = 16
 	// handshakeTimeout bounds the connection attempt, and then the handshake. It allows for two lost SYNs.
 	handshakeTimeout = 5 * time.Second
@@ -57,7 +57,7 @@ var (
 type streams struct {
 	*sharedState
 	serve          atomic.Pointer[func(from string, stream io.ReadWriteCloser)]
-	relayedStreams atomic.Int64
+	relayedStreams peerSlots // by caller and target
 }
 
 // OnStream sets the function that serves the streams that peers open with [Gossip.OpenStream]. Each
@@ -151,19 +151,20 @@ func (x *streams) serveStream(conn *trackedConn) {
 	}
 	conn.trust()
 	if from, to, relayed := strings.Cut(names, " "); relayed {
-		x.relayStream(s, to)
+		x.relayStream(s, from, to)
 	} else if serve := x.serve.Load(); serve != nil && validName(from) {
 		(*serve)(from, s)
 	}
 }
 
 // relayStream connects a stream to a live peer until either side closes.
-func (x *streams) relayStream(s *secureStream, name string) {
-	defer x.relayedStreams.Add(-1)
-	t, live := findTarget(*x.peers.targets.Load(), name)
-	if x.relayedStreams.Add(1) > maxRelayedStreams || !live || !t.relays() {
+func (x *streams) relayStream(s *secureStream, from, to string) {
+	t, live := findTarget(*x.peers.targets.Load(), to)
+	pair := from + " " + to
+	if !live || !t.relays() || !x.relayedStreams.tryTake(pair, maxRelayedStreams) {
 		return
 	}
+	defer x.relayedStreams.release(pair)
 	conn, err := x.transport.Load().dialStream(x.ctx, t.node.Address())
 	if err != nil {
 		return

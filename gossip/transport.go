@@ -20,7 +20,7 @@ import (
 const (
 	// maxInbound is the maximum number of concurrent inbound TCP connections. A limit does little
 	// harm: a push/pull lasts only a few round trips, and a refused peer tries again within
-	// seconds.
+	// seconds. At the limit, see makeRoomLocked.
 	maxInbound = 128
 	// maxStreamBytes is the maximum number of bytes read from one TCP connection. It is large
 	// enough for the state blob and the member list, but far below the 20 MB that memberlist would
@@ -48,7 +48,7 @@ type transport struct {
 
 	mu    sync.Mutex
 	conns map[*trackedConn]struct{} // guarded by mu; nil once closed
-	in    int                       // number of inbound connections in conns; guarded by mu
+	in    []*trackedConn            // those in conns that count towards maxInbound, the oldest first; guarded by mu
 }
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
@@ -239,7 +239,7 @@ func (t *transport) drain(down <-chan struct{}) {
 // track registers a stream, or closes it if there are too many or the transport is
 // closed.
 func (t *transport) track(c net.Conn, accepted bool) (*trackedConn, error) {
-	tc := &trackedConn{Conn: c, t: t, accepted: accepted, left: maxStreamBytes}
+	tc := &trackedConn{Conn: c, t: t, left: maxStreamBytes}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.conns == nil {
@@ -247,23 +247,55 @@ func (t *transport) track(c net.Conn, accepted bool) (*trackedConn, error) {
 		return nil, net.ErrClosed
 	}
 	if accepted {
-		if t.in >= maxInbound {
-			t.metrics.refused.WithLabelValues(reasonBusy).Inc()
+		tc.host = remoteHost(c)
+		if !t.makeRoomLocked(tc.host) {
 			_ = c.Close()
 			return nil, net.ErrClosed
 		}
-		t.in++
+		t.in = append(t.in, tc)
 	}
 	t.conns[tc] = struct{}{}
 	return tc, nil
 }
 
+// makeRoomLocked reports whether a host may have another inbound connection. At maxInbound, it closes the
+// oldest connection of the host that has the most, if that host then still has as many as this one. So
+// the stalled connections of one host cannot keep the others out.
+func (t *transport) makeRoomLocked(host string) bool {
+	if len(t.in) < maxInbound {
+		return true
+	}
+	t.metrics.refused.WithLabelValues(reasonBusy).Inc()
+	held := map[string]int{}
+	for _, c := range t.in {
+		held[c.host]++
+	}
+	oldest := slices.MaxFunc(t.in, func(a, b *trackedConn) int { return held[a.host] - held[b.host] }) // the first among equals
+	if held[oldest.host]-1 < held[host]+1 {
+		return false
+	}
+	t.uncountLocked(oldest)
+	_ = oldest.Conn.Close()
+	return true
+}
+
+// uncountLocked stops counting a connection towards maxInbound.
+func (t *transport) uncountLocked(c *trackedConn) {
+	t.in = slices.DeleteFunc(t.in, func(other *trackedConn) bool { return other == c })
+}
+
+// remoteHost returns "" for the connections of a custom transport that has no host:port addresses.
+func remoteHost(c net.Conn) string {
+	host, _, _ := net.SplitHostPort(fmt.Sprint(c.RemoteAddr()))
+	return host
+}
+
 type trackedConn struct {
 	net.Conn
-	t        *transport
-	accepted bool   // it counts towards maxInbound; guarded by t.mu
-	left     int64  // bytes that may still be read; one reader at a time
-	unread   []byte // the bytes that dispatch has already read
+	t      *transport
+	host   string // the remote IP address of an inbound connection
+	left   int64  // bytes that may still be read; one reader at a time
+	unread []byte // the bytes that dispatch has already read
 }
 
 // trust exempts an authenticated stream from maxStreamBytes and maxInbound, which exist to protect
@@ -273,10 +305,7 @@ func (c *trackedConn) trust() {
 	c.left = math.MaxInt64
 	c.t.mu.Lock()
 	defer c.t.mu.Unlock()
-	if _, open := c.t.conns[c]; open && c.accepted {
-		c.t.in--
-	}
-	c.accepted = false
+	c.t.uncountLocked(c)
 }
 
 func (c *trackedConn) Read(b []byte) (int, error) {
@@ -303,12 +332,8 @@ func (c *trackedConn) Write(b []byte) (int, error) {
 // Close may be called more than once.
 func (c *trackedConn) Close() error {
 	c.t.mu.Lock()
-	if _, open := c.t.conns[c]; open {
-		delete(c.t.conns, c)
-		if c.accepted {
-			c.t.in--
-		}
-	}
+	delete(c.t.conns, c)
+	c.t.uncountLocked(c)
 	c.t.mu.Unlock()
 	return c.Conn.Close()
 }

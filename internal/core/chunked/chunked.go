@@ -37,7 +37,7 @@ const (
 )
 
 const (
-	// Each large chunk uses one of the gossip transport's few streams, so at most burst chunks are
+	// Each large chunk uses one of the gossip transport's few streams to its peer, so at most burst chunks are
 	// sent in each interval of length gap. That limits the rate to 12 MB/s.
 	burst = 4
 	gap   = int64(20 * time.Millisecond)
