@@ -16,9 +16,11 @@ import (
 
 const (
 	datagramMax = 1 << 16
-	// recvBuffer is the UDP buffer size to request, halved until the kernel grants it. Rows
-	// from many nodes arrive in bursts.
-	recvBuffer    = 2 << 20
+	// udpBuffer is the size to request for each UDP buffer, halved until the kernel grants it. Rows
+	// from many nodes arrive in bursts. Datagrams to a vanished host on the same link stay in the
+	// send buffer while Linux waits for ARP, up to 208 KiB for each host. That is also the default
+	// size of the buffer, and a full buffer blocks the sends to all peers.
+	udpBuffer     = 2 << 20
 	acceptWaitMin = 5 * time.Millisecond
 	acceptWaitMax = time.Second
 )
@@ -57,7 +59,9 @@ func openSockets(bind netip.AddrPort, logger *log.Logger) (*sockets, error) {
 		_ = tcp.Close()
 		return nil, err
 	}
-	for size := recvBuffer; size > 0 && datagrams.SetReadBuffer(size) != nil; size /= 2 {
+	for _, resize := range []func(int) error{datagrams.SetReadBuffer, datagrams.SetWriteBuffer} {
+		for size := udpBuffer; size > 0 && resize(size) != nil; size /= 2 {
+		}
 	}
 	s := &sockets{
 		tcp: tcp, udp: datagrams, direct: directUDP(datagrams), logger: logger,
