@@ -54,6 +54,7 @@ type RPC struct {
 
 	mu      sync.Mutex
 	methods map[string]*method
+	callers map[string]*caller       // the peers that have accepted streams
 	idle    map[string][]*idleStream // by peer, the most recently used last
 }
 

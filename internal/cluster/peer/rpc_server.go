@@ -14,6 +14,9 @@ const (
 	// maxRunning is how many calls of one method are served at once, which bounds the memory for their
 	// messages. Further calls wait, and do not delay those of other methods.
 	maxRunning = 8
+	// A peer that stalls keeps its streams and running calls until stallTimeout, or longer if it is only
+	// slow. So one peer gets only a part of each bound.
+	maxServedPerPeer, maxRunningPerPeer = maxServed / 4, maxRunning / 4
 	// stallTimeout closes a stream that transfers no bytes while no handler is running. It exceeds
 	// idleTimeout, so that the caller normally closes first.
 	stallTimeout = 2 * idleTimeout
@@ -24,6 +27,12 @@ const (
 type method struct {
 	handler func(ctx context.Context, from string, request []byte) ([]byte, error)
 	running chan struct{}
+}
+
+// caller is what one peer uses of the server's bounds. RPC.mu guards its fields.
+type caller struct {
+	streams int
+	running map[*method]chan struct{}
 }
 
 // Handle sets the handler of a method. The handler must be safe for concurrent use, and idempotent
@@ -45,12 +54,56 @@ func (r *RPC) method(name string) *method {
 	return r.methods[name]
 }
 
+// admit counts an accepted stream, unless the peer or this node has too many.
+func (r *RPC) admit(from string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c := r.callers[from]
+	if c == nil {
+		c = &caller{running: map[*method]chan struct{}{}}
+	}
+	if c.streams >= maxServedPerPeer || r.serving.Load() >= maxServed {
+		return false
+	}
+	if r.callers == nil {
+		r.callers = map[string]*caller{}
+	}
+	r.callers[from] = c
+	c.streams++
+	r.serving.Add(1)
+	return true
+}
+
+// release undoes admit.
+func (r *RPC) release(from string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.serving.Add(-1)
+	if r.callers[from].streams--; r.callers[from].streams == 0 {
+		delete(r.callers, from)
+	}
+}
+
+// awaitTurn waits until a call on an admitted stream may run. Call done when it has ended.
+func (r *RPC) awaitTurn(from string, m *method) (done func()) {
+	r.mu.Lock()
+	running := r.callers[from].running
+	if running[m] == nil {
+		running[m] = make(chan struct{}, maxRunningPerPeer)
+	}
+	own := running[m]
+	r.mu.Unlock()
+	own <- struct{}{}
+	m.running <- struct{}{}
+	return func() { _, _ = <-m.running, <-own }
+}
+
 // serve handles the calls on one stream, one after another.
 func (r *RPC) serve(from string, stream io.ReadWriteCloser) {
-	defer r.serving.Add(-1)
-	if r.serving.Add(1) > maxServed {
+	if !r.admit(from) {
 		return
 	}
+	defer r.release(from)
 	s := &servedStream{from: from, stream: stream, stall: time.AfterFunc(stallTimeout, func() { _ = stream.Close() })}
 	s.in = bufio.NewReader(s)
 	for r.serveCall(s) == nil && r.serving.Load() <= maxServed/2 {
@@ -75,8 +128,8 @@ func (r *RPC) serveCall(s *servedStream) error {
 	}
 	// The body is read only once the call may run. Until then TCP holds the caller back.
 	s.stall.Stop()
-	m.running <- struct{}{}
-	defer func() { <-m.running }()
+	done := r.awaitTurn(s.from, m)
+	defer done()
 	s.stall.Reset(stallTimeout)
 	request.body = make([]byte, size)
 	if _, err := io.ReadFull(s.in, request.body); err != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"sync"
@@ -28,15 +29,31 @@ func (p *pipes) OpenStream(context.Context, string) (io.ReadWriteCloser, error) 
 	if p.refuse != nil {
 		return nil, p.refuse
 	}
+	return p.openFrom("a"), nil
+}
+
+func (p *pipes) openFrom(caller string) net.Conn {
 	near, far := net.Pipe()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.opened = append(p.opened, far)
 	go func() {
 		defer far.Close()
-		p.serve("a", far)
+		p.serve(caller, far)
 	}()
-	return near, nil
+	return near
+}
+
+// pipesFrom connects a further caller to the same callee.
+type pipesFrom struct {
+	network *pipes
+	caller  string
+}
+
+func (pipesFrom) OnStream(func(string, io.ReadWriteCloser)) {}
+
+func (p pipesFrom) OpenStream(context.Context, string) (io.ReadWriteCloser, error) {
+	return p.network.openFrom(p.caller), nil
 }
 
 // reset breaks all streams, and returns how many were ever opened.
@@ -60,7 +77,7 @@ func withPair(t *testing.T, test func(t *testing.T, caller, callee *RPC, network
 		time.Sleep(stallTimeout + time.Second)
 		caller.mu.Lock()
 		defer caller.mu.Unlock()
-		if idle, served := len(caller.idle), callee.serving.Load(); idle != 0 || served != 0 {
+		if idle, served := len(caller.idle), callee.serving.Load(); idle != 0 || served != 0 || len(callee.callers) != 0 {
 			t.Errorf("%d peers have idle streams and %d streams are served, want none", idle, served)
 		}
 	})
@@ -152,7 +169,7 @@ func TestAHandlerEndsWhenItsCallerGivesUp(t *testing.T) {
 }
 
 func TestABusyMethodQueuesItsCallsAndDelaysNoOther(t *testing.T) {
-	withPair(t, func(t *testing.T, caller, callee *RPC, _ *pipes) {
+	withPair(t, func(t *testing.T, caller, callee *RPC, network *pipes) {
 		var started atomic.Int64
 		callee.Handle("slow", func(context.Context, string, []byte) ([]byte, error) {
 			started.Add(1)
@@ -160,7 +177,9 @@ func TestABusyMethodQueuesItsCallsAndDelaysNoOther(t *testing.T) {
 			return nil, nil
 		})
 		var calls sync.WaitGroup
-		for range 3 * maxRunning {
+		for i := range 3 * maxRunning {
+			caller := &RPC{}
+			caller.Connect(pipesFrom{network, fmt.Sprint("peer", i%maxRunning)})
 			calls.Go(func() {
 				if _, err := caller.Call(t.Context(), "b", "slow", make([]byte, 2*inlineBody)); err != nil {
 					t.Error(err)
@@ -191,6 +210,34 @@ func TestAStalledOrMalformedRequestIsDropped(t *testing.T) {
 				time.Sleep(stallTimeout + time.Millisecond)
 				if got, _ := io.ReadAll(stream); len(got) > 0 {
 					t.Errorf("got %q, want a closed stream", got)
+				}
+			})
+		})
+	}
+}
+
+func TestStalledCallsOfOnePeerDelayNoOtherPeer(t *testing.T) {
+	for name, tc := range map[string]struct {
+		streams int
+		sent    string
+	}{
+		"half a body":    {maxRunning, "\x00\x04\x00\x00\x00\x09echohalf"},
+		"an unread echo": {maxRunning, "\x00\x04\x00\x00\x00\x01echo!"},
+		"no request":     {maxServed, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPair(t, func(t *testing.T, caller, _ *RPC, network *pipes) {
+				defer network.reset()
+				for range tc.streams {
+					stream := network.openFrom("stalled")
+					if tc.sent != "" {
+						io.WriteString(stream, tc.sent)
+					}
+				}
+				synctest.Wait()
+				start := time.Now()
+				if _, err := caller.Call(t.Context(), "b", "echo", nil); err != nil || time.Since(start) != 0 {
+					t.Errorf("the call of a healthy peer: %v after %v", err, time.Since(start))
 				}
 			})
 		})
