@@ -162,22 +162,12 @@ func (r *Replicator) catchUp(ctx context.Context, peers []string) {
 		return
 	}
 	r.store.Seal(time.Now())
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	for some := range slices.Chunk(r.neighbours(peers), copies) {
-		var all sync.WaitGroup
-		for _, peer := range some {
-			all.Go(func() {
-				if last := r.exchangeAll(ctx, peer, peers); last != nil && !last.CatchingUp {
-					r.caughtUp.Store(true)
-					cancel()
-				}
-			})
-		}
-		all.Wait()
-		if ctx.Err() != nil {
-			return
-		}
+	if r.exchangeWithSome(ctx, peers, 1, func(last *Response) bool { return !last.CatchingUp }) > 0 {
+		r.caughtUp.Store(true)
+		return
+	}
+	if ctx.Err() != nil {
+		return
 	}
 	if r.anySilent(peers, ErrUnsupported, ErrOlderPeerSilent) {
 		r.background.Store(true) // a silent peer must not keep the node from serving
@@ -267,23 +257,39 @@ func (r *Replicator) exchangeAll(ctx context.Context, peer string, peers []strin
 // give sends all stored counts to the peers, trying each peer at most once. It reports whether a
 // peer that keeps running has received them all.
 func (r *Replicator) give(ctx context.Context, peers []string) bool {
+	return r.exchangeWithSome(ctx, peers, copies, func(last *Response) bool { return !last.Leaving }) > 0
+}
+
+// exchangeWithSome synchronizes with the peers in ring order, until want of them have given a suitable last
+// response or all have been tried. It returns the number of suitable peers.
+//
+// Twice as many exchanges as wanted run at once, since peers may be starting or leaving too, or run an older
+// release. One that fails is followed by the next at once, so a slow peer delays none after it.
+func (r *Replicator) exchangeWithSome(ctx context.Context, peers []string, want int64, suitable func(last *Response) bool) int64 {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var safe atomic.Int64
-	// Try several peers at once, since many may be leaving too, or run an older release.
-	for some := range slices.Chunk(r.neighbours(peers), 2*copies) {
-		var all sync.WaitGroup
-		for _, peer := range some {
-			all.Go(func() {
-				if last := r.exchangeAll(ctx, peer, peers); last != nil && !last.Leaving && safe.Add(1) == copies {
-					cancel()
-				}
-			})
-		}
-		all.Wait()
-		if ctx.Err() != nil {
-			break
-		}
+	untried := make(chan string, len(peers))
+	for _, peer := range r.neighbours(peers) {
+		untried <- peer
 	}
-	return safe.Load() > 0
+	close(untried)
+	var found atomic.Int64
+	var all sync.WaitGroup
+	for range 2 * want {
+		all.Go(func() {
+			for peer := range untried {
+				if ctx.Err() != nil {
+					return
+				}
+				if last := r.exchangeAll(ctx, peer, peers); last != nil && suitable(last) {
+					if found.Add(1) == want {
+						cancel()
+					}
+					return
+				}
+			}
+		})
+	}
+	all.Wait()
+	return found.Load()
 }

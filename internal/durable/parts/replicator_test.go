@@ -30,10 +30,12 @@ type testCluster struct {
 	t    *testing.T
 	gaps *durable.Driver
 
-	mu    sync.Mutex
-	nodes map[string]*testNode
-	cut   map[string]bool
-	asked int
+	mu      sync.Mutex
+	nodes   map[string]*testNode
+	cut     map[string]bool
+	slow    string // this node responds to no request
+	leaving map[string]bool
+	asked   int
 }
 
 type testNode struct {
@@ -64,6 +66,12 @@ func (c *testCluster) isolate(name string, cut bool) {
 	c.cut[name] = cut
 }
 
+func (c *testCluster) leaves(name string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.leaving[name]
+}
+
 // start returns once the node is ready.
 func (c *testCluster) start(name, dir string) *testNode {
 	store := NewStore(Config{
@@ -71,12 +79,17 @@ func (c *testCluster) start(name, dir string) *testNode {
 	})
 	never := func() bool { return false }
 	n := &testNode{Replicator: NewReplicator(store, Kind{Name: durable.Bill, Noun: "the tally", Gaps: c.gaps}, Cluster{
-		Leaving: never, Ready: never, Peers: func() []string { return c.reachable(name) },
-		Call: func(_ context.Context, to string, q *Request) (*Response, error) {
+		Leaving: func() bool { return c.leaves(name) }, Ready: never, Peers: func() []string { return c.reachable(name) },
+		Call: func(ctx context.Context, to string, q *Request) (*Response, error) {
 			c.mu.Lock()
 			peer := c.nodes[to]
+			slow := to == c.slow
 			c.asked++
 			c.mu.Unlock()
+			if slow {
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}
 			if peer == nil {
 				return nil, errors.New("it is down")
 			}
@@ -281,6 +294,25 @@ func TestANewNodeHasAllPartsWhenItIsReady(t *testing.T) {
 			old = next
 			c.expect(old, 10*i, "")
 		}
+	})
+}
+
+func TestASlowPeerDoesNotKeepAHandoverFromLaterPeers(t *testing.T) {
+	inCluster(t, "only the last peer stays", func(c *testCluster) {
+		a := c.start("a", "")
+		for _, name := range []string{"b", "c", "d", "e"} {
+			c.start(name, "")
+		}
+		last := c.start("f", "")
+		c.mu.Lock()
+		c.slow, c.leaving = "b", map[string]bool{"c": true, "d": true, "e": true}
+		c.mu.Unlock()
+		a.count(3)
+		if err := a.stop(); err != nil {
+			c.t.Error(err)
+		}
+		c.isolate("b", true)
+		c.expect(last, 3, "b does not answer")
 	})
 }
 
