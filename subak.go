@@ -60,6 +60,7 @@ import (
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/enforce/limit/keylimit"
 	"github.com/subak-io/subak/internal/base/buildinfo"
+	"github.com/subak-io/subak/internal/base/logqueue"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/node"
 )
@@ -73,7 +74,9 @@ type Options struct {
 	// was built from a list of files (go build main.go), the name of its executable. So set it if several services have
 	// the same path or name, or before that changes.
 	Program string
-	// Log receives the node's log; nil discards it.
+	// Log receives the node's log; nil discards it. Its handler is called from one goroutine behind a queue, so
+	// it cannot block the node. Lines are dropped and counted while 4,096 are waiting, and Close waits up to a
+	// second for the rest.
 	Log *slog.Logger
 	// Drain bounds how long Close waits for requests at the node's own listeners.
 	// 0 means node.drain of the configuration.
@@ -118,9 +121,6 @@ func Open(ctx context.Context, src Source, o Options) (*Node, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	for _, w := range cfg.Warnings() {
-		o.Log.Warn(w)
-	}
 	opts := node.Options{
 		Log: o.Log, Version: o.Version, DrainMax: o.Drain, NoAdmin: !src.admin(), Load: load, BootstrapFile: o.BootstrapFile, Program: o.Program,
 	}
@@ -139,8 +139,14 @@ func start(ctx context.Context, cfg *config.Config, opts node.Options) (*Node, e
 	opts.Version = cmp.Or(opts.Version, buildinfo.Read().Version)
 	opts.Reload = n.reload
 	opts.Started = func(inner *node.Node) { up <- inner }
+	lines := logqueue.New(opts.Log.Handler())
+	opts.Log = lines.Logger()
+	for _, w := range cfg.Warnings() {
+		opts.Log.Warn(w)
+	}
 	go func() {
 		defer close(n.done)
+		defer lines.Close()
 		n.err = node.Run(runCtx, cfg, opts)
 	}()
 	select {

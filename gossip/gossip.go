@@ -72,7 +72,7 @@ type Gossip struct {
 }
 
 // New validates cfg, opens the sockets and starts listening. It contacts no peer before
-// Run. reg may be nil.
+// Run. reg may be nil. The logger must not block, because it is called with memberlist's lock held.
 func New(cfg Config, logger *slog.Logger, reg prometheus.Registerer) (*Gossip, error) {
 	return newGossip(cfg, logger, reg, systemLookup)
 }

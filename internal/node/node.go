@@ -98,6 +98,7 @@ import (
 
 // Options are the settings of a node that do not come from its configuration file.
 type Options struct {
+	// Log must not block, because the node logs on its main loop and with locks held. See package logqueue.
 	Log     *slog.Logger
 	Version string
 	// DrainMax overrides node.drain unless it is 0.

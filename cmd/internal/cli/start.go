@@ -8,9 +8,9 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
-	"time"
 
 	"github.com/subak-io/subak/internal/base/capacity"
+	"github.com/subak-io/subak/internal/base/logqueue"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/node"
 )
@@ -22,17 +22,14 @@ func startNode(ctx context.Context, p *program, cfg *config.Config, opts node.Op
 	signal.Notify(hangup, syscall.SIGHUP)
 	defer signal.Stop(hangup)
 	signal.Ignore(syscall.SIGPIPE) // a closed log pipe must not kill the node
-	var log *slog.Logger
-	lines := newAsyncLogWriter(p.err, func(lost int) {
-		log.Warn("log lines were lost: the reader of the log did not keep up", "lines", lost)
-	})
-	defer lines.Close(time.Second)
-	for _, c := range beside {
-		defer c.Close() // runs before the log writer closes, so that Close can still log
-	}
 	opts.Level = new(slog.LevelVar)
 	opts.Level.Set(cfg.Log.Level.Level())
-	log = newLogger(lines, cfg.Log.Format, opts.Level)
+	lines := logqueue.New(newLogger(p.err, cfg.Log.Format, opts.Level).Handler())
+	defer lines.Close()
+	for _, c := range beside {
+		defer c.Close() // runs before the log's queue closes, so that Close can still log
+	}
+	log := lines.Logger()
 	adoptStandardLog(log)
 	for _, w := range cfg.Warnings() {
 		log.Warn(w)
