@@ -203,6 +203,10 @@ suite_machines() { ## machines vanish, hang, move and sit behind firewalls; as r
     tagged -parallel 4
 }
 
+suite_sick() { ## callers at healthy nodes fare no worse beside a sick node than beside a dead one; as root; RUN=SickNode/pauses for some
+    tagged -parallel 3
+}
+
 suite_promises() { ## every promise through every frontend, on an idle machine; RUN=Promises/near/nginx/pages for some, FLAGS=-update writes the manual's table
     setup
     name=frontends run=${run:-TestPromises} tagged -parallel 4

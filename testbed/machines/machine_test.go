@@ -1,4 +1,4 @@
-//go:build linux && machines
+//go:build linux && (machines || sick)
 
 package machines
 
@@ -80,9 +80,12 @@ func (m *machine) subak(args ...string) string {
 func (m *machine) status() string { return m.subak("status") }
 
 // readyz returns the body of the readiness probe, or "" if there is none.
-func (m *machine) readyz() string {
+func (m *machine) readyz() string { return m.get("/readyz") }
+
+// get returns the body of a page of the admin interface, or "" if there is none.
+func (m *machine) get(path string) string {
 	web := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DialContext: m.host.DialContext, DisableKeepAlives: true}}
-	r, err := web.Get("http://127.0.0.1:7947/readyz")
+	r, err := web.Get("http://127.0.0.1:7947" + path)
 	if err != nil {
 		return ""
 	}

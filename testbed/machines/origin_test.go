@@ -1,4 +1,4 @@
-//go:build linux && machines
+//go:build linux && (machines || sick)
 
 package machines
 

@@ -1,4 +1,4 @@
-//go:build linux && machines
+//go:build linux && (machines || sick)
 
 package machines
 
@@ -55,6 +55,7 @@ type site struct {
 	outside  *wan.Host
 	machines []*machine
 	origin   *origin
+	near     []*machine // from the next cut on, these have no delay between each other
 
 	mu sync.Mutex // guards the addresses and states of the machines
 }
@@ -107,12 +108,17 @@ func (s *site) running(machines []*machine) (addresses []netip.Addr) {
 // init runs subak init for the machines, and gives each its files and its command. It returns the
 // machine on which subak init ran.
 func (s *site) init(machines []*machine, flags ...string) (workstation *fleet.Machine) {
+	return s.initJob(machines, append([]string{"--limit", fmt.Sprint(limit, "/s")}, flags...)...)
+}
+
+// initJob is init for jobs that take no limit.
+func (s *site) initJob(machines []*machine, flags ...string) (workstation *fleet.Machine) {
 	var nodes []string
 	for _, m := range machines {
 		nodes = append(nodes, m.Name+"="+m.host.V4.String())
 	}
 	workstation = fleet.NewMachine(s.t, "workstation", nil)
-	common := []string{"--nodes", strings.Join(nodes, ","), "--limit", fmt.Sprint(limit, "/s"), "--backend", s.origin.url}
+	common := []string{"--nodes", strings.Join(nodes, ","), "--backend", s.origin.url}
 	for i, line := range workstation.Init(s.t, append(common, flags...)...).Starts() {
 		machines[i].CopyFrom(s.t, workstation)
 		machines[i].node = machines[i].Daemon(line)
@@ -134,12 +140,15 @@ func (s *site) bootstrap(machines []*machine, flags ...string) {
 // cut separates the given machines from all others. All machines still reach the first host.
 func (s *site) cut(side ...*machine) {
 	hosts := s.net.Hosts()
-	inside := func(i int) bool {
-		return slices.ContainsFunc(side, func(m *machine) bool { return m.host == hosts[i] })
+	among := func(machines []*machine, i int) bool {
+		return slices.ContainsFunc(machines, func(m *machine) bool { return m.host == hosts[i] })
 	}
 	s.net.Set(func(src, dst int, r *wan.Rule) {
 		if src != 0 && dst != 0 {
-			*r = wan.Rule{Delay: 5 * time.Millisecond, Block: inside(src) != inside(dst)}
+			*r = wan.Rule{Delay: 5 * time.Millisecond, Block: among(side, src) != among(side, dst)}
+		}
+		if among(s.near, src) && among(s.near, dst) {
+			r.Delay = 0
 		}
 	})
 }
