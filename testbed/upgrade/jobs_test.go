@@ -8,6 +8,8 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -85,6 +87,34 @@ func TestUpgradeRestoresAJobIntoAClusterThatHasServed(t *testing.T) {
 		g.checkJobs(6, 1)
 		g.responseID(g.Node("sin"), "GET /v1/responses/"+id, "")
 		g.checkJobs(2, 0)
+	})
+}
+
+// The node that settles a job is alone, so it cannot correct the strict limit. No other node has a copy of
+// that correction, and a second fetch does not repeat it.
+func TestUpgradeRepeatsTheCorrectionsOfTheOtherVersion(t *testing.T) {
+	since(t, v090, func(t *testing.T, old release) {
+		g := &gateway{Fleet: newFleet(t, listed), t: t}
+		teams := g.File("search " + teamKey("search") + "\n")
+		// A strict limit that matched the fetch would refuse it without a majority.
+		edits := strings.NewReplacer("auth: {", "auth: {isolate: true, ", "100/month, strict: true", "100/month",
+			"$100/month", "$100/month, strict: true, match: {method: [POST]}")
+		g.Config = listed + edits.Replace(fmt.Sprintf(gatewayFile, teams, newJobProvider(t)))
+		g.startListed(old.binary, first...)
+		ams := g.Node("ams")
+		for settled, binary := range []string{present, old.binary} {
+			id := g.startJob()
+			g.checkJobs(settled+5, 1)
+			g.stop(g.Node("fra")) // in turn and gracefully, so that ams gets the job's note
+			g.stop(g.Node("sin"))
+			g.responseID(ams, "GET /v1/responses/"+id, "")
+			g.Await("the correction is saved", func() bool {
+				_, err := os.Stat(filepath.Join(ams.DataDir, "keys", "corrections.json"))
+				return err == nil
+			})
+			byDisks(g, binary)
+			g.checkJobs(settled+1, 0)
+		}
 	})
 }
 

@@ -3,6 +3,7 @@
 package upgrade
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -73,5 +74,40 @@ func TestUpgradeAllowsAPinOnlyBetweenItsEndAndARollback(t *testing.T) {
 		awaitLimit(10)
 		expectAdmitted(t, g.Fleet, "plain", "customer", 20, 15)
 		expectAdmitted(t, g.Fleet, "strict", "customer", 40, 30)
+	})
+}
+
+// The nodes' files have neither the exception, nor the conserved limit, nor the pins, so the nodes know of them
+// only from the epoch.
+func TestUpgradeKeepsVersion4OfTheEpoch(t *testing.T) {
+	const limits = `key_limits:
+  - {name: site, per: {client: true}, limit: 1/month, match: {except: {path: /open/*}}}
+  - {name: cap, per: {client: true}, limit: 3/24h, burst: 3, conserved: true, match: {path: /open/capped}}
+`
+	since(t, v090, func(t *testing.T, old release) {
+		for name, by := range map[string]transfer{"disks": byDisks, "network": byNetwork} {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				g := newSite(t, old.binary, withoutException)
+				g.changeKeyLimits(limits)
+				ams := g.Node("ams")
+				for round, binary := range []string{present, old.binary} {
+					visit := func(path string, client int) pageRequest {
+						return pageRequest{path: path, client: fmt.Sprintf("192.0.%d.%d", round, client)}
+					}
+					ams.MustRun("limit", "site", "4/month", "--pin", "--wait")
+					g.wantServed(visit("/open/capped", 1), 3)
+					by(g, binary)
+					g.wantRefused(visit("/open/capped", 1))
+					g.wantServed(visit("/", 2), 4)
+					g.wantRefused(visit("/", 2))
+					g.wantServed(visit("/open/poll", 2), 6)
+
+					ams.MustRun("limit", "site", "--unpin", "--wait")
+					g.wantServed(visit("/", 3), 1)
+					g.wantRefused(visit("/", 3))
+				}
+			})
+		}
 	})
 }

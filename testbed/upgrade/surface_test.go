@@ -31,6 +31,7 @@ const (
 	v060
 	v070
 	v080
+	v090
 )
 
 // release is a released commit, unpacked and built.
