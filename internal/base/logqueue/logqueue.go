@@ -21,7 +21,7 @@ const (
 	size = 4096
 	// closeMax is how long Close waits for the handler.
 	closeMax = time.Second
-	// levelEvery is how often an idle queue checks whether the handler's level has changed.
+	// levelEvery is how often an idle queue checks whether the handler accepts debug records.
 	levelEvery = time.Second
 )
 
@@ -30,7 +30,7 @@ type Queue struct {
 	to      slog.Handler
 	entries chan entry
 	done    chan struct{} // closed when the last record is handled
-	level   slog.LevelVar // the lowest that the handler accepted when it was last checked
+	noDebug atomic.Bool   // the handler refused debug records when it was last checked
 	lost    atomic.Int64
 
 	mu     sync.Mutex // guards closed, and sends on entries
@@ -46,7 +46,6 @@ type entry struct {
 // New starts a queue. Its goroutine ends after Close, or with the process if the handler blocks forever.
 func New(to slog.Handler) *Queue {
 	q := &Queue{to: to, entries: make(chan entry, size), done: make(chan struct{})}
-	q.level.Set(slog.LevelDebug)
 	go q.run()
 	return q
 }
@@ -88,7 +87,7 @@ func (q *Queue) run() {
 	idle := time.NewTicker(levelEvery)
 	defer idle.Stop()
 	for {
-		q.checkLevel()
+		q.noDebug.Store(!q.to.Enabled(context.Background(), slog.LevelDebug))
 		select {
 		case <-idle.C:
 		case e, open := <-q.entries:
@@ -99,14 +98,6 @@ func (q *Queue) run() {
 			q.reportLost()
 		}
 	}
-}
-
-func (q *Queue) checkLevel() {
-	level := slog.LevelDebug
-	for level <= slog.LevelError && !q.to.Enabled(context.Background(), level) {
-		level += slog.LevelInfo - slog.LevelDebug // the distance between any two named levels
-	}
-	q.level.Set(level)
 }
 
 func (q *Queue) reportLost() {
@@ -131,8 +122,10 @@ type handler struct {
 	target func() slog.Handler
 }
 
+// Enabled leaves the decision to the queue's goroutine, so that a record is not lost just after the
+// handler's level was lowered. Debug records are too frequent for that.
 func (h handler) Enabled(_ context.Context, level slog.Level) bool {
-	return level >= h.queue.level.Level()
+	return level >= slog.LevelInfo || !h.queue.noDebug.Load()
 }
 
 func (h handler) Handle(ctx context.Context, r slog.Record) error {

@@ -98,15 +98,21 @@ func TestDroppedLinesAreReported(t *testing.T) {
 func TestAChangeOfTheHandlersLevelIsFollowed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var level slog.LevelVar
-		q := New(slog.NewTextHandler(io.Discard, &slog.HandlerOptions{Level: &level}))
-		defer q.Close()
-		for _, lowest := range []slog.Level{slog.LevelError, slog.LevelDebug, slog.LevelWarn} {
-			level.Set(lowest)
-			time.Sleep(levelEvery)
-			synctest.Wait()
-			if log := q.Logger(); !log.Enabled(t.Context(), lowest) || log.Enabled(t.Context(), lowest-1) {
-				t.Errorf("the lowest level is not %v", lowest)
-			}
+		var got bytes.Buffer
+		level.Set(slog.LevelError)
+		q := New(slog.NewTextHandler(&got, &slog.HandlerOptions{Level: &level}))
+		q.Logger().Warn("hidden")
+		synctest.Wait()
+		level.Set(slog.LevelInfo)
+		q.Logger().Info("at once")
+		synctest.Wait()
+		level.Set(slog.LevelDebug)
+		time.Sleep(levelEvery)
+		synctest.Wait()
+		q.Logger().Debug("soon")
+		q.Close()
+		if log := got.String(); strings.Contains(log, "hidden") || !strings.Contains(log, "at once") || !strings.Contains(log, "soon") {
+			t.Errorf("the log is:\n%s", log)
 		}
 	})
 }
