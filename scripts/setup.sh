@@ -37,6 +37,7 @@ needs() {
 		varnish|varnishd /usr/sbin/varnishd|Debian|varnish|the tests of recipes|
 		trafficserver|traffic_server|Debian|trafficserver|the tests of recipes|
 		wordpress|/usr/share/wordpress/wp-content/themes/twentytwentyone/index.php|Debian|php php-fpm php-mysql mariadb-server-core wordpress wordpress-theme-twentytwentyone|the tests of recipes|
+		ip|ip /usr/sbin/ip|Debian|iproute2|the test of the UDP send buffer, and make suite NAME=machines|
 		qemu|qemu-aarch64-static qemu-aarch64|Debian|qemu-user-static|running the arm64 golden-hash test|
 		helm|helm|conda-forge|kubernetes-helm=4.2.0|make suite NAME=kube|kube
 		kubernetes|kube-apiserver|conda-forge|kubernetes-server=1.34.3|make suite NAME=kube|kube
