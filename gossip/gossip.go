@@ -72,7 +72,7 @@ type Gossip struct {
 }
 
 // New validates cfg, opens the sockets and starts listening. It contacts no peer before
-// Run. reg may be nil.
+// Run. reg may be nil. The logger must not block, because it is called with memberlist's lock held.
 func New(cfg Config, logger *slog.Logger, reg prometheus.Registerer) (*Gossip, error) {
 	return newGossip(cfg, logger, reg, systemLookup)
 }
@@ -113,7 +113,7 @@ func (g *Gossip) connect() {
 	g.network = network{sharedState: s, delegate: delegate{g}, streams: &g.streams, membership: &g.membership}
 	g.membership = membership{sharedState: s, joiner: &g.joiner, sender: &g.sender, announcing: make(chan struct{}, 1)}
 	g.joiner = joiner{sharedState: s, reconnects: make(chan string, maxReconnects), conflicts: make(chan nameConflict, maxQueuedConflicts)}
-	g.sender = sender{sharedState: s, shortcut: newShortcut(s), reliable: make(chan struct{}, maxReliable)}
+	g.sender = sender{sharedState: s, shortcut: newShortcut(s)}
 	g.receiver = receiver{sharedState: s, membership: &g.membership, inbox: make(chan Message, s.cfg.QueueLen)}
 	g.rows = rows{
 		sharedState: s, sender: &g.sender, receiver: &g.receiver, joiner: &g.joiner,
