@@ -94,7 +94,8 @@
 //
 //   - core.go, turn.go: the API, packet dispatch, timers and the node's lifecycle
 //   - cluster.go, link.go: heartbeats, failure detection and reliable delivery
-//   - support.go: the part of a conserved limit that a node may admit
+//   - lateness.go, demotion.go: keeping a node that keeps failing from owning slots
+//   - support.go, stops.go: the part of a conserved limit that a node may admit
 //   - classes.go, class_owner.go, class_states.go: token buckets that classes share
 //   - waitlists.go, places.go: the order of calls that wait for one key at several nodes
 //   - contended.go: a flooded key with a far owner
