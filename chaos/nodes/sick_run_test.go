@@ -58,7 +58,7 @@ type sickRun struct {
 
 	requests                sync.WaitGroup
 	judged, refused, slowed atomic.Int64
-	refusedEarly            atomic.Int64 // before the sickness
+	refusedEarly            sync.Once
 	floodAdmitted           int
 	ownParts                float64 // in requests, during the judged time
 }
@@ -74,9 +74,6 @@ func runSick(t *testing.T, p sickPlan, dead bool, inspect func(*sickRun)) (e exp
 		r.faultAt = time.Now().Add(leadTime)
 		r.run(dead, inspect)
 		r.requests.Wait()
-		if n := r.refusedEarly.Load(); n > 0 {
-			t.Errorf("%d calm requests are refused while all nodes are well\n%v", n, p)
-		}
 		percent := func(n int64) float64 { return 100 * float64(n) / float64(r.judged.Load()) }
 		e = experience{percent(r.refused.Load()), percent(r.slowed.Load()), 100}
 		if p.floodedNodes > 0 {
@@ -228,7 +225,9 @@ func (r *sickRun) sendCalm(at time.Duration) {
 		began := time.Now()
 		served := r.call(machine, key)
 		if !served && time.Now().Before(r.faultAt) {
-			r.refusedEarly.Add(1)
+			r.refusedEarly.Do(func() {
+				r.t.Errorf("machine %d refuses a calm request %v before the sickness\n%v", machine, -at, r.sickPlan)
+			})
 		}
 		if at < noticeWithin {
 			return

@@ -3,6 +3,8 @@
 package upgrade
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -50,6 +52,29 @@ func TestAKeyKeepsItsCountWhenItsLimitIsConservedInAnUpgradeAndNoLongerInARollba
 		g.wantRefused(before)
 		g.wantRefused(during)
 		g.wantServed(after, 3)
+	})
+}
+
+// v0.9.0 announces its stop without updating the record, which would then let this version use a part twice.
+func TestARollbackLeavesNoRecordOfParts(t *testing.T) {
+	between(t, v090, v090, func(t *testing.T, old release) {
+		g := newSite(t, present, conservedBucket)
+		sin := g.Node("sin")
+		hasRecord := func() bool {
+			_, err := os.Stat(filepath.Join(sin.DataDir, "keys", "counts.parts"))
+			return err == nil
+		}
+		client := pageRequest{path: "/", client: "192.0.2.1"}
+		g.wantServed(client, 3)
+		g.Await("the node has saved that it has its part", hasRecord)
+		sin.Kill()
+		sin.Start(fleet.Options{Disk: true, Binary: old.binary})
+		g.awaitReady()
+		if hasRecord() {
+			t.Error("the older release has left the record")
+		}
+		g.wantRefused(client)
+		g.wantServed(pageRequest{path: "/", client: "192.0.2.2"}, 3)
 	})
 }
 
