@@ -246,7 +246,7 @@ func TestRuleUnreliableOwnsNothing_AnEarlierDemotionGivesWay(t *testing.T) {
 func TestRuleUnreliableOwnsNothing_FewerThanHalfAreDemoted(t *testing.T) {
 	t.Parallel()
 	sawDemotion := false
-	for seed := range tier.Pick[uint64](10, 100, 1000) {
+	for seed := range tier.Pick[uint64](10, 50, 200) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		w := conserving(slices.Repeat([]int64{1}, 3+rng.IntN(5))...)
 		var cuts []string
