@@ -112,6 +112,54 @@ func TestRuleIgnoreUnsaved_AMinorityThatCanSaveIgnoresNoMember(t *testing.T) {
 	}
 }
 
+// stopOrKill stops a host gracefully, and kills it after the 10 s that Docker allows.
+func (w *world) stopOrKill(h *engine.Host) {
+	w.stop(h)
+	if !w.runUntil(10*time.Second, func() bool { return !h.Up }) {
+		h.Kill()
+	}
+}
+
+func TestRuleIgnoreUnsaved_AStoppingMemberDoesNotCountTowardsTheMajority(t *testing.T) {
+	for _, nodes := range []int{3, 4, 5} {
+		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
+			w := started(t, nodes)
+			breakDisksNoticed(w.Hosts[0])
+			w.stopOrKill(w.Hosts[1])
+			w.add(1, withDisk)
+			w.Run(crashRemoval)
+			w.requireShare(2*removeAfter, allocator.Rate(nodes-1), allocator.Rate(nodes))
+			w.repairDisks()
+			w.requireFullCluster(crashRemoval)
+		})
+	}
+}
+
+// The new node makes the members ignore the failing one, so the stop begins at each stage of that removal.
+func TestRuleIgnoreUnsaved_AStopDuringTheRemovalCostsOneBaseAtMost(t *testing.T) {
+	for _, nodes := range []int{3, 4} {
+		for after := 6 * time.Second; after < 14*time.Second; after += 250 * time.Millisecond {
+			t.Run(fmt.Sprint(nodes, " nodes, after ", after), func(t *testing.T) {
+				w := started(t, nodes)
+				breakDisksNoticed(w.Hosts[0])
+				w.add(1, withDisk)
+				w.Run(after)
+				w.stopOrKill(w.Hosts[1])
+				w.Run(crashRemoval)
+				w.requireShare(removeAfter, allocator.Rate(nodes-1), allocator.Rate(nodes))
+			})
+		}
+	}
+}
+
+func TestRuleIgnoreUnsaved_AMemberThatReceivesNothingDoesNotCountTowardsTheMajority(t *testing.T) {
+	w := started(t, 3)
+	breakDisksNoticed(w.Hosts[0])
+	w.add(1, withDisk)
+	w.Net.Cut = func(_, to int) bool { return to == 1 }
+	w.requireShare(4*removeAfter, 2, 3)
+}
+
 func TestRuleIgnoreUnsaved_ASharedVolumeCostsNothingIfOnlyOneNodeHasNoticed(t *testing.T) {
 	w := started(t, 5)
 	breakDisks(w.Hosts...)
@@ -156,17 +204,20 @@ func TestOneOfThreeNodesStaysWithAFailingDiskWhileItDelaysNothing(t *testing.T) 
 }
 
 func TestAFailingDiskDelaysAJoinOrStopNoLongerThanACrash(t *testing.T) {
-	for name, change := range map[string]func(w *world){
-		"a join": func(w *world) { w.add(1) },
-		"a stop": func(w *world) { w.stop(w.Hosts[1]) },
+	for name, tc := range map[string]struct {
+		change func(w *world)
+		sizes  []int // at which the members that stay and can save are a majority
+	}{
+		"a join": {func(w *world) { w.add(1) }, []int{3, 4}},
+		"a stop": {func(w *world) { w.stop(w.Hosts[1]) }, []int{5, 6}},
 	} {
-		for _, nodes := range []int{3, 4} {
+		for _, nodes := range tc.sizes {
 			for kind, fail := range map[string]func(...*engine.Host){"noticed": breakDisksNoticed, "unnoticed": breakDisks} {
 				t.Run(fmt.Sprintf("%s, %d nodes, %s", name, nodes, kind), func(t *testing.T) {
 					w := started(t, nodes)
 					w.Run(2 * time.Second)
 					fail(w.Hosts[0])
-					change(w)
+					tc.change(w)
 					// A new node first needs a term to start.
 					w.expect(t, "done", crashRemoval+3*time.Second, func() bool { return w.healthySettled() && len(w.stopping) == 0 })
 				})

@@ -242,7 +242,8 @@ func (p *process) needed() bool {
 		return true
 	}
 	stage := p.Core.Withdraw(now)
-	if stage == membership.Needed && waited < t.removeAfter+5*t.term {
+	needed := stage == membership.Needed || stage == membership.Blocked
+	if needed && waited < t.removeAfter+5*t.term {
 		return true
 	}
 	if d.freeAt == 0 {

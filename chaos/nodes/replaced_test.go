@@ -115,6 +115,31 @@ func TestMachinesAreReplacedBesideAHangingDisk(t *testing.T) {
 	}
 }
 
+func TestADeployBesideAHangingDiskCostsOnlyTheBaseOfTheStoppedNode(t *testing.T) {
+	const dockerWaits = 10 * time.Second
+	withAutoFleet(t, 3, history.Refuse, nodeLog(), func(t *testing.T, f *autoFleet) {
+		f.HangDisk(0, true)
+		f.flood(t, 5*time.Second, 2)
+		f.processes[1].terminate()
+		select {
+		case <-f.processes[1].done:
+		case <-time.After(dockerWaits):
+			t.Error("the node is killed before it has stopped")
+		}
+		f.replace(1)
+		for i := range 8 {
+			if percent := f.flood(t, 5*time.Second, f.running...); percent < 66 {
+				t.Errorf("after %d s, the nodes admit %d %% of the limit", 5*(i+1), percent)
+			}
+		}
+		f.HangDisk(0, false)
+		f.flood(t, 20*time.Second, f.running...)
+		if percent := f.flood(t, 5*time.Second, f.running...); percent < 99 {
+			t.Errorf("after the repair, the nodes admit %d %% of the limit", percent)
+		}
+	})
+}
+
 func TestAllNodesNameAHangingDiskUntilItsNodeIsRemoved(t *testing.T) {
 	withAutoFleet(t, 4, history.Refuse, nodeLog(), func(t *testing.T, f *autoFleet) {
 		f.HangDisk(0, true)

@@ -24,6 +24,10 @@ const (
 	// because it still needs its share of the budget, either for quotas assigned to Envoys or for
 	// rate-limited response bodies.
 	shareMax = config.DefaultDrain / 2
+	// blockedMax is how long a stopping node waits for a failing disk that blocks its removal. That covers
+	// a brief stall. With shareMax it equals the default drain, so that the node hands over its counts
+	// before its supervisor kills it.
+	blockedMax = config.DefaultDrain - shareMax
 	// savingMax is the time allowed for the shutdown steps that follow the drain.
 	savingMax = 15 * time.Second
 	// progressEvery is how often a stopping node reports the requests that it is waiting for.
@@ -132,6 +136,9 @@ func (n *Node) withdraw(drained <-chan struct{}) (last bool) {
 	for start := time.Now(); time.Since(start) < timeout; time.Sleep(loop.PollEvery) {
 		switch d, _ := loop.Query(n.calls, func(t loop.Turn) (membership.Departure, error) { return t.Core.Withdraw(t.Now), nil }); {
 		case d == membership.Released:
+			return false
+		case d == membership.Blocked && time.Since(start) >= blockedMax:
+			n.log.Warn("leaving: a failing disk keeps the members from removing this node, so they will treat it as crashed")
 			return false
 		case d == membership.Last && time.Since(start) >= linger:
 			n.log.Warn("leaving: this is the last member; the cluster continues only if it starts again with its data directory")

@@ -217,6 +217,7 @@ type Departure uint8
 // The stages of a departure.
 const (
 	Needed   Departure = iota // the members would treat a stop as a crash
+	Blocked                   // like Needed, but the removal waits for the repair of a disk
 	Last                      // the node is the only member, and no other node is joining
 	Released                  // no member depends on the node, so it may stop
 )
@@ -230,6 +231,9 @@ func (m *Manager) Departure(now int64) Departure {
 	case m.node.Pos >= 0 && len(e.Roster) == 1 && led.Active() == e.ID && !m.hasJoiners(now):
 		return Last
 	case m.node.Pos >= 0 || slices.Contains(e.ParentRoster, m.node.ID) && m.base != e.ID:
+		if m.diskBlocksRoster(now) {
+			return Blocked
+		}
 		return Needed
 	}
 	for _, x := range e.Roster {

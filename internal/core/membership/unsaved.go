@@ -13,6 +13,9 @@ import (
 //
 // The decision lies with the members that can save. The failing member rejects the rows of every
 // process that has started since, so it cannot tell whether the others can continue without it.
+//
+// A member whose lease has expired cannot start a new incarnation without its disk. So ignoring it loses its
+// base unless the removal finishes, and only members that will see the removal through count towards the majority.
 
 // probeEvery is the longest time for which a failing disk goes unnoticed. Each probe writes the state file.
 const probeEvery = time.Minute
@@ -21,6 +24,8 @@ const probeEvery = time.Minute
 type unsavedPeer struct {
 	since   int64 // when this node first saw the announcement
 	ignored bool
+	// ignoredSince is the last tick at which the member's rows were still merged.
+	ignoredSince int64
 }
 
 // watchDisks decides which members' rows this node ignores until the next tick.
@@ -45,8 +50,11 @@ func (m *Manager) watchDisks(now int64) {
 		if !known {
 			peer.since = now
 		}
+		if !peer.ignored {
+			peer.ignoredSince = now
+		}
 		//mutant:ignore-unsaved set false
-		peer.ignored = m.removalDue(now, peer.since) && m.canRemove(now)
+		peer.ignored = m.removalDue(now, peer.since) && m.canRemove(now, peer)
 		m.unsaved[id] = peer
 	}
 }
@@ -64,26 +72,63 @@ func (m *Manager) removalDue(now, since int64) bool {
 	}
 	remaining := 0
 	for _, x := range m.node.Epoch.Roster {
-		if m.canSave(now, x.ID) {
+		if m.canHelpRemove(now, x.ID) {
 			remaining++
 		}
 	}
 	return now-since >= int64(removeAfter) && remaining >= CrashTolerant
 }
 
-// canRemove reports whether this node and a majority of each roster can save the epoch of a removal. It
+// canRemove reports whether this node and a majority of each roster can finish the removal of peer. It
 // probes this node's disk, which may be on the same failing volume.
-func (m *Manager) canRemove(now int64) bool {
+//
+// A removal takes longer than a supervisor may wait for a stopping member, so such a member counts only once it
+// is too late to save the peer's lease. The rest of the removal is then short.
+func (m *Manager) canRemove(now int64, peer unsavedPeer) bool {
 	//mutant:ignore-unsaved/probe drop
 	m.cfg.ProbeDisk(now)
+	//mutant:ignore-unsaved/too-late set false
+	tooLate := peer.ignored && now-peer.ignoredSince >= m.renewableFor()
+	counts := func(id ledger.NodeID) bool {
+		//mutant:ignore-unsaved/stopping set true at 2
+		return m.canHelpRemove(now, id) && (tooLate || !m.isStopping(now, id))
+	}
 	//mutant:ignore-unsaved/majority set true at 2
-	return !m.cfg.SavesFail() && m.majority(func(id ledger.NodeID) bool { return m.canSave(now, id) })
+	return !m.cfg.SavesFail() && m.majority(counts)
 }
 
-// canSave reports whether a node is reachable, has its persisted state, and announces no failing disk.
-func (m *Manager) canSave(now int64, id ledger.NodeID) bool {
+// renewableFor returns for how long a member's rows can be ignored so that acknowledging the next one still renews
+// its lease in time. The member's expiry lags behind its renewals, and the round trip may take up to Live.
+func (m *Manager) renewableFor() int64 {
+	lease := int64(m.longestRemoveAfter())
+	return max(lease-lease/renewals-int64(m.node.Live), int64(m.node.Live))
+}
+
+// canHelpRemove reports whether a node can contribute to the proof of a removal, and save its epoch. It must have
+// its persisted state, announce no failing disk, and both send to this node and receive from it.
+func (m *Manager) canHelpRemove(now int64, id ledger.NodeID) bool {
 	n, ok := m.stateOf(now, id)
-	return ok && !n.has(unsaved) && m.HasState(id)
+	//mutant:ignore-unsaved/receives set true
+	receives := id == m.node.ID || m.grantedBy(id) >= now-m.renewableFor()
+	return ok && receives && !n.has(unsaved) && m.HasState(id)
+}
+
+// isStopping reports whether a node has withdrawn. This node knows that of itself before it announces it.
+func (m *Manager) isStopping(now int64, id ledger.NodeID) bool {
+	if id == m.node.ID {
+		return m.leaving
+	}
+	n, _ := m.stateOf(now, id)
+	return n.has(leaving)
+}
+
+// diskBlocksRoster reports whether a member cannot save and is not being removed by this node, so that
+// this node sees no new roster until that disk works again.
+func (m *Manager) diskBlocksRoster(now int64) bool {
+	return slices.ContainsFunc(m.node.Epoch.Roster, func(x ledger.Member) bool {
+		n, _ := m.stateOf(now, x.ID)
+		return n.has(unsaved) && !m.unsaved[x.ID].ignored
+	})
 }
 
 func announcesUnsaved(row *ledger.Row) bool {

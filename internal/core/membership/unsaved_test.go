@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/internal/core/membership"
 	"github.com/subak-io/subak/internal/sim/engine"
 	"github.com/subak-io/subak/internal/sim/simtest"
 )
@@ -28,7 +29,9 @@ func TestAMemberThatCannotSaveIsRemovedOnlyIfThatHelpsAndIsPossible(t *testing.T
 		"three would remain":   {4, nil, afterWaiting},
 		"two would remain":     {3, nil, never},
 		"a node wants to join": {3, func(c *cluster) { c.add("x1") }, atOnce},
-		"a node wants to stop": {3, func(c *cluster) { withdraw(c.Hosts[1]) }, atOnce},
+		"one of five stops":    {5, func(c *cluster) { withdraw(c.Hosts[1]) }, atOnce},
+		"one of four stops":    {4, func(c *cluster) { withdraw(c.Hosts[1]) }, never},
+		"one of three stops":   {3, func(c *cluster) { withdraw(c.Hosts[1]) }, never},
 		"another disk has failed too": {3, func(c *cluster) {
 			failDisk(c.Hosts[1])
 			c.add("x1")
@@ -68,6 +71,23 @@ func TestAMemberThatCannotSaveIsRemovedOnlyIfThatHelpsAndIsPossible(t *testing.T
 			c.Run(simtest.Term + time.Second)
 			wantNames(t, "after its removal", unsavedAt(h))
 		})
+	}
+}
+
+func TestAStoppingNodeKnowsWhetherAFailingDiskBlocksItsRemoval(t *testing.T) {
+	for name, x := range map[string]struct {
+		nodes, failing int
+		want           membership.Departure
+	}{
+		"the others can remove the failing node": {5, 0, membership.Needed},
+		"they are too few":                       {4, 0, membership.Blocked},
+		"its own disk fails":                     {5, 1, membership.Blocked},
+	} {
+		c := started(t, x.nodes)
+		failDisk(c.Hosts[x.failing])
+		withdraw(c.Hosts[1])
+		c.Run(rowGap + simtest.Tick)
+		c.Throughout(simtest.Term, name, func() bool { return withdraw(c.Hosts[1]) == x.want })
 	}
 }
 
