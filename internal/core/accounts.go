@@ -15,9 +15,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// WallOrigin is the Unix time in milliseconds from which a core's wall clock counts, so
-// that sequence numbers stay small: 2024-01-01 UTC.
-const WallOrigin = 1_704_067_200_000
+// WallOrigin is [local.WallOrigin].
+const WallOrigin = local.WallOrigin
 
 // Usage configures the recording and persistence of tenant usage and allowances. Every field is
 // optional.

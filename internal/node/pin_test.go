@@ -310,6 +310,28 @@ func TestPinsOutlastTheMergeOfAPartition(t *testing.T) {
 	}
 }
 
+// newAutoDeployment starts three nodes with nodes: auto, and the given without_majority.
+func newAutoDeployment(t *testing.T, mode string) *deployment {
+	d := &deployment{T: t}
+	for _, name := range []string{"a", "b", "c"} {
+		s := setup{name: name, seed: noPeer(t), dir: t.TempDir(), more: keyLimitOf("80/s").File}
+		if name != "a" {
+			s.seed = d.nodes[0].node.gossip.Addr()
+		}
+		d.nodes = append(d.nodes, beginText(t, s, strings.Replace(autoFile(s), "remove_after: 1m", "remove_after: 5s, without_majority: "+mode, 1)))
+	}
+	awaitCeiling(t, 1000, d.nodes...)
+	return d
+}
+
+func (d *deployment) awaitRemovalOfC() {
+	d.Helper()
+	eventually(d.T, "c is removed", func() bool {
+		s := d.nodes[0].status()
+		return s.Epoch.Active && s.Budgets[0].Base == s.Budgets[0].Limit/2
+	})
+}
+
 // With an automatic roster, the sides of a long partition are separate clusters, or one side has been removed.
 func TestPinsOutlastAPartitionOfAnAutomaticRoster(t *testing.T) {
 	t.Parallel()
@@ -318,15 +340,7 @@ func TestPinsOutlastAPartitionOfAnAutomaticRoster(t *testing.T) {
 			t.Run(fmt.Sprint(mode, " at ", at), func(t *testing.T) {
 				t.Parallel()
 				inVirtualTime(t, func(t *testing.T) {
-					d := &deployment{T: t}
-					for _, name := range []string{"a", "b", "c"} {
-						s := setup{name: name, seed: noPeer(t), dir: t.TempDir(), more: keyLimitOf("80/s").File}
-						if name != "a" {
-							s.seed = d.nodes[0].node.gossip.Addr()
-						}
-						d.nodes = append(d.nodes, beginText(t, s, strings.Replace(autoFile(s), "remove_after: 1m", "remove_after: 5s, without_majority: "+mode, 1)))
-					}
-					awaitCeiling(t, 1000, d.nodes...)
+					d := newAutoDeployment(t, mode)
 					d.operate(pinOf("k", "10/s"))
 					heal := cutOff(t, d.nodes[2])
 					if mode == "regroup" {
@@ -334,10 +348,7 @@ func TestPinsOutlastAPartitionOfAnAutomaticRoster(t *testing.T) {
 					}
 					d.nodes[at].change(pinOf("origin", "30/s"))
 					d.nodes[at].change(unpinOf("k"))
-					eventually(t, "c is removed", func() bool {
-						s := d.nodes[0].status()
-						return s.Epoch.Active && s.Budgets[0].Base == s.Budgets[0].Limit/2
-					})
+					d.awaitRemovalOfC()
 					heal()
 					awaitCeiling(t, 10, d.nodes...)
 					d.wantPins("origin 30/s over 3000/s")

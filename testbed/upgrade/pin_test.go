@@ -111,3 +111,37 @@ func TestUpgradeKeepsVersion4OfTheEpoch(t *testing.T) {
 		}
 	})
 }
+
+// v0.9.0 drops the notes by which this version orders a pin and its end.
+func TestARollingUpgradeAndItsRollbackLoseNoPin(t *testing.T) {
+	since(t, v090, func(t *testing.T, old release) {
+		s := newShop(t, old, noProgram, "api=40/s, web=40/s")
+		wantPins := func(want string) {
+			t.Helper()
+			for _, n := range s.Running() {
+				var pins []string
+				for _, p := range n.Status().Pins {
+					pins = append(pins, p.Name+"="+p.Value)
+				}
+				if got := strings.Join(pins, " "); got != want {
+					t.Fatalf("%s, version %s, has the pins %q, want %q", n.Name, n.Status().Version, got, want)
+				}
+			}
+		}
+		s.operate("a", "subak limit web 5/s --pin && subak limit api 10/s --pin")
+		for _, s.version = range []release{thisTree, old} {
+			for i, name := range abc {
+				s.deploy(noProgram, "api=40/s, web=40/s", name)
+				wantPins("api=10/s web=5/s")
+				neighbour := abc[(i+1)%len(abc)]
+				for _, at := range [][2]string{{name, neighbour}, {neighbour, name}} {
+					s.operate(at[0], "subak limit api --unpin")
+					wantPins("web=5/s")
+					s.operate(at[1], "subak limit api 10/s --pin")
+					wantPins("api=10/s web=5/s")
+				}
+			}
+		}
+		s.expectRateToStay("api", 10, abc...)
+	})
+}

@@ -75,7 +75,7 @@ func nodeFamilies() []Family[Scrape] {
 func readAlarms(s *Scrape, add Add) {
 	kinds := []api.AlarmKind{
 		api.AlarmUnreachable, api.AlarmNetwork, api.AlarmSplit, api.AlarmMerged, api.AlarmRegrouped, api.AlarmWitness,
-		api.AlarmDuplicateNode, api.AlarmClock, api.AlarmDisk, api.AlarmStaleState, api.AlarmDropped, api.AlarmDescriptors, api.AlarmAllowance, api.AlarmUsage, api.AlarmLoss, api.AlarmReport, api.AlarmBackend,
+		api.AlarmDuplicateNode, api.AlarmClock, api.AlarmDisk, api.AlarmStaleState, api.AlarmDropped, api.AlarmPin, api.AlarmDescriptors, api.AlarmAllowance, api.AlarmUsage, api.AlarmLoss, api.AlarmReport, api.AlarmBackend,
 		api.AlarmThrottled, api.AlarmUntrustedProxy, api.AlarmUnbooked, api.AlarmTeamKeys, api.AlarmFilesDiffer, api.AlarmBound, api.AlarmRule, api.AlarmSnippet, api.AlarmAccessLog,
 	}
 	if len(s.Steering) > 0 {

@@ -1,6 +1,7 @@
 package change
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -68,7 +69,7 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	}
 	doc.Journal = c.Document().Journal
 	if ch.Author != nil {
-		doc.Journal = doc.Journal.With(*ch.Author, c.sized(c.Wanted()), doc.WithModes(c.node.File.Sizes))
+		doc.Journal = doc.Journal.With(*ch.Author, c.sized(cmp.Or(ch.Before, c.Wanted())), doc.WithModes(c.node.File.Sizes))
 	}
 	edit := epoch.Edit{Document: doc, Forced: dead, Canary: ch.Canary, Replaces: c.pending()}
 	c.postponer.stage(now, &edit)

@@ -41,6 +41,8 @@ type Change struct {
 	Adds []string
 	// Author, unless it is nil, adds the change to the journal.
 	Author *epoch.Author
+	// Before, unless it is nil, is what the journal compares the change with, instead of the present configuration.
+	Before *epoch.Document
 	// Forget declares nodes dead up to an incarnation (rule "force-one-incarnation"); 0 means the highest
 	// incarnation known here. The nodes lose their base and are removed from the roster. They must
 	// be fewer than half of the roster, and must not have sent a row recently.

@@ -28,7 +28,7 @@ func (c *Tracker) rebase(now int64, r, active *epoch.Record) error {
 	}
 	doc := r.Doc.Over(cur.Doc).Clone()
 	if cur != active && !r.Considers(cur) {
-		doc = epoch.Reconcile(active.Doc, cur.Doc, doc)
+		doc = c.merge(active.Doc, cur.Doc, doc)
 	}
 	next, err := c.derive(now, epoch.Edit{Document: doc, Above: r.Epoch.ID.Version, Replaces: append(c.pending(), r)}, true)
 	if err != nil {

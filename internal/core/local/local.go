@@ -12,6 +12,10 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
+// WallOrigin is the Unix time in milliseconds from which a core's wall clock counts, so
+// that sequence numbers stay small: 2024-01-01 UTC.
+const WallOrigin = 1_704_067_200_000
+
 // Node is shared by the components of one core. Package change sets Epoch and Pos, package
 // membership sets Until, the core sets File, Aside and WallMillis, and any component may set
 // Urgent. The other fields never change.

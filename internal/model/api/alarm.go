@@ -71,6 +71,7 @@ const (
 	AlarmFilesDiffer AlarmKind = "files-differ" // the team files, prices or files of keys persistently differ between nodes
 
 	AlarmDropped AlarmKind = "dropped" // an accepted change lost against a concurrent one
+	AlarmPin     AlarmKind = "pin"     // a merge has kept a pin that an operator may have ended
 
 	AlarmSplit     AlarmKind = "split"     // a second cluster uses the same name and gossip key
 	AlarmMerged    AlarmKind = "merged"    // the node has joined a second cluster, which has other limits

@@ -43,6 +43,12 @@ type Notes struct {
 	Overridden []LimitValue `json:"overridden,omitempty"`
 	// EndedPins identifies the latest pins that were ended or replaced, oldest first, so that no merge restores them.
 	EndedPins []uint64 `json:"ended_pins,omitempty"`
+	// PinEnds has the latest commands that have ended a pin, oldest first (see pin_end.go).
+	PinEnds []PinEnd `json:"pin_ends,omitempty"`
+	// OutdatedPins identifies the latest pins that a merge has ended for one of those commands, so that each is reported once.
+	OutdatedPins []uint64 `json:"outdated_pins,omitempty"`
+	// DoubtedPins identifies the present pins that may have been set before such a command.
+	DoubtedPins []uint64 `json:"doubted_pins,omitempty"`
 	// Files has the content hashes of reloaded files that resulted in another content, newest first.
 	Files []uint64 `json:"files,omitempty"`
 	// Sources records who has declared each limit (see sources.go).

@@ -1,9 +1,9 @@
 package epoch
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -12,12 +12,12 @@ import (
 
 // A pin is a value that only `subak limit` changes. Pins form a layer above the rest of a document, which has their
 // values in force. Reloads, rollouts and merges work on [Document.Unpinned], exactly as if there were no pins, and
-// the pins are then put on their result. So no decision about a pin depends on which request came later.
+// the pins are then put on their result. So no deploy competes with a pin. pin_end.go merges the pins of two sides.
 
 const (
 	// pinsMax bounds the pins of a document, including those whose limits have been removed.
 	pinsMax = 4096
-	// endedPinsMax bounds Notes.EndedPins. The oldest are dropped first.
+	// endedPinsMax bounds Notes.EndedPins and Notes.OutdatedPins. The oldest are dropped first.
 	endedPinsMax = 64
 )
 
@@ -25,7 +25,7 @@ const (
 type Pin struct {
 	// Value has no Reserves, because the classes keep the parts that were deployed.
 	Value LimitValue `json:"value"`
-	// Millis is when the pin was set, in Unix time by that node's clock. It identifies the pin, and orders nothing.
+	// Millis is when the pin was set, in Unix time by that node's clock. It identifies the pin, and is compared with a [PinEnd].
 	Millis int64 `json:"millis"`
 	// Deployed is the value without the pin. It is zero while the limit does not exist.
 	Deployed LimitValue `json:"deployed,omitzero"`
@@ -39,17 +39,15 @@ func (p Pin) InForce() bool { return p.Deployed.Name() != "" }
 // UnpinCommand returns the command that ends the pin.
 func (p Pin) UnpinCommand() string { return "subak limit " + shellWord(p.Value.Name()) + " --unpin" }
 
+// PinCommand returns the command that sets the pin.
+func (p Pin) PinCommand() string { return commandsSetting([]LimitValue{p.Value}, " --pin")[0] }
+
 func (p Pin) id() uint64 { return digestOf(p.Value, p.Millis) }
 
 func comparePins(a, b Pin) int { return a.Value.compareLimit(b.Value) }
 
 // pinOf returns the pin of a limit, if there is one.
-func (d *Document) pinOf(limit LimitValue) (Pin, bool) {
-	if i := slices.IndexFunc(d.Pins, func(p Pin) bool { return p.Value.sameLimit(limit) }); i >= 0 {
-		return d.Pins[i], true
-	}
-	return Pin{}, false
-}
+func (d *Document) pinOf(limit LimitValue) (Pin, bool) { return d.PinSet().pinOf(limit) }
 
 // SamePins reports whether both documents have the same pins, whichever values are deployed.
 func (d *Document) SamePins(o *Document) bool {
@@ -76,21 +74,63 @@ func (d *Document) Unpinned() *Document {
 
 // PinSet is a set of pins apart from any limits. It is never modified in place.
 type PinSet struct {
-	pins  []Pin
-	ended []uint64 // as Notes.EndedPins
+	pins []Pin
+	// The other fields are those of [Notes].
+	ended, outdated, doubted []uint64
+	ends                     []PinEnd
 }
 
 // PinSet returns d's pins.
-func (d *Document) PinSet() PinSet { return PinSet{d.Pins, d.Notes.EndedPins} }
+func (d *Document) PinSet() PinSet { return d.Notes.withPins(d.Pins) }
 
-// Without returns s with the pins of the selected values ended.
+func (n *Notes) withPins(pins []Pin) PinSet {
+	return PinSet{pins: pins, ended: n.EndedPins, outdated: n.OutdatedPins, doubted: n.DoubtedPins, ends: n.PinEnds}
+}
+
+// sameNotes reports whether the sets differ at most in their pins.
+func (s PinSet) sameNotes(o PinSet) bool {
+	sameIDs := slices.Equal(s.ended, o.ended) && slices.Equal(s.outdated, o.outdated) && slices.Equal(s.doubted, o.doubted)
+	return sameIDs && reflect.DeepEqual(s.ends, o.ends)
+}
+
+func (s PinSet) pinOf(limit LimitValue) (Pin, bool) {
+	if i := slices.IndexFunc(s.pins, func(p Pin) bool { return p.Value.sameLimit(limit) }); i >= 0 {
+		return s.pins[i], true
+	}
+	return Pin{}, false
+}
+
+func (s PinSet) has(p Pin) bool {
+	own, pinned := s.pinOf(p.Value)
+	return pinned && own.id() == p.id()
+}
+
+func (s PinSet) doubts(p Pin) bool { return slices.Contains(s.doubted, p.id()) }
+
+// pinsAt reports whether s pins v's limit at that value, in whichever period it is written.
+func (s PinSet) pinsAt(v LimitValue) bool {
+	p, pinned := s.pinOf(v)
+	return pinned && p.Value.Equivalent(v)
+}
+
+// HasUndoubted reports whether s has a pin of v that is not in doubt.
+func (s PinSet) HasUndoubted(v LimitValue) bool {
+	p, pinned := s.pinOf(v)
+	return pinned && p.Value.Equal(v) && !s.doubts(p)
+}
+
+// Without returns s with the pins of the selected values ended. Unlike [PinSet.Unpinning], it ends no pin of another side.
 func (s PinSet) Without(selected func(LimitValue) bool) PinSet {
-	out := PinSet{ended: s.ended}
+	out := s
+	out.pins, out.doubted = nil, nil
 	for _, p := range s.pins {
 		if selected(p.Value) {
 			out.ended = withEnded(out.ended, p.id())
-		} else {
-			out.pins = append(out.pins, p)
+			continue
+		}
+		out.pins = append(out.pins, p)
+		if s.doubts(p) {
+			out.doubted = append(out.doubted, p.id())
 		}
 	}
 	return out
@@ -109,27 +149,6 @@ func (s PinSet) With(v LimitValue, millis int64) PinSet {
 	s.pins = append(s.pins, p)
 	slices.SortFunc(s.pins, comparePins)
 	return s
-}
-
-// merged returns the pins of both sets that neither has ended. Of two pins of one limit, the lower stays.
-func (s PinSet) merged(o PinSet) PinSet {
-	out := PinSet{ended: withEnded(s.ended, o.ended...)}
-	all := slices.DeleteFunc(slices.Concat(s.pins, o.pins), func(p Pin) bool {
-		return slices.Contains(s.ended, p.id()) || slices.Contains(o.ended, p.id())
-	})
-	slices.SortFunc(all, func(a, b Pin) int {
-		lower := cmp.Or(cmp.Compare(a.Value.Rate, b.Value.Rate), cmp.Compare(a.Value.Amount.Units, b.Value.Amount.Units))
-		return cmp.Or(comparePins(a, b), lower, cmp.Compare(a.Millis, b.Millis), cmp.Compare(a.id(), b.id()))
-	})
-	for _, p := range all {
-		switch last := len(out.pins) - 1; {
-		case last < 0 || comparePins(out.pins[last], p) != 0:
-			out.pins = append(out.pins, p)
-		case out.pins[last].id() != p.id():
-			out.ended = withEnded(out.ended, p.id())
-		}
-	}
-	return out
 }
 
 // withEnded returns a new list with the IDs that ended lacks, or ended itself if there are none.
@@ -157,12 +176,13 @@ var errOtherKind = errors.New("this change gives it another unit, or no amount f
 // WithPins returns d with the pins of s instead of its own. Its error is a [PinError]. The result may be d itself.
 func (d *Document) WithPins(s PinSet) (*Document, error) {
 	out := d.Unpinned()
-	if len(s.pins) == 0 && slices.Equal(s.ended, out.Notes.EndedPins) {
+	if len(s.pins) == 0 && s.sameNotes(out.PinSet()) {
 		return out, nil
 	}
 	out = out.Clone()
 	out.Canonical()
-	out.Notes.EndedPins = s.ended
+	out.Notes.EndedPins, out.Notes.OutdatedPins = s.ended, s.outdated
+	out.Notes.DoubtedPins, out.Notes.PinEnds = s.doubted, s.ends
 	for _, p := range s.pins {
 		if err := out.put(Pin{Value: p.Value, Millis: p.Millis}); err != nil {
 			return nil, &PinError{p, err}
@@ -220,7 +240,7 @@ func (d *Document) WithMergedPins(winner, lost *Document) *Document {
 			return out
 		}
 		value, side := misfit.Pin.Value, lost
-		if p, ok := winner.pinOf(value); ok && p.id() == misfit.Pin.id() {
+		if winner.PinSet().has(misfit.Pin) {
 			side = winner
 		}
 		taken := d.Unpinned().taking(side.Unpinned(), func(subject string) bool { return subject == value.Subject() })
@@ -234,7 +254,7 @@ func (d *Document) WithMergedPins(winner, lost *Document) *Document {
 
 // droppedPins describes the pins of the sides that a merge, whose result is d, has not kept although nobody ended them.
 func (d *Document) droppedPins(winner, lost *Document) (dropped []Difference) {
-	ended := slices.Concat(winner.Notes.EndedPins, lost.Notes.EndedPins)
+	ended := slices.Concat(winner.Notes.EndedPins, lost.Notes.EndedPins, d.Notes.OutdatedPins)
 	for _, p := range slices.Concat(winner.Pins, lost.Pins) {
 		if kept, _ := d.pinOf(p.Value); !kept.Value.Equivalent(p.Value) && !slices.Contains(ended, p.id()) {
 			dropped = append(dropped, Difference{Subject: p.Value.Subject(), What: whatPinned, After: p.Value.String()})

@@ -115,12 +115,12 @@ func (n *Notes) record(source Source, declared Declarations) {
 	}
 }
 
-// SameRecords reports whether both have the same overrides, ended pins and sources. If the operators' file is the only source,
+// SameRecords reports whether both have the same overrides, notes on pins and sources. If the operators' file is the only source,
 // it has declared all that its nodes' files have, so that record alone is not worth an epoch.
 func (n *Notes) SameRecords(o *Notes) bool {
 	onlyFile := len(n.Sources.Programs())+len(o.Sources.Programs()) == 0
 	sameSources := onlyFile || maps.EqualFunc(n.Sources, o.Sources, Declarations.Equal)
-	return sameSources && reflect.DeepEqual(n.Overridden, o.Overridden) && slices.Equal(n.EndedPins, o.EndedPins)
+	return sameSources && reflect.DeepEqual(n.Overridden, o.Overridden) && n.withPins(nil).sameNotes(o.withPins(nil))
 }
 
 func digestOf(values ...any) uint64 {

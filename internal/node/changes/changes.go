@@ -65,6 +65,8 @@ type Deps struct {
 	CheckKeysFiles func(*config.Config, []policy.Limit) (warnings []string, err error)
 	// Peers returns the gossip members. It is called on the main loop, once the node is running.
 	Peers func() []gossip.Member
+	// ClockSkew returns the largest offset of another node's wall clock, including those of unreachable nodes.
+	ClockSkew func() time.Duration
 }
 
 // Manager submits configuration changes to the core, and reports their progress.

@@ -114,6 +114,7 @@ func (c *cluster) start(i int, source epoch.Source, limits string) *member {
 		HasFrontendLimits: func() bool { return false },
 		CheckKeysFiles:    func(*config.Config, []policy.Limit) ([]string, error) { return nil, nil },
 		Peers:             func() []gossip.Member { return nil },
+		ClockSkew:         func() time.Duration { return 0 },
 	})
 	m.reloader = NewReloader(ReloadDeps{
 		Config: cfg, Log: log, Calls: m.calls, Changes: m.Manager, Files: []string{"subak.yaml"},

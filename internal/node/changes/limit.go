@@ -83,14 +83,14 @@ func (d *Manager) setLimit(t loop.Turn, l *api.LimitChange, ch core.Change) (api
 	if l.Pin {
 		next = present
 		for _, v := range values {
-			pins = pins.With(v, ch.Author.Millis)
+			// An unreachable member may have ended the present pin, and this command must outlast that.
+			if !pins.HasUndoubted(v) || !reachesAllMembers(t) {
+				pins = pins.Pinning(v, d.commandTime(&ch))
+			}
 		}
 	} else {
 		next.NoteOverrides(present)
-		pins = pins.Without(func(v epoch.LimitValue) bool {
-			_, set := epoch.FindLimit(values, v)
-			return set
-		})
+		pins = pins.Unpinning(values, d.commandTime(&ch))
 	}
 	if ch.Document, err = next.WithPins(pins); err != nil {
 		return api.Change{}, err
@@ -121,8 +121,12 @@ func (d *Manager) unpin(t loop.Turn, name string, ch core.Change) (out api.Chang
 		}
 		return out, config.CheckLimitName(present, name)
 	}
-	subject := present.Pins[at].Value.Subject()
-	ch.Document, err = present.WithPins(present.PinSet().Without(func(v epoch.LimitValue) bool { return v.Subject() == subject }))
+	subject, values := present.Pins[at].Value.Subject(), present.LimitValues()
+	for _, p := range present.Pins { // a pin outlasts its limit
+		values = append(values, p.Value)
+	}
+	values = slices.DeleteFunc(values, func(v epoch.LimitValue) bool { return v.Subject() != subject })
+	ch.Document, err = present.WithPins(present.PinSet().Unpinning(values, d.commandTime(&ch)))
 	if err != nil {
 		return out, err
 	}

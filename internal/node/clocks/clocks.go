@@ -38,8 +38,9 @@ type Comparer struct {
 	mux  *peer.Mux
 	wall func() time.Time
 
-	mu      sync.Mutex
-	offsets map[string]offset // by peer; guarded by mu
+	mu         sync.Mutex
+	offsets    map[string]offset // by peer; guarded by mu
+	lostSpread time.Duration     // the largest offset that a peer had when it stopped running; guarded by mu
 }
 
 // offset has lower bounds on how far a peer's clock is ahead of this node's, and behind it.
@@ -57,9 +58,7 @@ func (c *Comparer) Run(ctx context.Context, peers func() []string) {
 	var known []string
 	for second := 0; ; second++ {
 		running := peers()
-		c.mu.Lock()
-		maps.DeleteFunc(c.offsets, func(name string, _ offset) bool { return !slices.Contains(running, name) })
-		c.mu.Unlock()
+		c.keepOnly(running)
 		for _, name := range running {
 			if second%repeatEvery == 0 || !slices.Contains(known, name) {
 				c.send(name)
@@ -70,6 +69,17 @@ func (c *Comparer) Run(ctx context.Context, peers func() []string) {
 		case <-ctx.Done():
 			return
 		case <-time.After(clock.UntilBeat(time.Second)):
+		}
+	}
+}
+
+func (c *Comparer) keepOnly(running []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for name, o := range c.offsets {
+		if !slices.Contains(running, name) {
+			c.lostSpread = max(c.lostSpread, o.ahead, o.behind)
+			delete(c.offsets, name)
 		}
 	}
 }
@@ -110,6 +120,14 @@ func (c *Comparer) Spread() (spread time.Duration) {
 		spread = max(spread, o.ahead, o.behind)
 	}
 	return spread
+}
+
+// SpreadWithLostPeers is like Spread, but includes the last offsets of the peers that have stopped or been cut off.
+func (c *Comparer) SpreadWithLostPeers() time.Duration {
+	spread := c.Spread()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return max(spread, c.lostSpread)
 }
 
 // Alarms returns an alarm for each peer whose clock shows another time.

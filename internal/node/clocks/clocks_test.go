@@ -68,6 +68,13 @@ func TestAWrongClockRaisesAnAlarmAtBothNodesAndADelayAtNeither(t *testing.T) {
 				}
 			}
 		}
+		b.late.Store(0)
+		b.wrong.Store(int64(-30 * time.Second))
+		time.Sleep(time.Hour)
+		a.keepOnly(nil)
+		if a.Spread() != 0 || a.SpreadWithLostPeers() != 30*time.Second {
+			t.Errorf("after the loss of b, a has %v, and %v with lost peers", a.Spread(), a.SpreadWithLostPeers())
+		}
 		stop()
 		time.Sleep(time.Hour) // lets the delayed packets arrive
 	})
