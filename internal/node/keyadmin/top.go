@@ -12,6 +12,7 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
+	"github.com/subak-io/subak/internal/base/decode"
 	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/policy"
@@ -140,12 +141,10 @@ func asBin(encoded []byte) []byte {
 }
 
 func decodePart(encoded []byte) (p part, ok bool) {
-	in := bytes.NewReader(encoded)
-	dec := msgpack.NewDecoder(in)
-	err := dec.Decode(&p)
-	for err == nil && in.Len() > 0 && len(p.keys) < keysInPart {
+	rest, err := decode.Next(encoded, &p)
+	for err == nil && len(rest) > 0 && len(p.keys) < keysInPart {
 		var k RefusedKey
-		err = dec.DecodeMulti(&k.Hash, &k.Refusals, &k.Address)
+		rest, err = decode.Next(rest, &k.Hash, &k.Refusals, &k.Address)
 		p.keys = append(p.keys, k)
 	}
 	return p, err == nil && p.Index < p.Parts && p.Parts <= maxParts
@@ -153,14 +152,12 @@ func decodePart(encoded []byte) (p part, ok bool) {
 
 // decodeResponse returns nil if a response of topMethod is malformed.
 func decodeResponse(response []byte) (parts []part) {
-	in := bytes.NewReader(response)
-	for dec := msgpack.NewDecoder(in); in.Len() > 0 && len(parts) < maxParts; {
-		size, err := dec.DecodeBytesLen()
-		if err != nil || size < 0 || size > in.Len() {
+	for len(response) > 0 && len(parts) < maxParts {
+		var encoded []byte
+		var err error
+		if response, err = decode.Next(response, &encoded); err != nil {
 			return nil
 		}
-		encoded := make([]byte, size)
-		_ = dec.ReadFull(encoded) // the size was checked above
 		p, ok := decodePart(encoded)
 		if !ok {
 			return nil
@@ -175,7 +172,7 @@ func (mgr *Manager) receiveTop(from string, packet []byte) {
 	switch kind, body := packet[0], packet[1:]; kind {
 	case kindTopRequest:
 		var number uint64
-		if msgpack.Unmarshal(body, &number) != nil {
+		if decode.Msgpack(body, &number) != nil {
 			return
 		}
 		for _, encoded := range mgr.encodedParts(number) {
