@@ -11,6 +11,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
 
@@ -117,6 +118,15 @@ func checkLineLimits(data []byte) (line int, why string) {
 		}
 	}
 	return 0, ""
+}
+
+// CheckStructure applies this package's limits on nesting and on the keys of a mapping to a text that the caller
+// passes to the YAML library itself.
+func CheckStructure(text []byte) error {
+	if at, why := checkStructureLimits(lexer.Tokenize(string(text))); why != "" {
+		return fmt.Errorf("line %d: %s", at.Position.Line, why)
+	}
+	return nil
 }
 
 // checkStructureLimits rejects pathological input before parsing: deep nesting, which the parser

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/subak-io/subak/internal/base/textfile"
+	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
 // mapperMax is the maximum size of a mapper file, in bytes.
@@ -49,6 +50,9 @@ func NewMapper(path string, millis bool) (*Mapper, error) {
 	text, err := textfile.ReadFile(path, mapperMax)
 	if err != nil {
 		return nil, err
+	}
+	if err := yamlfile.CheckStructure(text); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	var file struct {
 		Defaults mapping   `yaml:"defaults"`

@@ -107,6 +107,7 @@ func TestABadMapperFileIsRefusedWithItsCause(t *testing.T) {
 		`mappings: [{match: a, match_type: fuzzy, name: a}]`:    "want glob or regex",
 		`mappings: [{match: a, name: a, labels: {"a-b": "1"}}]`: `"a-b" cannot name a label`,
 		`mappings: 3`: "[1:11]",
+		"other: " + strings.Repeat("[", 50) + strings.Repeat("]", 50): "line 1: nested too deeply",
 	} {
 		if _, err := NewMapper(mapperFile(t, text), false); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", text, err, want)
