@@ -179,7 +179,7 @@ func TestPeersClocksAreBoundedInStatusAndMetrics(t *testing.T) {
 		for _, f := range families {
 			found[f.GetName()] = len(f.GetMetric())
 		}
-		if found["budget_clock_rate_low_ppm"] != 2 || found["budget_clock_beyond_eps"] != 2 || found["budget_node_alarm"] != 26 {
+		if found["budget_clock_rate_low_ppm"] != 2 || found["budget_clock_beyond_eps"] != 2 || found["budget_node_alarm"] != 27 {
 			t.Errorf("series: %v", found)
 		}
 	})

@@ -5,7 +5,8 @@
 // and decodes epochs received from peers or loaded from disk. See epoch.go for documents, record.go
 // for epochs and their ancestry, body.go and extension.go for the encoding, diff.go for change
 // plans, sources.go for who has declared each limit, journal.go for the history that operators see,
-// effects.go for whether a change can refuse more, pin.go for pinned values, and reconcile.go for changes that competed.
+// effects.go for whether a change can refuse more, pin.go and pin_end.go for pinned values, and reconcile.go for
+// changes that competed.
 //
 // # Model
 //

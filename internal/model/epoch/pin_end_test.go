@@ -31,7 +31,8 @@ func mergedByV090(s, o PinSet) PinSet {
 
 func (s PinSet) describe() (text string) {
 	for _, p := range s.pins {
-		if text += p.Value.String(); s.doubts(p) {
+		text += p.Value.String()
+		if s.doubts(p) {
 			text += " in doubt"
 		}
 	}
