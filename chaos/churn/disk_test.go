@@ -135,6 +135,18 @@ func TestRuleIgnoreUnsaved_AStoppingMemberDoesNotCountTowardsTheMajority(t *test
 	}
 }
 
+// The nodes that stay would be too few to renew their leases, so keeping the failing member saves nothing.
+func TestRuleIgnoreUnsaved_StoppingMembersRemoveAFailingOneIfTooFewStay(t *testing.T) {
+	for _, tc := range []struct{ nodes, stopping int }{{5, 3}, {6, 4}, {7, 4}} {
+		t.Run(fmt.Sprintf("%d of %d", tc.stopping, tc.nodes), func(t *testing.T) {
+			w := started(t, tc.nodes)
+			breakDisksNoticed(w.Hosts[0])
+			w.stop(w.Hosts[1 : 1+tc.stopping]...)
+			w.requireHealthySettled(removeAfter + crashRemoval)
+		})
+	}
+}
+
 // The new node makes the members ignore the failing one, so the stop begins at each stage of that removal.
 func TestRuleIgnoreUnsaved_AStopDuringTheRemovalCostsOneBaseAtMost(t *testing.T) {
 	for _, nodes := range []int{3, 4} {

@@ -17,6 +17,7 @@ import (
 const (
 	limit       = 12_000
 	removeAfter = 10 * time.Second
+	blockedMax  = 4 * time.Second // as in a real node
 )
 
 // world is a simulated cluster whose nodes are started and stopped as by an orchestrator.
@@ -81,7 +82,7 @@ func (w *world) add(n int, prepare ...func(*engine.Host)) (added []*engine.Host)
 }
 
 // stop begins a graceful stop of the hosts. Each process ends as soon as the remaining members no
-// longer need it.
+// longer need it, or when a failing disk has blocked its removal for blockedMax.
 func (w *world) stop(hosts ...*engine.Host) {
 	for _, h := range hosts {
 		w.stopping[h] = true
@@ -90,19 +91,23 @@ func (w *world) stop(hosts ...*engine.Host) {
 			h.Core.Leave(h.Reading(), h.WallMillis())
 			h.Turn(h.Reading(), true)
 		}
-		w.pollStop(h)
+		w.pollStop(h, w.Now)
 	}
 }
 
-func (w *world) pollStop(h *engine.Host) {
+func (w *world) pollStop(h *engine.Host, began int64) {
+	mayExit := func() bool {
+		stage := h.Core.Withdraw(h.Reading())
+		return stage == membership.Released || stage == membership.Blocked && w.Now-began >= int64(blockedMax)
+	}
 	switch {
 	case !h.Up:
 		delete(w.stopping, h)
-	case h.Runs() && h.Core.Withdraw(h.Reading()) == membership.Released:
+	case h.Runs() && mayExit():
 		delete(w.stopping, h)
 		h.Kill()
 	default:
-		w.At(w.Now+50e6, engine.Custom, func() { w.pollStop(h) })
+		w.At(w.Now+50e6, engine.Custom, func() { w.pollStop(h, began) })
 	}
 }
 

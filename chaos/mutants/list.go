@@ -189,6 +189,7 @@ func Mutants() []Mutant {
 		{"ignore-unsaved/majority", "a minority that can save ignores the other members", churn},
 		{"ignore-unsaved/stopping", "a stopping member counts towards the majority that ignores another", churn},
 		{"ignore-unsaved/too-late", "a stop ends a removal although the ignored member's lease is about to expire", churn},
+		{"ignore-unsaved/too-few", "stopping members keep a failing one although too few stay to renew a lease", churn},
 		{"ignore-unsaved/receives", "a member that receives nothing counts towards the majority that ignores another", churn},
 		{"ignore-unsaved/probe", "a member ignores another without testing its own disk", churn},
 		{"ignore-unsaved/keeps-base", "with regroup, a removed node that cannot save keeps its base", churn},

@@ -217,7 +217,7 @@ type Departure uint8
 // The stages of a departure.
 const (
 	Needed   Departure = iota // the members would treat a stop as a crash
-	Blocked                   // like Needed, but the removal waits for the repair of a disk
+	Blocked                   // like Needed, but the removal waits for the repair of a disk, and does not need this node
 	Last                      // the node is the only member, and no other node is joining
 	Released                  // no member depends on the node, so it may stop
 )
@@ -231,7 +231,7 @@ func (m *Manager) Departure(now int64) Departure {
 	case m.node.Pos >= 0 && len(e.Roster) == 1 && led.Active() == e.ID && !m.hasJoiners(now):
 		return Last
 	case m.node.Pos >= 0 || slices.Contains(e.ParentRoster, m.node.ID) && m.base != e.ID:
-		if m.diskBlocksRoster(now) {
+		if m.mayLeaveUnremoved(now) {
 			return Blocked
 		}
 		return Needed

@@ -78,7 +78,7 @@ func (m *Manager) Ignores(row *ledger.Row) bool {
 	if !m.node.Epoch.Auto || row.Node == m.node.ID {
 		return false
 	}
-	if m.unsaved[row.Node].ignored && announcesUnsaved(row) {
+	if m.unsaved[row.Node].ignored && announces(row, unsaved) {
 		return true
 	}
 	if n, _ := parseState(row.Tagged.Part(ledger.TagMembership)); !n.has(fenced) {

@@ -40,13 +40,12 @@ func (m *Manager) watchDisks(now int64) {
 		m.probeDue = now + int64(probeEvery)
 		m.cfg.ProbeDisk(now)
 	}
-	before := m.unsaved
-	m.unsaved = map[ledger.NodeID]unsavedPeer{}
+	next := map[ledger.NodeID]unsavedPeer{}
 	for _, id := range m.node.Ledger.Concerned() {
-		if id == m.node.ID || !announcesUnsaved(m.node.Ledger.PeerRow(id)) {
+		if id == m.node.ID || !announces(m.node.Ledger.PeerRow(id), unsaved) {
 			continue
 		}
-		peer, known := before[id]
+		peer, known := m.unsaved[id]
 		if !known {
 			peer.since = now
 		}
@@ -55,8 +54,9 @@ func (m *Manager) watchDisks(now int64) {
 		}
 		//mutant:ignore-unsaved set false
 		peer.ignored = m.removalDue(now, peer.since) && m.canRemove(now, peer)
-		m.unsaved[id] = peer
+		next[id] = peer
 	}
+	m.unsaved = next
 }
 
 // removalDue reports whether a member that has been unable to save since the given time should be removed.
@@ -82,16 +82,18 @@ func (m *Manager) removalDue(now, since int64) bool {
 // canRemove reports whether this node and a majority of each roster can finish the removal of peer. It
 // probes this node's disk, which may be on the same failing volume.
 //
-// A removal takes longer than a supervisor may wait for a stopping member, so such a member counts only once it
-// is too late to save the peer's lease. The rest of the removal is then short.
+// A removal takes longer than a supervisor may wait for a stopping member, so such a member counts only if
+// nothing is left to lose: it is too late to renew the peer's lease, or too few members stay to renew any.
 func (m *Manager) canRemove(now int64, peer unsavedPeer) bool {
 	//mutant:ignore-unsaved/probe drop
 	m.cfg.ProbeDisk(now)
 	//mutant:ignore-unsaved/too-late set false
 	tooLate := peer.ignored && now-peer.ignoredSince >= m.renewableFor()
+	//mutant:ignore-unsaved/too-few set false at 2
+	countsStopping := tooLate || m.tooFewStay(now)
 	counts := func(id ledger.NodeID) bool {
 		//mutant:ignore-unsaved/stopping set true at 2
-		return m.canHelpRemove(now, id) && (tooLate || !m.isStopping(now, id))
+		return m.canHelpRemove(now, id) && (countsStopping || !m.isStopping(id))
 	}
 	//mutant:ignore-unsaved/majority set true at 2
 	return !m.cfg.SavesFail() && m.majority(counts)
@@ -101,7 +103,7 @@ func (m *Manager) canRemove(now int64, peer unsavedPeer) bool {
 // its lease in time. The member's expiry lags behind its renewals, and the round trip may take up to Live.
 func (m *Manager) renewableFor() int64 {
 	lease := int64(m.longestRemoveAfter())
-	return max(lease-lease/renewals-int64(m.node.Live), int64(m.node.Live))
+	return lease - lease/renewals - int64(m.node.Live)
 }
 
 // canHelpRemove reports whether a node can contribute to the proof of a removal, and save its epoch. It must have
@@ -109,17 +111,42 @@ func (m *Manager) renewableFor() int64 {
 func (m *Manager) canHelpRemove(now int64, id ledger.NodeID) bool {
 	n, ok := m.stateOf(now, id)
 	//mutant:ignore-unsaved/receives set true
-	receives := id == m.node.ID || m.grantedBy(id) >= now-m.renewableFor()
+	receives := m.node.Ledger.Live(now, id)
 	return ok && receives && !n.has(unsaved) && m.HasState(id)
 }
 
+// tooFewStay reports whether less than half of some roster would run after the present stops, including the
+// members that cannot save.
+func (m *Manager) tooFewStay(now int64) bool {
+	return slices.ContainsFunc(m.rosters, func(r roster) bool {
+		staying := 0
+		for _, id := range r.members {
+			if m.stays(now, id) {
+				staying++
+			}
+		}
+		return 2*staying < len(r.members)
+	})
+}
+
+// stays reports whether a node runs and is not stopping.
+func (m *Manager) stays(now int64, id ledger.NodeID) bool {
+	runs := m.node.Ledger.Live(now, id) || m.unsaved[id].ignored
+	return runs && !m.isStopping(id)
+}
+
 // isStopping reports whether a node has withdrawn. This node knows that of itself before it announces it.
-func (m *Manager) isStopping(now int64, id ledger.NodeID) bool {
+func (m *Manager) isStopping(id ledger.NodeID) bool {
 	if id == m.node.ID {
 		return m.leaving
 	}
-	n, _ := m.stateOf(now, id)
-	return n.has(leaving)
+	return announces(m.node.Ledger.PeerRow(id), leaving)
+}
+
+// mayLeaveUnremoved reports whether a stopping node waits only for the repair of a disk, and a majority stays that
+// can remove the node afterwards.
+func (m *Manager) mayLeaveUnremoved(now int64) bool {
+	return m.diskBlocksRoster(now) && m.majority(func(id ledger.NodeID) bool { return m.stays(now, id) })
 }
 
 // diskBlocksRoster reports whether a member cannot save and is not being removed by this node, so that
@@ -131,12 +158,12 @@ func (m *Manager) diskBlocksRoster(now int64) bool {
 	})
 }
 
-func announcesUnsaved(row *ledger.Row) bool {
+func announces(row *ledger.Row, flags byte) bool {
 	if row == nil {
 		return false
 	}
 	n, _ := parseState(row.Tagged.Part(ledger.TagMembership))
-	return n.has(unsaved)
+	return n.has(flags)
 }
 
 // UnsavedPeers returns the other members, of the adopted epoch or its parent, that announce that they

@@ -76,19 +76,28 @@ func TestAMemberThatCannotSaveIsRemovedOnlyIfThatHelpsAndIsPossible(t *testing.T
 
 func TestAStoppingNodeKnowsWhetherAFailingDiskBlocksItsRemoval(t *testing.T) {
 	for name, x := range map[string]struct {
-		nodes, failing int
-		want           membership.Departure
+		nodes int
+		want  membership.Departure
 	}{
-		"the others can remove the failing node": {5, 0, membership.Needed},
-		"they are too few":                       {4, 0, membership.Blocked},
-		"its own disk fails":                     {5, 1, membership.Blocked},
+		"the others can remove the failing node": {5, membership.Needed},
+		"they are too few":                       {4, membership.Blocked},
 	} {
 		c := started(t, x.nodes)
-		failDisk(c.Hosts[x.failing])
+		failDisk(c.Hosts[0])
 		withdraw(c.Hosts[1])
 		c.Run(rowGap + simtest.Tick)
 		c.Throughout(simtest.Term, name, func() bool { return withdraw(c.Hosts[1]) == x.want })
 	}
+}
+
+// If it left as after a crash, the others would have no majority even once the disk is repaired.
+func TestAStoppingNodeWaitsForAFailingDiskIfNoMajorityStays(t *testing.T) {
+	c := started(t, 4)
+	failDisk(c.Hosts[0])
+	withdraw(c.Hosts[1])
+	withdraw(c.Hosts[2])
+	c.Run(rowGap + simtest.Tick)
+	c.Throughout(simtest.Term, "the node is needed", func() bool { return withdraw(c.Hosts[1]) == membership.Needed })
 }
 
 func TestAFailingDiskIsReportedButCostsNothingWithoutAutomaticRemoval(t *testing.T) {
