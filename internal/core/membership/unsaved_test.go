@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/internal/core/membership"
 	"github.com/subak-io/subak/internal/sim/engine"
 	"github.com/subak-io/subak/internal/sim/simtest"
 )
@@ -28,7 +29,9 @@ func TestAMemberThatCannotSaveIsRemovedOnlyIfThatHelpsAndIsPossible(t *testing.T
 		"three would remain":   {4, nil, afterWaiting},
 		"two would remain":     {3, nil, never},
 		"a node wants to join": {3, func(c *cluster) { c.add("x1") }, atOnce},
-		"a node wants to stop": {3, func(c *cluster) { withdraw(c.Hosts[1]) }, atOnce},
+		"one of five stops":    {5, func(c *cluster) { withdraw(c.Hosts[1]) }, atOnce},
+		"one of four stops":    {4, func(c *cluster) { withdraw(c.Hosts[1]) }, never},
+		"one of three stops":   {3, func(c *cluster) { withdraw(c.Hosts[1]) }, never},
 		"another disk has failed too": {3, func(c *cluster) {
 			failDisk(c.Hosts[1])
 			c.add("x1")
@@ -69,6 +72,32 @@ func TestAMemberThatCannotSaveIsRemovedOnlyIfThatHelpsAndIsPossible(t *testing.T
 			wantNames(t, "after its removal", unsavedAt(h))
 		})
 	}
+}
+
+func TestAStoppingNodeKnowsWhetherAFailingDiskBlocksItsRemoval(t *testing.T) {
+	for name, x := range map[string]struct {
+		nodes int
+		want  membership.Departure
+	}{
+		"the others can remove the failing node": {5, membership.Needed},
+		"they are too few":                       {4, membership.Blocked},
+	} {
+		c := started(t, x.nodes)
+		failDisk(c.Hosts[0])
+		withdraw(c.Hosts[1])
+		c.Run(rowGap + simtest.Tick)
+		c.Throughout(simtest.Term, name, func() bool { return withdraw(c.Hosts[1]) == x.want })
+	}
+}
+
+// If it left as after a crash, the others would have no majority even once the disk is repaired.
+func TestAStoppingNodeWaitsForAFailingDiskIfNoMajorityStays(t *testing.T) {
+	c := started(t, 4)
+	failDisk(c.Hosts[0])
+	withdraw(c.Hosts[1])
+	withdraw(c.Hosts[2])
+	c.Run(rowGap + simtest.Tick)
+	c.Throughout(simtest.Term, "the node is needed", func() bool { return withdraw(c.Hosts[1]) == membership.Needed })
 }
 
 func TestAFailingDiskIsReportedButCostsNothingWithoutAutomaticRemoval(t *testing.T) {
