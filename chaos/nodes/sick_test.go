@@ -56,9 +56,18 @@ func TestDomainsStayOpenBesideASickNode(t *testing.T) {
 		{sickness: pauses, badFor: 2000 * ms, wellFor: 3000 * ms},
 		{sickness: pauses, badFor: 700 * ms, wellFor: 50 * ms},
 		{sickness: losesPackets, badFor: forever, loss: 0.85},
-		{sickness: hasHungDisk, badFor: forever, auto: true},
 	} {
 		p.job, p.nodes, p.sick, p.operation = initJobNamed("edge-check"), 4, 3, noOperation
 		t.Run(string(p.sickness), func(t *testing.T) { checkSickLaw(t, p) })
+	}
+}
+
+// A node notices that its disk hangs when it must save a change. Its peers then let its membership lease expire.
+func TestNoDomainClosesWhenANodeIsFencedForItsDisk(t *testing.T) {
+	p := sickPlan{job: initJobNamed("edge-check"), nodes: 4, auto: true, sick: 3, sickness: hasHungDisk, badFor: forever, operation: reloadAll, operationAt: time.Second}
+	fenced := false
+	got := runSick(t, p, false, func(r *sickRun) { fenced = fenced || r.processes[r.sick].node.Status().Membership.Fenced })
+	if got.refused > 0 || got.slow > 0 || !fenced {
+		t.Errorf("%v; the node was fenced: %t", got, fenced)
 	}
 }

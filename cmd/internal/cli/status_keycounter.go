@@ -30,6 +30,9 @@ func keyCounterPart(p *page, c *api.KeyCounter) {
 	}
 	p.line("")
 	p.line("key limits: %s, %d of %d nodes answer", c.State, c.Live, c.Members)
+	if c.Demoted {
+		p.line("  demoted: the other nodes count this node's keys until it has been reliable for a minute")
+	}
 	strict := ""
 	if c.StrictCounts > 0 {
 		strict = fmt.Sprintf(", and %d strict ones", c.StrictCounts)

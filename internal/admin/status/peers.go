@@ -25,7 +25,7 @@ func (b *Reporter) logPeers(v *view) {
 			if seen.Members == nil {
 				v.members(&seen)
 			}
-			b.noteLoss(name, seen.Members[i].Absence(v.Config.LiveFor()), m.Age, v.Now)
+			b.noteLoss(v, name, seen.Members[i].Absence(v.Config.LiveFor()), m.Age)
 		case known && !was && m.Live:
 			b.log.Info("a peer is back", "peer", name)
 		}
@@ -38,11 +38,11 @@ func (b *Reporter) logPeers(v *view) {
 	b.live = live
 }
 
-func (b *Reporter) noteLoss(peer string, cause api.Cause, silent time.Duration, now int64) {
+func (b *Reporter) noteLoss(v *view, peer string, cause api.Cause, silent time.Duration) {
 	if cause == api.CauseStopped {
 		b.log.Info("a peer has stopped", "peer", peer)
 		return
 	}
-	b.countLoss(peer, now)
+	b.countLoss(v, peer)
 	b.log.Warn("a peer is lost; subak status shows the effect on capacity", "peer", peer, "cause", string(cause), "silent_for", silent.Round(100*time.Millisecond))
 }

@@ -21,11 +21,19 @@ type losses struct {
 	lastAt int64 // on the lease clock
 }
 
-func (b *Reporter) countLoss(peer string, now int64) {
+func (b *Reporter) countLoss(v *view, peer string) {
+	if v.diskExplains(peer) {
+		return
+	}
 	if b.losses == nil {
 		b.losses = map[string]losses{}
 	}
-	b.losses[peer] = losses{b.losses[peer].count + 1, now}
+	b.losses[peer] = losses{b.losses[peer].count + 1, v.Now}
+}
+
+// diskExplains reports whether a failing disk, which has its own alarm, makes a peer look lost; see blockingDisks.
+func (v *view) diskExplains(peer string) bool {
+	return !v.diskFault().IsZero() || slices.Contains(v.Core.UnsavedPeers(v.Now), peer)
 }
 
 func (b *Reporter) forgetOldLosses(now int64) {
@@ -41,7 +49,7 @@ func (v *view) unstablePeers() map[string]api.Lapses {
 	for name, l := range v.losses {
 		unstable[name] = api.Lapses{Count: max(l.count, unstable[name].Count), Demoted: unstable[name].Demoted}
 	}
-	maps.DeleteFunc(unstable, func(_ string, l api.Lapses) bool { return l.Count < 2 })
+	maps.DeleteFunc(unstable, func(name string, l api.Lapses) bool { return l.Count < 2 || v.diskExplains(name) })
 	return unstable
 }
 

@@ -19,8 +19,10 @@ const AlarmUntrustedProxy AlarmKind = "untrusted-proxy"
 // KeyCounter is the state of this node's counting for key limits.
 type KeyCounter struct {
 	// State is joining while the node fetches its counts, serving, leaving while it hands them
-	// over, demoted while its peers cannot rely on it, or guest if it owns no keys for another reason.
+	// over, or guest if it owns no keys.
 	State string `json:"state"`
+	// Demoted is true if the node is serving, but the other nodes count its keys because they cannot rely on it.
+	Demoted bool `json:"demoted,omitempty"`
 	// Live is how many of the Members respond, including this node.
 	Live    int `json:"live"`
 	Members int `json:"members"`

@@ -67,9 +67,11 @@ func (k *Keys) report() *report {
 	})
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	// Scripts wait for the state serving in a deploy, and a demotion is no reason to wait.
 	r := &report{stats: s, secrets: len(k.secrets.list), KeyCounter: api.KeyCounter{
-		State: [...]string{wire.Guest: "guest", wire.Joining: "joining", wire.Serving: "serving", wire.Leaving: "leaving", wire.Demoted: "demoted"}[s.State],
-		Live:  s.Live, Members: s.Members, Minority: s.Minority, StrictServes: s.StrictServes,
+		State:   [...]string{wire.Guest: "guest", wire.Joining: "joining", wire.Serving: "serving", wire.Leaving: "leaving", wire.Demoted: "serving"}[s.State],
+		Demoted: s.State == wire.Demoted,
+		Live:    s.Live, Members: s.Members, Minority: s.Minority, StrictServes: s.StrictServes,
 		Counts: s.Shards, StrictCounts: s.StrictShards, Most: k.setting.MaxShards, Bytes: s.Bytes, Evicted: s.Evicted, Uncounted: s.Uncounted,
 		Limits: []api.KeyLimitCount{},
 	}}
