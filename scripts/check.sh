@@ -2,12 +2,19 @@
 # check.sh NAME COMMAND...: run a `go test` command, show its output, and close
 # with one line: the verdict, how many packages and the time. In CI a skipped
 # test is a failure: every dependency of a test must be installed by scripts/setup.sh.
+# The output goes to a new file in bin/failed, which only a run that passes removes. So an interrupted run leaves it too.
 set -uo pipefail
 name=$1
 shift
-log=$(mktemp)
-trap 'rm -f "$log"' EXIT
+logs=$(cd "$(dirname "$0")/.." && pwd)/bin/failed
+mkdir -p "$logs" && log=$(mktemp "$logs/${name//\//-}-$(date +%Y%m%d-%H%M%S)-XXXXXX") || exit 1
 start=$SECONDS
+
+fail() {
+    echo "$name: FAILED, $1; the whole output is in $log"
+    exit 1
+}
+
 if [[ ${CI:-} == true && $name != bench* ]]; then
     set -- "$1" "$2" -v "${@:3}"
     "$@" >"$log" 2>&1
@@ -27,16 +34,14 @@ if [[ $rc -ne 0 ]]; then
     grep -vE '^\s*(=== |--- PASS|-test\.shuffle)|^(ok |PASS$|FAIL$)' "$log" |
         grep -E "$([[ $2 == test && $3 == -v ]] && echo -B3 || echo -A3)" --no-group-separator '^\s*--- FAIL|^panic: ' | cut -c1-300 | head -14
     grep '^FAIL\s' "$log" | head -4
-    echo "$name: FAILED, $bad packages failed, $ok ok, $((SECONDS - start)) s"
-    exit 1
+    fail "$bad packages failed, $ok ok, $((SECONDS - start)) s"
 fi
 if [[ ${CI:-} == true && $skips -ne 0 ]]; then
     grep -E '^\s*--- SKIP' "$log"
-    echo "$name: FAILED, $skips tests skipped in CI"
-    exit 1
+    fail "$skips tests skipped in CI"
 fi
 if [[ $name != bench* ]] && ! grep '^ok ' "$log" | grep -v 'no tests to run' >/dev/null; then
-    echo "$name: FAILED, no test ran"
-    exit 1
+    fail "no test ran"
 fi
+rm -f "$log"
 echo "$name: ok, $ok packages, $((SECONDS - start)) s"

@@ -3,10 +3,10 @@
 # and runs them TIMES times in shuffled order, in JOBS processes at once. RUN=regexp selects some tests,
 # and TAGS has build tags.
 # Each run is a process of its own, so that a panic ends only that run. The output of a run that fails, which names
-# its -test.shuffle, stays in bin/test-repeat.
+# its -test.shuffle, stays in a new folder in bin/failed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-go=${GO:-go} out=$PWD/bin/test-repeat times=${1:-} jobs=${2:-}
+go=${GO:-go} out=bin/failed/test-repeat-$(date +%Y%m%d-%H%M%S)-$$ times=${1:-} jobs=${2:-}
 
 fail() { echo "test-repeat: FAILED, $*"; exit 1; }
 
@@ -46,7 +46,6 @@ packages=$("$go" list -tags "${TAGS:-}" -f '{{if or .TestGoFiles .XTestGoFiles}}
 [[ -n $packages ]] || fail "no tests in ${*:3}"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-rm -rf "$out"
 
 while read -r package dir <&3; do
     repeat ".${package#"$module"}" "$dir"
@@ -54,6 +53,7 @@ done 3<<<"$packages"
 
 if [[ -s $work/failures ]]; then
     sort "$work/failures" | uniq -c | sort -rn | sed -E "s/^ *([0-9]+)/failed in \1 of $times runs:/"
-    fail "the output of those runs is in bin/test-repeat"
+    fail "the output of those runs is in $out"
 fi
+rm -rf "$out"
 echo "test-repeat: ok, $(wc -l <<<"$packages") packages, $times runs each, $SECONDS s"

@@ -1,4 +1,5 @@
-// Package steps tests how scripts/steps.sh and scripts/passed.sh resume make ci-full.
+// Package steps tests how scripts/steps.sh and scripts/passed.sh resume make ci-full, and what
+// scripts/check.sh keeps of a failed run.
 package steps
 
 import (
