@@ -60,6 +60,9 @@ type Buckets interface {
 	// Waiting returns the units of a class that wait for fetched tokens now, and those that have
 	// ever waited.
 	Waiting(class int) (now, total int64)
+	// WaitingPreferred returns the waiting units of a fair class that do not just add to the backlog of
+	// one of its most-served tenants.
+	WaitingPreferred(class int) int64
 	// ShortestWait returns the shortest time that any request of a class was allowed to wait, since the
 	// class's queue was last empty. It returns 0 if the queue is empty now.
 	ShortestWait(class int) time.Duration

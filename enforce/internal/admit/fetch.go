@@ -5,6 +5,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/bucket"
 	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/tenant"
 )
 
 // A request that finds no token may wait while its node fetches stored tokens from peers. This file has
@@ -26,7 +27,20 @@ func (l *Limiter) MayFetch(class int) bool {
 // for the time most. A client that ignores Retry-After gets only tokens that are at hand.
 func (t *Ticket) CanFetch(most time.Duration) bool {
 	w := t.waiters()
-	return w != nil && !t.mark.Repeat() && w.Admits(t.Request.Cost, !t.why.OfTenant() && t.tenant.FarBehind(), most)
+	return w != nil && !t.mark.Repeat() && w.Admits(t.Request.Cost, t.rank(), most)
+}
+
+// rank returns the rank of a refused request among those that wait for the same bucket.
+func (t *Ticket) rank() bucket.Rank {
+	switch {
+	case t.why.OfTenant(): // only one tenant waits for a tenant's own bucket
+		return bucket.Ordinary
+	case t.tenant.FarBehind():
+		return bucket.FarBehind
+	case t.tenant.Backlog().Empty():
+		return bucket.FirstOfTenant
+	}
+	return bucket.Ordinary
 }
 
 // LacksTokens reports whether the request was refused only because a bucket had too few tokens.
@@ -48,10 +62,12 @@ func (t *Ticket) waiters() *bucket.Waiters {
 
 // Fetch is the registration of one waiting request. The zero value is no registration.
 type Fetch struct {
-	waiters  *bucket.Waiters
-	units    int64
-	explicit bool // see Wait.Explicit
-	claim    *bucket.Claim
+	waiters   *bucket.Waiters
+	units     int64
+	explicit  bool // see Wait.Explicit
+	preferred bool // see bucket.Rank
+	backlog   *tenant.Backlog
+	claim     *bucket.Claim
 }
 
 // BeginFetch makes the node fetch the tokens that a refused ticket lacks, until f.End is called. f
@@ -60,6 +76,11 @@ func (t *Ticket) BeginFetch(f *Fetch, most time.Duration) {
 	if w := t.waiters(); w != nil && w != f.waiters {
 		f.End()
 		f.waiters, f.units = w, t.Request.Cost
+		f.preferred, f.backlog = t.rank() != bucket.Ordinary, t.tenant.Backlog()
+		f.backlog.Add(1)
+		if f.preferred {
+			w.AddPreferred(f.units)
+		}
 		if f.explicit {
 			w.AddExplicit(f.units)
 		}
@@ -93,6 +114,10 @@ func (f *Fetch) releaseClaim() {
 func (f *Fetch) End() {
 	if f.waiters != nil {
 		f.waiters.Leave(f.units)
+		f.backlog.Add(-1)
+		if f.preferred {
+			f.waiters.AddPreferred(-f.units)
+		}
 		if f.explicit {
 			f.waiters.AddExplicit(-f.units)
 		}

@@ -85,6 +85,11 @@ func (s *SharedBuckets) Waiting(class int) (now, total int64) {
 	return s.buckets.Waiters(class).Units()
 }
 
+// WaitingPreferred implements sharedbucket.Buckets.
+func (s *SharedBuckets) WaitingPreferred(class int) int64 {
+	return s.buckets.Waiters(class).Preferred()
+}
+
 // ShortestWait implements sharedbucket.Buckets.
 func (s *SharedBuckets) ShortestWait(class int) time.Duration {
 	return s.buckets.Waiters(class).ShortestWait()

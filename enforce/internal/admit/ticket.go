@@ -237,7 +237,7 @@ func (t *Ticket) count(now, dominant int64, wait time.Duration) {
 	}
 	switch {
 	case t.why == cause.None:
-		t.tenant.CountAdmitted(int(t.core), dominant, t.mark)
+		t.tenant.CountAdmitted(now, int(t.core), dominant, t.mark)
 		t.stripe.CountAdmitted(l.buckets, r.Cost, again, int(t.from) != r.Class)
 		if t.mark.Known() {
 			t.mark.Admitted(now)

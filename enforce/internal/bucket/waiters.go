@@ -13,6 +13,7 @@ import (
 type Waiters struct {
 	waiting, total      atomic.Int64 // units that wait now, and that have ever waited
 	explicit            atomic.Int64 // the part of waiting whose callers have asked to wait
+	preferred           atomic.Int64 // the part of waiting that began with a rank other than Ordinary
 	claim               atomic.Pointer[Claim]
 	servedClaims        atomic.Int64
 	obtainable          atomic.Int64 // see SetObtainable; 0 if unknown
@@ -55,20 +56,33 @@ func (w *Waiters) Open(orBehind bool) bool {
 	return w.all.Load() > 0 || w.cold.Load() || (orBehind && w.behind.Load() > 0)
 }
 
+// Rank is a request's claim to a place among the waiting ones. A fair class does not serve requests
+// in the order of their arrival, so a flood's backlog must not keep other tenants from waiting.
+type Rank uint8
+
+// The ranks. The last two are preferred: only other preferred requests count against them.
+const (
+	Ordinary      Rank = iota // also every request of a class that is not fair
+	FirstOfTenant             // no other request of the tenant waits
+	FarBehind                 // the tenant has received far less than its fair share
+)
+
 // Admits reports whether a further request of that cost may wait, if it can wait for the time most.
-func (w *Waiters) Admits(cost int64, behind bool, most time.Duration) bool {
+func (w *Waiters) Admits(cost int64, rank Rank, most time.Duration) bool {
 	if most <= 0 {
 		return false
 	}
 	if w.cold.Load() {
 		return true
 	}
-	limit := w.all.Load()
-	if behind {
+	limit, waiting := w.all.Load(), w.ahead()
+	if rank != Ordinary {
+		waiting = min(waiting, w.preferred.Load())
+	}
+	if rank == FarBehind {
 		limit = max(limit, w.behind.Load())
 	}
 	tooLate := wide.MulDiv(w.earned.Load(), int64(max(time.Second-most, 0)), int64(time.Second), limit)
-	waiting := w.ahead()
 	// The limits are estimates. A large request with nobody ahead of it delays no one, so it may try.
 	return waiting+cost <= limit-tooLate || waiting == 0 && cost <= limit
 }
@@ -122,6 +136,12 @@ func (w *Waiters) Leave(cost int64) { w.waiting.Add(-cost) }
 
 // AddExplicit changes the waiting units whose callers have asked to wait.
 func (w *Waiters) AddExplicit(units int64) { w.explicit.Add(units) }
+
+// AddPreferred changes the waiting units of preferred requests; see [Rank].
+func (w *Waiters) AddPreferred(units int64) { w.preferred.Add(units) }
+
+// Preferred returns the waiting units of preferred requests.
+func (w *Waiters) Preferred() int64 { return w.preferred.Load() }
 
 // Explicit returns the waiting units whose callers have asked to wait.
 func (w *Waiters) Explicit() int64 { return w.explicit.Load() }

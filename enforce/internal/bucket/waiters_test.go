@@ -13,21 +13,23 @@ import (
 func TestARequestMayWaitOnlyWithinTheLimitOfItsClass(t *testing.T) {
 	limit := sharedbucket.WaitLimit{All: 10, Behind: 20, Earned: 8}
 	for _, c := range []struct {
-		waiting, largest int64
-		behind           bool
-		most             time.Duration
+		waiting, preferred, largest int64
+		rank                        Rank
+		most                        time.Duration
 	}{
-		{3, 7, false, time.Second},
-		{3, 7, false, time.Minute},
-		{3, 17, true, time.Second},
-		{3, 3, false, time.Second / 2},  // half of the earned units would come too late
-		{0, 10, false, time.Second / 2}, // a single request delays nobody
-		{0, 0, false, 0},
+		{3, 1, 7, Ordinary, time.Second},
+		{3, 1, 7, Ordinary, time.Minute},
+		{3, 1, 9, FirstOfTenant, time.Second},
+		{3, 1, 19, FarBehind, time.Second},
+		{3, 1, 3, Ordinary, time.Second / 2},  // half of the earned units would come too late
+		{0, 0, 10, Ordinary, time.Second / 2}, // a single request delays nobody
+		{0, 0, 0, Ordinary, 0},
 	} {
 		var w Waiters
 		w.Allow(limit)
 		w.Join(c.waiting, time.Second)
-		if w.Admits(c.largest, c.behind, c.most) != (c.most > 0) || w.Admits(c.largest+1, c.behind, c.most) {
+		w.AddPreferred(c.preferred)
+		if w.Admits(c.largest, c.rank, c.most) != (c.most > 0) || w.Admits(c.largest+1, c.rank, c.most) {
 			t.Errorf("%+v: that is not the largest cost that may wait", c)
 		}
 	}
@@ -48,7 +50,7 @@ func TestEachFieldOfAWaitLimitAppliesWhenItAloneChanges(t *testing.T) {
 	}{
 		{"Behind", func() { limit.Behind = 5 }, func() bool { return w.Open(true) && !w.Open(false) }},
 		{"All", func() { limit.All = 5 }, func() bool { return w.Open(false) }},
-		{"Earned", func() { limit.Earned = 5 }, func() bool { return !w.Admits(4, false, time.Second/2) }},
+		{"Earned", func() { limit.Earned = 5 }, func() bool { return !w.Admits(4, Ordinary, time.Second/2) }},
 		{"Stored", func() { limit.Stored = 5 }, func() bool { return w.Fetchable() == 5 }},
 		{"Largest", func() { limit.Largest = 20 * Unit }, func() bool { return g.decide(filled, 0, 21).why == cause.TooLarge }},
 		{"Wakeup", func() { limit.Wakeup = wakeup }, func() bool {
@@ -74,7 +76,7 @@ func TestEveryRequestMayWaitAtAColdNodeUnlessItsBucketHoldsAPeriod(t *testing.T)
 	}{{time.Second, true, true}, {time.Second, false, false}, {0, true, false}} {
 		g := sharing(Config{}, capacityOf(c.burst, 10, 0, 10), 10)
 		g.SetCold(c.cold)
-		if w := g.Waiters(0); w.Open(false) != c.want || w.Admits(1000, false, time.Second) != c.want {
+		if w := g.Waiters(0); w.Open(false) != c.want || w.Admits(1000, Ordinary, time.Second) != c.want {
 			t.Errorf("%+v: open is %t", c, w.Open(false))
 		}
 	}

@@ -41,6 +41,7 @@ type account struct {
 	refusal   atomic.Int64  // time and cause of the last refusal; see recordRefusal
 	refusedIn atomic.Uint32 // 1 + the number of the measurement round in which the tenant was last refused
 	state     atomic.Uint32
+	backlog   Backlog
 	index     uint16
 	length    uint8 // length of label in bytes
 	label     [labelMax]byte

@@ -16,7 +16,7 @@ func (t *Tenant) ChargeCompleted(now int64, core int, dominant int64) {
 	t.Adjust(now, t.cost)
 	t.limit = nil
 	if t.fair != nil { // Adjust has already updated the counters of the tenant's limit
-		t.served(core, dominant, false)
+		t.served(now, core, dominant, false)
 	}
 }
 

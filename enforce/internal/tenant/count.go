@@ -8,16 +8,17 @@ import (
 
 // CountAdmitted charges an admitted request to the tenant's position in the fair order and to its
 // account. dominant is the request's cost under dominant resource fairness, in micro-units.
-func (t *Tenant) CountAdmitted(core int, dominant int64, m repeat.Mark) {
+func (t *Tenant) CountAdmitted(now int64, core int, dominant int64, m repeat.Mark) {
 	if t.fair != nil {
-		t.served(core, dominant+t.fair.repeatFee(&t.position, m, dominant), m.Repeat())
+		t.served(now, core, dominant+t.fair.repeatFee(&t.position, m, dominant), m.Repeat())
 	}
 }
 
 // served implements CountAdmitted for a fair class. offered means that the work has already counted
 // as demand.
-func (t *Tenant) served(core int, dominant int64, offered bool) {
+func (t *Tenant) served(now int64, core int, dominant int64, offered bool) {
 	f, cost := t.fair, t.cost
+	f.extendBusyPeriod(&t.position, now, cost)
 	f.serve(&t.position, cost, dominant)
 	f.recordRun(t.account, cost)
 	f.front.earmark.release(t.sender)
@@ -144,7 +145,7 @@ func (t *Tenant) CountAgain(now int64, core int, why cause.Cause) {
 	switch {
 	case t.fair == nil:
 	case why == cause.None:
-		t.served(core, t.cost*bucket.Unit, true)
+		t.served(now, core, t.cost*bucket.Unit, true)
 	case why.Shortage():
 		t.fair.recordShortage(&t.position, now, t.cost)
 	}

@@ -21,7 +21,8 @@
 //   - The front is the tag of the most-served tenants, and is the class's virtual time. Their
 //     admissions advance it. The stride is the largest recent step at the front.
 //   - A tenant's lag is the distance of its tag behind the front; a negative lag is a lead. The lag
-//     is capped at the window, and a new or idle tenant starts there.
+//     is capped at the window, and a new or idle tenant starts there. It is also capped at the
+//     front's progress since the class last had capacity to spare (the busy period).
 //   - The reserve is the tokens that a request must leave in the bucket. At the front it is
 //     slightly more than the other tenants have needed in one round. It falls to almost zero at a
 //     lag of four strides ("far behind"), and rises with a lead.
@@ -59,6 +60,8 @@
 //   - reserve.go: the reserve. trim.go measures the other tenants' needs; run.go and shared.go
 //     adjust the reserve for deep and shared buckets.
 //   - tag.go, front.go: tags, the front, and the per-round estimates.
+//   - busy.go: the busy period, at whose start all tenants are equal.
+//   - backlog.go: the count of a tenant's waiting requests.
 //   - nest.go: keys, addresses and priorities within a tenant. inside.go applies that order when
 //     the tenant's own bucket is the bottleneck.
 //   - count.go: the effect of a decision on the tenant's position and account.

@@ -132,13 +132,13 @@ func (f *Fair) Try(now int64, r *Request) bool {
 		}
 		step, large = stepOf(r.Cost, Weight(w)), stepOf(max(r.Cost, f.largest), Weight(w))
 	}
-	window := v.window(front, large)
-	lag := min(int64(front-was), window)
+	maxLag := v.maxLag(front, v.window(front, large), 0)
+	lag := min(int64(front-was), maxLag)
 	if lag < 0 || leased && !own.Pay(lease, r.Cost) || !leased && !g.TryTake(own, now, f.class, r.Cost) {
 		return false
 	}
 	if !tag.Value.CompareAndSwap(was, front+uint64(step-lag)) {
-		advance(&tag.Value, front, window, step)
+		advance(&tag.Value, front, maxLag, step)
 	}
 	if !leased {
 		own.CountAdmitted(g, r.Cost, false, false)

@@ -51,6 +51,9 @@ type front struct {
 	admitted atomic.Int64 // the class's admitted count when the round began
 	tokens   atomic.Int64 // the micro-units in the class's bucket when the round began
 
+	busyFrom  atomic.Uint64 // the value of at when the current busy period began; see busy.go
+	busyUntil atomic.Int64  // the time at which that period ends, unless more requests are admitted
+
 	_          [64]byte
 	starved    atomic.Int64 // units refused in this round to tenants far below their fair share
 	refusedAt  atomic.Int64 // start time of the last round with a refusal
@@ -66,6 +69,8 @@ type front struct {
 func newFront(now int64) *front {
 	v := &front{}
 	v.began.Store(now)
+	v.busyFrom.Store(v.at.Load() - unknownLag)
+	v.busyUntil.Store(now)
 	v.refusedAt.Store(now - scaleMax)
 	v.deprivedAt.Store(now - scaleMax)
 	v.perUnit.Store(unitStep)
@@ -81,7 +86,7 @@ func (v *front) window(at uint64, large int64) int64 {
 	return max(speed+speed/windowMarginParts+windowStrides*max(v.stride.Load(), large)+windowRequests*large, v.batch.Load()*large)
 }
 
-// SetBatch lets a tenant that has been idle go first with at least that many units. A
+// SetBatch lets a tenant that was idle during a long busy period go first with at least that many units. A
 // tenant's share of the entire cluster may arrive at one node at once, as a web page does, while the
 // front advances only by this node's part of that share. f may be nil.
 func (f *Fair) SetBatch(units int64) {
@@ -152,6 +157,9 @@ func decay(x, n, parts int64) int64 { return scale(x, max(parts-n, 0), parts) }
 
 // suspendLending stops a class that is refusing requests from lending tokens to other classes,
 // because the tokens in its bucket are reserved for its low-traffic tenants.
-func (f *Fair) suspendLending() {
-	f.buckets.SuspendLending(f.class, f.front.refusedAt.Load()+lendPauseRounds*int64(f.cfg.Burst))
+func (f *Fair) suspendLending() { f.buckets.SuspendLending(f.class, f.contendedUntil()) }
+
+// contendedUntil returns the time until which the class counts as refusing requests.
+func (f *Fair) contendedUntil() int64 {
+	return f.front.refusedAt.Load() + contendedRounds*int64(f.cfg.Burst)
 }

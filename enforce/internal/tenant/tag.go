@@ -19,7 +19,8 @@ type position struct {
 	weight  Weight
 	front   uint64 // the class's virtual time when the position was computed
 	step    int64  // the tag advance for the request's cost
-	window  int64  // the maximum lag
+	window  int64  // the maximum lag in a long busy period
+	maxLag  int64  // the maximum lag now, including bonus
 	bonus   int64  // the amount that the request's flow adds to the lag
 	penalty int64  // by how much the sender has overspent its retry budget
 	lag     int64  // distance behind the front, including bonus; negative for a lead
@@ -63,7 +64,8 @@ func (f *Fair) locate(st *position, r *Request, again bool) {
 	st.step = stepOf(r.Cost, st.weight)
 	st.window = f.front.window(st.front, stepOf(max(r.Cost, f.largest), st.weight))
 	f.rank(st, r, again)
-	st.lag = lagOf(st.tag.Value.Load()-uint64(st.bonus), st.front, st.window)
+	st.maxLag = f.front.maxLag(st.front, st.window, st.bonus)
+	st.lag = lagOf(st.tag.Value.Load()-uint64(st.bonus), st.front, st.maxLag)
 	if f.cfg.RetryBudget > 0 {
 		f.penalize(st)
 	}
@@ -133,7 +135,7 @@ func (f *Fair) serve(st *position, cost, dominant int64) {
 // charge adds step to the tenant's service counter (tag), and returns how far that counter was
 // behind the most-served tenants before.
 func (st *position) charge(step int64) int64 {
-	return advance(&st.tag.Value, st.front+uint64(st.bonus), st.window, step)
+	return advance(&st.tag.Value, st.front+uint64(st.bonus), st.maxLag, step)
 }
 
 // recharge corrects the service counters (tags) for an admitted request whose cost under dominant

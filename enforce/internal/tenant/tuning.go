@@ -75,10 +75,10 @@ const (
 	tailParts = 32
 )
 
-// lendPauseRounds is the number of rounds for which a class lends no tokens to other classes after
-// it has refused a request, counted from the start of that round. One round is not enough, because
-// a busy tenant's batches may be more than a round apart.
-const lendPauseRounds = 3
+// contendedRounds is the number of rounds for which a class lends no tokens to other classes, and
+// begins no new busy period, after it has refused a request. They are counted from the start of that
+// round. One round is not enough, because a busy tenant's batches may be more than a round apart.
+const contendedRounds = 3
 
 // The trim is a feedback correction to the number of tokens reserved for low-traffic tenants. It
 // rises when such tenants are refused, and falls when tokens overflow the bucket.

@@ -50,7 +50,6 @@ func TestTheAdviceRemovesTheGainWhenWrittenIntoTheFile(t *testing.T) {
 		{"impatient-repeats", file(one, plain, "retry_by: off"), fair.setting, plain, shared},
 		{"impatient-repeats", file(one, "limit: 2/s, tenants: {fair: true}", client), penalize.setting, "fair: true", "retry_budget: 200%"},
 		{"impatient-repeats", file(three, "limit: 2/s, tenants: {fair: true}", client), deepen.setting + ": 12s", "2/s", "2/s, burst: 12s"},
-		{"node-hopping", file(three, "limit: 4/s, tenants: {fair: true}", client), deepen.setting + ": 6s", "4/s", "4/s, burst: 6s"},
 		{"inflated-demand", file(one, plain, client), fair.setting, plain, shared},
 		{"inflated-demand", envoy("cost: 1"), identify.setting, "cost: 1", "tenant: team"},
 		{"inflated-demand", file(one, shared+", burst: 10ms", client), deepen.setting + ": 1s", "10ms", "1s"},
@@ -84,6 +83,15 @@ func TestTheAdviceRemovesTheGainWhenWrittenIntoTheFile(t *testing.T) {
 			if !proved[s.name] || !proved[r.setting] {
 				t.Errorf("%s or its remedy %q has no case above", s.name, r.setting)
 			}
+		}
+	}
+}
+
+func TestHoppingBetweenNodesGainsLittleAtALowLimit(t *testing.T) {
+	for _, limit := range []string{"2/s", "4/s"} {
+		text := file(three, "limit: "+limit+", tenants: {fair: true}", "tenant: {client: true}")
+		if line := evaluated(t, text, "node-hopping", 1); line.Over {
+			t.Errorf("at %s: %+v", limit, line)
 		}
 	}
 }
