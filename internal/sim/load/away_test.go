@@ -106,46 +106,45 @@ func TestAFailureOfATargetThatIsAwayIsNoError(t *testing.T) {
 }
 
 func TestConnectionsToARestartedTargetAreNotReused(t *testing.T) {
-	var handlers [2]*httptest.Server
-	for i := range handlers {
-		handlers[i] = httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-		defer handlers[i].Close()
-	}
-	var incarnation atomic.Int64
-	served := make(chan struct{}, 1000)
-	g, err := New(Config{
-		Phases: []Phase{{"before", 300 * time.Millisecond}, {"down", 300 * time.Millisecond}, {"after", 300 * time.Millisecond}},
-		Streams: []Stream{{
-			Name: "s", URL: "http://x/", Rates: []float64{50, 0, 50}, Arrivals: Uniform, Conns: 3,
-			Dial: func(ctx context.Context, n, _ string) (net.Conn, error) {
-				served <- struct{}{}
-				return (&net.Dialer{}).DialContext(ctx, n, handlers[incarnation.Load()].Listener.Addr().String())
-			},
-		}},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	go func() {
-		<-g.Started()
-		<-served
-		timer := time.NewTimer(time.Until(g.Start().Add(400 * time.Millisecond))) // no request is due at that time
-		<-timer.C
-		g.Away(0, true)
-		incarnation.Store(1)
-		handlers[0].CloseClientConnections()
-		g.Away(0, false)
-	}()
-	if err := g.Run(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	r := g.Report()
-	checkSum(t, r)
-	for i, c := range r.Streams[0].Cells {
-		if c.Failed() > 0 || c.Admitted != c.Offered {
-			t.Errorf("phase %d: %+v, want everything answered", i, c)
+	synctest.Test(t, func(t *testing.T) {
+		var listener atomic.Pointer[memnet.Listener]
+		serve := func() *http.Server {
+			l, srv := memnet.NewListener(memnet.Unlimited), &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
+			listener.Store(l)
+			go func() { _ = srv.Serve(l) }()
+			return srv
 		}
-	}
+		g, err := New(Config{
+			Phases: []Phase{{"before", 300 * time.Millisecond}, {"down", 300 * time.Millisecond}, {"after", 300 * time.Millisecond}},
+			Streams: []Stream{{
+				Name: "s", URL: "http://x/", Rates: []float64{50, 0, 50}, Arrivals: Uniform, Conns: 3,
+				Dial: func(ctx context.Context, n, a string) (net.Conn, error) { return listener.Load().Dial(ctx, n, a) },
+			}},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		first, second := serve(), make(chan *http.Server, 1)
+		go func() {
+			<-g.Started()
+			time.Sleep(time.Until(g.Start().Add(400 * time.Millisecond))) // no request is due at that time
+			g.Away(0, true)
+			_ = first.Close()
+			second <- serve()
+			g.Away(0, false)
+		}()
+		if err := g.Run(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		_ = (<-second).Close()
+		r := g.Report()
+		checkSum(t, r)
+		for i, c := range r.Streams[0].Cells {
+			if c.Failed() > 0 || c.Admitted != c.Offered {
+				t.Errorf("phase %d: %+v, want everything answered", i, c)
+			}
+		}
+	})
 }
 
 func TestATraceOfManyRatesGivesItsArrivalsInAFewPhases(t *testing.T) {
