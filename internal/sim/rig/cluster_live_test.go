@@ -7,7 +7,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 )
 
 func TestACrashIsNamedAndKeptWithItsLog(t *testing.T) {
@@ -57,10 +56,14 @@ func TestAwaitReadyTimesOutAndNamesTheMissingNodes(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, testConfig(t, 3))
 	must(t, c.Start(0))
-	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(soon(t))
+	defer cancel(nil)
 	var said []string
-	err := c.AwaitReady(ctx, nil, func(waiting []string) { said = waiting })
+	// On a busy machine, a real deadline could pass before the first report.
+	err := c.AwaitReady(ctx, nil, func(waiting []string) {
+		said = waiting
+		cancel(context.DeadlineExceeded)
+	})
 	if err == nil || !strings.Contains(err.Error(), "n1 (no response yet)") || len(said) != 2 {
 		t.Errorf("waiting for %q: %v", said, err)
 	}
