@@ -366,3 +366,15 @@ func TestACallInABucketThatHoldsAPeriodIsNeverRegistered(t *testing.T) {
 		t.Errorf("done is %t with %d units", done, registeredAt(l))
 	}
 }
+
+// Such a bucket is seldom full, so it has no busy periods.
+func TestANewTenantKeepsItsLagInABucketForAPeriod(t *testing.T) {
+	cfg := enforce.LimiterConfig{LargestCost: 10, Fair: []*enforce.FairConfig{{Keys: 10}}}
+	l := holdingPeriod(limiter(cfg, 10, 10), 45, advice())
+	for call := range 4 {
+		ticket := callOf(l, 10)
+		if !ticket.Decide(now) {
+			t.Errorf("call %d: %v", call, ticket.Cause())
+		}
+	}
+}
