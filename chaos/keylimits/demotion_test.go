@@ -219,7 +219,8 @@ func TestRuleUnreliableOwnsNothing_NoHealthyNodeIsDemoted(t *testing.T) {
 			c.fault(w)
 			for range 300 {
 				w.Run(second / 10)
-				if w.wantDemoted(t); t.Failed() {
+				w.wantDemoted(t)
+				if t.Failed() {
 					return
 				}
 			}

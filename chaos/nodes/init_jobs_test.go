@@ -117,7 +117,8 @@ func (v *virtual) useInitFiles(job initJob, auto bool) (shared string) {
 	}
 	answers := maps.Clone(job.answers)
 	answers[scaffold.Nodes] = strings.Join(machines, ",")
-	if backend := v.ServeBackend(http.HandlerFunc(respondAsOrigin)); answers.Applies(scaffold.Backend) {
+	backend := v.ServeBackend(http.HandlerFunc(respondAsOrigin))
+	if answers.Applies(scaffold.Backend) {
 		answers[scaffold.Backend] = backend
 	}
 	setup, err := scaffold.New(scaffold.Options{Answers: answers, Auto: auto, Free: func(netip.AddrPort) bool { return true }})

@@ -113,7 +113,8 @@ func (r *sickRun) link(from, to int) memnet.Link {
 	if !r.isBad || from != r.sick && to != r.sick {
 		return l
 	}
-	switch onePeer := (r.sick + 1) % r.nodes; r.sickness {
+	onePeer := (r.sick + 1) % r.nodes
+	switch r.sickness {
 	case isCutOff:
 		l.Cut = true
 	case cannotSend:
