@@ -137,3 +137,11 @@ func TestABusyLinkToADemotedPeerPostponesNoCopies(t *testing.T) {
 	n.run(150 * time.Millisecond)
 	equal(t, "the replica has a copy", has[plainCopy](b), true)
 }
+
+// Otherwise the fractions of all requesters could add up to more than the key has left.
+func TestADemotedPeerCountsInTheFractionThatADistantNodeAdmitsAtOnce(t *testing.T) {
+	n := quintet(t, far)
+	n.peer("d").become(wire.Demoted)
+	n.peer("e").become(wire.Demoted)
+	equal(t, "admitted of 100", n.burst(n.key("b", "", hourly(100))), 20)
+}

@@ -29,7 +29,7 @@ type view struct {
 	rankedAt   int64
 	stale      bool // the assignment of slots is outdated, and rank must recompute it
 	changedAt  int64
-	serving    int // nodes that own slots
+	serving    int // nodes that take requests: those that own slots, and the demoted ones
 	present    int // members that are live
 	counted    int // live members, excluding those that have handed over their slots to leave
 	expected   int // members, live or not, excluding those that have handed over their slots to leave
@@ -140,8 +140,8 @@ func (c *cluster) rank() {
 	for i := range c.gained {
 		c.gained[i] |= own[i] &^ c.ownedSlots[i].Swap(own[i])
 	}
-	c.serving = len(now)
-	if c.serving == 0 && c.state() == wire.Demoted { // each node of this side counts for itself
+	c.serving = len(now) + c.countMembers(func(p *peer) bool { return p.live && p.hello.State == wire.Demoted })
+	if len(now) == 0 && c.state() == wire.Demoted { // each node of this side counts for itself
 		c.counted = 1
 	}
 	c.stale = false
