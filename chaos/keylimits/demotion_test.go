@@ -167,14 +167,38 @@ func TestADemotedNodeStillVotes(t *testing.T) {
 
 func TestADemotedNodeTakesTheCountsOfTheLastOwner(t *testing.T) {
 	t.Parallel()
-	w := conserving(1, 1, 1)
-	w.interrupt(2)
-	keys := []*client{w.client(perHour(10)), w.client(perHour(10)), w.client(perHour(10))}
-	callEach(w, keys, 0, 6)
-	w.stop(w.Nodes[0])
-	w.stop(w.Nodes[1])
-	callEach(w, keys, 2, 10)
-	exactly(t, keys, 10)
+	for _, dead := range []int{0, 1} {
+		w := conserving(1, 1, 1, 1, 1)
+		w.interrupt(4)
+		keys := []*client{w.client(perHour(10)), w.client(perHour(10)), w.client(perHour(10))}
+		callEach(w, keys, 0, 6)
+		for _, n := range w.Nodes[:dead] {
+			n.Kill()
+			w.Run(3 * second)
+		}
+		for _, n := range w.Nodes[dead:4] {
+			w.stop(n)
+		}
+		callEach(w, keys, 4, 10)
+		exactly(t, keys, 10)
+	}
+}
+
+// The replicas of subak ratelimit list only the peers that they reach.
+func TestANodeThatHasRemovedAllOthersDemotesNone(t *testing.T) {
+	t.Parallel()
+	w := conserving(1, 1, 1, 1, 1)
+	w.isolate(4)
+	w.Run(3 * second)
+	w.Nodes[4].SetMembers([]string{w.Nodes[4].Name})
+	w.Run(3 * second)
+	w.connect()
+	for range 2000 {
+		w.Run(time.Millisecond / 2)
+		if demoted := w.demoted(); len(demoted) > 0 && demoted[0] != 4 {
+			t.Fatalf("at %v, the nodes %v are demoted", w.Now, demoted)
+		}
+	}
 }
 
 func TestDemotedNodesThatAreCutOffTogetherShareTheirFraction(t *testing.T) {
@@ -185,12 +209,10 @@ func TestDemotedNodesThatAreCutOffTogetherShareTheirFraction(t *testing.T) {
 	w.wantDemoted(t, 3, 4)
 	w.cut(func(a, b int) bool { return a < 3 != (b < 3) })
 	w.Run(3 * second)
-	key := w.client(perHour(100))
-	for range 50 {
-		key.call(w.Nodes[3])
-		key.call(w.Nodes[4])
-	}
-	key.want(t, 40, 60)
+	keys := []*client{w.client(perHour(100))}
+	callEach(w, keys, 3, 50)
+	callEach(w, keys, 4, 50)
+	exactly(t, keys, 40)
 }
 
 func TestRuleUnreliableOwnsNothing_NoHealthyNodeIsDemoted(t *testing.T) {

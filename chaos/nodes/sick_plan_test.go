@@ -24,14 +24,14 @@ const (
 	crashes       sickness = "crashes"
 )
 
-// operation is what the operator does to the healthy nodes during the sickness.
-type operation string
+// healthyOperation is what the operator does to the healthy nodes during the sickness.
+type healthyOperation string
 
 const (
-	noOperation operation = "none"
-	reloadAll   operation = "a reload"
-	restartOne  operation = "a restart"
-	deployAll   operation = "a deploy"
+	noOperation healthyOperation = "none"
+	reloadAll   healthyOperation = "a reload"
+	restartOne  healthyOperation = "a restart"
+	deployAll   healthyOperation = "a deploy"
 )
 
 // forever is longer than any run.
@@ -51,7 +51,7 @@ type sickPlan struct {
 	loss            float64       // in each direction, for losesPackets
 	delay           time.Duration // in each direction, for delaysPackets
 
-	operation   operation
+	operation   healthyOperation
 	operationAt time.Duration // after the sickness has begun
 	// busySick sends calm requests to the sick node too. They are not judged.
 	busySick bool
@@ -100,7 +100,7 @@ func (p *sickPlan) drawSickness(rng *rand.Rand) {
 }
 
 func (p *sickPlan) drawOperation(rng *rand.Rand) {
-	p.operation = []operation{reloadAll, restartOne, deployAll}[rng.IntN(3)]
+	p.operation = []healthyOperation{reloadAll, restartOne, deployAll}[rng.IntN(3)]
 	p.operationAt = time.Duration(rng.Int64N(int64(25 * time.Second)))
 	if runningHealthy := p.nodes - 2; 2*runningHealthy <= p.nodes { // a stop would leave the healthy nodes no majority
 		p.operation = reloadAll

@@ -49,7 +49,7 @@ func TestANodeThatKeepsBeingLostIsNamedAndNoKeyIsBlamed(t *testing.T) {
 				if at < 15*time.Second {
 					return
 				}
-				named := slices.ContainsFunc(o.Problems, func(p api.Problem) bool { return strings.Contains(p.Words, sick+" keeps being lost") })
+				named := strings.HasPrefix(o.Headline, `Alarm "unstable" at `+sick) && strings.HasPrefix(o.Problems[0].Words, sick+" keeps being lost")
 				if alarms := r.unstableAt(0); !named || !slices.Equal(alarms, []string{sick}) {
 					r.t.Errorf("after %v, the alarms name %q, and the overview has %+v", at, alarms, o.Problems)
 				}

@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/admin/scaffold"
 )
 
-// outage is a sequence of stops and starts, after which some machines get requests.
-type outage struct {
+// downtime is a sequence of stops and starts, after which some machines get requests.
+type downtime struct {
 	nodes  int
 	faults func(r *sickRun)
 	at     []int
@@ -31,7 +31,7 @@ func (r *sickRun) crashFor(d time.Duration, machine int) {
 func (r *sickRun) cutOff() { r.net.Change(func() { r.isBad = true }) }
 
 // servedAfter returns how many requests are admitted in a second after an outage, of 90 for a limit of 100/s.
-func servedAfter(t *testing.T, job initJob, o outage) (perSecond int) {
+func servedAfter(t *testing.T, job initJob, o downtime) (perSecond int) {
 	plan, root := &Plan{Setup: history.Setup{Nodes: o.nodes}}, memoryDir(t)
 	synctest.Test(t, func(t *testing.T) {
 		p := sickPlan{job: job, nodes: o.nodes, sickness: isCutOff}
@@ -65,37 +65,37 @@ func TestStopsCostADomainNoMoreThanABudgetWithoutTakeover(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]struct {
-		outage
+		downtime
 		most int // what the parts of these machines allow
 	}{
-		"a restart beside a stopped node": {outage{3, restartBeside(2, (*sickRun).stopFor), []int{0, 1}}, 100},
-		"a crash beside a stopped node":   {outage{3, restartBeside(2, (*sickRun).crashFor), []int{0, 1}}, 100},
-		"the first of two stops":          {outage{2, func(r *sickRun) { r.stopFor(0, 0) }, []int{1}}, 100},
-		"the second of two stops":         {outage{2, func(r *sickRun) { r.stopFor(0, 1) }, []int{0}}, 100},
-		"two of four stop": {outage{4, func(r *sickRun) {
+		"a restart beside a stopped node": {downtime{3, restartBeside(2, (*sickRun).stopFor), []int{0, 1}}, 100},
+		"a crash beside a stopped node":   {downtime{3, restartBeside(2, (*sickRun).crashFor), []int{0, 1}}, 100},
+		"the first of two stops":          {downtime{2, func(r *sickRun) { r.stopFor(0, 0) }, []int{1}}, 100},
+		"the second of two stops":         {downtime{2, func(r *sickRun) { r.stopFor(0, 1) }, []int{0}}, 100},
+		"two of four stop": {downtime{4, func(r *sickRun) {
 			r.stopFor(time.Second, 2)
 			r.stopFor(0, 3)
 		}, []int{0, 1}}, 100},
-		"a crash while cut off": {outage{3, func(r *sickRun) {
+		"a crash while cut off": {downtime{3, func(r *sickRun) {
 			r.cutOff()
 			r.crashFor(time.Second, 0)
 			r.Start(0, r.file)
 		}, []int{0}}, 34},
-		"a restart while cut off": {outage{3, func(r *sickRun) {
+		"a restart while cut off": {downtime{3, func(r *sickRun) {
 			r.cutOff()
 			time.Sleep(5 * time.Second)
 			r.stopFor(time.Second, 0)
 			r.Start(0, r.file)
 		}, []int{0}}, 34},
 		// The other node has the whole rate. A budget leaves it only half, because it lacks the vote that breaks ties.
-		"a stop of one of two, and a start while cut off": {outage{2, func(r *sickRun) {
+		"a stop of one of two, and a start while cut off": {downtime{2, func(r *sickRun) {
 			r.stopFor(time.Second, 0)
 			r.cutOff()
 			r.Start(0, r.file)
 		}, []int{0}}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, want := servedAfter(t, domain, c.outage), servedAfter(t, budget, c.outage)
+			got, want := servedAfter(t, domain, c.downtime), servedAfter(t, budget, c.downtime)
 			t.Logf("the domain gets %d/s, and the budget %d/s", got, want)
 			if got < min(want, c.most)-1 || got > c.most {
 				t.Errorf("want as much as the budget, and at most %d/s", c.most)

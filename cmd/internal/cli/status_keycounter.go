@@ -31,7 +31,7 @@ func keyCounterPart(p *page, c *api.KeyCounter) {
 	p.line("")
 	p.line("key limits: %s, %d of %d nodes answer", c.State, c.Live, c.Members)
 	if c.Demoted {
-		p.line("  demoted: the other nodes count this node's keys until it has been reliable for a minute")
+		p.line("  demoted: this node owns no keys until it has been reliable for a minute")
 	}
 	strict := ""
 	if c.StrictCounts > 0 {

@@ -17,6 +17,8 @@ type problem struct {
 	title string // for the headline
 	// ifGone is advice on unreachable nodes. It follows Words unless an earlier problem has it.
 	ifGone string
+	// isCause is set for a problem that explains why nodes are absent.
+	isCause bool
 }
 
 func newProblem(kind string, level api.Level, title, words string, remedy api.Remedy) problem {
@@ -32,11 +34,12 @@ func problemsOf(in Input) []problem {
 	absent := absencesOf(in)
 	alarms := alarmProblems(in)
 	// The asking node's network comes first, because its peers may be well.
-	causes := 0
 	if own := in.Reports[0].Health.Alarms; len(own) > 0 && own[0].Kind == api.AlarmNetwork {
-		causes = 1
+		alarms[0].isCause = true
 	}
-	all := slices.Concat(brokenProblems(in.Status), alarms[:causes], absent.problems, reloadProblems(in), alarms[causes:], cutOffProblems(in, absent),
+	causes := slices.DeleteFunc(slices.Clone(alarms), func(p problem) bool { return !p.isCause })
+	alarms = slices.DeleteFunc(alarms, func(p problem) bool { return p.isCause })
+	all := slices.Concat(brokenProblems(in.Status), causes, absent.problems, reloadProblems(in), alarms, cutOffProblems(in, absent),
 		rosterProblems(in.Status), unreadyProblems(in, absent), frozenProblems(in), loweredProblems(in.Status), pausedProblems(in),
 		proxyProblems(in), emptyKeyProblems(in), restartProblems(in))
 	var said []api.Problem
@@ -145,7 +148,11 @@ func alarmProblems(in Input) (list []problem) {
 		}
 	})
 	for _, g := range all {
-		list = append(list, newProblem("alarm", api.LevelBad, fmt.Sprintf("Alarm %q at %s", g.id.kind, g.names()), g.located(in, g.fault.What), remedyOf(g.fault)))
+		p := newProblem("alarm", api.LevelBad, fmt.Sprintf("Alarm %q at %s", g.id.kind, g.names()), g.located(in, g.fault.What), remedyOf(g.fault))
+		if g.id.kind == api.AlarmUnstable { // its words begin with the node's name
+			p.Words, p.isCause = sentence(g.fault.What), true
+		}
+		list = append(list, p)
 	}
 	return list
 }

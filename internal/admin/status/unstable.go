@@ -53,13 +53,13 @@ func (v *view) unstablePeers() map[string]api.Lapses {
 	return unstable
 }
 
-// isUnstableItself reports whether this node keeps losing most members, which makes it the likely cause.
+// isUnstableItself reports whether this node keeps losing half of the members, which makes it the likely cause.
 func (v *view) isUnstableItself(peers map[string]api.Lapses) bool {
-	return 2*len(peers) > len(v.ledger.Members)
+	return len(peers) > 1 && 2*len(peers) >= len(v.ledger.Members)
 }
 
 func (v *view) unstableAlarms() (list []api.Alarm) {
-	const fix = "check the network and the CPU of %s, and whether its process keeps pausing or restarting"
+	const fix = "take %s out of your load balancer, and check its network, its CPU, and whether its process keeps pausing or restarting"
 	if v.Replica || v.Leaving {
 		return nil
 	}
@@ -71,9 +71,9 @@ func (v *view) unstableAlarms() (list []api.Alarm) {
 		return api.AlarmOf(api.AlarmUnstable, f.WithID("this node"))
 	}
 	for _, name := range names {
-		f := fault.New("%s keeps being lost or late, %d times in a row with less than a minute in between", name, peers[name].Count)
+		f := fault.New("%s keeps being lost or late (%d times so far)", name, peers[name].Count)
 		if peers[name].Demoted {
-			f.What += ". It serves requests, but the other nodes count its keys until it has been reliable for a minute"
+			f.What += ". The other nodes have taken over its work for the key limits, until it has been reliable for a minute"
 		}
 		list = append(list, api.PeerAlarm(api.AlarmUnstable, name, f.WithFix(fix, name)))
 	}

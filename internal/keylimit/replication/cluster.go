@@ -210,9 +210,6 @@ func (c *cluster) emit(p *peer, h wire.Header, body []byte) {
 // sendHello sends a hello (a heartbeat with this node's state) to a peer, if one is due or the
 // state has changed.
 func (c *cluster) sendHello(p *peer, h wire.Hello) {
-	if c.withholdsHellos(p) {
-		return
-	}
 	statesSupport := p.features&wire.StatesSupport != 0
 	unchanged := h == p.sentHello && (!statesSupport || p.sentVersion == c.version)
 	if c.now < p.helloDue && (unchanged || !p.live) || !p.member && !p.live && c.now-p.liveAt > c.heartbeat()*deadHeartbeats {
@@ -259,7 +256,7 @@ func (c *cluster) handleRestart(p *peer) {
 	c.setLive(p, false)
 	p.link.MoveFallbacks(c.self.link)
 	p.restarts++
-	delete(c.restored, p.name)
+	c.restored = slices.DeleteFunc(c.restored, func(name string) bool { return name == p.name })
 	p.features = 0
 	p.supporter = supporter{standing: p.standing}
 	p.reliability, p.demote = wire.Reliability{}, false
@@ -327,8 +324,10 @@ func (c *cluster) metAll() bool {
 }
 
 // storesCounts reports whether a peer takes part in handovers. A demoted one has no slots, and must not delay a deploy.
+// One that only hides its stop (see stops.go) claims no part, and may have the only copy of the counts.
 func (c *cluster) storesCounts(p *peer) bool {
-	return p != c.self && p.live && p.hello.State != wire.Demoted
+	demoted := p.hello.State == wire.Demoted && p.lastSupport.HasPart
+	return p != c.self && p.live && !demoted
 }
 
 func (c *cluster) receivedAllHandovers() bool {

@@ -90,22 +90,24 @@ func (c *cluster) judge() {
 	mayDemoteAll := 2*unreliable < len(c.members)
 	// An earlier demotion gives way if another member needs its place.
 	wanted := func(p *peer) bool { return p.unreliable && mayDemoteAll }
-	idle := c.countMembers(func(p *peer) bool { return wanted(p) || p.hello.State == wire.Demoted })
+	idle := countOf(c.roll, func(p *peer) bool { return wanted(p) || p.hello.State == wire.Demoted })
 	//mutant:unreliable-owns-nothing/minority set false
 	tooMany := 2*idle >= len(c.members)
 	hasOlderRelease := slices.ContainsFunc(c.roll, c.predatesDemotion)
-	hasOtherOwner := slices.ContainsFunc(c.roll, func(p *peer) bool { return p != c.self && p.staysOwner() })
 
 	givesWay := tooMany && !wanted(c.self)
-	if givesWay || hasOlderRelease || !hasOtherOwner {
+	if givesWay || hasOlderRelease || !c.hasOtherOwner() {
 		c.demotedUntil = 0
 	}
 	//mutant:unreliable-owns-nothing/majority set true at 1
 	decides := reliableLive >= c.majority() && !c.self.unreliable && !tooMany && !hasOlderRelease
+	// A node that was removed while it was lost still takes itself for an owner when it returns. But a node that is
+	// cut off may have removed all others from its own roster, so the removed nodes must be outnumbered too.
+	wasRemoved := func(p *peer) bool { return !p.member && c.hasFailed(p) }
+	outnumbersRemoved := countOf(c.peers, wasRemoved) < reliableLive
 	position := slices.Index(c.roll, c.self)
 	for _, p := range c.peers {
-		// A node that was removed while it was lost still takes itself for an owner when it returns.
-		removed := !p.member && c.hasFailed(p)
+		removed := wasRemoved(p) && outnumbersRemoved
 		// The other members' reports may be about the peer's previous process.
 		sawFailure := c.hasFailed(p) || p.reliability.Late.Has(position)
 		//mutant:unreliable-owns-nothing set false at 1
@@ -141,6 +143,18 @@ func (c *cluster) findUnreliable() (unreliable, reliableLive int) {
 
 func (p *peer) reportsLate(index int) bool { return p.live && p.reliability.Late.Has(index) }
 
+// hasOtherOwner reports whether another member may own the slots. One that only this node has lost probably does.
+func (c *cluster) hasOtherOwner() bool {
+	for i, p := range c.roll {
+		lostByOthers := slices.ContainsFunc(c.roll, func(other *peer) bool { return other != c.self && other.reportsLate(i) })
+		dead := !p.live && lostByOthers
+		if p != c.self && p.staysOwner() && !dead {
+			return true
+		}
+	}
+	return false
+}
+
 // staysOwner reports whether a peer owned slots or was about to, when it was last heard.
 func (p *peer) staysOwner() bool {
 	return p.hello.State == wire.Serving || p.hello.State == wire.Joining
@@ -151,8 +165,8 @@ func (c *cluster) predatesDemotion(p *peer) bool {
 	return p != c.self && p.hello.State != wire.Guest && p.features&wire.TakesDemotions == 0
 }
 
-func (c *cluster) countMembers(is func(*peer) bool) (n int) {
-	for _, p := range c.roll {
+func countOf(peers []*peer, is func(*peer) bool) (n int) {
+	for _, p := range peers {
 		if is(p) {
 			n++
 		}

@@ -1,7 +1,6 @@
 package replication
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/subak-io/subak/internal/keylimit/wire"
@@ -15,8 +14,8 @@ import (
 // Every group of witnesses has one of them.
 //
 // A release without wire.SavesStops claims its part with only half of the members, so its stop needs a majority of all
-// members as witnesses. The two rules differ for an even number of members: one of two nodes is such a
-// majority of the others, but not of all.
+// members as witnesses. The two rules differ only for an even number of members. For example, of two members the remaining
+// one is enough under the first rule. Such a release also ignores what its peers list, so its stop is never saved.
 //
 // Both facts outlast a restart in a [PartRecord] (rule "stops-are-saved"). A missing record only leaves parts unused,
 // but an outdated one could have a part used twice. So a node announces the end of a fact only after the record has lost it:
@@ -28,13 +27,19 @@ import (
 type PartRecord struct {
 	// HasPart is set if the node has claimed its part, and has announced no stop since.
 	HasPart bool `json:"has_part"`
-	// Stopped has the members that have stopped, and for each whether it has announced wire.SavesStops.
-	Stopped map[string]bool `json:"stopped,omitempty"`
+	// Stopped has the members that have stopped, in the order of the roster.
+	Stopped []string `json:"stopped,omitempty"`
 }
 
 // Equal reports whether two records have the same facts.
 func (r PartRecord) Equal(other PartRecord) bool {
-	return r.HasPart == other.HasPart && maps.Equal(r.Stopped, other.Stopped)
+	return r.HasPart == other.HasPart && slices.Equal(r.Stopped, other.Stopped)
+}
+
+// with returns the facts of both records.
+func (r PartRecord) with(other PartRecord) PartRecord {
+	stopped := slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Stopped, other.Stopped))))
+	return PartRecord{HasPart: r.HasPart || other.HasPart, Stopped: stopped}
 }
 
 // stops is this node's state for the rules above.
@@ -43,7 +48,7 @@ type stops struct {
 	// keptPart is set if no member can know of a stop of this node, in this process or an earlier one.
 	keptPart bool
 	// restored has the stops that the previous process knew of, except for the members that this one has met.
-	restored map[string]bool
+	restored []string
 	// mayBeSaved has every fact that the disk may have: those of the last record that was saved, and of later attempts.
 	mayBeSaved  PartRecord
 	saveInDoubt bool // the disk may lack some of those
@@ -55,8 +60,8 @@ type stops struct {
 func (c *Core) UsePartRecord(r PartRecord, quick bool) {
 	cl := c.cluster
 	cl.keptPart, cl.claimed = r.HasPart, r.HasPart && quick
-	cl.restored = maps.Clone(r.Stopped)
-	cl.wanted, cl.mayBeSaved = r, PartRecord{r.HasPart, maps.Clone(r.Stopped)}
+	cl.restored = slices.Clone(r.Stopped)
+	cl.wanted, cl.mayBeSaved = r, r
 }
 
 // PartRecordToSave returns the record that the disk should have, and whether the disk may have another. In that case,
@@ -66,12 +71,7 @@ func (c *Core) PartRecordToSave() (r PartRecord, differs bool) {
 	if cl.wanted.Equal(cl.mayBeSaved) && !cl.saveInDoubt {
 		return cl.wanted, false
 	}
-	cl.saveInDoubt = true
-	cl.mayBeSaved.HasPart = cl.mayBeSaved.HasPart || cl.wanted.HasPart
-	if cl.mayBeSaved.Stopped == nil {
-		cl.mayBeSaved.Stopped = map[string]bool{}
-	}
-	maps.Copy(cl.mayBeSaved.Stopped, cl.wanted.Stopped)
+	cl.mayBeSaved, cl.saveInDoubt = cl.mayBeSaved.with(cl.wanted), true
 	return cl.wanted, true
 }
 
@@ -82,7 +82,7 @@ func (c *Core) PartRecordSaved(now int64, r PartRecord) {
 	if cl.awaitsStopRecord() {
 		cl.stateAt = now // the peers learn of the stop only now
 	}
-	cl.mayBeSaved, cl.saveInDoubt = PartRecord{r.HasPart, maps.Clone(r.Stopped)}, false
+	cl.mayBeSaved, cl.saveInDoubt = r, false
 	cl.updateSupport()
 }
 
@@ -91,27 +91,15 @@ func (c *cluster) knowsStop(p *peer) (stopped, savesStops bool) {
 	if p.hasHello {
 		return p.hello.State == wire.Guest, p.features&wire.SavesStops != 0
 	}
-	savesStops, stopped = c.restored[p.name]
-	return stopped, savesStops
+	restored := slices.Contains(c.restored, p.name)
+	return restored, restored
 }
 
 // listsAsStopped reports whether this node's hellos name a member as stopped.
 func (c *cluster) listsAsStopped(p *peer) bool {
 	stopped, _ := c.knowsStop(p)
 	//mutant:stops-are-saved/return set false at 2
-	return stopped || c.mayHaveSavedStop(p)
-}
-
-func (c *cluster) mayHaveSavedStop(p *peer) bool {
-	_, saved := c.mayBeSaved.Stopped[p.name]
-	return saved
-}
-
-// withholdsHellos reports whether a member must not meet this node yet. A release without wire.SavesStops
-// would count this node towards its claim, whatever the hellos list.
-func (c *cluster) withholdsHellos(p *peer) bool {
-	stopped, savesStops := c.knowsStop(p)
-	return !savesStops && !stopped && c.mayHaveSavedStop(p)
+	return stopped || slices.Contains(c.mayBeSaved.Stopped, p.name)
 }
 
 // hidesStop reports whether this node has handed over its slots, but may not announce its stop yet.
@@ -125,7 +113,7 @@ func (c *cluster) awaitsStopRecord() bool { return c.hidesStop() && !c.wanted.Ha
 
 // updateClaim claims this node's part if that is safe, and gives it up when the node stops or is removed.
 func (c *cluster) updateClaim() {
-	met := c.countMembers(func(p *peer) bool {
+	met := countOf(c.roll, func(p *peer) bool {
 		knowsOfStart := p.listsNoStop || p.hasStated() && !slices.Contains(p.sawStop, c.self)
 		return p == c.self || p.live && knowsOfStart
 	})
@@ -135,14 +123,22 @@ func (c *cluster) updateClaim() {
 	claims := c.claimed || c.parts.NewCluster || hasMetEnough
 	c.claimed = claims && c.state() != wire.Guest
 
-	// A node that stops while it is alone has nobody to give its part to.
-	heard := slices.ContainsFunc(c.peers, func(p *peer) bool { return p != c.self && p.live })
 	switch {
-	case !c.self.member || c.leaving && heard:
+	case !c.self.member || c.leaving && c.mayGivePartAway():
 		c.keptPart = false
 	case c.claimed && !c.leaving:
 		c.keptPart = true
 	}
+}
+
+// mayGivePartAway reports whether some peer would hear of this node's stop, and a majority has not failed. Otherwise
+// nobody could use the part, and this node could not claim it again after its restart.
+func (c *cluster) mayGivePartAway() bool {
+	working := countOf(c.roll, func(p *peer) bool {
+		stopped, _ := c.knowsStop(p)
+		return p.live || stopped
+	})
+	return c.present > 1 && working >= c.majority()
 }
 
 // updatePartRecord tells the caller of the Core if the record that the disk should have has changed.
@@ -151,11 +147,8 @@ func (c *cluster) updatePartRecord() {
 	if c.parts.LongestFill > 0 {
 		r.HasPart = c.keptPart
 		for _, p := range c.roll {
-			if stopped, savesStops := c.knowsStop(p); stopped && p != c.self {
-				if r.Stopped == nil {
-					r.Stopped = map[string]bool{}
-				}
-				r.Stopped[p.name] = savesStops
+			if stopped, savesStops := c.knowsStop(p); stopped && savesStops && p != c.self {
+				r.Stopped = append(r.Stopped, p.name)
 			}
 		}
 	}

@@ -86,30 +86,24 @@ func TestAReturningMemberKeepsItsPartInUseWhileItsStopIsOnDisk(t *testing.T) {
 	b.support.Stopped = members(2)
 	c.become(wire.Guest)
 	b.announce()
-	equal(t, "the record", fmt.Sprint(n.saveRecord()), "{true map[c:true]}")
+	equal(t, "the record", fmt.Sprint(n.saveRecord()), "{true [c]}")
 
 	c.hello.State, c.support.HasPart = wire.Joining, false
 	c.restart()
 	n.run(heartbeat)
 	equal(t, "the stops that the node reports before it has saved", c.heardSupport.Stopped, members(2))
 	equal(t, "its part", n.part(k), 1000)
-	equal(t, "the next record", fmt.Sprint(n.saveRecord()), "{true map[]}")
+	equal(t, "the next record", fmt.Sprint(n.saveRecord()), "{true []}")
 	equal(t, "the stops that it reports then", c.heardSupport.Stopped, members())
 	_, differs := n.PartRecordToSave()
 	equal(t, "a further save is needed", differs, false)
 }
 
 // Such a release claims its part once it has met half of the members, whatever they report.
-func TestAnOlderReleaseThatReturnsMeetsTheNodeOnlyAfterItsStopHasLeftTheDisk(t *testing.T) {
+func TestTheStopOfAnOlderReleaseIsNotSaved(t *testing.T) {
 	n, _, c := weighted(t, without(wire.SavesStops))
 	c.become(wire.Guest)
-	n.saveRecord()
-	c.hello.State, c.heard = wire.Joining, wire.Hello{}
-	c.restart()
-	n.run(time.Second)
-	equal(t, "the hello before the save", c.heard, wire.Hello{})
-	n.saveRecord()
-	equal(t, "the state in the hello after it", c.heard.State, wire.Serving)
+	equal(t, "the saved stops", len(n.saveRecord().Stopped), 0)
 }
 
 func TestAStopIsAnnouncedOnlyOnceTheDiskHasLostThePart(t *testing.T) {

@@ -140,10 +140,7 @@ func (c *cluster) rank() {
 	for i := range c.gained {
 		c.gained[i] |= own[i] &^ c.ownedSlots[i].Swap(own[i])
 	}
-	c.serving = len(now) + c.countMembers(func(p *peer) bool { return p.live && p.hello.State == wire.Demoted })
-	if len(now) == 0 && c.state() == wire.Demoted { // each node of this side counts for itself
-		c.counted = 1
-	}
+	c.serving = len(now) + countOf(c.roll, func(p *peer) bool { return p.live && p.hello.State == wire.Demoted })
 	c.stale = false
 	c.changedAt = c.now
 	c.rankedAt = c.now

@@ -9,7 +9,7 @@ import (
 )
 
 func TestARecordOfPartsIsUsedOnlyByItsWriter(t *testing.T) {
-	record := replication.PartRecord{HasPart: true, Stopped: map[string]bool{"c": true}}
+	record := replication.PartRecord{HasPart: true, Stopped: []string{"c"}}
 	restoreFromBackup := func(d *disk) error {
 		data, err := os.ReadFile(d.path(partsFile))
 		return errors.Join(err, os.WriteFile(d.path("copy"), data, 0o600), os.Rename(d.path("copy"), d.path(partsFile)))
