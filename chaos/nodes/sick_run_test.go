@@ -225,7 +225,8 @@ func (r *sickRun) sendCalm(at time.Duration) {
 	r.requests.Go(func() {
 		began := time.Now()
 		served := r.call(machine, key)
-		if !served && time.Now().Before(r.faultAt) {
+		// This control shows that the requests are calm. It leaves out the start of the traffic, which follows that of the nodes at once.
+		if !served && at > -leadTime/2 && time.Now().Before(r.faultAt) {
 			r.refusedEarly.Do(func() {
 				r.t.Errorf("machine %d refuses a calm request %v before the sickness\n%v", machine, -at, r.sickPlan)
 			})

@@ -145,3 +145,13 @@ func TestADemotedPeerCountsInTheFractionThatADistantNodeAdmitsAtOnce(t *testing.
 	n.peer("e").become(wire.Demoted)
 	equal(t, "admitted of 100", n.burst(n.key("b", "", hourly(100))), 20)
 }
+
+func TestAReplicaPassesADemotedNodesRetryOnToTheOwner(t *testing.T) {
+	n, b, c := trio(t)
+	c.become(wire.Demoted)
+	retry := n.key("b", "a", hourly(9)).needing(1, 0)
+	retry.Forwarded = true
+	c.post(retry)
+	equal(t, "the owner has the request", has[wire.TokenRequest](b), true)
+	none[wire.TokenResponse](c)
+}

@@ -17,10 +17,14 @@ type relayed struct {
 // nextHop returns the node to which a token request must be forwarded, or nil if this node serves it. Only
 // the node that has its part can grant tokens of a conserved key, so such a request is forwarded again. It then
 // goes to a node of higher rank, and so cannot travel in a circle.
-func (o *owner) nextHop(a *wire.TokenRequest) *peer {
+//
+// A demoted node often misses a healthy owner's responses, and then turns to the replica. If the replica served
+// those requests, it would compete with the owner, and a strict key would wait for the demoted node's vote.
+func (o *owner) nextHop(from *peer, a *wire.TokenRequest) *peer {
+	misjudgesOwner := from.hello.State == wire.Demoted && !a.OnlyCredit()
 	switch to, _ := o.routeFor(a.ID, &a.Rule); {
 	case to == o.self:
-	case !a.Forwarded:
+	case !a.Forwarded || misjudgesOwner:
 		return to
 	case a.Rule.Conserved && !a.OnlyCredit() && o.self.serves():
 		return o.placementOf(a.ID)[0]

@@ -107,7 +107,7 @@ func (o *owner) correct(r *Request, tag uint32, substitute bool) {
 // handleRequest handles a token request. It responds immediately, or after a recall, a voting round
 // or forwarding.
 func (o *owner) handleRequest(from *peer, a *wire.TokenRequest) {
-	if to := o.nextHop(a); to != nil {
+	if to := o.nextHop(from, a); to != nil {
 		o.forward(from, to, a)
 		return
 	}
