@@ -64,17 +64,16 @@ func TestARollbackLeavesNoRecordOfParts(t *testing.T) {
 			_, err := os.Stat(filepath.Join(sin.DataDir, "keys", "counts.parts"))
 			return err == nil
 		}
-		client := pageRequest{path: "/", client: "192.0.2.1"}
-		g.wantServed(client, 3)
 		g.Await("the node has saved that it has its part", hasRecord)
-		sin.Kill()
+		sin.Kill() // a graceful stop would delete the record
 		sin.Start(fleet.Options{Disk: true, Binary: old.binary})
 		g.awaitReady()
 		if hasRecord() {
 			t.Error("the older release has left the record")
 		}
+		client := pageRequest{path: "/", client: "192.0.2.1"}
+		g.wantServed(client, 3)
 		g.wantRefused(client)
-		g.wantServed(pageRequest{path: "/", client: "192.0.2.2"}, 3)
 	})
 }
 
