@@ -107,7 +107,7 @@ func TestTheRefundOfARequestThatCountedTwiceErasesNoOtherRequest(t *testing.T) {
 func TestRuleWindowByCalendar_CopiesThatWaitedForAPausedNodeDoNotCountInTheNextMonth(t *testing.T) {
 	t.Parallel()
 	const month = 30 * 24 * time.Hour
-	w := NewWorld(1, 3)
+	w := NewWorld(1, 2) // one of three would be demoted, and not get its keys back
 	w.Slots = 64
 	w.startAll()
 	keys := w.clients(20, count.Rule{Limit: 20, Period: month, WindowLeft: 6 * second})

@@ -303,3 +303,26 @@ func TestTheChartShowsTheLimitThatRefusesMostOrElseTheLastOrElseTheFirst(t *test
 		}
 	}
 }
+
+func TestTheRecentLossOfANodeExplainsOnlyTheRefusalsThatItCanCause(t *testing.T) {
+	const blamesLoss, blamesKey = "which can refuse a key below its limit", "over its own limit"
+	afterLoss := func(conserved string, refusedAt int, lost ...string) func(*Input) {
+		return func(in *Input) {
+			limits := []api.KeyLimitCount{{Name: "per-key"}, {Name: "other"}}
+			for i := range limits {
+				limits[i].Conserved = limits[i].Name == conserved
+			}
+			in.Status.Keys = &api.KeyCounter{Members: 5, RecentlyLost: lost, Limits: limits}
+			in.refuse(refusedAt, keyCell("fp:1", "", 20))
+		}
+	}
+	judgeEach(t, []scenario{
+		{"a conserved limit", afterLoss("per-key", 2, "n5"), []string{"", "", blamesLoss}},
+		{"a conserved limit without a loss", afterLoss("per-key", 2), []string{"", "", blamesKey}},
+		{"another limit", afterLoss("other", 2, "n5"), []string{"", "", blamesKey}},
+		{"another limit at the lost node", afterLoss("other", 5, "n5"), []string{"", "", blamesLoss}},
+		{"at this node, which has lost one peer", afterLoss("other", 1, "n5"), []string{"", "", blamesKey}},
+		{"at this node, which has lost most peers", afterLoss("other", 1, "n3", "n4", "n5"), []string{"", "", blamesLoss}},
+		{"at a peer that it has not lost", afterLoss("other", 2, "n3", "n4", "n5"), []string{"", "", blamesKey}},
+	})
+}
