@@ -155,3 +155,48 @@ func TestAReplicaPassesADemotedNodesRetryOnToTheOwner(t *testing.T) {
 	equal(t, "the owner has the request", has[wire.TokenRequest](b), true)
 	none[wire.TokenResponse](c)
 }
+
+func TestADemotedNodeThatIsCutOffAgainWaitsBeforeItUsesItsPart(t *testing.T) {
+	n, b, c := weighted(t)
+	k := n.conservedKey("a", "b")
+	cutOff := func() {
+		b.disconnect()
+		c.die()
+	}
+	b.demote()
+	cutOff()
+	equal(t, "its part after the first cut", n.part(k), 100)
+	b.reconnect()
+	c.reconnect()
+	cutOff()
+	equal(t, "just after the second", n.part(k), 0)
+	n.run(4 * time.Second)
+	equal(t, "once its bucket could have filled twice", n.part(k), 100)
+}
+
+func TestAPeerIsDemotedOnlyOnceAnEarlierDemotionHasEnded(t *testing.T) {
+	n := settled(t, []string{"a", "b", "c", "d"})
+	b, d := n.peer("b"), n.peer("d")
+	b.become(wire.Demoted)
+	d.report(0, 1, 2)
+	n.run(heartbeat)
+	equal(t, "demoted beside the other", d.heardReliability.Demotes, false)
+	b.become(wire.Joining)
+	n.run(heartbeat)
+	equal(t, "demoted afterwards", d.heardReliability.Demotes, true)
+}
+
+func TestANewMemberThatIsOnTimeIsNotDemoted(t *testing.T) {
+	n, _, _ := trio(t)
+	added := n.connect("d")
+	n.run(time.Second)
+	equal(t, "demoted", added.heardReliability.Demotes, false)
+}
+
+func TestADemotedNodeCanLeave(t *testing.T) {
+	n, b, _ := trio(t)
+	b.demote()
+	n.Leave()
+	n.run(time.Second)
+	equal(t, "has left", n.Left(), true)
+}

@@ -147,7 +147,7 @@ func (c *cluster) updatePartRecord() {
 	if c.parts.LongestFill > 0 {
 		r.HasPart = c.keptPart
 		for _, p := range c.roll {
-			if stopped, savesStops := c.knowsStop(p); stopped && savesStops && p != c.self {
+			if stopped, savesStops := c.knowsStop(p); stopped && savesStops {
 				r.Stopped = append(r.Stopped, p.name)
 			}
 		}

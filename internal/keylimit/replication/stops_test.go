@@ -143,3 +143,46 @@ func TestNothingIsSavedWithoutConservedLimits(t *testing.T) {
 	_, differs := n.PartRecordToSave()
 	equal(t, "a save is needed", differs, false)
 }
+
+func TestAStopIsHiddenWhileASaveOfThePartIsInProgress(t *testing.T) {
+	n, b, _ := weighted(t)
+	record, _ := n.PartRecordToSave()
+	equal(t, "the record that is being saved has the part", record.HasPart, true)
+	n.Leave()
+	n.run(time.Second)
+	equal(t, "the state that the peers see", b.heard.State, wire.Demoted)
+}
+
+func TestAFailedSaveIsRepeated(t *testing.T) {
+	n, _, _ := weighted(t)
+	n.PartRecordToSave()
+	_, differs := n.PartRecordToSave()
+	equal(t, "a save is still needed", differs, true)
+}
+
+func TestAPartIsCountedOnceWhileItsMemberHasClaimedItAndIsStillListed(t *testing.T) {
+	n, b, c := trio(t)
+	n.SetParts(n.now, replication.Parts{Of: map[string]int64{"c": 100_000}, LongestFill: time.Second})
+	k := n.conservedKey("a", "b")
+	b.support.Stopped = members(2)
+	c.become(wire.Guest)
+	n.saveRecord()
+	c.hello.State = wire.Serving
+	c.restart()
+	n.run(heartbeat)
+	equal(t, "the part", n.part(k), 100)
+}
+
+func TestStoppedMembersAreNoReasonToKeepAPartUnlessNobodyIsLeft(t *testing.T) {
+	for stops, keeps := range map[int]bool{3: false, 4: true} {
+		n := quintet(t)
+		n.divideEvenly()
+		for _, p := range n.peers[:stops] {
+			p.become(wire.Guest)
+			p.die()
+		}
+		n.Leave()
+		n.run(time.Second)
+		equal(t, fmt.Sprint("keeps its part after stops: ", stops), n.saveRecord().HasPart, keeps)
+	}
+}
