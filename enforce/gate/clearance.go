@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/match"
+	"github.com/subak-io/subak/internal/base/forwarding"
 	"github.com/subak-io/subak/internal/edge/clearance"
 	"github.com/subak-io/subak/internal/edge/page"
 )
@@ -128,10 +129,7 @@ func (g *Gate) grantCookies(r *http.Request, f *match.Request, site clearance.Si
 	if keys == nil {
 		return nil
 	}
-	secure := r.TLS != nil
-	if proto := f.Header["X-Forwarded-Proto"]; f.Trusted && len(proto) > 0 {
-		secure = strings.HasPrefix(proto[0], "https")
-	}
+	secure := g.visitorUsesHTTPS(r, f)
 	granted := newClearance(f, time.Now())
 	cookies := []string{keys.Grant(visitorOf(f), granted, ttl, secure).String()}
 	if site.Line != "" {
@@ -191,4 +189,15 @@ func collectClearances(c *collector[*Gate]) {
 		put(n.valid.Load(), "valid")
 		put(n.invalid.Load(), "invalid")
 	}, "result")
+}
+
+// visitorUsesHTTPS believes the first proxy, which may be a balancer in front of a cache.
+func (g *Gate) visitorUsesHTTPS(r *http.Request, f *match.Request) bool {
+	if proto := f.Header["X-Forwarded-Proto"]; f.Trusted && len(proto) > 0 {
+		return strings.HasPrefix(proto[0], "https")
+	}
+	if g.cfg.BehindCache {
+		return f.Header.Get(forwarding.CacheScheme) == "https"
+	}
+	return r.TLS != nil
 }

@@ -54,6 +54,9 @@ type Config struct {
 	// ClientHeader, if not empty, names a header with the client's address. It is read only if the
 	// address that would otherwise be the client's is in TrustedPeers, which must not be empty.
 	ClientHeader string
+	// BehindCache says that the TrustedPeers are caches, and that the backend is a second listener of such a cache.
+	// They describe each visitor in the headers of docs/reference/caches.md, and the listener adds no forwarding headers.
+	BehindCache bool
 	// ProxyProtocolFrom are the peers whose connections begin with a PROXY protocol header. The
 	// client address in that header replaces the peer's address. Used by NewServer.
 	ProxyProtocolFrom []netip.Prefix
@@ -371,6 +374,9 @@ func (c Config) Validate() error {
 	}
 	if c.ClientHeader != "" && len(c.TrustedPeers) == 0 {
 		bad("client_header", "needs trusted_peers")
+	}
+	if c.BehindCache && (len(c.TrustedPeers) == 0 || c.RewriteHost) {
+		bad("behind_cache", "needs trusted_peers, and no rewrite_host")
 	}
 	if c.Headers > HeadersOff || c.OnUnknown > UnknownAllow || c.RetryBy > RetryOff {
 		bad("headers, on_unknown or retry_by", "no such choice")

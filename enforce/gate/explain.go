@@ -82,6 +82,7 @@ func (g *Gate) explainClient(r *http.Request, f *match.Request) dryrun.Client {
 	switch peer, _ := netip.ParseAddrPort(r.RemoteAddr); {
 	case f.ClientStated:
 		client.Header = g.cfg.ClientHeader
+	case g.cfg.BehindCache: // the cache states the client in a header that the user has not written
 	case f.Client != peer.Addr().Unmap():
 		client.Header = "X-Forwarded-For"
 	}

@@ -15,7 +15,11 @@ func (a *admitter) watchForwarding(c *call, refused bool) {
 func (a *admitter) sampleForwarding(c *call, limit string, refused bool) {
 	if now := a.now(); a.forwarding.Wants(now) && !c.wait.attempt.IsRetry() {
 		f := &c.Parsed
-		a.forwarding.Record(now, &forwarding.Request{Frontend: c.frontend(), Client: f.Client, Limit: limit, Refused: refused, Header: f.Header, Stated: f.ClientStated})
+		seen := forwarding.Request{Frontend: c.frontend(), Client: f.Client, Limit: limit, Refused: refused, Header: f.Header, Stated: f.ClientStated}
+		if a.rules.cfg.BehindCache {
+			seen.Hops = f.Header.Get(forwarding.CacheClient)
+		}
+		a.forwarding.Record(now, &seen)
 	}
 }
 

@@ -86,7 +86,10 @@ func New(cfg Config, deps Deps) (*Gate, error) {
 func (g *Gate) Renew(cfg Config, limits enforce.Limits) (*Gate, error) {
 	cfg.Check.Path = cmp.Or(cfg.Check.Path, "/v1/check")
 	cfg.Check.RefusalStatus = cmp.Or(cfg.Check.RefusalStatus, http.StatusTooManyRequests)
-	trust := match.Trust{Hops: cfg.TrustedHops, Auto: cfg.AutoHops, Peers: cfg.TrustedPeers, ClientHeader: http.CanonicalHeaderKey(cfg.ClientHeader)}
+	trust := match.Trust{
+		Hops: cfg.TrustedHops, Auto: cfg.AutoHops, Peers: cfg.TrustedPeers,
+		ClientHeader: http.CanonicalHeaderKey(cfg.ClientHeader), BehindCache: cfg.BehindCache,
+	}
 	next := &Gate{cfg: cfg, deps: g.deps, trust: trust, counters: g.counters}
 	next.deps.Limits = limits
 	next.dryRunEntry = dryrun.NewEntry(next.explain)
@@ -130,7 +133,8 @@ func (g *Gate) InFlight() int64 { return g.proxy.InFlight() }
 func (c *Config) proxy() proxy.Config {
 	l, tenant := c.Limits.withDefaults(), c.Tenant.canonical()
 	p := proxy.Config{
-		Retries: max(cmp.Or(c.Retry.Attempts, 1), 0), RewriteHost: c.RewriteHost, RuleHeaders: []string{tenant.Header, tenant.Key},
+		BehindCache: c.BehindCache,
+		Retries:     max(cmp.Or(c.Retry.Attempts, 1), 0), RewriteHost: c.RewriteHost, RuleHeaders: []string{tenant.Header, tenant.Key},
 		ResponseTimeout: max(cmp.Or(c.ResponseTimeout, time.Minute), 0), StreamIdle: l.StreamIdle,
 		BodyBytes: l.BodyBytes, BodyStall: l.BodyStall, WriteStall: l.WriteStall,
 		InFlight: l.InFlight, Concurrency: proxy.Concurrency(c.Concurrency), Shed: c.Shed, OnlyTeams: c.Teams != nil,

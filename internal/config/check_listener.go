@@ -39,6 +39,7 @@ func (k frontendChecker) listener(path string, l *Listener) {
 	if !k.Given(path + ".listen") {
 		k.Fault(path+".listen", "is missing", "write an IP address and a port, such as 0.0.0.0:8080")
 	}
+	k.behindCache(path, l)
 	k.hops(path, l)
 	for i := range l.Backends {
 		k.backend(fmt.Sprintf("%s.backends[%d]", path, i), &l.Backends[i])

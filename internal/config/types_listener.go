@@ -47,6 +47,10 @@ type Listener struct {
 	// CF-Connecting-IP. It is read only if the address that would otherwise be the client's is in
 	// trusted_peers, which is required. Default none.
 	ClientHeader string `yaml:"client_header,omitempty"`
+	// BehindCache says that nginx, Varnish or Traffic Server sends its misses here, and that the backend
+	// is that cache's second listener. The node then adds no forwarding headers, and leaves timeouts to
+	// the cache. Default false. See docs/guides/caches.md.
+	BehindCache bool `yaml:"behind_cache,omitempty" default:"false"`
 	// ProxyProtocolFrom lists the networks of TCP load balancers that must send the PROXY protocol
 	// (version 1 or 2); no other peer may. The address in it replaces the balancer's, also for
 	// trusted_peers. Default none.

@@ -202,22 +202,3 @@ func highClassIsServedBesideAFlood(t *testing.T, c *cluster) {
 	}
 	c.wantStalePages(t, stale)
 }
-
-func TestABackupNodeServesNginxsMissesDuringARestart(t *testing.T) {
-	f := frontendNamed("nginx-cache")
-	f.initFlags = []string{"--listen", "0.0.0.0:8081"}
-	c := startCluster(t, newComputer(t), f, 3, policy{limit: halfLimit})
-	local, other := c.machines[0], c.machines[1]
-	other.edit(t, "subak.yaml", "trusted_peers: [", "trusted_peers: ["+local.host.V4.String()+"/32, ")
-	other.restartNode(t)
-	other.awaitReady(t)
-	backup := replaceOnce(t, codeAfter(t, cachesGuide, "while the node restarts")[0], "10.0.0.2", other.host.V4.String())
-	local.killProxy()
-	local.edit(t, "site.conf", "keepalive", backup+" keepalive")
-	local.startProxy(t)
-
-	r := &run{cluster: c, faults: []fault{{2 * time.Second, 0, (*machine).restartNodeSlowly}}}
-	misses := r.steady(caller{}, 10, 10*time.Second)
-	r.play(t)
-	wantAll(t, "misses", misses, http.StatusOK)
-}

@@ -15,15 +15,11 @@ import (
 
 // These tests apply the guide to caches to sites of the usual shapes. The origin is a real nginx.
 
-// startOrigin replaces the machine's origin by an nginx with these lines in its server. With Subak, it also gets
-// the lines that the guide has for an origin.
-func (m *machine) startOrigin(t *testing.T, lines string, withSubak bool) {
+// startOrigin replaces the machine's origin by an nginx with these lines in its server.
+func (m *machine) startOrigin(t *testing.T, lines string) {
 	lines = "gzip on; gzip_vary on; gzip_types text/plain; set_real_ip_from 127.0.0.1; real_ip_header X-Forwarded-For;\n" + lines
-	if withSubak && !strings.Contains(lines, "real_ip_recursive") {
-		lines += codeAfter(t, cachesGuide, "sees all visitors as local")[0]
-	}
-	if withSubak || m.cluster.frontend.name == "trafficserver" { // which sends Via itself
-		lines += codeAfter(t, cachesGuide, "compresses its responses only with")[0]
+	if m.cluster.frontend.name == "trafficserver" { // which sends Via
+		lines += "gzip_proxied any;"
 	}
 	m.origin.Close()
 	origin := operator.Nginx{Site: "server { listen " + originAddress + ";\n" + lines + "\n}"}
@@ -69,7 +65,7 @@ func (m *machine) startBalancer(t *testing.T) {
 func membersCaches(setup cacheSetup) []frontend {
 	const nginxRules = `auth_basic $realm; auth_basic_user_file passwords;
 proxy_set_header Host $host; proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;
-proxy_cache_key $host$request_uri$http_cookie; proxy_http_version 1.1;`
+proxy_cache_key $host$request_uri$http_cookie;`
 	const varnishRules = `sub vcl_recv {
     if (req.url ~ "^/staff/" && req.http.Authorization != "Basic YWxpY2U6c2VjcmV0") { return (synth(401)); }
     if (req.url ~ "^/public/") { unset req.http.Cookie; return (hash); }
@@ -81,7 +77,7 @@ cond %{CLIENT-HEADER:Authorization} ="Basic YWxpY2U6c2VjcmV0" [NOT]
 set-status 401
 `
 	return []frontend{
-		withProxy("nginx-cache", nginxCacheSite{cacheSetup: setup, http: "map $uri $realm { ~^/staff/ staff; default off; }\n", location: nginxRules}),
+		withProxy("nginx-cache", nginxCacheSite{cacheSetup: setup, http: "map $uri $realm { ~^/staff/ staff; default off; }\n", location: nginxRules, toOrigin: "proxy_http_version 1.1;"}),
 		withProxy("varnish", varnishSite{cacheSetup: setup, subroutines: varnishRules}),
 		withProxy("trafficserver", trafficServerSite{cacheSetup: setup, rules: trafficServerRules}),
 	}
@@ -116,28 +112,26 @@ func membersVisits(balanced bool) []pageVisit {
 func TestCachedSitesRespondAsBefore(t *testing.T) {
 	shared := newComputer(t)
 	for shape, balanced := range map[string]bool{"passwords": false, "balancer": true} {
-		for i, f := range membersCaches(cacheSetup{balanced: balanced}) {
+		for i, f := range membersCaches(cacheSetup{}) {
 			t.Run(shape+"/"+f.name, func(t *testing.T) {
 				t.Parallel()
-				before := startMembersSite(t, shared, membersCaches(cacheSetup{withoutSubak: true})[i], balanced, false)
-				after := startMembersSite(t, shared, f, balanced, true)
+				before := startMembersSite(t, shared, membersCaches(cacheSetup{withoutSubak: true})[i], balanced)
+				after := startMembersSite(t, shared, f, balanced)
 				wantSameResponses(t, before, after, membersVisits(balanced))
 			})
 		}
 	}
 }
 
-func startMembersSite(t *testing.T, shared *computer, f frontend, balanced, withSubak bool) *machine {
+func startMembersSite(t *testing.T, shared *computer, f frontend, balanced bool) *machine {
 	origin := membersOrigin
 	if balanced {
 		origin += "set_real_ip_from " + balancerSource + "; real_ip_recursive on;"
-		f.edit = func(t *testing.T, file string) string {
-			return replaceOnce(t, trustTheCache(t, file), "trusted_peers: [", "trusted_peers: ["+balancerSource+"/32, ")
-		}
+		f.edit = trustingAlso(balancerSource + "/32")
 	}
 	m := startCluster(t, shared, f, 1, policy{limit: 1000}).machines[0]
 	m.Write(t, "passwords", passwords+"\n")
-	m.startOrigin(t, origin, withSubak)
+	m.startOrigin(t, origin)
 	if balanced {
 		m.startBalancer(t)
 	}
@@ -169,4 +163,19 @@ func TestACachesOwnTimeoutDecidesAboutASlowOrigin(t *testing.T) {
 	if got := m.visit(pageVisit{url: "/", headers: []string{fmt.Sprint(delayHeader, ": ", slow)}}, nil); got.StatusCode != http.StatusOK {
 		t.Errorf("got %s", got)
 	}
+}
+
+// Such a site serves a page for only a moment after it has expired, unless the origin's probe fails.
+func TestVarnishsProbeStillSeesADeadOrigin(t *testing.T) {
+	f := withProxy("varnish", varnishSite{
+		probe:       `.probe = { .url = "/"; .interval = 200ms; .window = 2; .threshold = 2; .initial = 2; }`,
+		subroutines: "sub vcl_recv { if (std.healthy(req.backend_hint)) { set req.grace = 1ms; } }",
+	})
+	c := startCluster(t, newComputer(t), f, 1, policy{limit: 1000})
+	c.store(t, visitorOf(floodedHost), news()...)
+	c.machines[0].origin.Close()
+	r := &run{cluster: c}
+	stale := r.steady(visitorOf(floodedHost), 10, time.Second).at(news()...)
+	r.sendSpread(t)
+	wantAll(t, "expired pages", stale, http.StatusOK)
 }

@@ -11,10 +11,11 @@ import (
 
 // The tests of recipes take their lines from these pages, so that they test what a reader copies.
 const (
-	cachesGuide    = "../../docs/guides/caches.md"
-	nginxGuide     = "../../docs/guides/nginx.md"
-	yourProxyGuide = "../../docs/guides/your-proxy.md"
-	nginxReference = "../../docs/reference/nginx.md"
+	cachesGuide     = "../../docs/guides/caches.md"
+	cachesReference = "../../docs/reference/caches.md"
+	nginxGuide      = "../../docs/guides/nginx.md"
+	yourProxyGuide  = "../../docs/guides/your-proxy.md"
+	nginxReference  = "../../docs/reference/nginx.md"
 )
 
 var (

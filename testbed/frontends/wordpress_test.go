@@ -160,7 +160,8 @@ func wordPressCaches(setup cacheSetup) []frontend {
 	return []frontend{
 		withProxy("nginx-cache", nginxCacheSite{
 			cacheSetup: setup, http: "map $http_cookie $private { ~" + personal + " 1; }\n",
-			location: "proxy_set_header Host $host; proxy_http_version 1.1; proxy_cache_bypass $private; proxy_no_cache $private;",
+			toOrigin: "proxy_http_version 1.1;",
+			location: "proxy_set_header Host $host; proxy_cache_bypass $private; proxy_no_cache $private;",
 		}),
 		withProxy("varnish", varnishSite{cacheSetup: setup, subroutines: `sub vcl_recv { if (req.http.Cookie !~ "` + personal + `") { unset req.http.Cookie; } }`}),
 		withProxy("trafficserver", trafficServerSite{cacheSetup: setup, rules: "cond %{REMAP_PSEUDO_HOOK}\ncond %{CLIENT-HEADER:Cookie} /" + personal + "/\nset-config proxy.config.http.cache.http 0\n"}),
@@ -198,8 +199,8 @@ func TestWordPressRespondsAsBefore(t *testing.T) {
 		t.Run(f.name, func(t *testing.T) {
 			before := startCluster(t, shared, wordPressCaches(cacheSetup{withoutSubak: true})[i], 1, policy{limit: 20}).machines[0]
 			after := startCluster(t, shared, f, 1, policy{limit: 20}).machines[0]
-			before.startOrigin(t, w.locations(), false)
-			after.startOrigin(t, w.locations(), true)
+			before.startOrigin(t, w.locations())
+			after.startOrigin(t, w.locations())
 			wantSameResponses(t, before, after, wordPressVisits())
 			wantHomePageInAFlood(t, after.cluster)
 		})

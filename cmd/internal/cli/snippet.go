@@ -17,7 +17,7 @@ func (p *program) snippetCommand() *cobra.Command {
 	var o snippet.Options
 	var files []string
 	var lua bool
-	proxies := snippet.Proxies()
+	proxies := slices.Concat(snippet.Proxies(), snippet.Caches())
 	cmd := &cobra.Command{
 		Use:   "snippet " + strings.Join(proxies, "|") + " [FILE...]",
 		Short: "Generate the configuration that connects a proxy to a node",
@@ -28,7 +28,10 @@ nginx and HAProxy decide locally, from quotas that the node assigns. This requir
 quota: {enabled: true} on the node's listener, and a new snippet whenever the rules change.
 Caddy and Traefik query the node for each request. So does nginx, without Lua, for a listener
 that has check but no quotas. Envoy does either, depending on
-quota.enabled in the node's "envoy" section.`,
+quota.enabled in the node's "envoy" section.
+
+Varnish, Traffic Server and nginx's cache send their misses through a listener that has
+behind_cache: true.`,
 		Example: `  subak snippet nginx /etc/subak/subak.yaml > /etc/nginx/conf.d/subak.conf
   subak snippet nginx /etc/subak/subak.yaml --behind-cache > /etc/nginx/snippets/subak.conf
   subak snippet haproxy subak.yaml --into /etc/haproxy/haproxy.cfg
@@ -87,7 +90,7 @@ quota.enabled in the node's "envoy" section.`,
 	f.StringVar(&o.Module, "module", "", "`PATH` from which the proxy loads the Lua module (default: the installed one)")
 	f.StringVar(&o.Into.Path, "into", "", "HAProxy's own `FILE`: write the snippet into it, for each backend or frontend that has the line \"# subak\"")
 	f.BoolVar(&o.Server, "server", false, "print the second file of nginx with forward-auth, which belongs in each server block")
-	f.BoolVar(&o.BehindCache, "behind-cache", false, "print the settings of a second server in nginx, which limits only the requests that miss the site's cache")
+	f.BoolVar(&o.BehindCache, "behind-cache", false, "print the settings of the second listener of nginx or Traffic Server, which stands between its cache and the origins")
 	f.BoolVar(&lua, "lua", false, "print the Lua module of nginx or HAProxy instead")
 	hideInShortHelp(cmd, "server") // new sites use --behind-cache
 	p.withFields(cmd)

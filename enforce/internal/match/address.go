@@ -24,7 +24,7 @@ type Address struct {
 }
 
 // addressOf parses a request's target and host. problem is empty if they are valid.
-func addressOf(r *http.Request) (a Address, problem string) {
+func addressOf(r *http.Request, host string) (a Address, problem string) {
 	if h := r.Header["Host"]; len(h) > 0 { // only HTTP/2 leaves a Host header in the map, alongside :authority
 		if len(h) > 1 || !strings.EqualFold(h[0], r.Host) {
 			return a, twoHosts
@@ -34,7 +34,7 @@ func addressOf(r *http.Request) (a Address, problem string) {
 	if target == "" { // the request was constructed by a program, not parsed by a server
 		target = r.URL.RequestURI()
 	}
-	problem = a.set(target, r.Host)
+	problem = a.set(target, host)
 	return a, problem
 }
 

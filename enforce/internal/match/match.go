@@ -17,6 +17,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/subak-io/subak/internal/base/forwarding"
 	"github.com/subak-io/subak/internal/base/glob"
 	"github.com/subak-io/subak/internal/base/hostname"
 )
@@ -47,38 +48,43 @@ type Request struct {
 	overridesRead bool
 }
 
-// Trust says which peers' headers are trusted; see TrustedHops, TrustedPeers and ClientHeader in gate.Config.
+// Trust says which peers' headers are trusted; see TrustedHops, TrustedPeers, ClientHeader and BehindCache in gate.Config.
 type Trust struct {
 	Hops  int
 	Auto  bool // instead of Hops, skip all hops whose addresses are in Peers
 	Peers []netip.Prefix
 
 	ClientHeader string // in canonical form; may be empty
+	BehindCache  bool
 }
 
 // Read fills a zero Request from r.
 func (f *Request) Read(r *http.Request, t *Trust) {
-	f.identify(r, t)
+	if t.BehindCache {
+		f.readBehindCache(r, t)
+		return
+	}
+	f.identify(r, t, forwarding.ForwardedFor)
 	f.readClientHeader(r.Header, t)
-	f.locate(r)
+	f.locate(r, r.Host)
 }
 
-// identify fills in the method, headers and client.
-func (f *Request) identify(r *http.Request, t *Trust) {
+// identify fills in the method, headers and client. hops names the header that lists the request's earlier hops.
+func (f *Request) identify(r *http.Request, t *Trust, hops string) {
 	f.Method, f.Header = r.Method, EndToEnd(r.Header)
 	if ap, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 		f.Client = ap.Addr().Unmap().WithZone("")
 	}
 	f.vouched = len(t.Peers) == 0 || within(t.Peers, f.Client)
 	if f.Trusted = f.vouched && (t.Hops > 0 || t.Auto); f.Trusted {
-		f.Client = t.fromRight(r.Header["X-Forwarded-For"], f.Client)
+		f.Client = t.fromRight(r.Header[hops], f.Client)
 	}
 }
 
 // locate fills in the host and path.
-func (f *Request) locate(r *http.Request) {
+func (f *Request) locate(r *http.Request, host string) {
 	f.URI = r.RequestURI
-	f.Address, f.Problem = addressOf(r)
+	f.Address, f.Problem = addressOf(r, host)
 }
 
 // ReadCheck is like Read, for the original request that a forward-auth check describes. nginx
@@ -90,9 +96,9 @@ func (f *Request) locate(r *http.Request) {
 // nginx takes the host from an absolute target, but can give the origin the client's Host header. It
 // therefore sends that header too, as X-Subak-Host.
 func (f *Request) ReadCheck(r *http.Request, t *Trust) (ok bool) {
-	f.identify(r, t)
+	f.identify(r, t, forwarding.ForwardedFor)
 	if !f.Trusted {
-		f.locate(r)
+		f.locate(r, r.Host)
 		return true
 	}
 	// The proxy relays whatever a client sends, so only the proxy's own peer can vouch for the header.
@@ -113,7 +119,7 @@ func (f *Request) ReadCheck(r *http.Request, t *Trust) (ok bool) {
 			host = h[len(h)-1]
 		}
 	case len(uri) == 0:
-		f.locate(r)
+		f.locate(r, r.Host)
 		return true
 	default: // the check's own Host may be the node's address
 		host = cmp.Or(hostOfTarget(uri[0]), host)

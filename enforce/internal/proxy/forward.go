@@ -83,11 +83,11 @@ func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request
 	}
 	x.firstOut = *r.WithContext(httptrace.WithClientTrace(ctx, &x.trace))
 	out := &x.firstOut
-	out.Header, out.Host = p.via.sign(x.header(f), r), f.Host
+	out.Header, out.Host = x.header(f), f.Host
 	out.RequestURI = ""
 	out.Pattern = ""
 	out.TransferEncoding = nil
-	out.Close = false
+	out.Close = x.needsOwnConnection()
 	out.Body, out.Trailer = nil, nil
 	if c.Failover {
 		x.failover = &failover{repeatable: c.Repeatable}

@@ -30,21 +30,17 @@ type outbound struct {
 	replay   *replayBuffer // nil unless the body may have to be sent again
 }
 
-// header returns the headers for the backend: the end-to-end ones plus X-Forwarded-*. Incoming
-// forwarding headers are kept only from a trusted hop. The incoming header map is modified in
-// place, because a copy is expensive and nothing reads the original afterwards.
+// header returns the headers for the backend: the end-to-end ones, and those that describe the client.
+// The incoming header map is modified in place, because a copy is expensive and nothing reads the
+// original afterwards.
 func (o *outbound) header(f *match.Request) http.Header {
 	h := f.Header
-	te, prior := h["Te"], h["X-Forwarded-For"]
-	forwarded := [...][]string{1: h["X-Forwarded-Host"], 2: h["X-Forwarded-Proto"]}
+	te := h["Te"]
 	o.offers = o.upgrades()
 	for name := range h {
 		if match.HopByHop(name) || strings.IndexByte(name, '_') >= 0 && o.proxy.cfg.isUnderscoreAlias(name) {
 			delete(h, name)
 		}
-	}
-	if !f.Trusted {
-		delete(h, "Forwarded")
 	}
 	if !o.in.ProtoAtLeast(1, 1) {
 		delete(h, "Expect") // an HTTP/1.0 client sends its body without waiting (RFC 9110, 10.1.1)
@@ -54,6 +50,26 @@ func (o *outbound) header(f *match.Request) http.Header {
 	}
 	if len(te) > 0 && hasToken(te, "trailers") {
 		h["Te"] = []string{"trailers"}
+	}
+	if len(o.offers) > 0 {
+		h["Connection"] = []string{"Upgrade"}
+		h["Upgrade"] = []string{strings.Join(o.offers, ", ")}
+		spellWebSocket(h)
+	}
+	if o.proxy.cfg.BehindCache {
+		o.returnToCache(h)
+		return h
+	}
+	o.addForwarding(h, f)
+	return o.proxy.via.sign(h, o.in)
+}
+
+// addForwarding adds X-Forwarded-*. Incoming forwarding headers are kept only from a trusted hop.
+func (o *outbound) addForwarding(h http.Header, f *match.Request) {
+	prior := h["X-Forwarded-For"]
+	forwarded := [...][]string{1: h["X-Forwarded-Host"], 2: h["X-Forwarded-Proto"]}
+	if !f.Trusted {
+		delete(h, "Forwarded")
 	}
 	o.fields = [...]string{peerAddress(o.in.RemoteAddr), f.Host, "http"}
 	if o.in.TLS != nil {
@@ -68,12 +84,6 @@ func (o *outbound) header(f *match.Request) http.Header {
 			h[name] = forwarded[i]
 		}
 	}
-	if len(o.offers) > 0 {
-		h["Connection"] = []string{"Upgrade"}
-		h["Upgrade"] = []string{strings.Join(o.offers, ", ")}
-		spellWebSocket(h)
-	}
-	return h
 }
 
 // target points the outgoing request at a backend. Path and query are forwarded unchanged, except
@@ -121,8 +131,8 @@ func peerAddress(remote string) string {
 	return strings.Trim(remote, "[]")
 }
 
-// forwarding reports whether proxies use a header to describe the original request.
-func forwarding(name string) bool {
+// describesClient reports whether proxies use a header to describe the original request.
+func describesClient(name string) bool {
 	switch name {
 	case "Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto":
 		return true
@@ -135,7 +145,7 @@ func forwarding(name string) bool {
 // client could use the underscore spelling to forge the header.
 func (c *Config) isUnderscoreAlias(name string) bool {
 	dashed := textproto.CanonicalMIMEHeaderKey(strings.ReplaceAll(name, "_", "-"))
-	return forwarding(dashed) || slices.Contains(c.RuleHeaders, dashed)
+	return describesClient(dashed) || slices.Contains(c.RuleHeaders, dashed)
 }
 
 // hasToken reports whether a comma-separated list has a token, case ignored and
@@ -160,5 +170,5 @@ func trailing(name string) bool {
 		"Cache-Control", "Expect", "Max-Forwards", "Pragma", "Range":
 		return false
 	}
-	return !match.HopByHop(name) && !forwarding(name) && !strings.HasPrefix(name, "If-")
+	return !match.HopByHop(name) && !describesClient(name) && !strings.HasPrefix(name, "If-")
 }

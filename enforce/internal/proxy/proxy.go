@@ -53,6 +53,7 @@ type Config struct {
 	Steering    *Steering // nil chooses by weight
 	Retries     int       // attempts after the first
 	RewriteHost bool
+	BehindCache bool
 	// OnlyTeams sends a backend's configured headers, such as its API key, only with requests that
 	// were authenticated as a team's.
 	OnlyTeams bool

@@ -201,6 +201,9 @@ func (a *attempt) recordSuccess() {
 // recordFailure records the failure of a request that reached its backend, and reports whether the
 // address's previous failure had the same caller.
 func (a *attempt) recordFailure(why string, wait time.Duration) (repeated bool) {
+	if a.proxy.cfg.BehindCache { // the cache reports the failure of one of its many origins
+		return true
+	}
 	p, streak := a.proxy.pool, streakMin
 	all, out := 0, 1
 	for e, b := range p.endpoints {

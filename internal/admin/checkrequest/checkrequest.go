@@ -107,6 +107,8 @@ func (c *Checker) explainAt(l *config.Listener, r *Request) (dryrun.Result, erro
 	defer g.Close()
 	var result dryrun.Result
 	switch {
+	case l.BehindCache:
+		result = dryrun.Run(g, r.throughCache(proxyOf(l)), dryrun.Proxy)
 	case len(l.Backends) > 0:
 		result = dryrun.Run(g, r.received(), dryrun.Proxy)
 	case l.Quota.Enabled:

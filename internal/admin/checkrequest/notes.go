@@ -23,6 +23,8 @@ func notesOn(result *dryrun.Result, l *config.Listener, r *Request) (notes []str
 	case result.Frontend == dryrun.Quota:
 		note(true, "This is the node's decision. The proxy takes most decisions itself, by the same rules.")
 		note(forwarded, "The proxy determines the client's address, so X-Forwarded-For is ignored. Give the address that the proxy uses with --from.")
+	case l.BehindCache:
+		note(true, "This assumes a cache at %v with the files of subak snippet, which receives the request from %v and has no stored response.", proxyOf(l), r.from)
 	case len(l.Backends) > 0:
 		note(forwarded && l.TrustedHops == 0, "X-Forwarded-For is ignored, because trusted_hops is 0.")
 		note(forwarded && l.TrustedHops != 0 && !trusted, "X-Forwarded-For is ignored, because %v is not in trusted_peers.", r.from)

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
+	"github.com/subak-io/subak/internal/base/forwarding"
 	"github.com/subak-io/subak/internal/base/hostname"
 )
 
@@ -123,6 +124,16 @@ func (r *Request) passedOn() *http.Request {
 	sent.Header.Del("Connection")
 	sent.Body, sent.ContentLength = http.NoBody, 0
 	return sent
+}
+
+// throughCache returns the request that a cache at the given address sends for a miss, with the lines of the guide.
+func (r *Request) throughCache(cache netip.Addr) *http.Request {
+	miss := r.received()
+	miss.RemoteAddr = netip.AddrPortFrom(cache, 1).String()
+	miss.Header.Set(forwarding.CacheHost, r.host)
+	hops := slices.Concat(r.header[forwarding.ForwardedFor], []string{r.from.String()})
+	miss.Header.Set(forwarding.CacheClient, strings.Join(hops, ", "))
+	return miss
 }
 
 // check returns the forward-auth check that a proxy at the given address sends, with the files of subak snippet.

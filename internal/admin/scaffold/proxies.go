@@ -49,7 +49,7 @@ func findProxy(name string) (externalProxy, error) {
 		}
 	}
 	if slices.Contains([]string{"varnish", "trafficserver", "ats"}, strings.ToLower(name)) {
-		return externalProxy{}, &AnswerError{Proxy, name + " needs no set-up, because the node's own proxy becomes its upstream", "leave it out, and follow docs/guides/caches.md"}
+		return externalProxy{}, &AnswerError{Proxy, name + " sends its misses through the node's own proxy", "leave it out, and follow docs/guides/caches.md"}
 	}
 	return externalProxy{}, &AnswerError{Proxy, "there is no set-up for " + quote(name), yamlfile.Suggestion(name, append(snippet.Proxies(), none))}
 }

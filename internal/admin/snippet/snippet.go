@@ -5,8 +5,8 @@
 // translated into their configuration (quotas.go, nginx.go, haproxy.go), and they load a Lua module
 // from the lua directory. Envoy gets a filter that sends the descriptors which the frontend's rules
 // need (envoy.go). Caddy and Traefik query the node for each request (checks.go), and so does nginx
-// for a listener without quotas. The text of each snippet is in
-// the templates directory.
+// for a listener without quotas. A cache sends its misses through the node's own proxy (caches.go).
+// The text of each snippet is in the templates directory.
 package snippet
 
 import (
@@ -85,8 +85,10 @@ func Write(proxy string, cfg *config.Config, o Options) (Snippet, error) {
 	case err != nil:
 	case o.Into.Path != "" && proxy != "haproxy":
 		err = errors.New("--into applies only to haproxy; other proxies can include a file")
-	case o.BehindCache && (proxy != "nginx" || o.Server):
-		err = errors.New("--behind-cache applies only to nginx, and replaces --server")
+	case o.BehindCache && (!slices.Contains([]string{"nginx", "trafficserver"}, proxy) || o.Server):
+		err = errors.New("--behind-cache applies only to nginx and trafficserver, and replaces --server")
+	case w.isForCache():
+		return w.cacheSnippet()
 	case proxy == "envoy":
 		data, err = w.envoy()
 	case o.Domain != "":
@@ -116,8 +118,7 @@ func (w *writer) render(data any) (Snippet, error) {
 	case w.Server:
 		return Snippet{}, errors.New("--server applies only to nginx, for a listener with check and without quota")
 	}
-	t := template.New(name).Delims("<<", ">>").Funcs(template.FuncMap{"canonical": http.CanonicalHeaderKey, "variable": nginxVariable})
-	t, err := t.ParseFS(files, "templates/"+name, "templates/nginx_shared.tmpl", "templates/nginx_server.tmpl")
+	t, err := parseTemplate(name)
 	if err != nil {
 		return Snippet{}, err
 	}
@@ -128,6 +129,11 @@ func (w *writer) render(data any) (Snippet, error) {
 	var text strings.Builder
 	err = t.Execute(&text, data)
 	return Snippet{text.String(), w.warnings, quotas && !w.BehindCache}, err
+}
+
+func parseTemplate(name string) (*template.Template, error) {
+	t := template.New(name).Delims("<<", ">>").Funcs(template.FuncMap{"canonical": http.CanonicalHeaderKey, "variable": nginxVariable})
+	return t.ParseFS(files, "templates/"+name, "templates/nginx_shared.tmpl", "templates/nginx_server.tmpl")
 }
 
 // quotasOrChecks returns the data of the templates for nginx and HAProxy.

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/forwarding"
 )
 
 // A script can replace neither an HttpOnly cookie, nor a Secure one from a page without TLS. So a
@@ -25,7 +27,7 @@ const (
 
 	// copyHeader is where a cache in front of the node saves a request's Cookie header, before it removes the
 	// clearances so that they do not prevent hits. Anyone may send it, because clearances are signed.
-	copyHeader = "Subak-Cookie"
+	copyHeader = forwarding.CacheCookie
 )
 
 // CookieLines returns the lines of a request's headers in which to look for clearances.

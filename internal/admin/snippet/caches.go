@@ -1,0 +1,71 @@
+package snippet
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/internal/config"
+)
+
+// Caches lists the programs that can only send their misses through a listener with behind_cache. nginx can do that too.
+func Caches() []string { return []string{"varnish", "trafficserver"} }
+
+// cachePlan is the template data of a cache. Its misses go to Node, and return to its second listener at Origins.
+type cachePlan struct {
+	secondServer
+	Node, Origins netip.AddrPort
+}
+
+// isForCache reports whether the snippet is for a listener with behind_cache. A listener with quotas or checks
+// remains nginx's choice unless --door says otherwise.
+func (w *writer) isForCache() bool {
+	if w.proxy != "nginx" {
+		return slices.Contains(Caches(), w.proxy)
+	}
+	candidates := slices.DeleteFunc(slices.Clone(w.cfg.Listeners), func(l config.Listener) bool { return w.Frontend != "" && l.Name != w.Frontend })
+	return slices.ContainsFunc(candidates, func(l config.Listener) bool { return l.BehindCache }) &&
+		!slices.ContainsFunc(candidates, func(l config.Listener) bool { return len(l.Backends) == 0 })
+}
+
+func (w *writer) cacheSnippet() (Snippet, error) {
+	if len(w.Fallback) > 0 || w.Server || w.Domain != "" {
+		return Snippet{}, errors.New("--fallback, --server and --domain do not apply to a listener with behind_cache")
+	}
+	l, at, err := w.listener(func(l *config.Listener) string {
+		if !l.BehindCache {
+			return "behind_cache: true"
+		}
+		return ""
+	})
+	if err != nil {
+		return Snippet{}, err
+	}
+	origins, err := secondListener(l)
+	if err != nil {
+		return Snippet{}, err
+	}
+	name := w.proxy + "_cache.tmpl"
+	if w.BehindCache {
+		name = w.proxy + "_origins.tmpl"
+	}
+	t, err := parseTemplate(name)
+	if err != nil {
+		return Snippet{}, err
+	}
+	var text strings.Builder
+	err = t.Execute(&text, cachePlan{secondServer{Name: l.Name, Zone: "subak_origins"}, at, origins})
+	return Snippet{Text: text.String(), Warnings: w.warnings}, err
+}
+
+// secondListener returns the address of the listener's backend. The cache applies no limit there, and believes the
+// visitor's address, so only its own machine may reach it.
+func secondListener(l *config.Listener) (netip.AddrPort, error) {
+	at, err := netip.ParseAddrPort(strings.TrimSuffix(strings.TrimPrefix(l.Backends[0].URL, "http://"), "/"))
+	if err != nil || !at.Addr().IsLoopback() || len(l.Backends) > 1 {
+		return at, fmt.Errorf(`listener %s needs one backend, which is a free port on loopback for the cache's second listener, as in backends: [{url: "http://127.0.0.1:8082"}]`, l.Name)
+	}
+	return at, nil
+}
