@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -62,25 +61,13 @@ func (n nginxGuardedSite) install(t *testing.T, m *machine) []string {
 		return n.command(t, m, "", zones+fmt.Sprintf(nginxSite, guardedServer+"location / {\n"+guardedLocation+"}"))
 	}
 	snippet := m.snippet(t, "nginx", "--module", m.writeModule(t, "nginx"))
-	patterns := codeAfter(t, nginxGuide, "Copy these lines")
-	var copied string
-	for line := range strings.Lines(guardedLocation) {
-		if slices.ContainsFunc(patterns, func(pattern string) bool { return matches(pattern, strings.Fields(line)[0]) }) {
-			copied += line
-		}
-	}
-	for _, pattern := range patterns {
+	for _, pattern := range linesToCopy(t) {
 		if comment, _, _ := strings.Cut(snippet, "\n\n"); !strings.Contains(comment, pattern) {
 			t.Errorf("the snippet's instructions lack the guide's %s", pattern)
 		}
 	}
-	locations := operator.NginxLimited(operator.LinesToAdd(snippet), copied, guardedLocation)
+	locations := operator.NginxLimited(operator.LinesToAdd(snippet), copiedLines(t, guardedLocation), guardedLocation)
 	return n.command(t, m, operator.NginxLua(""), snippet+zones+fmt.Sprintf(nginxSite, guardedServer+locations))
-}
-
-func matches(pattern, name string) bool {
-	matched, _ := path.Match(pattern, name)
-	return matched
 }
 
 func TestRecipeForNginxCountsNoneOfALocationsOwnRefusals(t *testing.T) {
