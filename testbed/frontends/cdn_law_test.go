@@ -169,6 +169,7 @@ func lawVisits(hasTLS bool) (visits []rawVisit) {
 		rawVisit{line: "GET /stored", host: telling, headers: "X-Second: visit\r\n", status: 200},
 		rawVisit{line: "GET /stored", host: domainName(int(originKinds)), status: 200, originMustSee: "origin 4"},
 		rawVisit{line: "GET /pragma", host: telling, status: 200},
+		rawVisit{line: "GET /pragma", host: telling, headers: "X-Second: visit\r\n", status: 200},
 		rawVisit{line: "GET /relayed", host: telling, status: 200},
 		rawVisit{line: "GET /piped", host: telling, status: 200},
 		rawVisit{line: "HEAD /", host: telling, status: 200},
@@ -196,6 +197,7 @@ func TestACacheRespondsAsWithoutSubak(t *testing.T) {
 			t.Parallel()
 			oracle, _ := startCDN(t, shared, n, cdnCaches(before)[i], 1, capsOf(n.customers, 10))
 			c, _ := startCDN(t, shared, n, f, 1, capsOf(n.customers, 10))
+			time.Sleep(4*time.Second) //TMP
 			m, hasTLS := c.machines[0], f.name != "varnish"
 			t.Run("pages", func(t *testing.T) {
 				visits := append(lawVisits(hasTLS), rawVisit{line: "GET /", host: dead.domain})

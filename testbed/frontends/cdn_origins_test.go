@@ -189,6 +189,7 @@ func (o *tellingOrigin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "pragma":
 		w.Header().Del("Cache-Control")
 		w.Header().Set("Pragma", "no-cache")
+		w.Header().Set("Expires", "Fri, 01 Jan 2100 00:00:00 GMT")
 	case "relayed":
 		w.Header().Set("Via", "1.1 own")
 	}
