@@ -113,7 +113,7 @@ func TestHintsAndTrailersDoNotShowTheKey(t *testing.T) {
 	}})
 	r, _ := http.NewRequestWithContext(ctx, "GET", u.String(), nil)
 	r.Close = true
-	res, err := http.DefaultClient.Do(r)
+	res, err := http2Client(t).Do(r)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,9 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"net/netip"
+	"net/textproto"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -174,9 +176,20 @@ func TestSubakClearReachesTheClientInNoPartOfAResponse(t *testing.T) {
 		w.Header().Set("Trailer", "Subak-Clear")
 		io.WriteString(w, "body")
 	}))
-	c, _ := raw(t, newWebEdge(newFixture(t, 100, 100), gate.Config{Backends: to(backend)}).url, "GET / HTTP/1.1\nHost: a\nConnection: close\n\n")
-	all, _ := io.ReadAll(c)
-	if text := strings.ToLower(string(all)); !strings.Contains(text, "103 early") || !strings.Contains(text, "body") || strings.Contains(text, "clear") {
+	all := ""
+	ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{Got1xxResponse: func(code int, h textproto.MIMEHeader) error {
+		all += fmt.Sprintln("status", code, h)
+		return nil
+	}})
+	r, _ := http.NewRequestWithContext(ctx, "GET", newWebEdge(newFixture(t, 100, 100), gate.Config{Backends: to(backend)}).url.String(), nil)
+	res, err := http2Client(t).Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+	body, _ := io.ReadAll(res.Body)
+	all += fmt.Sprintln(res.Header, string(body), res.Trailer)
+	if text := strings.ToLower(all); !strings.Contains(text, "status 103") || !strings.Contains(text, "body") || strings.Contains(text, "clear") {
 		t.Errorf("got %s", all)
 	}
 }

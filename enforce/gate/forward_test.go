@@ -362,7 +362,7 @@ func TestQuotaFieldsSurviveAnInformationalResponse(t *testing.T) {
 	hints := 0
 	trace := &httptrace.ClientTrace{Got1xxResponse: func(int, textproto.MIMEHeader) error { hints++; return nil }}
 	req, _ := http.NewRequestWithContext(httptrace.WithClientTrace(context.Background(), trace), "GET", u.String(), nil)
-	res, err := http.DefaultClient.Do(req)
+	res, err := http2Client(t).Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -107,13 +107,13 @@ func TestAClientThatClosedItsHalfGetsASlowResponseIntact(t *testing.T) {
 	probed := make(chan struct{})
 	c, r := dialProxy(t, true, func(w http.ResponseWriter, _ *http.Request) {
 		<-probed
-		w.WriteHeader(http.StatusEarlyHints)
+		w.WriteHeader(http.StatusContinue)
 	})
 	io.WriteString(c, aGet+aGet)
 	c.CloseWrite()
 	r.Peek(1)
 	close(probed)
-	if got, want := statuses(r), []int{103, 200, 103, 200}; !slices.Equal(got, want) {
+	if got, want := statuses(r), []int{100, 200, 100, 200}; !slices.Equal(got, want) {
 		t.Errorf("answers %v, want %v", got, want)
 	}
 }

@@ -253,7 +253,7 @@ func TestInformationalResponsesPassWithTheirFields(t *testing.T) {
 		return nil
 	}}
 	req, _ := http.NewRequestWithContext(httptrace.WithClientTrace(context.Background(), trace), "GET", u.String(), nil)
-	res, err := http.DefaultClient.Do(req)
+	res, err := http2Client(t).Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}

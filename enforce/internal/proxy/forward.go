@@ -27,6 +27,8 @@ type Exchange struct {
 	Response Response
 
 	next     *backend                // the backend that the next Send must use, or nil
+	wire     *transports             // of the last attempt
+	timedOut []*backend              // those whose attempt to connect has timed out, oldest first; see connectingMax
 	failover *failover               // nil without Call.Failover
 	watched  atomic.Pointer[watched] // nil without Watch
 	ctx      exchangeContext
@@ -125,11 +127,17 @@ func (x *Exchange) setFinal(yes bool) {
 
 // informational relays a 1xx response. It runs on the transport's goroutine.
 //
+// Only an HTTP/2 client gets another status than 100. Many HTTP/1.1 clients, such as nginx and Varnish,
+// mistake it for the final response (RFC 8297, 3).
+//
 // It does not relay 100 Continue to a client that sent Expect: 100-continue. The backend's 100
 // makes the transport read the request body, and net/http then sends its own 100 to the client.
 func (x *Exchange) informational(code int, header textproto.MIMEHeader) error {
 	if !x.in.ProtoAtLeast(1, 1) {
 		return nil // an HTTP/1.0 client would mistake it for the final response (RFC 9110, 15.2)
+	}
+	if code != http.StatusContinue && x.in.ProtoMajor < 2 {
+		return nil
 	}
 	if code == http.StatusContinue && hasToken(x.in.Header["Expect"], "100-continue") {
 		return nil

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"crypto/tls"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,7 @@ type backendConn struct {
 	drained chan struct{} // closed when nothing more will be read
 
 	progress atomic.Int32 // of the current exchange, for surplusGuard
+	replyDue atomic.Int64 // by the lease clock; 0 unless an HTTP/2 request was sent since the last read
 }
 
 // The values of backendConn.progress.
@@ -35,10 +37,21 @@ func newBackendConn(c net.Conn) *backendConn {
 	return &backendConn{Conn: c, drained: make(chan struct{})}
 }
 
+// backendConnOf returns the socket below a connection of a transport, or nil if the fast path or a custom
+// transport has opened it.
+func backendConnOf(c net.Conn) *backendConn {
+	if secure, ok := c.(*tls.Conn); ok {
+		c = secure.NetConn()
+	}
+	own, _ := c.(*backendConn)
+	return own
+}
+
 func (c *backendConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if n > 0 {
 		c.progress.CompareAndSwap(requestWritten, responseRead)
+		c.replyDue.Store(0)
 	}
 	if err != nil {
 		c.endReading()

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
 	"net/http"
 	"net/netip"
@@ -16,10 +17,15 @@ import (
 )
 
 const (
+	// dialTimeout bounds one attempt to connect, so that another backend gets the request soon; see
+	// connectingMax.
 	dialTimeout = 3 * time.Second
 	// shortIdleTimeout is below the keep-alive timeouts of common servers: 2 s in gunicorn, and 5 s
 	// in Node.js, uvicorn and Apache.
 	shortIdleTimeout = 1500 * time.Millisecond
+	// streamWindow is how much an HTTP/2 backend may send ahead of a slow client. It must fit into the
+	// memory of a request's slot, and it limits a response to this many bytes per round trip.
+	streamWindow = 128 << 10
 )
 
 // link holds the connections to a backend, with separate transports for each of its addresses. With
@@ -50,7 +56,13 @@ type transports struct {
 	// retry, and so must not be sent on a connection that the backend is just closing.
 	shortIdle http.RoundTripper
 	fresh     http.RoundTripper // like shortIdle, but with a new connection for each request; see errStale
-	closeIdle func()
+	// shortIdleTLS takes the place of shortIdle for requests that are unsafe to retry, while an https://
+	// backend speaks HTTP/1.1. It offers HTTP/2, so that a change at the backend is noticed.
+	shortIdleTLS http.RoundTripper
+	closeIdle    func()
+
+	lacksHTTP2 atomic.Bool                 // the backend declined HTTP/2 on the connection that got the last request
+	latest     atomic.Pointer[backendConn] // the HTTP/2 connection that got the last request; see silence.go
 }
 
 func newLink(key linkKey, deps Deps) *link {
@@ -60,17 +72,23 @@ func newLink(key linkKey, deps Deps) *link {
 	return l
 }
 
-// to returns the transports for address, which belongs to the set s, creating them if needed. When
-// it creates transports, it also drops those of addresses that are not in s any more.
+// to returns the transports for address, which belongs to the set s, creating them if needed.
 func (l *link) to(s *addressSet, address netip.Addr) *transports {
 	if w := (*l.byAddress.Load())[address]; w != nil {
 		return w
 	}
+	return l.renew(s, address, nil)
+}
+
+// renew creates transports for address, unless it has others than old. It also drops those of addresses
+// that are not in s any more.
+func (l *link) renew(s *addressSet, address netip.Addr, old *transports) *transports {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	next := map[netip.Addr]*transports{}
 	for a, w := range *l.byAddress.Load() {
-		if a == address || slices.ContainsFunc(s.list(), func(e *endpoint) bool { return e.address == a }) {
+		current := a == address || slices.ContainsFunc(s.list(), func(e *endpoint) bool { return e.address == a })
+		if current && w != old {
 			next[a] = w
 		} else {
 			w.closeIdle()
@@ -87,19 +105,21 @@ func (l *link) newTransports(address netip.Addr) *transports {
 	if given := l.deps.Transport; given != nil {
 		return &transports{transport: given, shortIdle: given, closeIdle: func() {}}
 	}
-	dial := dialing(&net.Dialer{Timeout: dialTimeout, KeepAlive: 30 * time.Second, Control: fdlimit.DialControl, Resolver: l.deps.Resolver}, address)
-	t, up := newTransport(dial, l.timeout, l.scheme == "h2c"), newTransport(dial, l.timeout, false)
+	dial := l.deps.dialing(net.Dialer{KeepAlive: 30 * time.Second, Control: fdlimit.DialControl}, address)
+	t, up := l.newTransport(dial, l.timeout), l.newTransport(dial, l.timeout)
 	up.Protocols = new(http.Protocols)
 	up.Protocols.SetHTTP1(true)
 	up.IdleConnTimeout = shortIdleTimeout
-	fresh := newTransport(dial, l.timeout, false)
+	fresh := l.newTransport(dial, l.timeout)
 	fresh.Protocols, fresh.DisableKeepAlives = up.Protocols, true
-	t.Proxy = stopRepeat
-	up.Proxy = stopRepeat
+	secure := l.newTransport(dial, l.timeout)
+	secure.IdleConnTimeout = shortIdleTimeout
+	t.Proxy, up.Proxy, secure.Proxy = stopRepeat, stopRepeat, stopRepeat
 	long, short := l.withFastPath(t, dial), l.withFastPath(up, dial)
-	return &transports{transport: long, shortIdle: short, fresh: fresh, closeIdle: func() {
+	return &transports{transport: long, shortIdle: short, fresh: fresh, shortIdleTLS: secure, closeIdle: func() {
 		long.CloseIdleConnections()
 		short.CloseIdleConnections()
+		secure.CloseIdleConnections()
 	}}
 }
 
@@ -128,7 +148,11 @@ type dialFunc = httpclient.DialFunc
 
 // dialing returns a dial function that connects to address, if that is valid, instead of resolving
 // the URL's host. TLS still verifies the certificate against the URL's host.
-func dialing(d *net.Dialer, address netip.Addr) dialFunc {
+func (deps *Deps) dialing(d net.Dialer, address netip.Addr) dialFunc {
+	if deps.dial != nil {
+		return deps.dial
+	}
+	d.Timeout, d.Resolver = dialTimeout, deps.Resolver
 	return func(ctx context.Context, network, hostPort string) (net.Conn, error) {
 		return d.DialContext(ctx, network, at(address, hostPort))
 	}
@@ -145,7 +169,7 @@ func at(address netip.Addr, hostPort string) string {
 
 // newTransport is tuned for a proxy: no environment proxies, many idle
 // connections, bodies passed on as they are.
-func newTransport(dial dialFunc, response time.Duration, h2c bool) *http.Transport {
+func (l *link) newTransport(dial dialFunc, response time.Duration) *http.Transport {
 	t := &http.Transport{
 		DialContext: func(ctx context.Context, network, hostPort string) (net.Conn, error) {
 			c, err := dial(ctx, network, hostPort)
@@ -154,6 +178,7 @@ func newTransport(dial dialFunc, response time.Duration, h2c bool) *http.Transpo
 			}
 			return newBackendConn(c), nil
 		},
+		TLSClientConfig:       &tls.Config{RootCAs: l.deps.roots, MinVersion: tls.VersionTLS12},
 		MaxIdleConnsPerHost:   1024,
 		IdleConnTimeout:       90 * time.Second,
 		TLSHandshakeTimeout:   5 * time.Second,
@@ -162,8 +187,9 @@ func newTransport(dial dialFunc, response time.Duration, h2c bool) *http.Transpo
 		ReadBufferSize:        httpclient.BufferBytes,
 		DisableCompression:    true,
 		ForceAttemptHTTP2:     true,
+		HTTP2:                 &http.HTTP2Config{MaxReceiveBufferPerStream: streamWindow},
 	}
-	if h2c {
+	if l.scheme == "h2c" {
 		t.Protocols = new(http.Protocols)
 		t.Protocols.SetUnencryptedHTTP2(true)
 	}

@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"context"
-	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"io"
@@ -137,12 +136,15 @@ func (w *watcher) keepOnly(list []*endpoint) {
 
 func (w *watcher) proberOf(e *endpoint) *prober {
 	if w.probers[e] == nil {
-		dial := dialing(&net.Dialer{Timeout: dialTimeout, Resolver: w.pool.Resolver}, e.address)
-		t := newTransport(dial, probeTimeout, w.backend.link.scheme == "h2c")
-		t.TLSClientConfig = &tls.Config{ServerName: (&url.URL{Host: w.Host}).Hostname(), MinVersion: tls.VersionTLS12}
-		w.probers[e] = &prober{watcher: w, endpoint: e, transport: t}
+		w.probers[e] = &prober{watcher: w, endpoint: e, transport: w.newTransport(e)}
 	}
 	return w.probers[e]
+}
+
+func (w *watcher) newTransport(e *endpoint) *http.Transport {
+	t := w.backend.link.newTransport(w.pool.dialing(net.Dialer{}, e.address), probeTimeout)
+	t.TLSClientConfig.ServerName = (&url.URL{Host: w.Host}).Hostname()
+	return t
 }
 
 // badStatus is the error of a probe that got an error response.
@@ -227,6 +229,9 @@ func (p *prober) roundTrip(ctx context.Context) (latency time.Duration, connecte
 	res, err := p.transport.RoundTrip(req)
 	p.report(res, open.Load() && timedOut(err), time.Since(*began.Load()))
 	if err != nil {
+		// An HTTP/2 connection outlasts a timeout, and would get the next probe too; see silence.go.
+		p.transport.CloseIdleConnections()
+		p.transport = p.newTransport(p.endpoint)
 		return 0, open.Load() && !failedIn(err, "dial"), err
 	}
 	defer res.Body.Close()

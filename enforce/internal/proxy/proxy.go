@@ -15,8 +15,9 @@
 //
 // A backend's name resolves to addresses (addresses.go), each with its own connections (link.go)
 // and health state (health.go). Requests (verdict.go) and probes (probe.go) update that state, and
-// pick.go reads it. With steering, the routing table gets a summary for each backend. A rule may
-// have its own backends (pool.go), and a request may be tied to one backend (placement.go).
+// pick.go reads it. An HTTP/2 connection that falls silent is replaced (silence.go). With steering, the
+// routing table gets a summary for each backend. A rule may have its own backends (pool.go), and a
+// request may be tied to one backend (placement.go).
 //
 // # State that survives a reload
 //
@@ -34,6 +35,7 @@
 package proxy
 
 import (
+	"crypto/x509"
 	"log/slog"
 	"net"
 	"net/http"
@@ -83,6 +85,10 @@ type Deps struct {
 	Slots     *capacity.Pool    // nil means a new pool, sized for this process
 	// Classifier is used only with Config.Gateway or Call.Failover.
 	Classifier Classifier
+
+	// Tests set these to run the real transports in virtual time. nil means the system's.
+	dial  dialFunc
+	roots *x509.CertPool
 }
 
 // Classifier interprets the requests and responses of a model provider's API.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"net"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -68,6 +69,9 @@ func (x *Exchange) sendOnce(transport http.RoundTripper) (*http.Response, error)
 	if err != nil && errors.Is(context.Cause(ctx), errStreamRetried) {
 		err = errStreamRetried
 	}
+	if err != nil && !x.hasConnection && timedOut(err) && !neverConnected(err) {
+		err = &net.OpError{Op: "dial", Net: "tcp", Err: err} // in the TLS handshake, which waits for the backend's accept
+	}
 	return res, err
 }
 
@@ -87,6 +91,12 @@ func (x *Exchange) gotConn(info httptrace.GotConnInfo) {
 	c, secure := info.Conn.(*tls.Conn)
 	x.overHTTP1 = x.cancel == nil || x.last.backend.link.scheme != "h2c" && (!secure || c.ConnectionState().NegotiatedProtocol != "h2")
 	x.surplus.watch(info, x.overHTTP1)
+	if x.cancel != nil { // the transport has offered HTTP/2
+		x.wire.lacksHTTP2.Store(x.overHTTP1)
+	}
+	if !x.overHTTP1 {
+		x.wire.expectReply(backendConnOf(info.Conn), x.proxy.pool.Now())
+	}
 	// Cancel a resend by the transport only over HTTP/2. Over HTTP/1, a cancelled request may still
 	// be written.
 	if x.hasConnection && !x.overHTTP1 {

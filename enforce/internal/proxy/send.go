@@ -1,9 +1,12 @@
 package proxy
 
 import (
+	"cmp"
 	"errors"
 	"io"
+	"net"
 	"net/http"
+	"slices"
 	"time"
 )
 
@@ -19,6 +22,10 @@ const (
 	resendPause = time.Millisecond
 	// addressesFor is how long a request may keep trying further addresses of one backend.
 	addressesFor = 2 * dialTimeout
+	// connectingMax is how long a request that no backend accepts keeps trying those whose connections time
+	// out, as they do while an accept queue is full. It is nginx's default. A shorter response timeout
+	// replaces it.
+	connectingMax = time.Minute
 )
 
 // Send sends the request to the next backend, and retries at another if the first has not processed
@@ -38,6 +45,7 @@ func (x *Exchange) Send() (*http.Response, *Problem) {
 		return x.failover.send(x, b)
 	}
 	defer func() { x.replay.settle() }()
+	var giveUp int64
 	for left := x.proxy.cfg.Retries; ; left-- {
 		res, again, err := x.sendTo(b)
 		if err == nil {
@@ -47,12 +55,34 @@ func (x *Exchange) Send() (*http.Response, *Problem) {
 		if again && left > 0 {
 			next = x.picker.choose(b)
 		}
-		if next == b || next == nil { // retrying the same backend would fail in the same way
+		if next == b { // retrying the same backend would fail in the same way, unless it was only busy
+			next = nil
+		}
+		if again && len(x.timedOut) > 0 {
+			now := x.proxy.pool.Now()
+			giveUp = cmp.Or(giveUp, now+int64(x.proxy.cfg.connectingFor()-dialTimeout))
+			if next == nil && now < giveUp {
+				next = x.takeTimedOut()
+			}
+		}
+		if next == nil {
 			return nil, x.problem(err)
 		}
 		b = next
 		x.proxy.counts[Retried].Add(1)
 	}
+}
+
+func (c *Config) connectingFor() time.Duration {
+	return min(cmp.Or(c.ResponseTimeout, connectingMax), connectingMax)
+}
+
+// takeTimedOut moves the request to the backend whose attempt to connect timed out first. It returns nil if
+// no backend has a concurrency slot.
+func (x *Exchange) takeTimedOut() *backend {
+	b := x.timedOut[0]
+	x.timedOut = x.timedOut[1:]
+	return x.picker.seat.moveTo(b, x.proxy.pool, x.proxy.cfg.Concurrency.PerBackend)
 }
 
 // sendTo tries a backend's addresses until one accepts a connection, as any HTTP client would.
@@ -67,6 +97,9 @@ func (x *Exchange) sendTo(b *backend) (res *http.Response, again bool, err error
 		}
 		if again = x.last.failed(err); !again || !neverConnected(err) {
 			return nil, again, err
+		}
+		if timedOut(err) && !isA[*net.DNSError](err) && !slices.Contains(x.timedOut, b) {
+			x.timedOut = append(x.timedOut, b)
 		}
 		if tried == 1 {
 			giveUp = p.Now() + int64(addressesFor)
@@ -112,7 +145,8 @@ func (x *Exchange) roundTrip() (res *http.Response, err error) {
 	x.target(b)
 	x.setFinal(false)
 	x.watchSending()
-	wire := b.link.to(b.addresses, x.last.endpoint.address)
+	wire := b.link.responsive(b.addresses, x.last.endpoint.address)
+	x.wire = wire
 	switch {
 	case len(x.offers) > 0 || b.link.scheme == "http" && !repeatable(x.out):
 		res, err = wire.shortIdle.RoundTrip(x.out)
@@ -121,6 +155,9 @@ func (x *Exchange) roundTrip() (res *http.Response, err error) {
 	case b.link.deps.Transport != nil: // skip sendOnce, because a custom transport may take several connections without retrying
 		x.enableReplay()
 		res, err = wire.transport.RoundTrip(x.out)
+	case wire.lacksHTTP2.Load() && !repeatable(x.out):
+		x.enableReplay()
+		res, err = x.sendOnce(wire.shortIdleTLS)
 	default:
 		x.enableReplay()
 		res, err = x.sendOnce(wire.transport)

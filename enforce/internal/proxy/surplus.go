@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"crypto/tls"
 	"errors"
 	"net/http"
 	"net/http/httptrace"
@@ -24,11 +23,8 @@ type surplusGuard struct {
 
 // watch starts to guard the connection of an attempt.
 func (g *surplusGuard) watch(info httptrace.GotConnInfo, overHTTP1 bool) {
-	if secure, ok := info.Conn.(*tls.Conn); ok {
-		info.Conn = secure.NetConn()
-	}
-	c, ok := info.Conn.(*backendConn)
-	if ok && info.Reused && overHTTP1 {
+	c := backendConnOf(info.Conn)
+	if c != nil && info.Reused && overHTTP1 {
 		c.progress.Store(beforeRequest)
 	} else {
 		c = nil
