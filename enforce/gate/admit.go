@@ -131,6 +131,10 @@ func (a *admitter) decide(ctx context.Context, c *call, proxied *http.Request) (
 // nil for a forward-auth check.
 func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) (status int) {
 	if !a.addKeys(c, proxied) {
+		if c.Parsed.Problem != "" {
+			a.counters.malformed.Add(1)
+			return http.StatusBadRequest
+		}
 		return http.StatusOK
 	}
 	if c.model.On() && !c.model.HasPrices(&c.Request, c.keyCheck) {
@@ -174,12 +178,18 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 	return http.StatusTooManyRequests
 }
 
-// addKeys opens c.keyCheck, and adds the request's keys. It returns false if no key limit can apply.
+// addKeys opens c.keyCheck, and adds the request's keys. It returns false if no key limit can apply, or
+// if one would read an ambiguous path, which then becomes the request's problem.
 func (a *admitter) addKeys(c *call, proxied *http.Request) bool {
 	if c.Exempt && !c.model.PaidWork {
 		return false
 	}
 	if c.keyCheck = a.keys.Open(); c.keyCheck == nil {
+		return false
+	}
+	if f := &c.Parsed; f.Ambiguity() != "" && c.keyCheck.ReadsPath(f.Hostname) {
+		c.keyCheck.Close()
+		c.keyCheck, f.Problem = nil, f.Ambiguity()
 		return false
 	}
 	c.keyCheck.Remote = proxied != nil

@@ -54,6 +54,9 @@ func (g *Gate) siteOf(f *match.Request) clearance.Site {
 
 // match finds the clearance and the charges of a parsed request.
 func (g *Gate) match(c *call) {
+	if c.Parsed.OnlyAmbiguous() && g.models == nil && !g.rules.readsPath(c.Parsed.Hostname) {
+		c.Parsed.AcceptAmbiguity() // addKeys asks the key limits, which can change while a request waits
+	}
 	g.readClearance(c)
 	g.rules.match(c)
 	if c.visitor.mayChallenge {

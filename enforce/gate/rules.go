@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
+	"strings"
 
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
@@ -22,6 +24,7 @@ type ruleSet struct {
 	fallback     []charging.Charge     // for requests that no rule matches; nil without a default
 	backendSets  []charging.BackendSet // indexed by rule; the last entry is for the default
 	readsMethods bool                  // some rule matches by method
+	hasPrefix    bool                  // the URL of some backend has a path
 	matched      ruleCounters
 }
 
@@ -30,6 +33,14 @@ func (s *ruleSet) match(c *call) {
 	if c.Parsed.Problem == "" {
 		s.biller.Prepare(&c.bill, &c.Parsed, s.chargesFor(c))
 	}
+}
+
+// readsPath reports whether the path matters for the requests to a host: a rule tests it, or it follows a
+// backend's prefix, which it must not leave.
+func (s *ruleSet) readsPath(host string) bool { return s.hasPrefix || s.patterns.ReadPath(host) }
+
+func havePrefix(backends []Backend) bool {
+	return slices.ContainsFunc(backends, func(b Backend) bool { return b.URL != nil && strings.Trim(b.URL.Path, "/") != "" })
 }
 
 // chargesFor returns the precompiled charges of all rules that match the request. The default's
@@ -116,7 +127,9 @@ func (s *ruleSet) freePreflight(f *match.Request) bool {
 func (s *ruleSet) compileRules() error {
 	var errs []error
 	patterns := make([]match.Rule, len(s.cfg.Rules))
+	s.hasPrefix = havePrefix(s.cfg.Backends)
 	for i, r := range s.cfg.Rules {
+		s.hasPrefix = s.hasPrefix || havePrefix(r.Backends)
 		charges, err := s.chargesOf(r)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("rules[%d]: %w", i, err))

@@ -3,6 +3,7 @@ package keycheck
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -43,6 +44,29 @@ func (h *Check) AddRequest(f *match.Request, tenant Tenant) {
 		}
 		h.add(it, from)
 	}
+}
+
+// ReadsPath reports whether the keys, plans or classes of a request for this host can depend on its path.
+func (h *Check) ReadsPath(host string) bool {
+	for i := range h.byHost.Find(host).All {
+		l := &h.limits[i]
+		for k := range l.conditions {
+			if c := &l.conditions[k]; c.rule.MayMatchHost(host) && (c.readsPath(host) || l.countsByPath(host)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (c *condition) readsPath(host string) bool {
+	return c.rule.ReadsPath() || slices.ContainsFunc(c.exceptions, func(e exception) bool { return e.rule.ReadsPath() && e.rule.MayMatchHost(host) })
+}
+
+func (l *limit) countsByPath(host string) bool {
+	inKey := slices.ContainsFunc(l.per, func(s source) bool { return s.From == policy.Path })
+	inClass := l.classes != nil && l.classes.rules.ReadPath(host)
+	return inKey || inClass || l.planBy.From == policy.Path
 }
 
 // appendPart normalizes the k-th part of a key, and appends it to the check's text.

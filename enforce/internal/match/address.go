@@ -1,6 +1,7 @@
 package match
 
 import (
+	"cmp"
 	"net/http"
 	"net/url"
 	"strings"
@@ -21,6 +22,7 @@ type Address struct {
 
 	text          string   // the standard interpretation of the path; see path.go
 	otherReadings []string // other interpretations of the path; nearly always none
+	ambiguity     string   // why the other interpretations are unknown; nearly always empty
 }
 
 // addressOf parses a request's target and host. problem is empty if they are valid.
@@ -82,8 +84,8 @@ func hostOfTarget(target string) string {
 // name. An origin may choose its site by any of them.
 func (f *Request) ConfirmHost(others []string) {
 	for _, other := range others {
-		if f.Problem == "" {
-			f.Problem = f.confirmHost(other)
+		if f.Problem == "" || f.OnlyAmbiguous() {
+			f.Problem = cmp.Or(f.confirmHost(other), f.Problem)
 		}
 	}
 }
@@ -100,6 +102,6 @@ func (a *Address) confirmHost(other string) (problem string) {
 
 // Rewrite replaces the request's path, for matching and for forwarding.
 func (f *Request) Rewrite(path string) {
-	f.otherReadings = nil
+	f.otherReadings, f.ambiguity = nil, ""
 	f.Problem = f.setPath(path)
 }

@@ -19,9 +19,12 @@ import (
 // So respelling a path can add a charge, but never removes one. Slashes are the exception: repeated
 // ones count as one, and /a/ is /a unless a rule names it.
 //
-// A path that no honest client sends is refused: one that leaves the root, hides a dot segment
-// behind %2F, %5C or a ;parameter, or has a control character, a backslash, a fragment or a
-// malformed escape.
+// A malformed path is always refused: one that leaves the root, or has a raw control character, %00, a
+// fragment or a malformed escape.
+//
+// The readings of an ambiguous path are unknown: it hides a dot segment behind %2F, %5C or a
+// ;parameter, has a backslash or an escaped control character, or has too many readings. It is refused
+// too, unless the frontend finds that nothing reads the path; see Request.AcceptAmbiguity.
 
 // quirks is a set of ways in which an origin's path parsing differs from the standard one, which
 // decodes all escapes except %2F and %5C, merges slashes and resolves dot segments.
@@ -82,13 +85,24 @@ func (a *Address) setPath(raw string) (problem string) {
 	if isNormal(raw) {
 		return ""
 	}
-	open, problem := relevantQuirks(raw)
+	open, ambiguity, problem := relevantQuirks(raw)
 	if problem != "" {
 		return problem
 	}
 	if a.text, problem = reading(raw, 0); problem != "" {
 		return problem
 	}
+	if ambiguity == "" {
+		ambiguity = a.addReadings(raw, open)
+	}
+	if ambiguity != "" {
+		a.ambiguity, a.otherReadings = ambiguity, nil
+	}
+	return ambiguity
+}
+
+// addReadings computes the interpretations of a path under every combination of the open quirks.
+func (a *Address) addReadings(raw string, open quirks) (ambiguity string) {
 	for how, work := open, 0; how != 0; how = (how - 1) & open { // every subset
 		if work += len(raw); work > readingsBytesMax {
 			return "the path is too long and too ambiguous; remove needless escapes and dot segments"
@@ -120,23 +134,28 @@ func isNormal(p string) bool {
 
 // relevantQuirks validates the bytes of a path, and returns the quirks that could change its
 // interpretation.
-func relevantQuirks(raw string) (open quirks, problem string) {
+func relevantQuirks(raw string) (open quirks, ambiguity, problem string) {
 	var before byte
 	for i := 0; i < len(raw); i++ {
 		c := raw[i]
 		escaped := c == '%'
 		if escaped {
 			if i+2 >= len(raw) || unhex(raw[i+1]) > 15 || unhex(raw[i+2]) > 15 {
-				return 0, "the path has a malformed escape"
+				return 0, "", "the path has a malformed escape"
 			}
 			c = unhex(raw[i+1])<<4 | unhex(raw[i+2])
 			i += 2
 		}
 		switch {
 		case c < 0x20 || c == 0x7f:
-			return 0, "the path has a control character"
-		case !escaped && (c == '\\' || c == '#'):
-			return 0, "the path has a backslash or a fragment"
+			ambiguity = "the path has a control character"
+			if !escaped || c == 0 {
+				return 0, "", ambiguity
+			}
+		case !escaped && c == '#':
+			return 0, "", "the path has a fragment"
+		case !escaped && c == '\\':
+			ambiguity = "the path has a backslash"
 		case !escaped && c == ';':
 			open |= cutsParameters
 		case escaped && c == '/':
@@ -151,7 +170,7 @@ func relevantQuirks(raw string) (open quirks, problem string) {
 		}
 		before = c
 	}
-	return open, ""
+	return open, ambiguity, ""
 }
 
 // neverEscaped reports whether no common URL library percent-encodes c. This excludes ~, which is

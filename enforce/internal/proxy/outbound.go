@@ -39,7 +39,8 @@ func (o *outbound) header(f *match.Request) http.Header {
 	forwarded := [...][]string{1: h["X-Forwarded-Host"], 2: h["X-Forwarded-Proto"]}
 	o.offers = o.upgrades()
 	for name := range h {
-		if match.HopByHop(name) || strings.IndexByte(name, '_') >= 0 && o.proxy.cfg.isUnderscoreAlias(name) {
+		isAlias := strings.IndexByte(name, '_') >= 0 && o.proxy.cfg.isUnderscoreAlias(name)
+		if match.HopByHop(name) || isAlias || addedByParser(h, name) {
 			delete(h, name)
 		}
 	}

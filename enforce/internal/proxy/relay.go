@@ -28,7 +28,7 @@ type Response struct {
 func (rs *Response) Head() http.Header {
 	h := rs.w.Header()
 	for name, v := range match.EndToEnd(rs.res.Header) {
-		if !match.HopByHop(name) {
+		if !match.HopByHop(name) && !addedByParser(rs.res.Header, name) {
 			h[name] = v
 		}
 	}
