@@ -264,15 +264,24 @@ func TestRuleClassQueuesAPage_OnlyAPageMayQueueAtAllNodes(t *testing.T) {
 	queued := 0
 	offer := func(d *domain, nodes []*Node, requests int) {
 		queued = 0
+		var leaves []func()
 		for i := range requests {
-			d.send(nodes[i%len(nodes)], uncleared, replication.Intent{MayQueue: true}, func(v replication.Verdict) {
+			n := nodes[i%len(nodes)]
+			join := func(core *replication.Core, now int64) {
+				leaves = append(leaves, core.JoinQueue(now, d.classes[uncleared].Toggle(d.req.ID)))
+			}
+			d.send(n, uncleared, replication.Intent{MayQueue: true}, func(v replication.Verdict) {
 				if v.Queues {
 					queued++
+					w.After(0, func() { n.With(join) })
 				}
 			})
 			w.Run(10 * time.Millisecond)
 		}
 		w.Run(second)
+		for _, leave := range leaves {
+			leave()
+		}
 	}
 	d := w.capped(5)
 	for _, n := range w.Nodes {

@@ -4,6 +4,7 @@ package gate_test
 
 import (
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -30,4 +31,35 @@ func TestALoneVisitorGetsWholePagesAtTheRateOfTheCap(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDownloadsAtAllNodesArriveWhole(t *testing.T) {
+	for _, c := range []struct {
+		rate     int64
+		requests int
+		cleared  bool
+	}{
+		{2, 150, false}, {10, 800, false}, {100, 4000, false}, {5, 400, true}, {10, 400, true}, {20, 800, true},
+	} {
+		withDistantEdge(t, c.rate, gate.Config{}, func(t *testing.T, e *distantEdge) {
+			var downloads sync.WaitGroup
+			for i, g := range e.gates {
+				downloads.Go(func() {
+					wantServed(t, fmt.Sprintf("%+v at node %d", c, i), e.load(g, c.requests, 2, c.cleared), c.requests)
+				})
+			}
+			downloads.Wait()
+		}, visitorLimit())
+	}
+}
+
+// The requests wait for their network's limit, and for the class that they would have without a clearance.
+func TestAClearedFloodBeyondItsNetworksAmountDoesNotQueueForLong(t *testing.T) {
+	withDistantEdge(t, 20, gate.Config{}, func(t *testing.T, e *distantEdge) {
+		began := time.Now()
+		e.load(e.gates[0], 1000, 500, true)
+		if time.Since(began) > 10*time.Second {
+			t.Errorf("the last request was decided after %v", time.Since(began))
+		}
+	}, visitorLimit())
 }

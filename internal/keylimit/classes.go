@@ -52,6 +52,11 @@ func (ch *Charge) ClassID() uint64 {
 	return ch.ID
 }
 
+// RecordRefusal is [replication.Core.RecordRefusal] for a charge in a class.
+func (ch *Charge) RecordRefusal(core *replication.Core, now int64) (queues bool) {
+	return core.RecordRefusal(now, ch.ClassID(), ch.intent)
+}
+
 // DecideClasses is Decide for charges of which some may be in a class.
 //
 // Those are paid last. Otherwise a flood that another limit refuses, such as one with a single shared

@@ -36,7 +36,7 @@ type Check struct {
 	// Remote is set if the caller is another process, which may give up and retry; see [Check.Late].
 	Remote bool
 	// MayChallenge is set if the frontend can respond to a refusal with a challenge that clears the
-	// client; see [Check.ClearanceHelps]. The request is then also refused while its class is flooded,
+	// client; see [Check.ClearanceHelps]. The request is then also refused while its class is saturated,
 	// if a clearance would give it a higher class. Set it before adding keys.
 	MayChallenge bool
 	// Until is the time from which Pay decides without the keys' owners, or zero. Only a timeout that the
@@ -61,7 +61,9 @@ type Check struct {
 	noPreflight bool // the method is known, and is not OPTIONS
 	reserves    bool // some estimate of a model call is a hold
 
-	unclearedWait time.Duration // see KeepRefusal
+	// KeepRefusal sets these to ClassWait and queuesFor of the request without its clearance.
+	unclearedWait   time.Duration
+	unclearedQueues []uint64
 }
 
 // Cost is what a request is charged in one budget.
@@ -249,7 +251,7 @@ func (h *Check) decide(ctx context.Context) (ok bool) {
 	switch {
 	case h.attempt.Kind == Probe:
 		return h.Probe(ctx, h.charges)
-	case h.attempt.Ordered && h.yields(ctx):
+	case h.keepsOrder() && h.yields(ctx):
 		return false
 	case h.inClass:
 		return h.DecideClasses(ctx, h.charges)

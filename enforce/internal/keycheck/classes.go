@@ -115,6 +115,40 @@ func (h *Check) ClassWait() (wait time.Duration) {
 	return wait
 }
 
+// queuesFor returns the IDs of the classes that have refused the request, and let it queue.
+func (h *Check) queuesFor() []uint64 {
+	ids := slices.Clone(h.unclearedQueues)
+	for i := range h.charges {
+		if c := &h.charges[i]; c.Refuses() && c.Queues {
+			ids = append(ids, c.ClassID())
+		}
+	}
+	return ids
+}
+
+// JoinClassQueues counts a request with a positive [Check.ClassWait] as waiting for its classes until leave is
+// called. joined is false if those are flooded.
+func (h *Check) JoinClassQueues() (leave func(), joined bool) {
+	ids := h.queuesFor()
+	if len(ids) == 0 {
+		return func() {}, false
+	}
+	var leaves []func()
+	counter := h.Counter // h is closed before leave is called
+	counter.With(func(core *replication.Core, now int64) {
+		for _, id := range ids {
+			leaves = append(leaves, core.JoinQueue(now, id))
+		}
+	})
+	return func() {
+		counter.With(func(*replication.Core, int64) {
+			for _, leave := range leaves {
+				leave()
+			}
+		})
+	}, true
+}
+
 // Clearable reports whether some limit treats a cleared request better. It requires MayChallenge.
 func (h *Check) Clearable() bool {
 	return slices.ContainsFunc(h.items, func(it item) bool { return it.clearable && !it.Shadow })

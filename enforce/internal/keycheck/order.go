@@ -113,6 +113,10 @@ func verdictsOf(charges []keylimit.Charge) []replication.Verdict {
 	return verdicts
 }
 
+// keepsOrder reports whether the attempt must not overtake older requests at other nodes. That includes the first
+// attempt of a request that can wait for its class, or a client could take each token before it ever queues.
+func (h *Check) keepsOrder() bool { return h.attempt.Ordered || h.attempt.ForClass && h.inClass }
+
 // yields reports whether the request must leave its keys' units to others. If so, it sets the verdicts.
 func (h *Check) yields(ctx context.Context) (yields bool) {
 	if !h.mayHaveWaitlist() || h.isKnownToHaveRoom() {
@@ -126,6 +130,9 @@ func (h *Check) yields(ctx context.Context) (yields bool) {
 		for k, id := range h.listedCharges {
 			if c := &h.charges[k]; !h.hasRoom(core, now, id, c, &states[k]) {
 				c.Verdict = yieldingVerdict(c, states[k])
+				if states[k].OK && c.InClass() { // otherwise readCounts has recorded the refusal
+					c.Queues = c.RecordRefusal(core, now)
+				}
 				yields = true
 			}
 		}

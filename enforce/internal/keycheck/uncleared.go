@@ -33,5 +33,8 @@ func (h *Check) MayPayUncleared(f *match.Request) bool {
 // request without its clearance, or nil. The request may wait for as long as either check allows.
 func (h *Check) KeepRefusal(uncleared *Check) {
 	h.unclearedWait = uncleared.ClassWait()
+	if h.unclearedWait > 0 {
+		h.unclearedQueues = uncleared.queuesFor()
+	}
 	h.reportFinalRefusal()
 }

@@ -129,8 +129,14 @@ func (w *Wait) stayInQueue(ctx context.Context) (queue.EndReason, queue.Shortfal
 	}
 	first.Keys.ReportQueued()
 
-	// The requests of a page are not ordered across nodes, because their node fetches their tokens together.
-	w.attempt = keycheck.Attempt{Kind: keycheck.Queued, Ordered: w.Max > 0 && !w.ForClass, ForClass: w.ForClass}
+	w.attempt = keycheck.Attempt{Kind: keycheck.Queued, Ordered: w.Max > 0, ForClass: w.ForClass}
+	if w.ForClass {
+		leave, joined := first.Keys.JoinClassQueues()
+		defer leave()
+		// Without an order, a download at the key's owner would take every token. The brief waits in a
+		// flooded class are too many to announce.
+		w.attempt.Ordered = joined
+	}
 	if w.attempt.Ordered {
 		place, dequeue := first.Keys.Enqueue(entry.LaneKey)
 		defer dequeue()

@@ -8,6 +8,11 @@ import (
 // IsNavigation reports whether a browser will show the response to a request with these headers as a
 // page. Browsers state that in Sec-Fetch-Mode, but only over HTTPS. Otherwise Accept must show it.
 func IsNavigation(h http.Header) bool {
+	// A cache that fetches a response in slices repeats the browser's headers for each. A page in place of
+	// a later slice would only cut the response off.
+	if part := first(h["Range"]); part != "" && !strings.HasPrefix(part, "bytes=0-") {
+		return false
+	}
 	if mode := h["Sec-Fetch-Mode"]; len(mode) > 0 {
 		return mode[0] == "navigate"
 	}

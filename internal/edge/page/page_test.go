@@ -29,6 +29,8 @@ func TestOnlyABrowsersNavigationIsOne(t *testing.T) {
 		"jQuery":         {http.Header{"Accept": {"text/html, */*; q=0.01"}, "X-Requested-With": {"XMLHttpRequest"}}, false},
 		"image":          {http.Header{"Accept": {"image/avif,*/*"}}, false},
 		"Java's default": {http.Header{"Accept": {"text/html, image/gif, image/jpeg, *; q=.2, */*; q=.2"}}, false},
+		"first slice":    {http.Header{"Accept": {html}, "Range": {"bytes=0-1048575"}}, true},
+		"later slice":    {http.Header{"Sec-Fetch-Mode": {"navigate"}, "Range": {"bytes=1048576-2097151"}}, false},
 		"no headers":     {http.Header{}, false},
 	} {
 		if got := IsNavigation(c.header); got != c.want {

@@ -7,18 +7,24 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// A class of a key is in one of three states:
+// A class of a key is in one of four states:
 //
 //   - Calm: it has had a token for every request. This needs no entry here.
 //   - Overloaded: it has lacked a token. Only the owner admits its requests, and it borrows less.
 //     Refused requests may queue, because one page is enough to overload a small limit.
-//   - Flooded: it is overloaded, and a request could not queue, or more than a page has queued.
-//     Nothing queues, and requests that can be challenged leave the tokens to those that cannot.
+//   - Saturated: more than a page has queued without a pause. Requests that can be challenged leave the
+//     tokens to those that cannot. The others still queue, because they may be the parts of a download.
+//   - Flooded: a request could not queue, or more than a page has joined a long queue. Nothing queues,
+//     and requests are challenged as in a saturated class.
+//
+// So the number of requests in a row decides when browsers are challenged, and the number that wait at
+// the same time decides when requests are refused. A client that awaits each response slows down to the
+// class's rate by itself, and takes only one place in the node's queue.
 //
 // The refusal of a request that can be challenged never floods a class. Otherwise a crawler slightly
 // above the limit would keep itself locked out.
 //
-// The owner announces the last two states to every node. Few keys are in them at any time. The states
+// The owner announces the last three states to every node. Few keys are in them at any time. The states
 // are not stored: a new owner has the announcements, or finds the same shortage.
 
 const (
@@ -26,9 +32,12 @@ const (
 	// which is announced. stateFor outlasts stateStep and a round trip, within which a flooded node
 	// reports again.
 	stateFor, stateStep = int64(2 * time.Second), int64(time.Second)
-	// pageRequests is how many requests of a class may queue at all nodes together. The count begins
-	// again once none has queued for pagePause.
+	// pageRequests is the number of requests, at all nodes together, beyond which a class is saturated or
+	// flooded. Each count begins again once it has not grown for pagePause.
 	pageRequests, pagePause = 128, int64(time.Second)
+	// shortQueue is how many requests of a class may wait at a node indefinitely. It covers a few browsers
+	// or players, and lets 256 classes share the node's queue of 4,096.
+	shortQueue = 16
 	// finalRefusal is the weight of a refused request that does not queue.
 	finalRefusal = pageRequests + 1
 	// maxClassStates bounds the entries of a node. A class without one seems calm, and gets no credit.
@@ -48,11 +57,17 @@ type classState struct {
 
 	queued, queuedUntil int64 // the requests that count towards pageRequests
 	unreported          int64 // those that the owner does not know of
+	waiting             int   // the requests that are in this node's queue
 	credits             []credit
 }
 
+// saturationID returns the ID of the entry that counts all queued requests of a class. The class is
+// saturated while that entry is flooded. Both IDs have the same owner, so an owner of any release counts
+// and announces saturation. The bit is above those of count.Class.Toggle.
+func saturationID(id uint64) uint64 { return id ^ 1<<5 }
+
 func (s *classState) expired(now int64) bool {
-	return now >= max(s.overloadedUntil, s.floodedUntil, s.overdrawnUntil, s.queuedUntil) &&
+	return s.waiting == 0 && now >= max(s.overloadedUntil, s.floodedUntil, s.overdrawnUntil, s.queuedUntil) &&
 		!slices.ContainsFunc(s.credits, func(c credit) bool { return now < c.until })
 }
 
@@ -98,9 +113,10 @@ func (c *cluster) overdrawn(id uint64) bool {
 
 // challenges reports whether a request must be refused whatever the class's tokens.
 func (c *cluster) challenges(id uint64, intent Intent) bool {
-	if !intent.Yields {
-		return false
-	}
+	return intent.Yields && (c.classFlooded(id) || c.classFlooded(saturationID(id)))
+}
+
+func (c *cluster) classFlooded(id uint64) bool {
 	s := c.classStates.byID[id]
 	return s != nil && c.now < s.floodedUntil
 }
@@ -146,12 +162,34 @@ func (c *cluster) recordRefusal(id uint64, intent Intent) (queues bool) {
 	case !intent.MayQueue || c.now < s.floodedUntil:
 		c.addRefusals(s, finalRefusal)
 	case !intent.Queued:
-		c.addRefusals(s, 1)
+		c.countRefusals(saturationID(id), 1)
 	}
 	return c.now >= s.floodedUntil
 }
 
-// countRefusals adds the refusals that another node has reported.
+// RecordRefusal counts a request that leaves its class's tokens to older requests at other nodes, and
+// reports whether it may queue. id is that of Timeout.
+func (c *Core) RecordRefusal(now int64, id uint64, intent Intent) (queues bool) {
+	c.cluster.now = now
+	return c.cluster.recordRefusal(id, intent)
+}
+
+// JoinQueue counts a request as waiting for a class until leave is called. Call it for each verdict with
+// Queues that makes a request enter the node's queue. id is that of Timeout.
+func (c *Core) JoinQueue(now int64, id uint64) (leave func()) {
+	c.cluster.now = now
+	s := c.cluster.classStates.open(id, maxClassStates)
+	if s == nil {
+		return func() {}
+	}
+	s.waiting++
+	if s.waiting > shortQueue {
+		c.cluster.addRefusals(s, 1)
+	}
+	return func() { s.waiting-- }
+}
+
+// countRefusals is addRefusals for an entry that may not exist yet.
 func (c *cluster) countRefusals(id uint64, n int64) {
 	if s := c.classStates.open(id, maxClassStates); s != nil {
 		c.addRefusals(s, n)

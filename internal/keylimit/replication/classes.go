@@ -29,7 +29,7 @@ const (
 // Intent says what the frontend will do with a request of a class if it is refused.
 type Intent struct {
 	// Yields is set if the client would be challenged. The request is then refused while its class is
-	// flooded, even if a token is free.
+	// saturated or flooded, even if a token is free.
 	Yields bool
 	// MayQueue is set if the request will wait for a token, should the verdict have Queues set. Queued
 	// is also set if it has been waiting already.
@@ -180,6 +180,7 @@ func (rq *requester) describeClass(rk *remoteKey, request *wire.TokenRequest, to
 		request.Spare = rk.rule.Burst
 	}
 	rq.reportRefusals(rk.id, to)
+	rq.reportRefusals(saturationID(rk.id), to)
 }
 
 // askReplica asks the replica for credit while the owner's response is late, as it is behind a full

@@ -88,24 +88,41 @@ func TestAnOverloadedClassLeavesTheWholeReserveOfAHigherOne(t *testing.T) {
 	between(t, "the higher class", n.burstIn(k, high), 59, 61)
 }
 
-func TestOnlyAPageOfRequestsMayQueueBeforeAClassIsFlooded(t *testing.T) {
+func TestOnlyAPageOfRequestsMayJoinALongQueueBeforeAClassIsFlooded(t *testing.T) {
 	n, b, c := trio(t)
 	c.features &^= wire.AnnouncesClasses
 	c.announce()
 	k := n.key("a", "b", slowBucket())
+	id := low.Toggle(k.ID)
 	n.burstIn(k, low)
 	equal(t, "after one refusal", b.overloaded(), onlyOverloaded)
-	b.send(wire.Refusals{ID: low.Toggle(k.ID), Weight: 100})
-	n.run(1100 * time.Millisecond) // a pause after which the page begins again
+	b.send(wire.Refusals{ID: id, Weight: 100})
+	for range 16 {
+		n.JoinQueue(n.now, id)
+	}
+	n.run(10 * time.Second) // a pause after which the page begins again, while the short queue remains
 
-	b.send(wire.Refusals{ID: low.Toggle(k.ID), Weight: 127})
-	equal(t, "the last request of the page queues", n.requestIn(k, low, 1, mayQueue).Queues, true)
-	equal(t, "so does its next attempt", n.requestIn(k, low, 1, replication.Intent{MayQueue: true, Queued: true}).Queues, true)
-	equal(t, "one that can be challenged", n.requestIn(k, low, 1, yields).Queues, false)
+	b.send(wire.Refusals{ID: id, Weight: 127})
+	n.JoinQueue(n.now, id)()
+	equal(t, "after a page, a request queues", n.requestIn(k, low, 70, mayQueue).Queues, true)
+	equal(t, "one that can be challenged", n.requestIn(k, low, 70, yields).Queues, false)
 	equal(t, "after a page", b.overloaded(), onlyOverloaded)
-	equal(t, "one more queues", n.requestIn(k, low, 1, mayQueue).Queues, false)
+	n.JoinQueue(n.now, id)
+	equal(t, "after more than a page, a request queues", n.requestIn(k, low, 70, mayQueue).Queues, false)
 	equal(t, "after more than a page", b.overloaded(), flooded)
 	none[wire.ClassState](c)
+}
+
+func TestRequestsThatQueueOneAtATimeCauseChallengesButKeepQueueing(t *testing.T) {
+	n, _, _ := trio(t)
+	k := n.key("a", "b", slowBucket())
+	n.requestIn(k, low, 70, mayQueue)
+	for i := range 300 {
+		equal(t, "a request queues", n.requestIn(k, low, 70, mayQueue).Queues, true)
+		n.JoinQueue(n.now, low.Toggle(k.ID))()
+		n.requestIn(k, low, 70, replication.Intent{MayQueue: true, Queued: true})
+		equal(t, "a challenge whatever the tokens", n.requestIn(k, low, 1, yields).Retry == time.Second, i >= 128)
+	}
 }
 
 func TestAFloodedClassRefusesWhatCanBeChallengedUntilTheFloodHasEnded(t *testing.T) {
