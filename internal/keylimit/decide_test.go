@@ -121,3 +121,26 @@ func TestALimitWithoutHoldsAllocatesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestABurstScalesWithTheRateWhateverThePeriods(t *testing.T) {
+	per := func(units int64, period time.Duration) policy.Allowed {
+		return policy.Allowed{Amounts: []policy.Amount{{Units: units, Period: period}}}
+	}
+	for _, c := range []struct {
+		base, plan policy.Allowed
+		want       int64
+	}{
+		{per(5, time.Second), per(5, 2*time.Second), 5},
+		{per(237, 100*time.Second), per(10, time.Second), 42},
+		{per(100, time.Minute), per(5, time.Second), 30},
+		{per(policy.MaxUnits/2, time.Second), per(policy.MaxUnits, policy.MaxPeriod), 1},
+		{per(policy.MaxUnits/2, policy.MaxPeriod), per(policy.MaxUnits, time.Second), 20 * int64(policy.MaxPeriod/time.Second)},
+	} {
+		l := keylimittest.Limit(1)
+		l.Burst, l.Default, l.Plans = 10, c.base, map[string]policy.Allowed{"p": c.plan}
+		charges, _ := keylimittest.New(t, true, l).Limits().Entries[0].AppendCharges(nil, keylimit.Key{ID: 1}, "p", 1)
+		if got := charges[0].Rule.Burst; got != c.want {
+			t.Errorf("a burst of 10 at %v is %d at %v, want %d", c.base, got, c.plan, c.want)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package keylimit
 
 import (
 	"encoding/binary"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -369,7 +370,15 @@ func (e *Entry) burstOf(a policy.Amount) int64 {
 	if base.Period == 0 || a == base {
 		return e.Burst
 	}
-	scaled := wide.MulDiv(e.Burst, a.Units, base.Units, count.MaxLimit)
+	// Divide last, or a default with a long period would round the burst away. Only a product that
+	// overflows is large enough to be divided first.
+	unit := min(time.Second, a.Period, base.Period)
+	product := wide.MulDiv(e.Burst, int64(base.Period), int64(unit), math.MaxInt64)
+	scaled := wide.MulDiv(product, a.Units, base.Units, math.MaxInt64)
+	if product < math.MaxInt64 && scaled < math.MaxInt64 {
+		return max(1, wide.MulDiv(scaled, int64(unit), int64(a.Period), count.MaxLimit))
+	}
+	scaled = wide.MulDiv(e.Burst, a.Units, base.Units, count.MaxLimit)
 	return max(1, wide.MulDiv(scaled, int64(base.Period), int64(a.Period), count.MaxLimit))
 }
 
