@@ -178,7 +178,8 @@ func TestFloodsAtFiftyDomainsDelayNoOtherDomain(t *testing.T) {
 		defer e.flood(1, 50, 90)()
 		time.Sleep(7 * time.Second)
 		began := time.Now()
-		if status, _ := e.get(t.Context(), 0, 0, http.Header{}); time.Since(began) > 0 {
+		status, _ := e.get(t.Context(), 0, 0, http.Header{})
+		if time.Since(began) > 0 {
 			t.Errorf("a flooded domain responded with %d after %v", status, time.Since(began))
 		}
 		if got := e.page(0, 50, 120); got != 120 || time.Since(began) > 13*time.Second {

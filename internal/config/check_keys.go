@@ -66,14 +66,14 @@ func (k keyChecker) limit(path string, l *KeyLimit) {
 	}
 	k.limitMatches(path+".match", l.Match)
 	if len(l.Limit) > 0 || !k.Given(path+".concurrent") {
-		k.amounts(path+".limit", l.Limit, p.Unit)
+		k.amounts(path+".limit", l.Limit, &p)
 	}
 	if len(l.Per) == 0 {
 		k.withoutPer(path, l)
 	} else if l.Plans != nil {
 		k.source(path+".plans", l.Plans.source(), "write header: X-Plan, or a descriptor")
 	}
-	k.plans(path+".plans", l.Plans, p.Unit)
+	k.plans(path+".plans", l.Plans, &p)
 	if len(k.Faults()) == before && !slices.ContainsFunc(l.Limit, KeyAmount.invalid) {
 		p = l.withFileAmounts(p)
 		k.kind(path, &p)
@@ -162,13 +162,13 @@ func (k keyChecker) noErrorsBelow(path string) bool {
 	return !slices.ContainsFunc(k.Faults(), func(f Fault) bool { return strings.HasPrefix(f.Field, path+".") })
 }
 
-func (k keyChecker) amounts(path string, a KeyAmounts, unit string) {
-	if what, fix := a.problem(unit); what != "" {
+func (k keyChecker) amounts(path string, a KeyAmounts, limit *policy.Limit) {
+	if what, fix := a.problem(limit); what != "" {
 		k.Fault(path, what, fix)
 	}
 }
 
-func (k keyChecker) plans(path string, p *KeyPlans, unit string) {
+func (k keyChecker) plans(path string, p *KeyPlans, limit *policy.Limit) {
 	if p == nil {
 		return
 	}
@@ -186,7 +186,7 @@ func (k keyChecker) plans(path string, p *KeyPlans, unit string) {
 		if strings.Contains(name, "*") {
 			k.Warn(at, starWarning)
 		}
-		k.amounts(at, amounts, unit)
+		k.amounts(at, amounts, limit)
 	}
 }
 
@@ -212,7 +212,7 @@ func (k keyChecker) keys(path string, l *KeyLimit, p *policy.Limit) {
 		if strings.Contains(key, "*") && !reads(p, policy.Host) {
 			k.Warn(at, starWarning)
 		}
-		k.amounts(at, l.Keys[key], p.Unit)
+		k.amounts(at, l.Keys[key], p)
 		spelt, err := p.Canonical(key)
 		other, again := first[spelt]
 		if p.PerHost() && err != nil {

@@ -20,6 +20,8 @@ type KeyAmount struct {
 	Unit    string        // as in a policy.Limit
 	Blocked bool
 	Written string
+	// FractionPer is the written period of a fraction such as 2.5/s, and otherwise 0. See keys_fraction.go.
+	FractionPer time.Duration
 }
 
 // MarshalText returns the amount as it was written.
@@ -61,20 +63,20 @@ func (a *KeyAmount) UnmarshalText(text []byte) error {
 	if err != nil {
 		return err
 	}
-	n, rest := new(big.Int).QuoRem(mantissa.Mul(mantissa, big.NewInt(scale)), new(big.Int).Mul(pow10(decimals), big.NewInt(divisor)), new(big.Int))
+	n := new(big.Rat).SetFrac(mantissa.Mul(mantissa, big.NewInt(scale)), new(big.Int).Mul(pow10(decimals), big.NewInt(divisor)))
+	if unit != Requests && n.Sign() != 0 {
+		a.Unit = unit.noun()
+	}
 	switch {
-	case rest.Sign() != 0:
-		return yamlfile.Wrong(fmt.Sprintf("%q is not a whole number in its period", s), "write a longer period, such as 1/2s for 0.5/s, or a smaller unit, such as cents")
-	case n.Cmp(big.NewInt(policy.MaxUnits)) > 0:
+	case n.Cmp(big.NewRat(policy.MaxUnits, 1)) > 0:
 		return yamlfile.Wrong(fmt.Sprintf("%q is more than %s", s, humanize.Comma(policy.MaxUnits)), "write less, or unlimited")
+	case !n.IsInt():
+		return a.readFraction(n, amount)
 	case n.Sign() == 0:
 		a.Blocked = true
 	default:
-		amount.Units = n.Int64()
+		amount.Units = n.Num().Int64()
 		a.Amount = amount
-		if unit != Requests {
-			a.Unit = unit.noun()
-		}
 	}
 	return nil
 }
@@ -104,8 +106,8 @@ func (a KeyAmounts) allowed() (out policy.Allowed) {
 }
 
 // problem returns an error and its fix if the amounts conflict with each other or with the limit's
-// unit.
-func (a KeyAmounts) problem(unit string) (what, fix string) {
+// unit or kind.
+func (a KeyAmounts) problem(l *policy.Limit) (what, fix string) {
 	switch {
 	case len(a) == 0:
 		return "is missing", "write an amount such as 100/min, or unlimited, or blocked"
@@ -118,36 +120,47 @@ func (a KeyAmounts) problem(unit string) (what, fix string) {
 		case x.Amount.Units == 0 && len(a) > 1:
 			return fmt.Sprintf("has %s beside other amounts", x.Written), "write it alone, or remove it"
 		case x.Amount.Units == 0:
-		case x.Unit != unit:
-			return fmt.Sprintf("%s is not in %s, as the rest of this limit is", x.Written, unitWords(unit)), "write the same unit everywhere, and another entry of key_limits for another unit"
-		case slices.ContainsFunc(a[:i], func(o KeyAmount) bool { return o.Amount.Compare(x.Amount) == 0 }):
+		case x.Unit != l.Unit:
+			return fmt.Sprintf("%s is not in %s, as the rest of this limit is", x.Written, unitWords(l.Unit)), "write the same unit everywhere, and another entry of key_limits for another unit"
+		case slices.ContainsFunc(a[:i], func(o KeyAmount) bool { return o.writtenPeriod() == x.writtenPeriod() }):
 			return fmt.Sprintf("%s is a second amount for the same period", x.Written), "keep one of the two"
+		}
+	}
+	for i, x := range a {
+		if what, fix := x.fractionProblem(l.IsBucket(), slices.Concat(a[:i], a[i+1:]).allowed().Amounts); what != "" {
+			return what, fix
 		}
 	}
 	return "", ""
 }
 
-// ParseKeyAllowed parses one key's amounts, in the syntax of the file. unit is the limit's unit.
-// Amounts without a unit inherit it, except that dollars must be explicit.
+// ParseKeyAllowed is [ParseNewAmounts] for a limit that counts a unit in windows.
 func ParseKeyAllowed(unit string, texts ...string) (policy.Allowed, error) {
-	amounts := make(KeyAmounts, len(texts))
+	parsed, err := ParseNewAmounts(&policy.Limit{Unit: unit}, texts...)
+	return parsed.Allowed, err
+}
+
+// ParseNewAmounts parses one key's amounts, in the syntax of the file. Amounts without a unit inherit
+// that of the limit, except that dollars must be explicit.
+func ParseNewAmounts(l *policy.Limit, texts ...string) (NewAmounts, error) {
+	amounts, unit := make(KeyAmounts, len(texts)), l.Unit
 	for i, text := range texts {
 		err := amounts[i].UnmarshalText([]byte(text))
 		if amounts[i].lacksDollars(unit) && !strings.Contains(text, "$") {
 			err = yamlfile.Wrong(fmt.Sprintf("%q is not in dollars", text), "write 500USD/month, or '$500/month' in single quotes: a shell removes $5")
 		}
 		if err != nil {
-			return policy.Allowed{}, err
+			return NewAmounts{}, err
 		}
 		if unit == "" && meansRequests(amounts[i].Unit, nil) {
 			amounts[i].Unit = ""
 		}
 		amounts[i].Unit = cmp.Or(amounts[i].Unit, unit)
 	}
-	if what, fix := amounts.problem(unit); what != "" {
-		return policy.Allowed{}, yamlfile.Wrong("the limit: "+what, fix)
+	if what, fix := amounts.problem(l); what != "" {
+		return NewAmounts{}, yamlfile.Wrong("the limit: "+what, fix)
 	}
-	return amounts.allowed(), nil
+	return amounts.in(l), nil
 }
 
 // invalid reports whether parsing failed. The decoder has already reported the error.

@@ -62,7 +62,8 @@ func (f *KeysFile) ParseAmounts(texts []string) (policy.Allowed, error) {
 			return policy.Allowed{}, yamlfile.Wrong(fmt.Sprintf("%q may mean %s or %s", text, small, large), "write the one that you mean")
 		}
 	}
-	return ParseKeyAllowed(f.Limit.Unit, texts...)
+	parsed, err := ParseNewAmounts(&f.Limit, texts...)
+	return parsed.Allowed, err
 }
 
 // CheckKeysFiles reads the file of every key limit as a node would, and adds the numbers of keys to the

@@ -157,14 +157,14 @@ func (d *linter) keyEntries() {
 // droppedAmounts warns when a plan or key replaces all of a limit's amounts although the author may
 // have meant to change only one. It warns if the replacement has fewer amounts, or drops a daily or
 // monthly quota.
-func (d *linter) droppedAmounts(path string, own policy.Allowed, p *policy.Limit) {
-	dropped := own.Dropped(p.Default)
+func (d *linter) droppedAmounts(path string, amounts NewAmounts, p *policy.Limit) {
+	own, dropped := amounts.Allowed, amounts.Dropped(p.Default)
 	endsQuota := slices.ContainsFunc(dropped, func(a policy.Amount) bool {
 		return a.Calendar != "" && !slices.ContainsFunc(own.Amounts, func(o policy.Amount) bool { return lengthOf(o) >= day })
 	})
 	if len(own.Amounts) > 0 && (endsQuota || len(own.Amounts) < len(p.Default.Amounts)) {
 		var kept []string
-		for _, a := range own.Keeping(p.Default).Amounts {
+		for _, a := range own.Keeping(policy.Allowed{Amounts: dropped}).Amounts {
 			kept = append(kept, a.Format(p.Unit))
 		}
 		d.warnf(path, "%s replaces the whole limit, so %s does not apply there; to keep that, write [%s], and to lift it, write a high amount for its period",

@@ -59,7 +59,9 @@ func (c *Config) limitAPIChargePaths() (all []chargePath) {
 func ParseStatedAmounts(texts []string) (policy.Allowed, error) {
 	for _, text := range texts {
 		var a KeyAmount
-		if err := a.UnmarshalText([]byte(text)); err != nil || a.Unit != "" && !meansRequests(a.Unit, nil) {
+		err := a.UnmarshalText([]byte(text))
+		hasUnit := a.Unit != "" && !meansRequests(a.Unit, nil)
+		if err != nil || hasUnit || a.FractionPer > 0 {
 			return policy.Allowed{}, fmt.Errorf("%q is not a whole number without a unit, per day, per month, or per whole seconds up to 366d; fix: write it like 5/min, 100/900s or 2M/month", text)
 		}
 	}

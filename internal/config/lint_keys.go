@@ -24,11 +24,11 @@ func (d *linter) keyLimits() {
 		d.keysFile(path, l, &p)
 		for _, name := range slices.Sorted(maps.Keys(p.Plans)) {
 			d.keyAmounts(yamlfile.Join(path+".plans.limits", name), p.Plans[name], &p)
-			d.droppedAmounts(yamlfile.Join(path+".plans.limits", name), p.Plans[name], &p)
+			d.droppedAmounts(yamlfile.Join(path+".plans.limits", name), l.Plans.Limits[name].in(&p), &p)
 		}
 		for _, key := range slices.Sorted(maps.Keys(l.Keys)) {
 			d.keyAmounts(yamlfile.Join(path+".keys", key), l.Keys[key].allowed(), &p)
-			d.droppedAmounts(yamlfile.Join(path+".keys", key), l.Keys[key].allowed(), &p)
+			d.droppedAmounts(yamlfile.Join(path+".keys", key), l.Keys[key].in(&p), &p)
 		}
 		d.listSpellings(path+".match", l.Match, inLimit)
 		for k, class := range l.Classes {

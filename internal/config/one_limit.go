@@ -52,8 +52,9 @@ func ValuesSetBy(next *epoch.Document, name string, amounts []string) []epoch.Li
 	if v, ok := next.ValueOf(epoch.LimitValue{Budget: name}); ok {
 		return []epoch.LimitValue{v}
 	}
+	l := &next.KeyLimits[slices.IndexFunc(next.KeyLimits, func(l policy.Limit) bool { return l.Name == name })]
+	allowed, _ := parseDefault(l, amounts) // WithLimit has accepted them
 	return slices.DeleteFunc(next.LimitValues(), func(v epoch.LimitValue) bool {
-		allowed, _ := ParseKeyAllowed(v.Unit, amounts...) // WithLimit has accepted them for the named limit
 		return v.KeyLimit != name || !slices.Contains(allowed.Amounts, v.Amount)
 	})
 }
@@ -114,7 +115,7 @@ func parseBudgetLimit(b *epoch.Budget, amounts []string) (limit Limit, err error
 // setKeyLimit replaces default amounts of l by those with the same period. It neither adds nor removes a
 // period, because that would start or end a count, and the same command could not undo it.
 func setKeyLimit(l *policy.Limit, amounts []string) error {
-	allowed, err := ParseKeyAllowed(l.Unit, amounts...)
+	allowed, err := parseDefault(l, amounts)
 	if err != nil {
 		return err
 	}
@@ -124,4 +125,12 @@ func setKeyLimit(l *policy.Limit, amounts []string) error {
 	}
 	l.Default = allowed.Keeping(l.Default)
 	return nil
+}
+
+func parseDefault(l *policy.Limit, amounts []string) (policy.Allowed, error) {
+	parsed, err := ParseNewAmounts(l, amounts...)
+	if err != nil {
+		return policy.Allowed{}, err
+	}
+	return parsed.inPeriodsOf(l.Default)
 }

@@ -171,3 +171,37 @@ func TestAPeerThatSendsNoDigestLacksTheFileOfKeys(t *testing.T) {
 		t.Errorf("the problems: %q", problems)
 	}
 }
+
+func TestAnOverrideGivesATokenBucketAFractionalRate(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		limit := strings.Replace(siteLimit(writeDomains(t, "a.example,10/s,900/hour\nb.example,2.5/s\n")), "2/hour", "5/s, burst: 10", 1)
+		a := beginText(t, setup{name: "a"}, singleWith("", limit+"listeners: [{name: web, listen: '127.0.0.1:0'}]\n"))
+		awaitKeyLimit(t, "5/s", a)
+		admitted := 0
+		for range 200 {
+			if a.admitsHost("b.example") {
+				admitted++
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		if admitted != 5+49 { // half of the default's burst, and 19.9 s at 2.5/s
+			t.Errorf("the file's 2.5/s admitted %d requests", admitted)
+		}
+		for _, step := range []struct {
+			set  string
+			keep bool
+			want string
+		}{
+			{"2.5/s", true, "5/2s and 900/hour []"},
+			{"3/s", true, "3/s and 900/hour []"},
+			{"0.5/min", true, "only the amount with the shortest period is a token bucket"},
+			{"0.5/s", false, "1/2s [900/hour]"},
+		} {
+			set, err := a.client().ChangeKey(t.Context(), api.KeySet, api.KeyRequest{Name: "site", Key: "a.example", Limit: []string{step.set}, Keep: step.keep})
+			if got := fmt.Sprint(set.Key.Limit, " ", set.Dropped, err); !strings.Contains(got, step.want) {
+				t.Errorf("%+v: got %s", step, got)
+			}
+		}
+	})
+}

@@ -122,6 +122,27 @@ func TestAmountsAreWrittenAsInTheConfiguration(t *testing.T) {
 	}
 }
 
+func TestAFileGivesATokenBucketAFractionalRate(t *testing.T) {
+	bucket := perHost()
+	bucket.Burst = 3
+	for text, want := range map[string]string{
+		"a.example,2.5/s\n":                     "5/2s",
+		"a.example;2,5/s\n":                     "5/2s",
+		"a.example,\"2,5/s\"\n":                 "5/2s",
+		"a.example\t0,125/s\t900/hour\n":        "1/8s and 900/hour",
+		"a.example;900/hour and 2,25/s\n":       "9/4s and 900/hour",
+		"domain;limit (req/s)\na.example;2,5\n": "5/2s",
+		"domain,rps\na.example,2.5\n":           "5/2s",
+		// These commas may separate thousands, or cells.
+		"b.example;1/s\na.example;2,500/s\n":       "unlisted",
+		"domain,rps\nb.example,1\na.example,2,5\n": "unlisted",
+	} {
+		if list := mustRead(t, bucket, text); amountOf(list, "a.example") != want {
+			t.Errorf("%q: got %s and %q, want %s", text, amountOf(list, "a.example"), list.Report(), want)
+		}
+	}
+}
+
 func TestABadLineIsNamedAndSkipped(t *testing.T) {
 	for line, want := range map[string]string{
 		"https://c.example/,5/s":   "no scheme and no path",
@@ -129,6 +150,7 @@ func TestABadLineIsNamedAndSkipped(t *testing.T) {
 		"c.example":                "the amount is missing",
 		",5/s":                     "the key is missing",
 		"c.example,1.000/s":        "may mean 1/s or 1000/s",
+		"c.example,2.5/s":          "counts in windows; fix: write 5/2s",
 		"c.example,5/s,9/huor":     "is not per day",
 		"c.example,5/s,9/s":        "a second amount for the same period",
 		"c.example,5 tokens/s":     "is not in requests",

@@ -25,6 +25,8 @@ var (
 	limitWord = regexp.MustCompile(`\b(limit|cap|quota)s?\b`)
 	// splitNumber matches two cells that an unquoted comma may have made of one number, as in 1,500/s.
 	splitNumber = regexp.MustCompile(`^\d{1,3},\d{3}(\D|$)`)
+	// decimalComma matches a number in a cell whose comma cannot separate thousands, as in 2,5 or 0,125.
+	decimalComma = regexp.MustCompile(`(^|[^\d.,])(?:(\d+),(\d{1,2})|(0),(\d+))($|[^\d.,])`)
 )
 
 func isAmount(cell string) bool {
@@ -217,7 +219,7 @@ func (lay *layout) appendAmounts(to []byte, cells []string) []byte {
 		if cell == "" || c.optional && !isAmount(cell) {
 			continue
 		}
-		to = append(to, cell...)
+		to = append(to, withDecimalPoint(cell)...)
 		if c.period != "" && isNumber(cell) {
 			// An unquoted comma in 1,000 splits the number. Restore it, so that it is not read as 1.
 			if rest := cellAt(cells, c.index+1); isNumber(rest) && (len(cells) > len(lay.header) || len(rest) == 3 && rest[0] == '0' && isDigit(rest[1])) {
@@ -229,10 +231,17 @@ func (lay *layout) appendAmounts(to []byte, cells []string) []byte {
 	}
 	for i := lay.further; i < len(cells) && (cells[i] == "" || isAmount(cells[i])); i++ {
 		if cells[i] != "" {
-			to = append(append(to, cells[i]...), '\n')
+			to = append(append(to, withDecimalPoint(cells[i])...), '\n')
 		}
 	}
 	return to
+}
+
+func withDecimalPoint(cell string) string {
+	if !strings.Contains(cell, ",") { // saves most lines the regular expression
+		return cell
+	}
+	return decimalComma.ReplaceAllString(cell, "$1$2$4.$3$5$6")
 }
 
 // splitAmounts returns the single amounts in the result of appendAmounts.

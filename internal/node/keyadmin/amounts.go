@@ -6,6 +6,7 @@ import (
 
 	"github.com/subak-io/subak/internal/admin/web"
 	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
@@ -37,7 +38,7 @@ func (s *subject) possiblePlans(given string) []string {
 
 // dropped describes the key's current amounts, such as 1000/day, that would stop applying because
 // the new limit next has no amount for their period.
-func (s *subject) dropped(next policy.Allowed, given string) (text []string) {
+func (s *subject) dropped(next config.NewAmounts, given string) (text []string) {
 	usual := next.Dropped(s.currentAmounts(""))
 	for _, plan := range s.possiblePlans(given) {
 		for _, a := range next.Dropped(s.currentAmounts(plan)) {
@@ -52,23 +53,25 @@ func (s *subject) dropped(next policy.Allowed, given string) (text []string) {
 }
 
 // keeping returns next extended by the key's current amounts for all other periods.
-func (s *subject) keeping(next policy.Allowed, given string) (policy.Allowed, error) {
+func (s *subject) keeping(next config.NewAmounts, given string) (all policy.Allowed, err error) {
 	plans := slices.Sorted(maps.Keys(s.entry.Plans))
 	whichPlan := "add --plan with " + yamlfile.OneOf(append(plans, noPlan))
 	switch {
-	case len(next.Amounts) == 0:
-		return next, refuse(web.ErrInvalid, "%s replaces all amounts, so none can be kept; fix: leave out --keep", next)
+	case len(next.Allowed.Amounts) == 0:
+		return all, refuse(web.ErrInvalid, "%s replaces all amounts, so none can be kept; fix: leave out --keep", next.Allowed)
 	case given != "" && given != noPlan && !slices.Contains(plans, given) && s.entry.Source(s.key, given) == keylimit.FromDefault:
-		return next, refuse(web.ErrInvalid, "%s has no such plan; fix: %s", s.name, whichPlan)
+		return all, refuse(web.ErrInvalid, "%s has no such plan; fix: %s", s.name, whichPlan)
 	}
-	all := next.Keeping(s.currentAmounts(given))
+	if all, err = next.Keeping(s.currentAmounts(given)); err != nil {
+		return all, refuse(web.ErrInvalid, "%v", err)
+	}
 	for _, plan := range s.possiblePlans(given) {
-		if !slices.Equal(next.Keeping(s.currentAmounts(plan)).Amounts, all.Amounts) {
-			return next, refuse(web.ErrInvalid, "the amounts to keep depend on the key's plan, which only its requests name; fix: %s", whichPlan)
+		if !slices.Equal(next.Dropped(s.currentAmounts(plan)), next.Dropped(s.currentAmounts(given))) {
+			return all, refuse(web.ErrInvalid, "the amounts to keep depend on the key's plan, which only its requests name; fix: %s", whichPlan)
 		}
 	}
 	if len(all.Amounts) > policy.MaxAmounts {
-		return next, refuse(web.ErrInvalid, "the key would have more than %d amounts; fix: name all that it is to have, without --keep", policy.MaxAmounts)
+		return all, refuse(web.ErrInvalid, "the key would have more than %d amounts; fix: name all that it is to have, without --keep", policy.MaxAmounts)
 	}
 	return all, nil
 }

@@ -242,14 +242,16 @@ func recordOf(action api.KeyAction, r *api.KeyRequest, s *subject) (rec override
 	case api.KeyBlock:
 		rec.Allowed.Blocked = true
 	default:
-		if rec.Allowed, err = config.ParseKeyAllowed(s.entry.Unit, r.Limit...); err != nil {
+		var next config.NewAmounts
+		if next, err = config.ParseNewAmounts(&s.entry.Limit, r.Limit...); err != nil {
 			return rec, refuse(web.ErrInvalid, "%v", err)
 		}
+		rec.Allowed = next.Allowed
 		if whyAmountsAreIgnored(s.entry, rec.Allowed) == callerDecides {
 			return rec, errCallerDecides()
 		}
 		if r.Keep {
-			rec.Allowed, err = s.keeping(rec.Allowed, r.Plan)
+			rec.Allowed, err = s.keeping(next, r.Plan)
 		}
 		if wrong := ratelimit.CheckOverride(rec.Allowed); wrong != nil && s.caller.Rule != nil {
 			return rec, refuse(web.ErrInvalid, "%v", wrong)
@@ -281,8 +283,9 @@ func (mgr *Manager) Change(ctx context.Context, action api.KeyAction, r api.KeyR
 		}
 	}
 	var dropped []string
-	if action == api.KeySet {
-		dropped = s.dropped(rec.Allowed, r.Plan)
+	if action == api.KeySet && !r.Keep {
+		next, _ := config.ParseNewAmounts(&s.entry.Limit, r.Limit...) // recordOf has accepted them
+		dropped = s.dropped(next, r.Plan)
 	}
 	// Checked before the change, since a reset or a new limit may switch the key to other counts.
 	unused := !rec.Removed && !s.lacksFormerCounts() && !mgr.inUse(ctx, s.counted())
