@@ -16,11 +16,13 @@ import (
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // distantEdge is three gates with clearances, 200 ms apart in virtual time, and one cap for each host.
 type distantEdge struct {
 	gates  []*gate.Gate
+	queues [3]queue.Queue // one for each gate
 	keys   clearance.Keys
 	counts keylimit.Registry // of all gates
 	log    *accesslog.Log
@@ -36,10 +38,10 @@ func withDistantEdge(t *testing.T, rate int64, cfg gate.Config, test func(*testi
 	synctest.Test(t, func(t *testing.T) {
 		e := &distantEdge{keys: clearance.Keys{clearance.NewKey([]byte("secret"))}, log: accesslog.New(accesslog.Config{})}
 		t.Cleanup(e.log.Close)
-		for _, m := range keylimittest.Three(t, 100*time.Millisecond) {
+		for i, m := range keylimittest.Three(t, 100*time.Millisecond) {
 			m.Set(keylimit.NewLimits(append([]policy.Limit{site}, more...), keylimit.Environment{Counter: m.Counter, Wall: time.Now, Registry: &e.counts}))
 			deps := newFixture(t, 2, 100).deps()
-			deps.Access = e.log
+			deps.Access, deps.Room = e.log, &e.queues[i]
 			deps.Keys, deps.ClearanceKeys = &m.Service, new(clearance.CurrentKeys)
 			deps.ClearanceKeys.Store(&e.keys)
 			g, err := gate.New(cfg, deps)
@@ -98,6 +100,15 @@ func TestAListenerThatNeverWaitsDoesNotQueueAPage(t *testing.T) {
 
 func TestAPageThatExceedsItsClassIsDelayedInsteadOfRefused(t *testing.T) {
 	withDistantEdge(t, 5, gate.Config{}, func(t *testing.T, e *distantEdge) {
+		if served := e.load(e.gates[0], 20, 20, false); served != 20 {
+			t.Errorf("%d of 20 requests passed", served)
+		}
+	})
+}
+
+func TestAPageIsAlsoDelayedInANodesFirstSecond(t *testing.T) {
+	withDistantEdge(t, 5, gate.Config{}, func(t *testing.T, e *distantEdge) {
+		e.queues[0].SetCold(true)
 		if served := e.load(e.gates[0], 20, 20, false); served != 20 {
 			t.Errorf("%d of 20 requests passed", served)
 		}

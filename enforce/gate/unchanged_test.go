@@ -170,7 +170,8 @@ func TestAReloadChangesWhetherAnAmbiguousPathIsRefused(t *testing.T) {
 		}
 		t.Cleanup(g.Close)
 		rec := httptest.NewRecorder()
-		if g.ServeHTTP(rec, httptest.NewRequest("GET", `/a\b`, nil)); rec.Code != step.want {
+		g.ServeHTTP(rec, httptest.NewRequest("GET", `/a\b`, nil))
+		if rec.Code != step.want {
 			t.Errorf("with %d rules: status %d, want %d", len(step.rules), rec.Code, step.want)
 		}
 	}

@@ -26,7 +26,8 @@ func (k frontendChecker) behindCache(path string, l *Listener) {
 	if omits("limits.write_stall") {
 		l.Limits.WriteStall = 0
 	}
-	switch at := path + ".behind_cache"; {
+	at := path + ".behind_cache"
+	switch {
 	case len(l.Backends) == 0:
 		k.Fault(at, "is set, but the listener has no backends", `add the cache's second listener, as in backends: [{url: "http://127.0.0.1:8082"}]`)
 	case l.RewriteHost:

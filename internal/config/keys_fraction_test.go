@@ -10,10 +10,10 @@ import (
 
 func TestATokenBucketTakesAFractionalRate(t *testing.T) {
 	for fields, same := range map[string]string{
-		"limit: 2.5/s, burst: 3":                                     "limit: 5/2s, burst: 3",
-		"limit: 0.1/s, classes: [{name: all, reserve: 100%}]":        "limit: 1/10s, classes: [{name: all, reserve: 100%}]",
-		"limit: [1000/hour, 1.25/min, 9k/day], burst: 3":             "limit: [5/4min, 1000/hour, 9k/day], burst: 3",
-		"limit: 5/s, burst: 3, keys: {a: 0.75/s}":                    "limit: 5/s, burst: 3, keys: {a: 3/4s}",
+		"limit: 2.5/s, burst: 3":                                        "limit: 5/2s, burst: 3",
+		"limit: 0.1/s, classes: [{name: all, reserve: 100%}]":           "limit: 1/10s, classes: [{name: all, reserve: 100%}]",
+		"limit: [1000/hour, 1.25/min, 9k/day], burst: 3":                "limit: [5/4min, 1000/hour, 9k/day], burst: 3",
+		"limit: 5/s, burst: 3, keys: {a: 0.75/s}":                       "limit: 5/s, burst: 3, keys: {a: 3/4s}",
 		"limit: 5/s, burst: 3, plans: {header: P, limits: {a: 2.50/s}}": "limit: 5/s, burst: 3, plans: {header: P, limits: {a: 5/2s}}",
 	} {
 		var stored [2]string

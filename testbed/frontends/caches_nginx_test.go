@@ -32,7 +32,10 @@ func (s nginxCacheSite) install(t *testing.T, m *machine) []string {
 	for _, c := range s.sites() {
 		text += s.serversOf(t, c)
 	}
-	return nginx{workers: 1}.command(t, m, "", text)
+	limits := codeAfter(t, cachesGuide, "* Set ")
+	command := nginx{workers: 1}.command(t, m, limits[1], text)
+	m.edit(t, "nginx.conf", "worker_connections 768;", limits[0])
+	return command
 }
 
 // serversOf returns a customer's server, and with Subak its second server.

@@ -81,11 +81,11 @@ func startCDN(t *testing.T, shared *computer, n *customerBase, f frontend, size 
 
 // rawVisit is a request as its bytes, because clients correct much of what a visitor can send.
 type rawVisit struct {
-	secure       bool
-	line, host   string
-	headers      string // each ends with CRLF
-	body         string
-	status       int    // that of the cache without Subak, or 0 if the caches differ
+	secure        bool
+	line, host    string
+	headers       string // each ends with CRLF
+	body          string
+	status        int    // that of the cache without Subak, or 0 if the caches differ
 	originMustSee string // in that response
 }
 
@@ -197,7 +197,6 @@ func TestACacheRespondsAsWithoutSubak(t *testing.T) {
 			t.Parallel()
 			oracle, _ := startCDN(t, shared, n, cdnCaches(before)[i], 1, capsOf(n.customers, 10))
 			c, _ := startCDN(t, shared, n, f, 1, capsOf(n.customers, 10))
-			time.Sleep(4*time.Second) //TMP
 			m, hasTLS := c.machines[0], f.name != "varnish"
 			t.Run("pages", func(t *testing.T) {
 				visits := append(lawVisits(hasTLS), rawVisit{line: "GET /", host: dead.domain})

@@ -81,7 +81,9 @@ func (n *customerBase) customer(i int) customer {
 	return c
 }
 
-func (n *customerBase) setup() cacheSetup { return cacheSetup{customers: n.customers, certificate: n.certificate} }
+func (n *customerBase) setup() cacheSetup {
+	return cacheSetup{customers: n.customers, certificate: n.certificate}
+}
 
 // startOrigins starts all origins on a machine. It returns the servers of those that the test itself runs.
 func (n *customerBase) startOrigins(t *testing.T, m *machine) (servers map[int]*http.Server) {
@@ -204,7 +206,8 @@ func (o *tellingOrigin) tell(w io.Writer, r *http.Request) {
 		fmt.Fprintln(w, "SNI:", r.TLS.ServerName)
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Header)) {
-		switch value := strings.Join(r.Header[name], ", "); name {
+		value := strings.Join(r.Header[name], ", ")
+		switch name {
 		case "Connection":
 		case "Via", "X-Varnish": // they identify a process or a request
 			fmt.Fprintf(w, "%s: %d entries\n", name, strings.Count(value, ",")+1)

@@ -120,7 +120,8 @@ func manyFloodsDelayNoOtherDomain(t *testing.T, c *cluster) {
 	wantAll(t, "other domains", calm, http.StatusOK)
 	// A request that waited behind the floods would take seconds.
 	slowest := slices.MaxFunc(calm, func(a, b *request) int { return cmp.Compare(a.took, b.took) }).took
-	if t.Log("the slowest took", slowest); slowest > time.Second {
+	t.Log("the slowest took", slowest)
+	if slowest > time.Second {
 		t.Errorf("other domains were delayed: %s", calm)
 	}
 }

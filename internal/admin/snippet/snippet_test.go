@@ -66,6 +66,7 @@ func TestSnippetsFitTheFileOrSayWhatToChange(t *testing.T) {
 	const (
 		plain   = "listeners:\n- name: x\n  listen: 127.0.0.1:1\n  budget: b\n"
 		quota   = plain + "  quota: {enabled: true}\n"
+		cache   = plain + "  behind_cache: true\n  backends: [{url: 'http://127.0.0.1:2/'}]\n"
 		two     = quota + "- {name: y, listen: '[::1]:2', budget: b, quota: {enabled: true}}\n"
 		files   = "envoy: [{name: e, listen: '127.0.0.1:1', ratelimit: {dir: d}}]\n"
 		check   = plain + "  trusted_hops: 1\n  check: {enabled: true}\n"
@@ -79,6 +80,20 @@ func TestSnippetsFitTheFileOrSayWhatToChange(t *testing.T) {
 		want             string
 	}{
 		{"nginx", "", Options{}, "has no listener"},
+		{"varnish", plain, Options{}, "listener x needs behind_cache: true"},
+		{"varnish", cache, Options{}, "-a origins=127.0.0.1:2\n"},
+		{"varnish", cache, Options{Address: "10.0.0.1:3"}, `.host = "10.0.0.1";`},
+		{"varnish", cache, Options{BehindCache: true}, "applies only to nginx and trafficserver"},
+		{"varnish", cache, Options{Fallback: []string{"pass"}}, "do not apply to a listener with behind_cache"},
+		{"trafficserver", cache, Options{}, "http://127.0.0.1:1/ @plugin"},
+		{"trafficserver", cache, Options{BehindCache: true}, "%{INBOUND:LOCAL-PORT} =2\n"},
+		{"nginx", cache, Options{}, "map $http_subak_host"},
+		{"nginx", cache, Options{BehindCache: true}, "listen 127.0.0.1:2;"},
+		{"nginx", strings.Replace(cache, "//127.0.0.1", "//10.0.0.1", 1), Options{}, "a free port on loopback"},
+		{"nginx", strings.Replace(cache, "http:", "https:", 1), Options{}, "a free port on loopback"},
+		{"nginx", strings.Replace(cache, "}]", "}, {url: 'http://127.0.0.1:3'}]", 1), Options{}, "needs one backend"},
+		{"nginx", cache + "- {name: y, listen: '[::1]:2', budget: b, quota: {enabled: true}}\n", Options{}, `host = "[::1]", port = 2`},
+		{"nginx", cache + "- {name: y, listen: '[::1]:2', budget: b, quota: {enabled: true}}\n", Options{Frontend: "x"}, "map $http_subak_host"},
 		{"envoy", plain, Options{}, "has no envoy frontend"},
 		{"envoy", files, Options{}, "name one with --domain"},
 		{"envoy", files, Options{Domain: "shop"}, "actions that send its keys"},
