@@ -81,11 +81,11 @@ func startCDN(t *testing.T, shared *computer, n *customerBase, f frontend, size 
 
 // rawVisit is a request as its bytes, because clients correct much of what a visitor can send.
 type rawVisit struct {
-	secure       bool
-	line, host   string
-	headers      string // each ends with CRLF
-	body         string
-	status       int    // that of the cache without Subak, or 0 if the caches differ
+	secure        bool
+	line, host    string
+	headers       string // each ends with CRLF
+	body          string
+	status        int    // that of the cache without Subak, or 0 if the caches differ
 	originMustSee string // in that response
 }
 
@@ -169,6 +169,7 @@ func lawVisits(hasTLS bool) (visits []rawVisit) {
 		rawVisit{line: "GET /stored", host: telling, headers: "X-Second: visit\r\n", status: 200},
 		rawVisit{line: "GET /stored", host: domainName(int(originKinds)), status: 200, originMustSee: "origin 4"},
 		rawVisit{line: "GET /pragma", host: telling, status: 200},
+		rawVisit{line: "GET /pragma", host: telling, headers: "X-Second: visit\r\n", status: 200},
 		rawVisit{line: "GET /relayed", host: telling, status: 200},
 		rawVisit{line: "GET /piped", host: telling, status: 200},
 		rawVisit{line: "HEAD /", host: telling, status: 200},

@@ -38,7 +38,8 @@ func (o *outbound) header(f *match.Request) http.Header {
 	te := h["Te"]
 	o.offers = o.upgrades()
 	for name := range h {
-		if match.HopByHop(name) || strings.IndexByte(name, '_') >= 0 && o.proxy.cfg.isUnderscoreAlias(name) {
+		isAlias := strings.IndexByte(name, '_') >= 0 && o.proxy.cfg.isUnderscoreAlias(name)
+		if match.HopByHop(name) || isAlias || addedByParser(h, name) {
 			delete(h, name)
 		}
 	}
