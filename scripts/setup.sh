@@ -34,8 +34,8 @@ needs() {
 		wrk|wrk|Debian|wrk|the load tool test and make bench-peers|
 		h2load|h2load|Debian|nghttp2-client|make bench-peers|
 		redis|redis-server|Debian|redis-server|make bench-peers and make suite NAME=clients|
-		varnish|varnishd /usr/sbin/varnishd|Debian|varnish|the tests of recipes|
-		trafficserver|traffic_server|Debian|trafficserver|the tests of recipes|
+		varnish|varnishd /usr/sbin/varnishd|Debian|varnish|the tests of recipes and make bench-peers|
+		trafficserver|traffic_server|Debian|trafficserver|the tests of recipes and make bench-peers|
 		apache|apache2 /usr/sbin/apache2|Debian|apache2-bin|the tests of recipes|
 		wordpress|/usr/share/wordpress/wp-content/themes/twentytwentyone/index.php|Debian|php php-fpm php-mysql mariadb-server-core wordpress wordpress-theme-twentytwentyone|the tests of recipes|
 		ip|ip /usr/sbin/ip|Debian|iproute2|the test of the UDP send buffer, and make suite NAME=machines|

@@ -50,6 +50,10 @@ func records() map[string]record {
 		"quotas/nginx":         {0.90, mean},
 		"quotas/haproxy":       {0.94, mean},
 
+		"misses/nginx":         {1.35, mean},
+		"misses/varnish":       {1.83, mean},
+		"misses/trafficserver": {1.65, mean},
+
 		"proxies/refused":   {1.63, mean},
 		"proxies/forwarded": {1.65, mean},
 		"http2/refused-1":   {2.83, mean},

@@ -46,6 +46,7 @@ func TestTheListNamesTheMainExpectations(t *testing.T) {
 		"proxies/refused              goal <= 1.100", "proxies/forwarded            goal <= 1.400",
 		"http2/refused-1              goal <= 2.600", "http2/refused-16             goal <= 4.000",
 		"flood/cpu                    goal <= 0.500", "flood/pages-http1            goal <= 1.000", "flood/pages-http2-haproxy    goal <= 1.000",
+		"misses/nginx                 goal <= 1.300", "misses/varnish               goal <= 1.300", "misses/trafficserver         goal <= 1.300",
 		"scale/hosts                  goal <= 1.100", "scale/budgets                goal <= 1.500",
 	} {
 		if !strings.Contains(out, "  "+want) {

@@ -57,6 +57,14 @@ type Scale struct {
 	Smoke bool
 }
 
+// fallback returns the value of --fallback for a proxy's snippet.
+func (s Scale) fallback() string {
+	if s.Smoke {
+		return "pass"
+	}
+	return "refuse"
+}
+
 // contender is one of the servers that a case compares.
 type contender struct {
 	name  string
@@ -105,9 +113,16 @@ func (s server) withCPU(batch func() (measure.Reading, error)) (measure.Reading,
 }
 
 func (s server) cpu() (time.Duration, error) {
-	own, err := place.CPUTime(s.process.PID())
-	if err != nil || s.beside == nil {
-		return own, err
+	var own time.Duration
+	for _, pid := range append([]int{s.process.PID()}, s.children...) {
+		used, err := place.CPUTime(pid)
+		if err != nil {
+			return 0, err
+		}
+		own += used
+	}
+	if s.beside == nil {
+		return own, nil
 	}
 	more, err := s.beside.cpu()
 	return own + more, err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -37,6 +38,7 @@ type server struct {
 	keys     uint32        // if set, the number of keys that requests cycle through
 	requests *drive.Target // if set, replaces the target of the case, for a server with another protocol
 	beside   *server       // a companion process, such as a proxy's node; its CPU time counts too
+	children []int         // the IDs of its worker processes, whose CPU time counts too
 }
 
 // opener returns the Open function of a case. That function starts a load generator and the
@@ -143,7 +145,7 @@ func (r *harness) nodeWithLimit(ctx context.Context, perSecond int, tenants, tex
 // launchNode starts a configured node whose frontend is at addr, and waits until it is ready.
 func (r *harness) launchNode(ctx context.Context, n *rig.Node, addr string) (server, error) {
 	l := r.bench.launch("", r.bench.Place.Server, r.bench.Node, "run", "--config", n.File, "--bootstrap")
-	l.Dir = r.rig.Dir // subak init writes relative paths
+	l.Dir = filepath.Dir(n.File) // subak init writes relative paths
 	if err := n.Launch(l); err != nil {
 		return server{}, err
 	}

@@ -134,6 +134,7 @@ func (b *Bench) Cases() []measure.Case {
 	all = append(all, b.http2Refusals(1, 2.6), b.http2Refusals(16, 4), b.hostRules(), b.idleBudgets())
 	all = append(all, b.floodCases()...)
 	all = append(all, b.quotaCases()...)
+	all = append(all, b.missCases()...)
 	all = append(all, b.wrk("wrk/check", "forward-auth", checkTarget(), "/v1/check", checkFields(), checks()...)...)
 	all = append(all, b.wrk("wrk/proxy", "reverse proxy", proxyTarget(), proxyPath, nil, proxies()...)...)
 	return append(append(all, b.keyCases()...), b.versusRedis(), b.limitAPI(), b.withoutCounting(), b.atOneRate(), b.amongMany(), b.redisMemory())

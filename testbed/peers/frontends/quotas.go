@@ -107,25 +107,27 @@ func (p otherProxy) startQuotaNode(ctx context.Context, r *harness) (quotaNode, 
 	if err != nil {
 		return quotaNode{}, err
 	}
-	module, fallback := filepath.Join(r.rig.Dir, "module.lua"), "refuse"
-	if r.bench.Scale.Smoke {
-		fallback = "pass"
-	}
+	module := filepath.Join(r.rig.Dir, "module.lua")
 	snippet := func(flags ...string) (text, added string, err error) {
-		args := append([]string{"snippet", p.name, node.node.File, "--module", module, "--fallback", fallback}, flags...)
+		args := append([]string{"snippet", p.name, node.node.File, "--module", module, "--fallback", r.bench.Scale.fallback()}, flags...)
 		out, err := exec.CommandContext(ctx, r.bench.Node, args...).Output()
 		if err != nil {
 			return "", "", fmt.Errorf("subak snippet: %w", err)
 		}
-		for line := range strings.Lines(string(out)) {
-			if rest, ok := strings.CutPrefix(line, "#     "); ok {
-				added += rest
-			}
-		}
-		return string(out), added, nil
+		return string(out), linesToAdd(string(out)), nil
 	}
 	lua, _, err := snippet("--lua")
 	return quotaNode{node, snippet}, errors.Join(err, os.WriteFile(module, []byte(lua), 0o600))
+}
+
+// linesToAdd returns the lines that the comment of a snippet tells users to add.
+func linesToAdd(snippet string) (added string) {
+	for line := range strings.Lines(snippet) {
+		if rest, ok := strings.CutPrefix(line, "#     "); ok {
+			added += rest
+		}
+	}
+	return added
 }
 
 func (p otherProxy) withQuotas(ctx context.Context, r *harness) (server, error) {
@@ -184,11 +186,9 @@ func (p otherProxy) launch(ctx context.Context, r *harness, text string, isBacke
 
 // run starts the proxy's process without waiting for it to listen.
 func (p otherProxy) run(r *harness, text string, isBackend bool) (server, error) {
-	program, err := exec.LookPath(p.name)
+	program, err := findProgram(p.name)
 	if err != nil {
-		if program, err = exec.LookPath("/usr/sbin/" + p.name); err != nil {
-			return server{}, fmt.Errorf("%s is not installed; run make setup", p.name)
-		}
+		return server{}, err
 	}
 	ports, err1 := rig.FreePorts(host, 2)
 	dir, err2 := os.MkdirTemp(r.rig.Dir, "")
@@ -201,7 +201,7 @@ func (p otherProxy) run(r *harness, text string, isBackend bool) (server, error)
 	if isBackend {
 		backend = s.addr // not used
 	}
-	text = strings.NewReplacer("SITE_PORT", strings.TrimPrefix(s.addr, host+":"), "SITE", s.addr, "SPARE", ports[1], "BACKEND", backend).Replace(fmt.Sprintf(p.main, text))
+	text = strings.NewReplacer("SITE_PORT", portOf(s.addr), "SITE", s.addr, "SPARE", ports[1], "BACKEND", backend).Replace(fmt.Sprintf(p.main, text))
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		return server{}, err
 	}
@@ -214,4 +214,14 @@ func (p otherProxy) run(r *harness, text string, isBackend bool) (server, error)
 	launch.Env = append(os.Environ(), "XDG_CONFIG_HOME="+dir, "XDG_DATA_HOME="+dir) // where Caddy stores its state
 	s.process, err = r.rig.Start(launch)
 	return s, err
+}
+
+// findProgram also searches /usr/sbin, which the PATH of most users lacks.
+func findProgram(name string) (string, error) {
+	for _, candidate := range []string{name, "/usr/sbin/" + name} {
+		if program, err := exec.LookPath(candidate); err == nil {
+			return program, nil
+		}
+	}
+	return "", fmt.Errorf("%s is not installed; run make setup", name)
 }

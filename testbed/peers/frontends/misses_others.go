@@ -1,0 +1,109 @@
+package frontends
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// startVarnish runs Varnish with one backend, and with the given subroutines and further flags.
+func (s *missSite) startVarnish(backend, subroutines string, flags ...string) (server, error) {
+	file, err := s.write("default.vcl", fmt.Sprintf("vcl 4.1;\nbackend example { .host = %q; .port = %q; }\n%s", host, portOf(backend), subroutines))
+	if err != nil {
+		return server{}, err
+	}
+	return s.startCache("varnishd", append([]string{
+		"-F", "-j", "none", "-n", filepath.Join(s.dir, "varnish"), "-a", s.addr, "-f", file, "-s", "malloc,64m",
+		"-p", "vcl_path=" + s.dir, "-p", "timeout_idle=3600",
+	}, flags...)...)
+}
+
+func varnishAlone(s *missSite) (server, error) { return s.startVarnish(s.backend, "") }
+
+func varnishForwarded(s *missSite) (server, error) {
+	if err := s.startForwardingNode(); err != nil {
+		return server{}, err
+	}
+	return s.startVarnish(s.nodeAddr, "")
+}
+
+func varnishReturned(s *missSite) (server, error) {
+	if err := s.startReturningNode(); err != nil {
+		return server{}, err
+	}
+	_, err1 := s.saveSnippet("subak.vcl", "varnish", "subak.yaml")
+	lines, err2 := s.guideBlock(`include "subak.vcl";`)
+	if err := errors.Join(err1, err2); err != nil {
+		return server{}, err
+	}
+	return s.startVarnish(s.backend, lines, "-a", "origins="+s.secondAddr)
+}
+
+const trafficServerLayout = `prefix: /usr
+exec_prefix: /usr
+bindir: /usr/bin
+sbindir: /usr/sbin
+libdir: /usr/lib/trafficserver
+libexecdir: /usr/lib/trafficserver/modules
+includedir: /usr/include
+sysconfdir: %[1]s
+datadir: %[1]s
+localstatedir: %[1]s
+runtimedir: %[1]s
+logdir: %[1]s
+cachedir: %[1]s
+`
+
+const trafficServerRecords = `CONFIG proxy.config.http.server_ports STRING %s:ip-in=127.0.0.1 %s:ip-in=127.0.0.1
+CONFIG proxy.config.admin.user_id STRING #-1
+CONFIG proxy.config.http.wait_for_cache INT 2
+CONFIG proxy.config.log.logging_enabled INT 0
+CONFIG proxy.config.crash_log_helper STRING NULL
+CONFIG proxy.config.exec_thread.autoconfig INT 0
+CONFIG proxy.config.exec_thread.limit INT 1
+CONFIG proxy.config.exec_thread.affinity INT 0
+CONFIG proxy.config.url_remap.pristine_host_hdr INT 1
+`
+
+// startTrafficServer runs Traffic Server with one thread for requests, and with the given remap.config and plugin.config.
+func (s *missSite) startTrafficServer(remap, plugins string) (server, error) {
+	for name, text := range map[string]string{
+		"records.config": fmt.Sprintf(trafficServerRecords, portOf(s.addr), portOf(s.secondAddr)),
+		"storage.config": s.dir + " 256M\n",
+		"ip_allow.yaml":  "ip_allow: [{apply: in, ip_addrs: 127.0.0.1, action: allow, methods: ALL}]\n",
+		"remap.config":   remap,
+		"plugin.config":  plugins,
+		"runroot.yaml":   fmt.Sprintf(trafficServerLayout, s.dir),
+	} {
+		if err := os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o600); err != nil {
+			return server{}, err
+		}
+	}
+	return s.startCache("traffic_server", "--run-root="+filepath.Join(s.dir, "runroot.yaml"))
+}
+
+func trafficServerAlone(s *missSite) (server, error) {
+	return s.startTrafficServer(fmt.Sprintf("map http://%s/ http://%s/\n", domain, s.backend), "")
+}
+
+func trafficServerForwarded(s *missSite) (server, error) {
+	if err := s.startForwardingNode(); err != nil {
+		return server{}, err
+	}
+	return s.startTrafficServer(fmt.Sprintf("map http://%s/ http://%s/\n", domain, s.nodeAddr), "")
+}
+
+func trafficServerReturned(s *missSite) (server, error) {
+	if err := s.startReturningNode(); err != nil {
+		return server{}, err
+	}
+	_, err1 := s.saveSnippet("subak.conf", "trafficserver", "subak.yaml")
+	_, err2 := s.saveSnippet("subak-origins.conf", "trafficserver", "subak.yaml", "--behind-cache")
+	rules, err3 := s.guideBlock("map_with_recv_port")
+	if err := errors.Join(err1, err2, err3); err != nil {
+		return server{}, err
+	}
+	return s.startTrafficServer(strings.ReplaceAll(rules, "https://192.0.2.7", "http://"+s.backend), "header_rewrite.so subak-origins.conf\n")
+}
