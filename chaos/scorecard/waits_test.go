@@ -130,6 +130,15 @@ func TestAFloodThatWaitsLeavesAnotherClassItsReserve(t *testing.T) {
 	atMost(t, "points of service lost", mustScore(t, time.Second, c).mean(lostWithin), 10) // 45 if grants may spend the lender's half
 }
 
+func TestASmallTenantOfASlowLimitIsNotHeldBackForLongerThanItCanWait(t *testing.T) {
+	t.Parallel()
+	c := testCase{
+		seed: 200011, weights: []int{2, 3, 5}, far: true, fair: true, limit: 5, period: time.Minute, reserves: []int{60, 40},
+		flows: []flow{{shape: steady, class: 1, size: 0.18, nodes: []int{1, 2, 0}}, {shape: steady, size: 0.72, nodes: []int{1, 2}}, {shape: pages, size: 0.13, nodes: []int{2}}},
+	}
+	atMost(t, "points of service lost", mustScore(t, time.Second, c).mean(lostWithin), 3)
+}
+
 func TestASliceOfEachFamilyLosesLittle(t *testing.T) {
 	t.Parallel()
 	for _, f := range families() {

@@ -129,7 +129,8 @@ func news() []string {
 // The names are TestBehindACache/JOB/CACHE.
 func TestBehindACache(t *testing.T) {
 	shared := newComputer(t)
-	for _, f := range caches(cacheSetup{}) {
+	// These sites send the origin its own name as Host, and no cookies.
+	for _, f := range caches(cacheSetup{customers: []customer{{plain: originAddress, originHost: "origin.example"}}}) {
 		t.Run("domains/"+f.name, func(t *testing.T) {
 			t.Parallel()
 			domains := fmt.Sprintf("*.%s,%d/s\n%s,%[2]d/s\n", floodedHost, cacheLimit, calmHost)

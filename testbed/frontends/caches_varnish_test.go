@@ -47,14 +47,14 @@ func (s varnishSite) backends(t *testing.T) (backends, choice string) {
 			must(t, err)
 			backends += fmt.Sprintf("backend %s { .host = %q; .port = %q; %s }\n", names[c.plain], host, port, s.probe)
 		}
-		if c.domain == "" {
-			continue
-		}
 		lines := "set req.backend_hint = " + names[c.plain] + ";"
-		if c.originHost != "" {
-			lines += fmt.Sprintf(`set req.http.Host = %q; set req.url = "/bucket" + req.url; unset req.http.Cookie;`, c.originHost)
+		if c.originHost != "" { // the query keeps the sites' pages apart
+			lines += fmt.Sprintf(`set req.url = req.url + "?" + req.http.Host; set req.http.Host = %q; unset req.http.Cookie;`, c.originHost)
 		}
-		choice += fmt.Sprintf("if (req.http.Host ~ \"^(www\\.)?%s(:\\d+)?$\") { %s }\n", regexp.QuoteMeta(c.domain), lines)
+		if c.domain != "" {
+			lines = fmt.Sprintf(`if (req.http.Host ~ "^(www\.)?%s(:\d+)?$") { %s }`, regexp.QuoteMeta(c.domain), lines)
+		}
+		choice += lines + "\n"
 	}
 	return backends, choice
 }

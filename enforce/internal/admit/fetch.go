@@ -16,7 +16,7 @@ import (
 // bucket that holds a period has its own rules (period.go).
 
 // FetchWaitMax is how long a request may wait for fetched tokens.
-const FetchWaitMax = time.Second
+const FetchWaitMax = bucket.FetchWaitMax
 
 // MayFetch reports whether some refused requests of the class may wait for fetched tokens.
 func (l *Limiter) MayFetch(class int) bool {

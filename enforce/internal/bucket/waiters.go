@@ -56,6 +56,9 @@ func (w *Waiters) Open(orBehind bool) bool {
 	return w.all.Load() > 0 || w.cold.Load() || (orBehind && w.behind.Load() > 0)
 }
 
+// FetchWaitMax is how long a request may wait for fetched tokens.
+const FetchWaitMax = time.Second
+
 // Rank is a request's claim to a place among the waiting ones. A fair class does not serve requests
 // in the order of their arrival, so a flood's backlog must not keep other tenants from waiting.
 type Rank uint8

@@ -9,8 +9,17 @@ import "github.com/subak-io/subak/enforce/internal/bucket"
 
 // maxLag returns the furthest that a tag may be behind the front at: the window, but no more than
 // the front's progress in the current busy period. bonus is that of [position].
-func (v *front) maxLag(at uint64, window, bonus int64) int64 {
-	return min(window, int64(min(at-v.busyFrom.Load(), scaleMax))+bonus)
+func (f *Fair) maxLag(at uint64, window, bonus int64) int64 {
+	if !f.hasBusyPeriods() {
+		return window
+	}
+	return min(window, int64(min(at-f.front.busyFrom.Load(), scaleMax))+bonus)
+}
+
+// hasBusyPeriods is false for deep and shared buckets, which have their own rules (run.go and shared.go). It is also
+// false if the bucket takes longer to refill than a request may wait, because a burst that is held back is then lost.
+func (f *Fair) hasBusyPeriods() bool {
+	return f.buckets.Burst() <= bucket.FetchWaitMax && !f.buckets.Deep() && !f.buckets.HoldsPeriod()
 }
 
 // extendBusyPeriod adds a request that has just been paid for to the class's busy period, or begins
@@ -20,16 +29,15 @@ func (v *front) maxLag(at uint64, window, bonus int64) int64 {
 // node, that is until the bucket is full. In a cluster, the level is no such measure, because tokens
 // arrive from peers, and a bucket that lives on loans is never refilled completely.
 func (f *Fair) extendBusyPeriod(st *position, now, cost int64) {
-	// Deep and shared buckets have their own rules (run.go and shared.go). A request that leaves the
-	// bucket nearly full competes with nobody, and may take the fast path.
-	if f.buckets.Deep() || f.buckets.HoldsPeriod() || f.buckets.NearlyFull(now, f.class, 0) {
+	// A request that leaves the bucket nearly full competes with nobody, and may take the fast path.
+	if !f.hasBusyPeriods() || f.buckets.NearlyFull(now, f.class, 0) {
 		return
 	}
 	v, burst := f.front, int64(f.buckets.Burst())
 	until := v.busyUntil.Load()
 	// A bucket also fills up while refused clients wait for their Retry-After. They are still owed their lag.
 	if now >= until && now >= f.contendedUntil() {
-		v.beginBusyPeriod(st)
+		f.beginBusyPeriod(st)
 	}
 	spent := min(f.buckets.At(now).TimeToEarn(f.class, cost*bucket.Unit), burst)
 	v.busyUntil.Store(min(max(until, now)+spent, now+burst))
@@ -40,12 +48,13 @@ func (f *Fair) extendBusyPeriod(st *position, now, cost int64) {
 // The most-served tenants are ahead of the front by their last request. So the front first moves up
 // to them. That move is no service, and does not count for the round's estimates. A tenant that
 // leads moves the front by its admission.
-func (v *front) beginBusyPeriod(st *position) {
+func (f *Fair) beginBusyPeriod(st *position) {
+	v := f.front
 	if lagOf(st.tag.Value.Load(), st.front, 0) == 0 {
 		step := uint64(max(v.stride.Load(), st.step))
 		v.atRound.Add(step)
 		st.front = v.at.Add(step)
 	}
 	v.busyFrom.Store(st.front)
-	st.maxLag = v.maxLag(st.front, st.window, st.bonus)
+	st.maxLag = f.maxLag(st.front, st.window, st.bonus)
 }

@@ -132,7 +132,7 @@ func (f *Fair) Try(now int64, r *Request) bool {
 		}
 		step, large = stepOf(r.Cost, Weight(w)), stepOf(max(r.Cost, f.largest), Weight(w))
 	}
-	maxLag := v.maxLag(front, v.window(front, large), 0)
+	maxLag := f.maxLag(front, v.window(front, large), 0)
 	lag := min(int64(front-was), maxLag)
 	if lag < 0 || leased && !own.Pay(lease, r.Cost) || !leased && !g.TryTake(own, now, f.class, r.Cost) {
 		return false

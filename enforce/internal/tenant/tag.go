@@ -64,7 +64,7 @@ func (f *Fair) locate(st *position, r *Request, again bool) {
 	st.step = stepOf(r.Cost, st.weight)
 	st.window = f.front.window(st.front, stepOf(max(r.Cost, f.largest), st.weight))
 	f.rank(st, r, again)
-	st.maxLag = f.front.maxLag(st.front, st.window, st.bonus)
+	st.maxLag = f.maxLag(st.front, st.window, st.bonus)
 	st.lag = lagOf(st.tag.Value.Load()-uint64(st.bonus), st.front, st.maxLag)
 	if f.cfg.RetryBudget > 0 {
 		f.penalize(st)

@@ -73,7 +73,7 @@ func explain(t *testing.T, file string, r request, others ...string) dryrun.Resu
 }
 
 func TestEveryFrontendSeesTheRequestThatTheClientSends(t *testing.T) {
-	for fields, frontend := range map[string]dryrun.Frontend{proxy: dryrun.Proxy, "quota: {enabled: true}": dryrun.Quota, "trusted_hops: 1": dryrun.Check} {
+	for fields, frontend := range map[string]dryrun.Frontend{proxy: dryrun.Proxy, "quota: {enabled: true}": dryrun.Quota, "trusted_hops: 1": dryrun.Check, proxy + ", behind_cache: true": dryrun.Proxy} {
 		// A proxy overwrites the headers with which it describes a request.
 		forged := []string{"X-Forwarded-Uri: /other", "X-Original-Method: GET", "X-Subak-Host: other.example"}
 		got := explain(t, withListener(fields), request{line: "PUT https://shop.example/items/7?a=b", headers: forged, from: "198.51.100.7"})
