@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
@@ -170,8 +172,49 @@ func TestAReloadChangesWhetherAnAmbiguousPathIsRefused(t *testing.T) {
 		}
 		t.Cleanup(g.Close)
 		rec := httptest.NewRecorder()
-		if g.ServeHTTP(rec, httptest.NewRequest("GET", `/a\b`, nil)); rec.Code != step.want {
+		g.ServeHTTP(rec, httptest.NewRequest("GET", `/a\b`, nil))
+		if rec.Code != step.want {
 			t.Errorf("with %d rules: status %d, want %d", len(step.rules), rec.Code, step.want)
 		}
+	}
+}
+
+// Some servers respond with 411 without it, and a request's signature may cover it.
+func TestAnEmptyBodyKeepsItsContentLength(t *testing.T) {
+	u := beforeSocket(t, func(c net.Conn, r *bufio.Reader) {
+		fmt.Fprintf(c, "HTTP/1.1 200 OK\nConnection: close\nX-Lengths: %d\n\n", strings.Count(strings.ToLower(headOf(r)), "content-length: 0"))
+	})
+	for request, want := range map[string]string{
+		"DELETE / HTTP/1.1\nContent-Length: 0": "1", "MKCOL / HTTP/1.1\nContent-Length: 0": "1", "GET / HTTP/1.1\nContent-Length: 0": "1",
+		"POST / HTTP/1.1\nContent-Length: 0": "1", "PUT / HTTP/1.1\nContent-Length: 0": "1", "PATCH / HTTP/1.1\nContent-Length: 0": "1",
+		"DELETE / HTTP/1.1": "0", "GET / HTTP/1.1": "0",
+	} {
+		if _, r := raw(t, u, request+"\nHost: a\n\n"); !strings.Contains(headOf(r), "X-Lengths: "+want) {
+			t.Errorf("%q does not arrive with %s Content-Length", request, want)
+		}
+	}
+}
+
+func TestTheStartOfASlowResponseDoesNotWaitForItsEnd(t *testing.T) {
+	for _, h2 := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			back := servePipes(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				w.Header().Set("Content-Length", "2")
+				io.WriteString(w, "a")
+				http.NewResponseController(w).Flush()
+				<-time.After(time.Minute)
+				io.WriteString(w, "b")
+			})).transport(t, false)
+			began := time.Now()
+			res, err := (&http.Client{Transport: proxyPipes(t, gate.Limits{}, back).transport(t, h2)}).Get("http://a/")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer res.Body.Close()
+			if n, _ := res.Body.Read(make([]byte, 1)); n != 1 || time.Since(began) > time.Second {
+				t.Errorf("HTTP/2 %v: %d bytes after %v", h2, n, time.Since(began))
+			}
+			io.Copy(io.Discard, res.Body)
+		})
 	}
 }

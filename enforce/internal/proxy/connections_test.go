@@ -62,7 +62,8 @@ func TestProbesLeaveAnHTTP2ConnectionThatAFirewallDrops(t *testing.T) {
 		<-time.After(1500 * time.Millisecond)
 		n.dropOpen()
 		for second := range 30 {
-			if <-time.After(time.Second); proxy.pool.backends[0].addresses.state() != inUse {
+			<-time.After(time.Second)
+			if proxy.pool.backends[0].addresses.state() != inUse {
 				t.Fatalf("the backend is ejected after %d s", second)
 			}
 		}
@@ -242,7 +243,8 @@ func TestTheRateOfADistantDownloadOverHTTP2(t *testing.T) {
 			began := time.Now()
 			forwardAll(n.proxy("h2c", backendAddress), Call{})(download{ResponseRecorder: httptest.NewRecorder()}, httptest.NewRequest(http.MethodGet, "/", nil))
 			got := size / time.Since(began).Seconds()
-			if t.Logf("%.1f MB/s", got/1e6); got < want {
+			t.Logf("%.1f MB/s", got/1e6)
+			if got < want {
 				t.Errorf("want at least %.1f MB/s", want/1e6)
 			}
 		})

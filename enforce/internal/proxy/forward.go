@@ -103,6 +103,8 @@ func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request
 		if x.passesTrailers() {
 			out.Trailer = x.body.trailers(&p.cfg, r.Trailer)
 		}
+	} else {
+		keepEmptyLength(out)
 	}
 	if p.cfg.Steering != nil {
 		x.steer(p.cfg.Steering, f)

@@ -77,6 +77,18 @@ func (o *outbound) header(f *match.Request) http.Header {
 	return h
 }
 
+// keepEmptyLength passes on "Content-Length: 0", which some servers require and a signature may cover.
+// net/http writes it only for three methods, and ignores the field in its canonical spelling.
+func keepEmptyLength(out *http.Request) {
+	switch out.Method {
+	case http.MethodPost, http.MethodPut, http.MethodPatch:
+	default:
+		if length := out.Header["Content-Length"]; len(length) == 1 && length[0] == "0" {
+			out.Header["Content-length"] = length //nolint:staticcheck // not canonical on purpose
+		}
+	}
+}
+
 // target points the outgoing request at a backend. Path and query are forwarded unchanged, except
 // that spaces are escaped: HTTP/2 permits them, but they would split an HTTP/1 request line.
 func (o *outbound) target(b *backend) {

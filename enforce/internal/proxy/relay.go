@@ -75,7 +75,9 @@ func (rs *Response) Relay(pacer Pacer) *Problem {
 		rs.countCut(err)
 		rs.meterWithheld()
 		if !errors.Is(err, ErrClient) {
-			out.flush(rs.w)
+			// A client that has received no byte assumes that its request was not processed, and curl, for
+			// one, then repeats even a POST.
+			out.flush()
 		}
 		panic(http.ErrAbortHandler)
 	}
@@ -109,9 +111,10 @@ func trail(h, trailer http.Header, announced int) {
 }
 
 // relayBody copies the response body to the client. An event stream or a body of unknown length is
-// flushed after every write.
+// flushed after every write, and any other body whenever the backend has sent no more yet.
 func (rs *Response) relayBody(out *responseWriter, trailers bool) error {
 	out.stream = rs.res.ContentLength < 0 || IsEventStream(rs.res.Header)
+	out.unread = rs.res.ContentLength
 	if rs.in.ProtoMajor >= 2 {
 		out.stall = rs.proxy.cfg.WriteStall
 	}
@@ -180,6 +183,7 @@ type responseWriter struct {
 	pacer        Pacer         // nil without an egress budget
 	pacerTimeout time.Duration // the maximum wait for the pacer
 	stream       bool          // flush every piece
+	unread       int64         // of a body with a known length; not positive for any other
 	stall        time.Duration // the write timeout; 0 if the connection's own timeout is enough
 	control      *http.ResponseController
 }
@@ -197,6 +201,10 @@ func (o *responseWriter) copy(from io.Reader, buffers *sync.Pool) (readErr, writ
 			if err := o.write(buf[:n]); err != nil {
 				return nil, err
 			}
+		}
+		o.unread -= int64(n)
+		if err == nil && o.unread > 0 && n < len(buf) { // the next read is likely to wait
+			o.flush()
 		}
 		if err == io.EOF {
 			return nil, nil
@@ -230,11 +238,11 @@ func (o *responseWriter) write(p []byte) error {
 	return nil
 }
 
-// flush sends what is buffered of a response that is about to be aborted. A client that has received
-// no byte assumes that its request was not processed, and curl, for one, then repeats even a POST.
-func (o *responseWriter) flush(w http.ResponseWriter) {
+// flush sends what is buffered of a response. It must not be called for a tunnel.
+func (o *responseWriter) flush() {
 	o.deadline(true)
-	_ = http.NewResponseController(w).Flush() // the abort follows either way
+	_ = http.NewResponseController(o.to.(http.ResponseWriter)).Flush() // after an error, the next write fails too
+	o.deadline(false)
 }
 
 func (o *responseWriter) deadline(on bool) {
