@@ -506,9 +506,9 @@ listeners:
       # Time to send a request's headers. 100ms to 1h. Default 10s.
       header_timeout: 10s
       # How long a client may stall while it uploads, or while it reads a response.
-      # Default 30s.
-      body_stall: 30s
-      write_stall: 30s
+      # Default 1m.
+      body_stall: 1m
+      write_stall: 1m
       # How long an idle connection stays open. Default 2m.
       idle_timeout: 2m
       # How long both sides may be silent in a gRPC call, a WebSocket or a response

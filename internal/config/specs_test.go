@@ -273,3 +273,20 @@ func distinct(t *testing.T, choices []string, meaning func(string) any) {
 		seen[meaning(c)] = c
 	}
 }
+
+// nginx's client_body_timeout and send_timeout are 60 s.
+func TestByDefaultAClientMayPauseAsLongAsAtNginx(t *testing.T) {
+	c, err := Parse("x", []byte(`
+cluster: {name: edge, single: true}
+nodes: [{name: ams}]
+budgets: [{name: origin, limit: 10/s}]
+listeners: [{name: l, listen: "127.0.0.1:1", backends: [{url: "http://h"}], budget: origin}]
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := c.Listeners[0].Gate()
+	if err != nil || got.Limits.BodyStall != time.Minute || got.Limits.WriteStall != time.Minute {
+		t.Errorf("an upload may pause for %v and a download for %v, want a minute (%v)", got.Limits.BodyStall, got.Limits.WriteStall, err)
+	}
+}

@@ -193,11 +193,11 @@ type Limits struct {
 	// 10s.
 	HeaderTimeout time.Duration `yaml:"header_timeout" default:"10s"`
 	// BodyStall is how long an upload may stall; gRPC and other two-way streams are exempt. 100ms
-	// to 24h, or 0s for unlimited. Default 30s.
-	BodyStall time.Duration `yaml:"body_stall" default:"30s"`
+	// to 24h, or 0s for unlimited. Default 1m.
+	BodyStall time.Duration `yaml:"body_stall" default:"1m"`
 	// WriteStall is how long a client may stall while reading a response. 100ms to 24h, or 0s for
-	// unlimited. Default 30s.
-	WriteStall time.Duration `yaml:"write_stall" default:"30s"`
+	// unlimited. Default 1m.
+	WriteStall time.Duration `yaml:"write_stall" default:"1m"`
 	// IdleTimeout is how long an idle connection stays open. 1s to 24h. Default 2m.
 	IdleTimeout time.Duration `yaml:"idle_timeout" default:"2m"`
 	// StreamIdle is how long both sides may be silent during a gRPC call, WebSocket or started

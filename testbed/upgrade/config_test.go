@@ -39,13 +39,20 @@ func leaves(t *testing.T, text string) (all []string) {
 	return all
 }
 
-// withNewDefaultMode returns the values that the current tree must print for a file, given those of a
-// release. The default mode is the only difference allowed: the earlier one broke the guarantee of
-// reserves. A file that names that mode keeps it.
-func withNewDefaultMode(config string, values []string) []string {
-	if !strings.Contains(config, "mode: pool-first") {
+// withNewDefaults returns the values that the current tree must print for a file, given those of a
+// release. Only these defaults may differ: the earlier mode broke the guarantee of reserves, and the
+// earlier timeouts cut transfers that nginx completes. A file that names the earlier value keeps it.
+func withNewDefaults(config string, values []string) []string {
+	for _, change := range []struct{ named, before, after string }{
+		{"mode: pool-first", `.budgets[].mode="pool-first"`, `.budgets[].mode="class-first"`},
+		{"body_stall: 30s", `.limits.body_stall="30s"`, `.limits.body_stall="1m0s"`},
+		{"write_stall: 30s", `.limits.write_stall="30s"`, `.limits.write_stall="1m0s"`},
+	} {
+		if strings.Contains(config, change.named) {
+			continue
+		}
 		for i, v := range values {
-			values[i] = strings.Replace(v, `.budgets[].mode="pool-first"`, `.budgets[].mode="class-first"`, 1)
+			values[i] = strings.Replace(v, change.before, change.after, 1)
 		}
 	}
 	return values
@@ -71,7 +78,7 @@ func keepsMeaning(t *testing.T, old release, config string) {
 	must(t, os.WriteFile(file, []byte(config), 0o600))
 	run(t, present, "config", "check", file)
 	args := []string{"config", "print", "--json", file}
-	kept(t, "configuration values", withNewDefaultMode(config, leaves(t, run(t, old.binary, args...))), leaves(t, run(t, present, args...)))
+	kept(t, "configuration values", withNewDefaults(config, leaves(t, run(t, old.binary, args...))), leaves(t, run(t, present, args...)))
 }
 
 // Most users' configuration files are derived from those that a release's manual shows or its subak
@@ -96,7 +103,7 @@ func TestAPIKeepsTheMeaningOfTheFilesThatReleasesTaught(t *testing.T) {
 			if err != nil {
 				t.Fatalf("this tree refuses (%v):\n%s", err, read(t, filepath.Join(dir, "subak.yaml")))
 			}
-			kept(t, "values of "+filepath.Base(dir), withNewDefaultMode(read(t, filepath.Join(dir, "subak.yaml")), leaves(t, before)), leaves(t, after))
+			kept(t, "values of "+filepath.Base(dir), withNewDefaults(read(t, filepath.Join(dir, "subak.yaml")), leaves(t, before)), leaves(t, after))
 			compared++
 		}
 		t.Logf("compared %d files", compared)
