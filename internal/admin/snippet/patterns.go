@@ -15,9 +15,9 @@ import (
 // that could bypass a rule; enforce/internal/match/path.go explains how.
 const (
 	dots = `(?:\.|%2e){1,2}`
-	// malformedPath matches the paths that a node rejects with 400: those with a broken escape, a
-	// control character, a backslash, a fragment, or a dot segment hidden by an escape or a
-	// parameter.
+	// malformedPath matches the paths that a node with rules for paths rejects with 400: those with a
+	// broken escape, a control character, a backslash, a fragment, or a dot segment hidden by an escape
+	// or a parameter.
 	malformedPath = `%(?![0-9a-f]{2})|%[01]|%7f|[\x00-\x1f\x7f\x5c\x23]|` +
 		`/` + dots + `(?:%2f|%5c|;)|(?:%2f|%5c)` + dots + `(?:[/;?]|%2f|%5c|$)`
 	dotSegment = `/` + dots + `(?:[/?]|$)`
