@@ -45,7 +45,9 @@ func withEdge(t *testing.T, nodes int, roundTrip time.Duration, test func(*testi
 				return !s.Ready || len(s.Members) < nodes
 			})
 		})
-		time.Sleep(10 * time.Second) // until the owners use the parts of all nodes
+		if nodes > 1 { // a single node is tested from its first moment
+			time.Sleep(10 * time.Second) // until the owners use the parts of all nodes
+		}
 		transport := &http.Transport{DialContext: v.net.Dial, MaxIdleConnsPerHost: 10_000}
 		defer transport.CloseIdleConnections()
 		test(t, edgeCluster{v, &http.Client{Transport: transport}})

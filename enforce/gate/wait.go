@@ -157,7 +157,7 @@ func (a *admitter) refineAttempt(c *call) {
 	}
 	// A page that is larger than its class's burst should be slower instead of broken. Only a listener with
 	// clearances is known to serve pages.
-	c.wait.attempt.ForClass = a.rules.cfg.Clearance != nil && c.wait.attempt.Kind == keycheck.Only
+	c.wait.attempt.ForClass = a.rules.cfg.Clearance != nil && c.wait.limit == 0
 }
 
 // yields reports whether a new request must queue behind the requests that are already waiting,
