@@ -86,6 +86,8 @@ func (s trafficServerSite) remap(t *testing.T, m *machine) (text string) {
 		for _, name := range c.names() {
 			if !c.onlyHTTPS {
 				text += s.rulesFor(t, "http", name, c.originURL(), ofSite, ofOrigin)
+			}
+			if !c.onlyHTTPS && name != "" {
 				text += s.rulesFor(t, "ws", name, strings.Replace(c.originURL(), "http", "ws", 1), ofSite, ofOrigin)
 			}
 			if s.certificate != nil {
@@ -107,7 +109,7 @@ func (s trafficServerSite) rulesFor(t *testing.T, scheme, name, origin, ofSite, 
 		rules = strings.ReplaceAll(rules, "http://"+behindCacheAddress, "ws://"+behindCacheAddress)
 	}
 	if name == "" {
-		rules = strings.NewReplacer("map_with_recv_port ", "regex_map_with_recv_port ", "map ", "regex_map ", "example.com/", "example.com:80/").Replace(rules)
+		rules = strings.NewReplacer("map_with_recv_port ", "regex_map_with_recv_port ", "http://example.com/", "/").Replace(rules)
 		name = ".*"
 	}
 	return strings.NewReplacer("http://example.com", scheme+"://"+name, "https://192.0.2.7", origin).Replace(rules)

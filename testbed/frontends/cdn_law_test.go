@@ -30,7 +30,7 @@ const (
 // cdnCaches have the lines that operators usually have for their visitors' addresses, WebSockets, uploads and errors.
 func cdnCaches(setup cacheSetup) []frontend {
 	const nginxHTTP = `map $http_upgrade $upgrade { "" ""; default upgrade; }
-map $uri $range { ~/download$ $slice_range; default $http_range; }
+map $uri $range { volatile; ~/download$ $slice_range; default $http_range; }
 server_names_hash_max_size 4096; server_names_hash_bucket_size 128;
 add_header X-Served-By cdn always;
 `
