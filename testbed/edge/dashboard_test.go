@@ -127,7 +127,7 @@ func TestTheDashboardAndTopShowAFloodedDomain(t *testing.T) {
 	// ams has only cleared visitors, so it refuses nothing.
 	fleet.Pace(t, 400, 32, func(turn int) { dashboardSend(client, []*fleet.Node{fra, fra, fra, syd}[turn%4], "shop.example", "/") })
 	fleet.Pace(t, 30, 8, func(int) { dashboardSend(client, ams, "shop.example", "/", clearance...) })
-	fleet.Pace(t, 60, 8, func(turn int) {
+	fleet.Pace(t, 60, 32, func(turn int) { // with few senders, the flood would only be slowed down
 		dashboardSend(client, fra, []string{long, long, long, fmt.Sprint("d", turn, ".example")}[turn%4], "/")
 	})
 
