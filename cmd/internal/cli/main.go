@@ -13,6 +13,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,6 +84,9 @@ func (p *program) main(ctx context.Context, args []string) int {
 		return exitOK
 	}
 	f := p.failure(ran, err)
+	if f.code == exitUsage || f.code == exitBroken {
+		f = cmp.Or(misspeltFlag(ran.Flags(), args), f)
+	}
 	if f.what != nil {
 		fmt.Fprintf(p.err, "subak: %v\n", f.what)
 	}
