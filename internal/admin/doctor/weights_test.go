@@ -38,3 +38,25 @@ func TestEqualWeightsAreExplainedBeforeThereIsTraffic(t *testing.T) {
 	x.adviseWeights()
 	says(t, x.checks, "weights", "at most 1/2")
 }
+
+func TestProposedWeightsSuitEveryBudgetAndNameEveryNode(t *testing.T) {
+	examine := func(nodes int, demands ...map[int]float64) []Check {
+		s := &api.Status{}
+		for i := range nodes {
+			s.Members = append(s.Members, api.Member{Name: fmt.Sprint("n", i), Listed: true, Weight: 1})
+		}
+		for _, demand := range demands {
+			b := api.Budget{Name: "api", Unit: "/s", Limit: 100}
+			for i, m := range s.Members {
+				b.Cells = append(b.Cells, api.Location{Node: m.Name, Live: true, Demand: []float64{demand[i]}, Share: demand[i]})
+			}
+			s.Budgets = append(s.Budgets, b)
+		}
+		return Weights(s)
+	}
+	says(t, examine(3, map[int]float64{0: 70}, map[int]float64{1: 30}), "weights", "n0 70, n1 30, n2 1")
+	says(t, examine(40, map[int]float64{0: 100}), "weights", "n0 400, n1 1, ", "n39 1, ")
+	if checks := examine(3, map[int]float64{0: 100}, map[int]float64{1: 100}); len(checks) > 0 {
+		t.Errorf("no weights suit both budgets, but got %v", checks)
+	}
+}
