@@ -2,7 +2,16 @@
 
 package sdks
 
-import "testing"
+import (
+	"bytes"
+	"net/http"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/sim/provider"
+)
 
 func TestTeamsWithGooglesSDK(t *testing.T) {
 	t.Parallel()
@@ -52,4 +61,31 @@ func talkLive(m *team) {
 		}
 	}
 	m.paysTheInvoice()
+}
+
+func TestGeminiCLIWaitsInAQueueOfMoreThanAMinute(t *testing.T) {
+	t.Parallel()
+	const perMinute = 6
+	m := newClusterWith(t, "gemini", provider.Limits{Requests: perMinute, Tokens: 1_000_000_000}).newTeam(t)
+	var ahead sync.WaitGroup
+	defer ahead.Wait()
+	for i := range 3 * perMinute {
+		ahead.Go(func() {
+			url := m.listeners[i%len(m.listeners)] + "/v1beta/models/" + geminiModel + ":generateContent"
+			do(http.MethodPost, url, m.keys[m.name], `{"contents": [{"parts": [{"text": "Hello"}]}]}`)
+		})
+	}
+	url, posted := m.balance(http.StatusOK)
+	dir := t.TempDir()
+	for _, name := range notes {
+		writeFile(t, filepath.Join(dir, name), "a note")
+	}
+	out, log, err := m.geminiCLI(url).run(t, dir)
+	calls := posted()
+	if err != nil || len(calls) < 2 || bytes.Equal(calls[0].body, calls[1].body) {
+		t.Fatalf("after %d calls, the agent ends with %v, or has given up its place: %s\n%s", len(calls), err, out, log)
+	}
+	if waited := calls[1].at.Sub(calls[0].at); waited < 65*time.Second {
+		t.Errorf("the first call has waited only %s", waited)
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -96,9 +97,17 @@ func (m *team) geminiCLI(url string) command {
 		"privacy":  object{"usageStatisticsEnabled": false},
 		"general":  object{"enableAutoUpdate": false},
 	}))
+	guide, err := os.ReadFile("../../docs/guides/tokens.md")
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	env := []string{"GEMINI_CLI_HOME=" + home, "GEMINI_CLI_NO_RELAUNCH=true"}
+	for _, export := range regexp.MustCompile(`export (\w*GEMINI_\S+)`).FindAllStringSubmatch(string(guide), -1) {
+		env = append(env, strings.NewReplacer("$KEY", m.keys[m.name], "http://127.0.0.1:8080", url).Replace(export[1]))
+	}
 	return command{
 		path: "@google/gemini-cli/bundle/gemini.js",
-		env:  []string{"GEMINI_API_KEY=" + m.keys[m.name], "GOOGLE_GEMINI_BASE_URL=" + url, "GEMINI_CLI_HOME=" + home, "GEMINI_CLI_NO_RELAUNCH=true"},
+		env:  env,
 		args: []string{"--skip-trust", "--model", geminiModel, "--prompt", task},
 	}
 }

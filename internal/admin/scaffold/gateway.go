@@ -19,8 +19,11 @@ const (
 	// for a call, and streams can take longer.
 	gatewayDrain = "drain: 15m"
 	// gatewayWait lets a team's calls queue, because Codex CLI abandons its task at a 429. It is below the
-	// five minutes for which Node.js waits for a response's headers.
+	// five minutes for which Node.js waits for a response's headers. Gemini CLI needs geminiPatience.
 	gatewayWait = "4m"
+	// geminiPatience covers gatewayWait and the response. By default, Gemini CLI hangs up after a minute, and then
+	// joins the queue at its end.
+	geminiPatience = "GEMINI_API_HEADERS_TIMEOUT_MS=600000"
 )
 
 func gateway() Job {
@@ -97,6 +100,9 @@ func (p *plan) planGateway() error {
 	}
 	if p.answers.get(Backend) == "" {
 		return &AnswerError{Backend, "is missing", "write the provider's URL, such as https://NAME.openai.azure.com"}
+	}
+	if p.answers.provider().name == "gemini" {
+		p.job.purpose += ".\nA call may queue for " + gatewayWait + ", so Gemini CLI also needs " + geminiPatience
 	}
 	const fix = "write names of letters, digits and dashes, such as search,support"
 	names := p.answers.get(Teams)
