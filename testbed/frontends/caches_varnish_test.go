@@ -16,6 +16,7 @@ import (
 type varnishSite struct {
 	cacheSetup
 	probe       string // for each backend
+	choice      string // further lines that choose a backend
 	subroutines string
 }
 
@@ -56,7 +57,7 @@ func (s varnishSite) backends(t *testing.T) (backends, choice string) {
 		}
 		choice += lines + "\n"
 	}
-	return backends, choice
+	return backends, choice + s.choice
 }
 
 func (varnishSite) reload(t *testing.T, m *machine) {

@@ -33,10 +33,11 @@ func cdnCaches(setup cacheSetup) []frontend {
 map $uri $range { volatile; ~/download$ $slice_range; default $http_range; }
 server_names_hash_max_size 4096; server_names_hash_bucket_size 128;
 add_header X-Served-By cdn always;
+proxy_cookie_path / /shop/;
 `
 	const nginxLines = `proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for; proxy_set_header X-Forwarded-Proto $scheme;
 proxy_set_header X_Real_IP $remote_addr; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection $upgrade;
-proxy_cache_key $scheme$host$request_uri$slice_range; client_max_body_size 50m;
+proxy_cache_key $scheme$host$request_uri$slice_range; client_max_body_size 50m; proxy_read_timeout 5s;
 slice 64k; proxy_set_header Range $range;`
 	const varnishLines = `sub vcl_recv {
     set req.http.X-Real-IP = client.ip;
@@ -45,14 +46,27 @@ slice 64k; proxy_set_header Range $range;`
 sub vcl_pipe {
     if (req.http.Upgrade) { set bereq.http.Upgrade = req.http.Upgrade; set bereq.http.Connection = req.http.Connection; }
 }
-sub vcl_backend_fetch { set bereq.http.X-Fetched = bereq.http.X-Fetched + "once"; }
-sub vcl_backend_response { set beresp.http.X-Stored = beresp.http.X-Stored + "once"; }
-sub vcl_backend_error { set beresp.body = "the site's own page"; return (deliver); }
-sub vcl_deliver { set resp.http.X-Delivered = resp.http.X-Delivered + "once"; }`
+sub vcl_backend_fetch {
+    if (bereq.retries > 0) { set bereq.backend = origin3; } else { set bereq.http.X-Fetched = bereq.http.X-Fetched + "once"; }
+}
+sub vcl_backend_response {
+    if (bereq.url ~ "/retried$" && beresp.status == 503) { return (retry); }
+    set beresp.http.X-Stored = beresp.http.X-Stored + "once";
+}
+sub vcl_backend_error {
+    if (bereq.url ~ "/retried$" && bereq.retries < 2) { return (retry); }
+    set beresp.body = "the site's own page";
+    return (deliver);
+}
+sub vcl_deliver {
+    if (req.url ~ "/restarted$" && resp.status == 503) { return (restart); }
+    set resp.http.X-Delivered = resp.http.X-Delivered + "once";
+}`
+	const varnishFallback = "if (req.restarts > 0) { set req.backend_hint = origin3; }\n"
 	const trafficServerLines = "cond %{SEND_RESPONSE_HDR_HOOK}\nadd-header X-Served-By cdn\n"
 	return []frontend{
 		withProxy("nginx-cache", nginxCacheSite{cacheSetup: setup, http: nginxHTTP, location: nginxLines, toOrigin: "proxy_http_version 1.1;"}),
-		withProxy("varnish", varnishSite{cacheSetup: setup, subroutines: varnishLines}),
+		withProxy("varnish", varnishSite{cacheSetup: setup, choice: varnishFallback, subroutines: varnishLines}),
 		withProxy("trafficserver", trafficServerSite{cacheSetup: setup, rules: trafficServerLines}),
 	}
 }
@@ -175,6 +189,10 @@ func lawVisits(hasTLS bool) (visits []rawVisit) {
 		rawVisit{line: "HEAD /", host: telling, status: 200},
 		rawVisit{line: "PUT /", host: telling, body: "a", status: 200},
 		rawVisit{line: "GET /", host: telling, headers: statusHeader + ": 503\r\n", status: 503},
+		rawVisit{line: "GET /retried", host: telling, headers: statusHeader + ": 503\r\n"},
+		rawVisit{line: "GET /restarted", host: telling, headers: statusHeader + ": 503\r\n"},
+		rawVisit{line: "GET /", host: domainName(int(sharedHosting)), headers: "Subak-Retries: 1\r\nSubak-Restarts: 1\r\n", status: 200, originMustSee: "shared"},
+		rawVisit{line: "GET /cookie", host: telling, status: 200},
 		rawVisit{line: "POST /upload", host: telling, body: upload, status: 200, originMustSee: fmt.Sprintf("%x", sha256.Sum256([]byte(upload)))},
 	)
 	if hasTLS {
@@ -199,7 +217,7 @@ func TestACacheRespondsAsWithoutSubak(t *testing.T) {
 			c, _ := startCDN(t, shared, n, f, 1, capsOf(n.customers, 10))
 			m, hasTLS := c.machines[0], f.name != "varnish"
 			t.Run("pages", func(t *testing.T) {
-				visits := append(lawVisits(hasTLS), rawVisit{line: "GET /", host: dead.domain})
+				visits := append(lawVisits(hasTLS), rawVisit{line: "GET /", host: dead.domain}, rawVisit{line: "GET /retried", host: dead.domain})
 				wantSameRawResponses(t, oracle.machines[0], m, visits)
 			})
 			t.Run("streams", func(t *testing.T) {
@@ -227,7 +245,7 @@ func wantSameRawResponses(t *testing.T, before, after *machine, visits []rawVisi
 		rightStatus := want.StatusCode == v.status || v.status == 0
 		if !rightStatus || !strings.Contains(want.body, v.originMustSee) {
 			t.Errorf("%s: without Subak, want %d with %q; got %.1000s", name, v.status, v.originMustSee, want)
-		} else if got.String() != want.String() {
+		} else if got.String() != want.String() || got.Header.Get("Set-Cookie") != want.Header.Get("Set-Cookie") {
 			t.Errorf("%s:\ngot  %.1000s\nwant %.1000s", name, got, want)
 		}
 	}

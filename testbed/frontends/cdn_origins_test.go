@@ -192,6 +192,8 @@ func (o *tellingOrigin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Del("Cache-Control")
 		w.Header().Set("Pragma", "no-cache")
 		w.Header().Set("Expires", "Fri, 01 Jan 2100 00:00:00 GMT")
+	case "cookie":
+		w.Header().Set("Set-Cookie", "a=1; Path=/")
 	case "relayed":
 		w.Header().Set("Via", "1.1 own")
 	}
@@ -226,7 +228,7 @@ func download() string {
 }
 
 func echoOverUpgrade(w http.ResponseWriter, r *http.Request) {
-	if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") || !strings.Contains(strings.ToLower(r.Header.Get("Connection")), "upgrade") {
+	if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") || !strings.EqualFold(r.Header.Get("Connection"), "upgrade") {
 		http.Error(w, "no upgrade", http.StatusUpgradeRequired)
 		return
 	}
