@@ -38,9 +38,9 @@
 // # Binary size
 //
 // This package links the entire node, including gossip, gRPC, Prometheus and the dashboard. That
-// adds about 35 MB on amd64, and less if the program has gRPC and Prometheus already. Code that is
-// only passed handles can import enforce, enforce/limit and httplimit, which need only the standard
-// library and add about 0.4 MB.
+// adds tens of megabytes. Code that is only passed handles can import enforce, enforce/limit and
+// httplimit, which need only the standard library. docs/reference/library.md#binary-size has the
+// measured sizes.
 //
 // Everything is safe for concurrent use.
 package subak
