@@ -24,7 +24,8 @@
 // The path of a field outside a list determines its other names: gossip.listen is
 // SUBAK_GOSSIP_LISTEN and --gossip-listen. A flag struct tag overrides that, as for node.name:
 // SUBAK_NODE and --node. Lists are comma-separated in variables and flags. Secrets have no flag,
-// because flags are visible in ps.
+// because flags are visible in ps. A field with the tag flag:"-", or in a section that is a pointer,
+// has neither a flag nor a variable. The help of subak run must name each field without a flag.
 //
 // # Errors
 //

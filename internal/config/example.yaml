@@ -1,9 +1,10 @@
 # Configuration of a Subak node. All nodes of a cluster use the same file; only
 # node.name differs, and is usually given as --node NAME or SUBAK_NODE=NAME.
 #
-# Every field outside of a list is also an environment variable and a flag:
+# Most fields outside of a list are also an environment variable and a flag:
 # gossip.listen is SUBAK_GOSSIP_LISTEN and --gossip-listen. Flags override the
-# environment, and the environment overrides the file.
+# environment, and the environment overrides the file. "subak run --help" lists
+# the fields that have no flag.
 #
 # Any value may contain ${env:NAME}, ${env:NAME:-default} or ${file:PATH}.
 #

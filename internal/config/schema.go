@@ -21,7 +21,7 @@ type setting struct {
 // EnvPrefix begins the names of all environment variables of the program.
 const EnvPrefix = "SUBAK_"
 
-// settings lists every field outside of lists of structs.
+// settings lists the fields outside of lists of structs and of optional sections, except those with the tag flag:"-".
 func settings() []setting { return settingsOf(reflect.TypeFor[Config](), "", nil) }
 
 func settingsOf(t reflect.Type, path string, index []int) []setting {

@@ -21,7 +21,7 @@ func (p *program) withConfig(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVarP(&p.configs, "config", "c", nil, "configuration `FILE`; later files override earlier ones (env "+config.EnvConfig+")")
 }
 
-// withFields adds --config and one flag for each configuration field. --help lists only the fields
+// withFields adds --config and the flags of the configuration fields. --help lists only the fields
 // named in shown; --help-all lists the rest.
 func (p *program) withFields(cmd *cobra.Command, shown ...string) {
 	p.withConfig(cmd)

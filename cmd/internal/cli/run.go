@@ -26,9 +26,15 @@ changes. Changes to "listeners" and "envoy" apply to this node. Changes to "node
 "budgets" apply to the entire cluster, as with "subak apply". A file with errors
 changes nothing, and "subak status" reports the errors.
 
-Every configuration field outside a list is also a flag and an environment
+Most configuration fields outside a list are also a flag and an environment
 variable: gossip.listen is --gossip-listen and SUBAK_GOSSIP_LISTEN. Flags override the
-environment, which overrides the file. "subak config example" explains each field.`,
+environment, which overrides the file. "subak config example" explains each field.
+
+These fields have no flag and, unless stated, no variable:
+  - the cluster-wide settings "cluster.time_zone", "cluster.first_day",
+    "membership.max_nodes", "membership.joins_per_second" and "membership.remove_after"
+  - the file's "format", and the sections "prices" and "limit_api"
+  - the secret "gossip.keys", which ps would show; its variable is SUBAK_GOSSIP_KEYS`,
 		Example: `  subak run --config subak.yaml --node ams
   subak run --config subak.yaml --node ams --bootstrap     first start of the whole cluster`,
 		Args: p.needsFiles,
