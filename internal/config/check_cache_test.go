@@ -18,7 +18,7 @@ func TestBehindACacheChangesOnlyTheDefaults(t *testing.T) {
 	for fields, want := range map[string]string{
 		"true":         "[127.0.0.1/32 ::1/128] true off 24h0m0s 0s 0s",
 		"true" + given: "[10.0.0.0/8] false x 1s 2s 3s",
-		"false":        "[] false ietf 1m0s 30s 30s",
+		"false":        "[] false ietf 1m0s 1m0s 1m0s",
 	} {
 		cfg, err := parseCacheListener(secondListener + fields)
 		if err != nil {

@@ -403,6 +403,9 @@ listeners:
     trusted_peers: [10.0.0.0/8]
     # The header in which a peer in trusted_peers, such as your CDN, states the client's address. Default none.
     client_header: ""
+    # true if a cache sends its misses here, and the backend is its second listener. See
+    # docs/guides/caches.md. Default false.
+    behind_cache: false
     # The networks of TCP load balancers that send the PROXY protocol. Default none.
     proxy_protocol_from: []
     # Rate-limit headers in responses: ietf, draft03, x or off. Default ietf.

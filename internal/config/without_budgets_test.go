@@ -99,6 +99,7 @@ func casesWithoutBudgets(teamFile string) map[string]fieldCase {
 			}
 		}},
 		"rewrite_host": {written: "rewrite_host: true"},
+		"behind_cache": {written: "behind_cache: true"},
 		"tls":          {written: "tls: {cert_file: missing.pem, key_file: missing.pem}", says: "missing.pem"},
 		"limits":       {written: "limits: {in_flight: 1}", works: full},
 		"retry":        {written: "retry: {attempts: 3}"},
