@@ -192,6 +192,9 @@ func (r clientRequest) onTheWire(via dryrun.Frontend) string {
 		return fmt.Sprintf("PROXY %s %s %s 1 80\r\n%s %s HTTP/1.1\r\nHost: %s\r\n", family, r.from, own, r.method, r.target, r.host) + lines(r.headers)
 	case dryrun.Check:
 		passed := slices.DeleteFunc(slices.Clone(r.headers), func(h string) bool {
+			if strings.HasPrefix(h, "X-Forwarded-For:") {
+				return !strings.HasPrefix(r.from, "10.") // Caddy keeps it only from its balancers
+			}
 			return strings.HasPrefix(h, "Connection:") || strings.HasPrefix(h, "X-Original-") || strings.HasPrefix(h, "X-Forwarded-Uri:")
 		})
 		return fmt.Sprintf("GET /v1/check HTTP/1.1\r\nHost: %s\r\nX-Forwarded-Host: %[1]s\r\nX-Forwarded-Method: %s\r\nX-Forwarded-Uri: %s\r\n", r.host, r.method, r.target) +

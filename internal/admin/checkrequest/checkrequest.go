@@ -114,7 +114,7 @@ func (c *Checker) explainAt(l *config.Listener, r *Request) (dryrun.Result, erro
 	case l.Quota.Enabled:
 		result = dryrun.Run(g, r.passedOn(), dryrun.Quota)
 	default:
-		result = dryrun.Run(g, r.check(proxyOf(l), l.Check.Path), dryrun.Check)
+		result = dryrun.Run(g, r.check(proxyOf(l), l.Check.Path, l.TrustedPeers), dryrun.Check)
 	}
 	c.complete(&result, l)
 	result.Notes = slices.Concat(notesOn(&result, l, r), c.notes)

@@ -100,6 +100,17 @@ func TestAPortSelectsAReverseProxyButNoListenerForChecks(t *testing.T) {
 	}
 }
 
+func TestACheckHasTheHopsOfABalancerButNotThoseOfAStranger(t *testing.T) {
+	for _, hops := range []string{"2", "auto"} {
+		file := withListener("trusted_hops: " + hops + ", trusted_peers: [127.0.0.1/32, 10.0.0.0/8]")
+		for from, want := range map[string]string{"10.0.0.5": "192.0.2.1", "203.0.113.9": "203.0.113.9"} {
+			if got := explain(t, file, request{headers: []string{"X-Forwarded-For: 192.0.2.1"}, from: from}).Client.Address; got != want {
+				t.Errorf("with trusted_hops: %s, a request from %s counts as %s, want %s", hops, from, got, want)
+			}
+		}
+	}
+}
+
 func TestTheNotesSayWhatAResultAssumesAndIgnores(t *testing.T) {
 	const (
 		peers      = ", trusted_peers: [10.0.0.0/8]"
@@ -131,7 +142,12 @@ func TestTheNotesSayWhatAResultAssumesAndIgnores(t *testing.T) {
 		{"trusted_hops: 1", request{}, []string{loopback}},
 		{"trusted_hops: 1", forwarded, []string{loopback, "own X-Forwarded-For is ignored"}},
 		{"trusted_hops: 2", request{}, []string{loopback}},
-		{"trusted_hops: 2", forwarded, []string{loopback, "appends to X-Forwarded-For"}},
+		{"trusted_hops: 2", forwarded, []string{loopback, "ignored, because 203.0.113.1 is not in trusted_peers"}},
+		{"trusted_hops: 2, trusted_peers: [127.0.0.1/32, 203.0.113.0/24]", forwarded, []string{loopback, "trusts 203.0.113.1 and appends"}},
+		{"trusted_hops: 1", request{headers: stated}, []string{loopback, "not taken from Cf-Connecting-Ip"}},
+		{"quota: {enabled: true}", request{headers: stated}, []string{nodeDecide, "not taken from Cf-Connecting-Ip"}},
+		{proxy + ", behind_cache: true", request{headers: stated}, []string{"assumes a cache", "not taken from Cf-Connecting-Ip"}},
+		{"trusted_hops: 1, client_header: CF-Connecting-IP, trusted_peers: [127.0.0.1/32, 203.0.113.0/24]", request{headers: stated}, []string{loopback}},
 		{"trusted_hops: 1" + peers, request{}, []string{"because 127.0.0.1 is not in trusted_peers"}},
 		{"trusted_hops: 1, listen: '[::1]:80'", request{}, []string{"assumes a proxy at ::1 with"}},
 		{"trusted_hops: 1, listen: '127.0.0.2:80'", request{}, []string{loopback}},

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/subak-io/subak/internal/base/forwarding"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/dryrun"
 )
@@ -36,7 +37,18 @@ func notesOn(result *dryrun.Result, l *config.Listener, r *Request) (notes []str
 	default:
 		note(true, "This assumes a proxy at %v with the files of subak snippet, which receives the request from %v.", proxyOf(l), r.from)
 		note(forwarded && l.TrustedHops == 1, "The request's own X-Forwarded-For is ignored. If your proxy takes the client's address from it, give that address with --from.")
-		note(forwarded && l.TrustedHops > 1, "It also assumes that the proxy appends to X-Forwarded-For, as Caddy does for its trusted_proxies. Other proxies replace that header.")
+		if forwarded && l.TrustedHops > 1 {
+			listed := r.comesFrom(l.TrustedPeers)
+			note(listed, "It also assumes that the proxy trusts %v and appends to X-Forwarded-For, as Caddy and Traefik then do. Other proxies replace that header.", r.from)
+			note(!listed, "The request's own X-Forwarded-For is ignored, because %v is not in trusted_peers. "+
+				"If your proxy trusts that address all the same, give the client's address with --from.", r.from)
+		}
+	}
+	if behindProxy := l.BehindCache || len(l.Backends) == 0; behindProxy {
+		for _, name := range r.addressHeaders() {
+			noted := name == forwarding.ForwardedFor || name == http.CanonicalHeaderKey(result.Client.Header)
+			note(!noted, "The client's address is not taken from %s here. If your proxy takes it from that header, give that address with --from.", name)
+		}
 	}
 	if name := l.ClientHeader; name != "" && result.Client.Header != name {
 		values := r.header[http.CanonicalHeaderKey(name)]

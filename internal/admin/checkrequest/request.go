@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
+	"github.com/subak-io/subak/internal/base/clientaddr"
 	"github.com/subak-io/subak/internal/base/forwarding"
 	"github.com/subak-io/subak/internal/base/hostname"
 )
@@ -137,7 +138,8 @@ func (r *Request) throughCache(cache netip.Addr) *http.Request {
 }
 
 // check returns the forward-auth check that a proxy at the given address sends, with the files of subak snippet.
-func (r *Request) check(proxy netip.Addr, path string) *http.Request {
+// A proxy keeps the request's own X-Forwarded-For only if it comes from one of its balancers.
+func (r *Request) check(proxy netip.Addr, path string, balancers []netip.Prefix) *http.Request {
 	check := r.passedOn()
 	check.Method, check.URL, check.RequestURI = http.MethodGet, &url.URL{Path: path}, path
 	check.RemoteAddr = netip.AddrPortFrom(proxy, 1).String()
@@ -146,6 +148,25 @@ func (r *Request) check(proxy netip.Addr, path string) *http.Request {
 	}
 	check.Header.Set("X-Original-Method", r.method)
 	check.Header.Set("X-Original-Uri", r.target)
-	check.Header.Add("X-Forwarded-For", r.from.String())
+	if !r.comesFrom(balancers) {
+		check.Header.Del(forwarding.ForwardedFor)
+	}
+	check.Header.Add(forwarding.ForwardedFor, r.from.String())
 	return check
+}
+
+func (r *Request) comesFrom(networks []netip.Prefix) bool {
+	return slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Contains(r.from) })
+}
+
+// addressHeaders returns the sorted names of the headers that end with an address, from which a proxy could take the client's.
+func (r *Request) addressHeaders() (names []string) {
+	for name, values := range r.header {
+		last := values[len(values)-1]
+		if _, ok := clientaddr.Parse(strings.TrimSpace(last[strings.LastIndexByte(last, ',')+1:])); ok {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
