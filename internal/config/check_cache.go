@@ -35,6 +35,6 @@ func (k frontendChecker) behindCache(path string, l *Listener) {
 	case l.TrustedHops == 0:
 		k.Fault(path+".trusted_hops", "is 0, so all of the cache's visitors would count as one client", "remove it")
 	case l.TrustedHops != AutoHops && l.trustsAnyPeer():
-		k.Fault(at, "is set, but every peer is trusted, so clients could choose the address that an origin sees", "list only your caches and load balancers in trusted_peers")
+		k.Fault(at, "is set, but every peer is trusted, so clients could choose the address that an origin sees", "list in trusted_peers the cache's own address, and otherwise "+appendingProxies+", and set trusted_hops: auto")
 	}
 }

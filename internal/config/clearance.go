@@ -155,7 +155,7 @@ func (d *linter) listenerClearance(path string, l *Listener, limitsClear bool) {
 		d.warnf(path+".clearance.challenge", "is never shown, because no rule or key limit treats a cleared request better; add a class with match: {cleared: true}")
 	}
 	if checksOnly := len(l.Backends) == 0; checksOnly && !l.Quota.Enabled && l.TrustedHops == 0 {
-		d.warnf(path+".clearance", "is bound to the proxy's address instead of the visitor's network, and cannot see the request's method; set trusted_hops")
+		d.warnf(path+".clearance", "is bound to the proxy's address instead of the visitor's network, and cannot see the request's method; set trusted_hops: 1")
 	}
 }
 

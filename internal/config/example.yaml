@@ -400,7 +400,7 @@ listeners:
     # The networks of those proxies. From other addresses, forwarding headers are
     # ignored and rules on headers do not match. Default none: any peer.
     trusted_peers: [10.0.0.0/8]
-    # The header in which a peer in trusted_peers, such as your CDN, states the client's address. Default none.
+    # The header that your nearest proxy in trusted_peers overwrites with the client's address. Default none.
     client_header: ""
     # The networks of TCP load balancers that send the PROXY protocol. Default none.
     proxy_protocol_from: []

@@ -142,7 +142,13 @@ func TestAListenerThatCannotDoWhatItsFieldsSuggestSaysSo(t *testing.T) {
 	)
 	cluster := strings.NewReplacer(", single: true", "", "nodes: [{name: a}]", "nodes: [{name: a}, {name: b}]", `7946"`, `7946", seeds: ["127.0.0.1:7948"]`)
 	wantHints(t, []hint{
-		{withLimits(", trusted_peers: [0.0.0.0/0]", site), "add trusted_hops: 1"},
+		{withLimits(", trusted_peers: [0.0.0.0/0]", site), "add trusted_hops: auto, and list here only your own proxies"},
+		{withLimits(cdn+", trusted_hops: auto", site), "overwrites X-Real-IP in every request, set trusted_hops: 0"},
+		{withLimits(cdn+", trusted_hops: 1", site), "overwrites X-Real-IP in every request, set trusted_hops: 0"},
+		{withLimits(cdn+", behind_cache: true", site), "overwrites X-Real-IP in every request, set trusted_hops: 1"},
+		{withLimits(cdn+", behind_cache: true, trusted_hops: 1", site), "not is read only after"},
+		{withLimits(cdn, site), "not is read only after"},
+		{withLimits("", "name: l, per: {header: CF-Connecting-IP}, limit: 5/min"), "not client_header"},
 		{withLimits(peers, perKey), "not " + unread},
 		{withLimits(peers+", budget: api, tenant: {client: true}", perKey) + apiBudget, unread},
 		{withLimits(peers+", proxy_protocol_from: [10.0.0.0/8]", site), "not " + unread},

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
+	"github.com/subak-io/subak/internal/base/forwarding"
 	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
@@ -21,7 +22,11 @@ type Hops int
 // while they are in trusted_peers.
 const AutoHops Hops = math.MaxInt
 
-const hopsFix = "write how many of your own proxies are in front, or auto"
+const (
+	hopsFix = "write how many of your own proxies are in front, or auto"
+	// appendingProxies qualifies all advice to read X-Forwarded-For. Any other proxy passes on what its client has written.
+	appendingProxies = "only your own proxies, each of which must append to X-Forwarded-For"
+)
 
 // UnmarshalText parses a number or "auto". The range is validated later.
 func (h *Hops) UnmarshalText(text []byte) error {
@@ -51,7 +56,7 @@ func (k frontendChecker) hops(path string, l *Listener) {
 		between(k.Report, path+".trusted_hops", int(l.TrustedHops), 0, maxHops, hopsFix)
 	} else if l.trustsAnyPeer() && !k.Bad(path+".trusted_peers") {
 		k.Fault(path+".trusted_hops", "is auto, but every peer is trusted, so clients could forge their address",
-			"list the networks of your load balancer and CDN in trusted_peers, and no others")
+			"list in trusted_peers "+appendingProxies)
 	}
 }
 
@@ -62,13 +67,13 @@ func (k frontendChecker) clientHeader(path string, l *Listener) {
 	case !httpguts.ValidHeaderFieldName(name) || len(name) > maxTextBytes:
 		k.Fault(at, fmt.Sprintf("%q is not a header name", l.ClientHeader), "write a name such as CF-Connecting-IP")
 	case name == "X-Forwarded-For" || name == "Forwarded":
-		k.Fault(at, "names a list of addresses, to which a client can add its own", "remove it; to read X-Forwarded-For, set trusted_hops: auto, and list your proxies in trusted_peers")
+		k.Fault(at, "names a list of addresses, to which a client can add its own", "remove it; to read X-Forwarded-For, set trusted_hops: auto, and list in trusted_peers "+appendingProxies)
 	case l.Quota.Enabled:
 		k.Fault(at, "is unknown to a proxy with quotas, which determines the client's address itself",
-			"remove it; in nginx, set set_real_ip_from and real_ip_header; in HAProxy, use http-request set-src")
+			"remove it, and follow "+forwarding.Guide)
 	case l.trustsAnyPeer() && !k.Bad(path+".trusted_peers"):
 		k.Fault(at, "is set, but every peer is trusted, so clients could forge their address",
-			"list the networks of your load balancer or CDN in trusted_peers, and for checks also the address of the proxy that sends them")
+			"list in trusted_peers only your own proxies that overwrite this header in every request, and for checks also the address of the proxy that sends them")
 	case len(l.Backends) == 0 && l.TrustedHops == 0:
 		k.Fault(at, "is not read in a check unless the proxy reports who sent the request", "set trusted_hops: 1")
 	}

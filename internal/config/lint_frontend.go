@@ -26,6 +26,7 @@ func (d *linter) listeners() {
 		d.frontend(path, l.TLS, l.OnUnknown)
 		d.withoutBudgets(path, l)
 		d.unreadForwarding(path, l)
+		d.overriddenClientHeader(path, l)
 		d.checkWaits(path, l)
 		d.floodLimits(path+".limits", l)
 		if c := l.Concurrency; c != nil && c.Queue == 0 {

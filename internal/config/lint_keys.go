@@ -164,7 +164,7 @@ func (d *linter) keyListener(path string, p *policy.Limit, l *Listener) {
 		d.unseenResponses(path, p, "the checks and quotas of listener "+l.Name)
 	}
 	if original && l.Check.Enabled && !l.Quota.Enabled && l.TrustedHops == 0 {
-		d.warnf(path, "sees the checks of listener %s themselves, not the method, URL and address that a proxy asks about; set trusted_hops", l.Name)
+		d.warnf(path, "sees the checks of listener %s themselves, not the method, URL and address that a proxy asks about; set trusted_hops: 1", l.Name)
 	}
 }
 

@@ -316,7 +316,7 @@ func TestRiskyFrontendSettingsGetWarnings(t *testing.T) {
 	for _, tc := range []struct{ name, text, want string }{
 		{"tenants nobody tells apart", base, "class hi bounds its tenants, but no frontend"},
 		{"a listener without a tenant", base + fmt.Sprintf(frontend, ""), "class hi bounds its tenants, but no frontend"},
-		{"a tenant of the client's choosing", base + fmt.Sprintf(frontend, ", tenant: {header: X-Key}"), "with the header X-Key: add trusted_peers"},
+		{"a tenant of the client's choosing", base + fmt.Sprintf(frontend, ", tenant: {header: X-Key}"), "with the header X-Key: let your proxy overwrite it, and only then add trusted_peers"},
 		{"an unauthenticated Envoy service", small + "envoy: [{name: e, listen: 0.0.0.0:2, on_unknown: allow, shadow: true}]", "anyone who reaches 0.0.0.0:2 can spend"},
 		{"everything allowed", small + "envoy: [{name: e, listen: 0.0.0.0:2, on_unknown: allow}]", "lets descriptors that no rule matches pass"},
 		{"shadow", small + "envoy: [{name: e, listen: 127.0.0.1:2, on_unknown: deny, shadow: true}]", "Envoy service e is in shadow mode"},

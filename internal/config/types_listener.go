@@ -43,7 +43,7 @@ type Listener struct {
 	// TrustedPeers are the networks of your proxies. For connections from elsewhere, forwarding
 	// headers are ignored and header rules never match. Default none: every peer is trusted.
 	TrustedPeers []netip.Prefix `yaml:"trusted_peers,omitempty"`
-	// ClientHeader names a header in which your CDN or balancer states the client's address, such as
+	// ClientHeader names a header that your nearest proxy overwrites with the client's address, such as
 	// CF-Connecting-IP. It is read only if the address that would otherwise be the client's is in
 	// trusted_peers, which is required. Default none.
 	ClientHeader string `yaml:"client_header,omitempty"`

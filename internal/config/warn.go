@@ -117,11 +117,7 @@ func (c *Config) warnListener(l *Listener, warnf func(string, ...any)) {
 			} else if r.Class == "" {
 				choice = "choose this rule"
 			}
-			fix := "add trusted_peers"
-			if len(l.Backends) == 0 { // every request comes from the proxy, so listing it protects nothing
-				fix = "let your proxy overwrite them, and only then add trusted_peers"
-			}
-			warnf("listener %s, rule %d trusts headers from any client: %s, unless clients may %s", l.Name, i, fix, choice)
+			warnf("listener %s, rule %d trusts headers from any client: let your proxy overwrite them, and only then add trusted_peers, unless clients may %s", l.Name, i, choice)
 		}
 		if r.Cost > 1 {
 			if b := c.budget(r.Budget); b != nil && r.Cost > unitsIn(b.Limit.Rate, b.BurstInForce()) {
@@ -131,21 +127,25 @@ func (c *Config) warnListener(l *Listener, warnf func(string, ...any)) {
 	}
 	for _, t := range l.tenantSources() {
 		if t.Header != "" && exposed {
-			warnf("listener %s lets any client choose its tenant with the header %s: add trusted_peers, unless each value is checked elsewhere", l.Name, t.Header)
+			warnf("listener %s lets any client choose its tenant with the header %s: let your proxy overwrite it, and only then add trusted_peers, unless each value is checked elsewhere", l.Name, t.Header)
 			break
 		}
 	}
 	for _, t := range l.tenantSources() {
 		if t.Key != "" && t.Header == "" && exposed {
-			warnf("listener %s lets any client take more of its tenant's part by inventing values of the header %s: add trusted_peers, unless each value is checked elsewhere", l.Name, t.Key)
+			warnf("listener %s lets any client take more of its tenant's part by inventing values of the header %s: let your proxy overwrite it, and only then add trusted_peers, unless each value is checked elsewhere", l.Name, t.Key)
 			break
 		}
 	}
 	if l.Check.Enabled && !l.Quota.Enabled && l.TrustedHops == 0 && slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return r.Match.usesRequestLine() }) {
-		warnf("listener %s: with trusted_hops 0 rules see the check request itself, not the method, path, host and address that a proxy asks about: set trusted_hops", l.Name)
+		warnf("listener %s: with trusted_hops 0 rules see the check request itself, not the method, path, host and address that a proxy asks about: set trusted_hops: 1", l.Name)
 	}
 	if l.TrustedHops > 0 && exposed {
-		warnf("listener %s trusts forwarding headers from any peer: anyone who reaches %v directly can forge its address; add trusted_peers", l.Name, l.Listen)
+		fix := "add trusted_peers, with " + appendingProxies
+		if l.TrustedHops > 1 { // a client that bypasses one of the proxies would supply the missing hop
+			fix += ", and set trusted_hops: auto"
+		}
+		warnf("listener %s trusts forwarding headers from any peer: anyone who reaches %v directly can forge its address; %s", l.Name, l.Listen, fix)
 	}
 }
 

@@ -83,7 +83,8 @@ func (s *Server) refuseClient(client netip.Prefix) {
 	s.conns.clients.refused.Add(1)
 	if s.mayWarn(&s.conns.clients.nextWarn) {
 		s.log.Warn("connection closed: its client has reached limits.connections_per_client, counting closed connections that had refusals; "+
-			"fix: if it is your proxy or load balancer, list it in trusted_peers or proxy_protocol_from; if many visitors share the address, raise the limit",
+			"fix: if it is your own proxy or load balancer, list it in trusted_peers, or in proxy_protocol_from if it sends the PROXY protocol; "+
+			"any other address that you list escapes this limit; if many visitors share the address, raise the limit",
 			"client", client.String(), "limit", s.cfg.ConnectionsPerClient)
 	}
 }

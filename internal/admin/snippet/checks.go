@@ -73,6 +73,9 @@ func (w *writer) forwardAuth() (*checkPlan, error) {
 	if w.proxy == "traefik" && l.TrustedHops > 1 {
 		w.warn("behind a load balancer, the origin gets no X-Forwarded-Host from traefik, because a client could forge it; the origin must read Host")
 	}
+	if w.proxy == "traefik" && l.TrustedHops == 1 && strings.EqualFold(l.ClientHeader, "X-Real-IP") {
+		w.warn("traefik replaces X-Real-IP in its checks, so all clients would count as one; let your balancer overwrite another header, and name that in client_header")
+	}
 	return w.checks(l, at)
 }
 
