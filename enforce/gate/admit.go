@@ -94,7 +94,7 @@ func (a *admitter) decide(ctx context.Context, c *call, proxied *http.Request) (
 		return http.StatusForbidden
 	}
 	status = a.payKeys(ctx, c, proxied) // before the budgets, so that a request refused by a key limit does not count as demand
-	a.watchForwarding(c, status != http.StatusOK)
+	a.watchForwarding(c)
 	if !c.matchedRule && !c.wait.attempt.IsRetry() && (a.rules.patterns.Len() > 0 || c.keyCheck == nil) {
 		a.counters.unknown.Add(1)
 	}

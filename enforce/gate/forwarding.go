@@ -6,18 +6,19 @@ import (
 
 // watchForwarding shows the listener's watch a request that is counted by its client's address. Call
 // it after the request's key limits have been matched.
-func (a *admitter) watchForwarding(c *call, refused bool) {
+func (a *admitter) watchForwarding(c *call) {
 	if limit := c.keyCheck.LimitByClient(); limit != "" || a.tenantByClient {
-		a.sampleForwarding(c, limit, refused)
+		a.sampleForwarding(c, limit)
 	}
 }
 
-func (a *admitter) sampleForwarding(c *call, limit string, refused bool) {
+func (a *admitter) sampleForwarding(c *call, limit string) {
 	if now := a.now(); a.forwarding.Wants(now) && !c.wait.attempt.IsRetry() {
 		f := &c.Parsed
-		seen := forwarding.Request{Frontend: c.frontend(), Client: f.Client, Limit: limit, Refused: refused, Header: f.Header, Stated: f.ClientStated}
+		seen := forwarding.Request{Frontend: c.frontend(), Client: f.Client, Limit: limit, Header: f.Header, Stated: f.ClientStated}
+		seen.Appended = c.viaCheck && f.Trusted
 		if a.rules.cfg.BehindCache {
-			seen.Hops = f.Header.Get(forwarding.CacheClient)
+			seen.Frontend, seen.Hops, seen.Appended = forwarding.Cache, f.Header.Get(forwarding.CacheClient), true
 		}
 		a.forwarding.Record(now, &seen)
 	}

@@ -24,7 +24,7 @@ func TestAnUntrustedProxyIsNoticed(t *testing.T) {
 	}{
 		"a key limit":                {gate.Config{}, byClient, "10.0.0.1", 3, "set trusted_hops"},
 		"a tenant":                   {gate.Config{Tenant: gate.TenantSource{Client: true}}, byHeader, "127.0.0.1", 3, "set trusted_hops"},
-		"a proxy that is not listed": {otherPeers, byClient, "10.0.0.1", 3, "add its network to trusted_peers"},
+		"a proxy that is not listed": {otherPeers, byClient, "10.0.0.1", 3, "list them in trusted_peers"},
 		"a trusted proxy":            {otherPeers, byClient, "10.9.0.1", 9, ""},
 		"a client on the internet":   {gate.Config{}, byClient, "203.0.113.1", 9, ""},
 		"one client":                 {gate.Config{}, byClient, "10.0.0.1", 1, ""},

@@ -64,8 +64,8 @@ func TestTheAdviceOnAnIgnoredProxyNamesTheProgramThatMustTrustIt(t *testing.T) {
 		"nginx":              {1, "GET /v1/check|X-Original-Uri: /", "to nginx"},
 		"Caddy":              {1, "GET /v1/check|X-Forwarded-Uri: /", "Caddy"},
 		"Traefik":            {1, "GET /v1/check|X-Forwarded-Uri: /|X-Forwarded-Server: a", "Traefik"},
-		"a proxied request":  {1, "GET /|X-Original-Uri: /", "set client_header: CF-Connecting-IP, with"},
-		"an untrusted check": {0, "GET /v1/check|X-Original-Uri: /|From: 10.0.0.1:1", "set client_header: CF-Connecting-IP, with"},
+		"a proxied request":  {1, "GET /|X-Original-Uri: /", "list them in trusted_peers"},
+		"an untrusted check": {0, "GET /v1/check|X-Original-Uri: /|From: 10.0.0.1:1", "list them in trusted_peers"},
 		"a Lua module":       {0, "", "in HAProxy"},
 	} {
 		k := newKeyed(t, gate.Config{TrustedHops: c.hops}, keylimittest.Limit(1, policy.Source{From: policy.Client}))

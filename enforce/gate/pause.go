@@ -79,7 +79,7 @@ func (g *Gate) reportToConnection(r *http.Request, c *call) {
 	if connection := httpserver.PauserOf(r.Context()); connection != nil {
 		connection.Refused(c.refusedBy(r), c.forConnection(r), r.ProtoMajor)
 		if !f.Trusted { // the connections of a trusted proxy are never paused
-			g.admitter.sampleForwarding(c, c.keyCheck.LimitByClient(), true)
+			g.admitter.sampleForwarding(c, c.keyCheck.LimitByClient())
 		}
 	}
 }

@@ -122,37 +122,35 @@ func wishesForKeys() []wish {
 
 // wishesForAddresses have another proxy in front of the frontend. The settings are those that the node advises.
 func wishesForAddresses() []wish {
-	const trustBalancer = "trusted_peers: [" + balancer + "/32, 127.0.0.1/32]"
-	hops := []string{"trusted_hops: auto", trustBalancer}
-	realIP := func(peer, header string) setting {
-		lines := "set_real_ip_from " + peer + "; real_ip_header " + header + ";"
-		return setting{name: "set_real_ip_from " + peer, proxy: []fileEdit{{"site.conf", "reuseport;", "reuseport; " + lines}}}
+	trusting := func(peer string) []string {
+		return []string{"trusted_hops: auto", "trusted_peers: [" + peer + "/32, 127.0.0.1/32]"}
 	}
-	setSource := func(peer, header string) setting {
-		line := "http-request set-src req.hdr_ip(" + header + ",-1) if { src " + peer + " }"
-		return setting{name: line, proxy: []fileEdit{{"haproxy.cfg", "frontend web\n", "frontend web\n    " + line + "\n"}}}
+	settingsFor := func(peer string) map[string]setting {
+		realIP := setting{name: "real_ip_recursive on", proxy: []fileEdit{
+			{"site.conf", "reuseport;", "reuseport; set_real_ip_from " + peer + "; real_ip_header X-Forwarded-For; real_ip_recursive on;"},
+		}}
+		const setSource = "http-request set-src req.hdr_ip(x-forwarded-for,-1) if { src "
+		return map[string]setting{
+			"subak":        {name: "trusted_hops: auto", listener: trusting(peer)},
+			"nginx":        realIP,
+			"auth-request": realIP,
+			"haproxy":      {name: setSource, proxy: []fileEdit{{"haproxy.cfg", "frontend web\n", "frontend web\n    " + setSource + peer + " }\n"}}},
+			"caddy": {name: "trusted_proxies", listener: trusting(peer), proxy: []fileEdit{
+				{"subak.caddy", "method GET\n", "method GET\ntrusted_proxies " + peer + "\n"}, // Caddy 2.6 has no such global option
+			}},
+			"traefik": {name: "forwardedHeaders.trustedIPs", listener: trusting(peer), proxy: []fileEdit{
+				{"traefik.yaml", "asDefault: true", "asDefault: true, forwardedHeaders: {trustedIPs: [" + peer + "]}"},
+			}},
+		}
 	}
-	const cdnHeader = "client_header: CF-Connecting-IP"
-	clientHeader := setting{name: cdnHeader, listener: []string{cdnHeader, "trusted_peers: [" + cdn + "/32, 127.0.0.1/32]"}}
 	// The node wants nearly all requests to come through the proxy, so these outnumber those that showed it ready.
 	const crowd = 40
-	// Traefik drops an untrusted peer's X-Forwarded-For, so its node can only notice the different browsers.
-	throughBalancer := visit{send: crowd, from: balancer, headers: with("X-Forwarded-For: 192.0.2.#", "User-Agent: Mozilla/5.0 Chrome/#"), served: crowd}
+	// Traefik drops an untrusted peer's X-Forwarded-For, so its node can only notice the second header.
+	throughBalancer := visit{send: crowd, from: balancer, headers: with("X-Forwarded-For: 192.0.2.#", "X-Client-IP: 192.0.2.#"), served: crowd}
 	return []wish{{
 		name: "balancer", words: "each address behind a load balancer",
 		at: atListeners(), alarm: "untrusted-proxy",
-		settings: map[string]setting{
-			"subak":        {name: "trusted_hops: auto", listener: hops},
-			"nginx":        realIP(balancer, "X-Forwarded-For"),
-			"auth-request": realIP(balancer, "X-Forwarded-For"),
-			"haproxy":      setSource(balancer, "x-forwarded-for"),
-			"caddy": {name: "trusted_proxies", listener: hops, proxy: []fileEdit{
-				{"subak.caddy", "method GET\n", "method GET\ntrusted_proxies " + balancer + "\n"}, // Caddy 2.6 has no such global option
-			}},
-			"traefik": {name: "forwardedHeaders.trustedIPs", listener: hops, proxy: []fileEdit{
-				{"traefik.yaml", "asDefault: true", "asDefault: true, forwardedHeaders: {trustedIPs: [" + balancer + "]}"},
-			}},
-		},
+		settings: settingsFor(balancer),
 		visits: []visit{
 			throughBalancer,
 			{send: 6, from: balancer, headers: with("X-Forwarded-For: 192.0.2.#, 192.0.2.1"), served: 3},
@@ -167,22 +165,19 @@ func wishesForAddresses() []wish {
 	}, {
 		name: "trusted-balancer", words: "to trust my balancer by listing it, as in nginx and Traefik",
 		at:       []string{"subak"},
-		listener: hops,
+		listener: trusting(balancer),
 		mistakes: []mistake{{wrong: "", right: "trusted_hops: auto", says: "trusted_hops"}},
 		visits:   []visit{throughBalancer},
 	}, {
 		name: "cdn", words: "each address behind a CDN",
-		at: atListeners(), alarm: "If " + cdn + " is your",
-		limits: each("per: {client: true}"),
-		settings: map[string]setting{
-			"subak": clientHeader, "caddy": clientHeader, "traefik": clientHeader,
-			"nginx": realIP(cdn, "CF-Connecting-IP"), "auth-request": realIP(cdn, "CF-Connecting-IP"), "haproxy": setSource(cdn, "cf-connecting-ip"),
-		},
+		at: atListeners(), alarm: cdn + " may be a proxy",
+		limits:   each("per: {client: true}"),
+		settings: settingsFor(cdn),
 		mistakes: []mistake{{wrong: "{header: CF-Connecting-IP}", right: "{client: true}"}},
 		visits: []visit{
-			{send: crowd, from: cdn, headers: with("CF-Connecting-IP: 192.0.2.#"), served: crowd},
-			{send: 6, from: cdn, headers: with("CF-Connecting-IP: 192.0.2.1"), served: 3},
-			{send: 6, headers: with("CF-Connecting-IP: 192.0.2.#"), served: 3},
+			{send: crowd, from: cdn, headers: with("X-Forwarded-For: 192.0.2.#", "CF-Connecting-IP: 192.0.2.#"), served: crowd},
+			{send: 6, from: cdn, headers: with("X-Forwarded-For: 192.0.2.#, 192.0.2.1", "CF-Connecting-IP: 192.0.2.1"), served: 3},
+			{send: 6, headers: with("X-Forwarded-For: 192.0.2.#", "CF-Connecting-IP: 192.0.2.#"), served: 3},
 		},
 	}}
 }

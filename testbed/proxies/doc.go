@@ -11,6 +11,8 @@
 // proxies that enforce quotas. nginx and HAProxy run both in the machine's release and in a current
 // one. Behavior that all frontends must share belongs in that table.
 //
+// advice_test.go applies the advice about trusted proxies by its printed words, and counts the requests that then pass.
+//
 // guarded_test.go runs every guide and snippet inside sites that have their own access rules, with
 // two releases of each proxy. A request that such a site refuses must still be refused after Subak
 // is added.

@@ -188,12 +188,12 @@ func TestEachFixOfTheEmptyKeyEndsItsWarning(t *testing.T) {
 func TestOnlyAnAddressThatForwardsIsSuspected(t *testing.T) {
 	withCountingCluster(t, "", func(c *countingCluster) {
 		c.send(12, "POST", "/login", "192.0.2.1")
-		c.expect("status", "does not affect other keys", "!WARNING", "!ALARM")
+		c.expect("status", "Is this address your own load balancer", "!WARNING", "!ALARM")
 		for i := range 200 {
 			c.send(1, "POST", "/login", "192.0.2.1", "CF-Connecting-IP", fmt.Sprint("198.51.100.", i))
 		}
-		advice := "If 192.0.2.1 is your load balancer or CDN, set client_header"
-		c.expect("status", "^exit 0", "WARNING +At n0, n1: at listener web, 192.0.2.1 sends", advice, "!ALARM")
+		advice := "If it is your own load balancer or CDN, make sure"
+		c.expect("status", "^exit 0", "WARNING +At n0, n1: at listener web, 192.0.2.1 may be a proxy", advice, "!ALARM", "!client_header")
 		c.expect("top login", advice, "!does not affect other keys")
 	})
 }

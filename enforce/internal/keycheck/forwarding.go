@@ -24,6 +24,7 @@ func (h *Check) watchForwarding(frontend forwarding.Frontend, f *match.Request, 
 		return
 	}
 	if now := h.Now(); h.service.Forwarding.Wants(now) {
-		h.service.Forwarding.Record(now, &forwarding.Request{Frontend: frontend, Client: f.Client, Limit: limit, Header: f.Header, Hops: hops})
+		seen := forwarding.Request{Frontend: frontend, Client: f.Client, Limit: limit, Header: f.Header, Hops: hops, Appended: frontend == forwarding.Envoy}
+		h.service.Forwarding.Record(now, &seen)
 	}
 }

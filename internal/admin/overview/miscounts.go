@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/internal/base/fault"
+	"github.com/subak-io/subak/internal/base/forwarding"
 	"github.com/subak-io/subak/internal/base/observe"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 	"github.com/subak-io/subak/internal/model/api"
@@ -95,22 +96,26 @@ func proxyProblems(in Input) (list []problem) {
 	return list
 }
 
-// proxyOf returns the suspected load balancer that a row's key may stand for. A public one is suspected only
-// if nearly all of its limit's requests are forwarded, and then the other keys are the other addresses of a CDN.
-func proxyOf(in Input, r *row) (Proxy, bool) {
-	suspects := func(p Proxy) bool { return !p.Private && p.Limit == r.Name || hasAddress(r.Key.Text, p.Address) }
-	for i := range in.Reports {
-		if at := slices.IndexFunc(in.Reports[i].Proxies, suspects); at >= 0 {
-			return in.Reports[i].Proxies[at], true
-		}
-	}
-	return Proxy{}, false
+// balancerQuestion and balancerAdvice go with every refused address. A node cannot tell the operator's own proxy from
+// a client that poses as one, so they have no setting that is ready to paste.
+const (
+	balancerQuestion = "your own load balancer or CDN? Then all clients behind it share one limit."
+	balancerAdvice   = "If so, follow " + forwarding.Guide + ". Listing any other address there lets it escape the limit. "
+)
+
+// refusesAddresses reports whether the keys that a limit refuses have client addresses.
+func refusesAddresses(in Input, limit Subject) (found bool) {
+	eachCell(in.Reports, func(_ string, c Cell) {
+		found = found || c.Subject == limit && hasAddress(c.Key.Text)
+	})
+	return found
 }
 
-// hasAddress reports whether a part of a key is the address, or a network that contains it.
-func hasAddress(key string, address netip.Addr) bool {
+// hasAddress reports whether a part of a key is an address or a network.
+func hasAddress(key string) bool {
 	return slices.ContainsFunc(strings.Split(key, policy.Separator), func(part string) bool {
-		network, err := netip.ParsePrefix(part)
-		return part == address.String() || err == nil && network.Contains(address)
+		address, _, _ := strings.Cut(part, "/")
+		_, err := netip.ParseAddr(address)
+		return err == nil
 	})
 }

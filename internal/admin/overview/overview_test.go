@@ -303,12 +303,17 @@ func TestJudge(t *testing.T) {
 		{"a public balancer, and another address of it", func(in *Input) {
 			in.refuse(2, keyCell("fp:1", "192.0.2.8", 20))
 			in.suspect(2, "192.0.2.7", false)
-		}, []string{"warn", "", "shared-address|At n2: it forwards.|Trust it.", "all clients behind it share its limit.|Trust it."}},
-		{"a private balancer has its alarm, and says nothing of other keys", func(in *Input) {
+		}, []string{"warn", "", "shared-address|At n2: it forwards.|Trust it.", "Is this address your own load balancer or CDN?"}},
+		{"a private balancer has its alarm, and each refused address the question", func(in *Input) {
 			in.refuse(2, keyCell("fp:1", "shop.example,10.0.0.0/24", 30))
-			in.refuse(2, keyCell("fp:2", "shop.example,192.0.2.0/24", 20))
+			in.refuse(2, keyCell("fp:2", "shop.example,/a", 20))
 			in.suspect(2, "10.0.0.5", true)
-		}, []string{"warn", "", "all clients behind it share its limit.|Trust it.", "does not affect other keys"}},
+		}, []string{"warn", "", "share one limit.|If so, follow docs/reference/frontends.md#behind-a-load-balancer. Listing any other address there lets it escape the limit.", "does not affect other keys.|Do nothing"}},
+		{"many addresses of a CDN", func(in *Input) {
+			for i := range 20 {
+				in.refuse(2, keyCell(fmt.Sprint("fp:", i), fmt.Sprint("192.0.2.", i), 20))
+			}
+		}, []string{"", "", "Is one of these addresses your own load balancer or CDN?"}},
 		{"a change without refusals", func(in *Input) { in.change(time.Minute, "budget api: limit 50/s -> 40/s", "subak limit api 50/s") }, []string{"ok", ""}},
 	})
 }

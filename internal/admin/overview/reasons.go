@@ -101,25 +101,28 @@ func (t *table) explainKey(r *row) (string, api.Remedy) {
 	case t.followsLoss(r):
 		return "Contact with " + listWords(t.in.Status.Keys.RecentlyLost) + " was lost within the last seconds, which can refuse a key below its limit.",
 			api.Remedy{Advice: "Restore that contact first. To see what this node reaches:", Command: "subak members"}
+	case key == "" && refusesAddresses(t.in, r.Subject):
+		which.Advice = balancerAdvice + which.Advice
+		return "These keys are over their limits. Is one of these addresses " + balancerQuestion, which
 	case key == "":
 		return "These keys are over their limits.", which
 	case r.Key.Empty:
 		return "All requests without a key share one limit, and have used it up.", t.emptyKeyRemedy(r)
 	}
-	if p, suspected := proxyOf(t.in, r); suspected {
-		return "This key may be the address of a load balancer or CDN, and then all clients behind it share its limit.", api.Remedy{Advice: sentence(capitalized(p.Fault.Fix))}
-	}
 	if idle := idlePartsOf(t.in.Status); idle != nil && slices.Contains(idle.Limits, r.Name) {
 		return "This key is over its limit, of which " + percentWords(idle.Part) + " is out of reach.", api.Remedy{Advice: "See the absent nodes above."}
 	}
-	why := "This key is over its own limit, which does not affect other keys."
+	why, advice := "This key is over its own limit, which does not affect other keys.", "Do nothing"
+	if hasAddress(r.Key.Text) {
+		why, advice = "This key is over its own limit. Is this address "+balancerQuestion, balancerAdvice+"Otherwise do nothing"
+	}
 	if r.Class != "" && !slices.ContainsFunc(t.rows, func(other *row) bool { return other.Key.Fingerprint == key && other.Class != r.Class }) {
 		why += " Its other classes are served."
 	}
 	if r.Key.Text == "" {
 		why += " It may be a secret, so only its fingerprint is shown."
 	}
-	return why, api.Remedy{Advice: "Do nothing if the limit is right. To give the key more, until you run subak key unset:", Command: setCommand(r.Name, key)}
+	return why, api.Remedy{Advice: advice + " if the limit is right. To give the key more, until you run subak key unset:", Command: setCommand(r.Name, key)}
 }
 
 // followsLoss reports whether the loss of a node may have caused a key limit's refusals. It lowers a conserved

@@ -120,7 +120,7 @@ func TestARowSaysWhoIsRefusedByWhichLimit(t *testing.T) {
 			in.refuse(2, keyCell("fp:1", "192.0.2.8", 20))
 			in.suspect(2, "192.0.2.7", false)
 			in.at(2).Proxies[0].Limit = "other"
-		}, []string{"", "", "shared-address|", "does not affect other keys"}},
+		}, []string{"", "", "shared-address|", "Is this address your own load balancer"}},
 		{"a private balancer's own address", func(in *Input) {
 			in.refuse(2, keyCell("fp:1", "10.0.0.5", 20))
 			in.suspect(2, "10.0.0.5", true)

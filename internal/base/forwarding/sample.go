@@ -17,7 +17,6 @@ const (
 	// ReceivedFor is the header in which a proxy's check carries the ForwardedFor that the proxy has received.
 	// It is never trusted.
 	ReceivedFor = "X-Subak-Forwarded-For"
-	userAgent   = "User-Agent"
 )
 
 // Frontend says which program has determined a request's client, and therefore has the setting to correct.
@@ -33,6 +32,7 @@ const (
 	Traefik
 	Envoy
 	Program
+	Cache // in front of a listener with behind_cache
 )
 
 // Request is a request that a limit counts by its client's address.
@@ -40,8 +40,9 @@ type Request struct {
 	Frontend Frontend
 	Client   netip.Addr // as it is counted
 	Limit    string     // see Finding
-	Refused  bool
-	Stated   bool // a trusted peer has stated Client in a header of its own, so the other headers do not matter
+	Stated   bool       // a trusted peer has stated Client in a header of its own, so the other headers do not matter
+	// Appended is set if the frontend has itself added its peer to ForwardedFor or Hops.
+	Appended bool
 	// Header has the request's headers. A frontend that has none sets Hops, the value of ForwardedFor.
 	Header http.Header
 	Hops   string
@@ -49,69 +50,65 @@ type Request struct {
 
 // sample keeps nothing of a request's memory.
 type sample struct {
-	at       int64
-	frontend Frontend
-	client   netip.Addr
-	limit    string
-	refused  bool
-	header   string // the one that names another client, or ""
-	named    uint64 // a hash of that client
+	at        int64
+	frontend  Frontend
+	client    netip.Addr
+	limit     string
+	forwarded bool   // a header names another client
+	named     uint64 // a hash of that client
+	resolved  bool   // the client is the first address that a header names, so a proxy is trusted
 }
-
-func (s *sample) forwarded() bool { return s.header != "" }
 
 func (s *sample) recent(now int64) bool { return s.client.IsValid() && now-s.at <= int64(reportPeriod) }
 
 func sampleOf(now int64, r *Request) sample {
-	s := sample{at: now, frontend: r.Frontend, client: r.Client, limit: r.Limit, refused: r.Refused}
-	var named string
-	s.header, named = r.otherClient()
-	s.named = xxhash.Sum64String(named)
-	return s
-}
-
-// clientHeader has a header's key in an http.Header, and the spelling that its vendor documents.
-type clientHeader struct{ key, spelling string }
-
-func clientHeaders() [5]clientHeader {
-	return [...]clientHeader{
-		{"Cf-Connecting-Ip", "CF-Connecting-IP"}, {"True-Client-Ip", "True-Client-IP"}, {"Fastly-Client-Ip", "Fastly-Client-IP"},
-		{"X-Real-Ip", "X-Real-IP"}, {"X-Client-Ip", "X-Client-IP"},
+	named, resolved := r.otherClient()
+	return sample{
+		at: now, frontend: r.Frontend, client: r.Client, limit: r.Limit,
+		forwarded: named != "", named: xxhash.Sum64String(named), resolved: resolved,
 	}
 }
 
-// otherClient returns the header that names another client than the counted one, and its text.
-func (r *Request) otherClient() (header, named string) {
-	hops := r.Header[ForwardedFor]
-	switch received := r.Header[ReceivedFor]; {
-	case r.Stated:
-		return "", ""
-	case r.Hops != "":
-		hops = []string{r.Hops}
-	case len(received) > 0 && received[0] != "":
-		hops = received
-	case len(hops) == 1 && !strings.Contains(hops[0], ",") && r.isClient(hops[0]): // a proxy has replaced the list by its own peer
-		hops = nil
+// otherClient returns the text in which a header names another client than the counted one. If there is none,
+// resolved tells a client that a proxy has stated from one that has connected by itself.
+func (r *Request) otherClient() (named string, resolved bool) {
+	if r.Stated {
+		return "", true
 	}
-	if len(hops) > 0 {
-		if named = r.hopBeforeClient(hops); named == "" {
-			return "", ""
-		}
-		return ForwardedFor, named
+	hops := r.hops()
+	onlyClient := len(hops) == 1 && r.isClient(strings.Trim(hops[0], ", ")) // a proxy may have replaced the list by its own peer
+	if len(hops) > 0 && !onlyClient {
+		named = r.hopBeforeClient(hops)
+		return named, named == ""
 	}
-	for _, h := range clientHeaders() {
-		if h.key == "X-Real-Ip" && r.Frontend == Traefik {
+	for _, key := range [...]string{"Cf-Connecting-Ip", "True-Client-Ip", "Fastly-Client-Ip", "X-Real-Ip", "X-Client-Ip"} {
+		if key == "X-Real-Ip" && r.Frontend == Traefik {
 			continue // the entry point for checks sets it to Traefik's own address
 		}
-		if values := r.Header[h.key]; len(values) > 0 && !r.isClient(values[0]) {
-			return h.spelling, values[0]
+		if values := r.Header[key]; len(values) > 0 && !r.isClient(values[0]) {
+			return values[0], false
 		}
 	}
-	// Traefik removes ForwardedFor before any middleware can see it, unless it trusts the sender.
-	if values := r.Header[userAgent]; r.Frontend == Traefik && len(values) > 0 {
-		return userAgent, values[0]
+	return "", onlyClient && (!r.Appended || r.received() != nil)
+}
+
+// hops returns the lines that list the request's earlier hops.
+func (r *Request) hops() []string {
+	if r.Hops != "" {
+		return []string{r.Hops}
 	}
-	return "", ""
+	if lines := r.received(); lines != nil {
+		return lines
+	}
+	return r.Header[ForwardedFor]
+}
+
+// received returns the lines of ReceivedFor, or nil if the proxy has received none.
+func (r *Request) received() []string {
+	if lines := r.Header[ReceivedFor]; len(lines) > 0 && lines[0] != "" {
+		return lines
+	}
+	return nil
 }
 
 // hopBeforeClient returns the entry to the left of the client's, or else the last entry. It returns "" if

@@ -26,6 +26,9 @@ const (
 	samplesKept      = 128
 	// reportPeriod is how long a sample counts as evidence.
 	reportPeriod = 10 * time.Minute
+	// resolvedToClear is how many resolved samples show that a private proxy is now trusted, if it has none between them.
+	// A proxy that is corrected by itself does not notify the node.
+	resolvedToClear = 16
 )
 
 // Finding says that the clients behind an address share one count.
@@ -50,6 +53,9 @@ type Watch struct {
 	next    int
 	// private is the latest sample of a private proxy. Other traffic may push that proxy's samples out.
 	private sample
+	// resolved is the latest resolved sample, and resolvedSince counts those after private.
+	resolved      sample
+	resolvedSince int
 }
 
 // Wants reports whether Record would take a sample now. Most requests need only this one atomic load.
@@ -70,21 +76,21 @@ func (w *Watch) Record(now int64, r *Request) {
 	s := sampleOf(now, r)
 	w.samples[w.next] = s
 	w.next = (w.next + 1) % samplesKept
-	if s.forwarded() && isPrivate(s.client) && w.showsProxy(now, &s) {
-		w.private = s
+	switch {
+	case s.resolved:
+		w.resolved = s
+		w.resolvedSince = min(w.resolvedSince+1, resolvedToClear)
+	case s.forwarded && isPrivate(s.client) && w.showsProxy(now, &s):
+		w.private, w.resolvedSince = s, 0
 	}
 }
 
-// showsProxy reports whether the samples show that the address of s is a proxy. Different browsers are weaker
-// evidence than different addresses, so they count only for an address that has nearly all requests, and is refused.
+// showsProxy reports whether the address of s has named several clients.
 func (w *Watch) showsProxy(now int64, s *sample) bool {
-	if s.header == userAgent && (!s.refused || !w.nearlyAll(now, func(o *sample) bool { return o.client == s.client })) {
-		return false
-	}
 	var all [severalClients]uint64
 	named := all[:0]
 	for i := range w.samples {
-		if o := &w.samples[i]; o.client == s.client && o.header == s.header && o.recent(now) && !slices.Contains(named, o.named) {
+		if o := &w.samples[i]; o.client == s.client && o.forwarded && o.recent(now) && !slices.Contains(named, o.named) {
 			if named = append(named, o.named); len(named) == severalClients {
 				return true
 			}
@@ -93,18 +99,18 @@ func (w *Watch) showsProxy(now int64, s *sample) bool {
 	return false
 }
 
-// nearlyAll reports whether nine tenths of the recent samples pass a test.
-func (w *Watch) nearlyAll(now int64, test func(*sample) bool) bool {
-	var passed, all int
+// nearlyAllForwarded reports whether nine tenths of the recent samples are forwarded.
+func (w *Watch) nearlyAllForwarded(now int64) bool {
+	var forwarded, all int
 	for i := range w.samples {
 		if s := &w.samples[i]; s.recent(now) {
 			all++
-			if test(s) {
-				passed++
+			if s.forwarded {
+				forwarded++
 			}
 		}
 	}
-	return 10*passed >= 9*all
+	return 10*forwarded >= 9*all
 }
 
 // Find returns the present finding, if there is one. A private proxy is reported however few of the
@@ -112,8 +118,11 @@ func (w *Watch) nearlyAll(now int64, test func(*sample) bool) bool {
 func (w *Watch) Find(now int64) (Finding, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.private.recent(now) {
+	if w.private.recent(now) && w.resolvedSince < resolvedToClear {
 		return w.private.finding(), true
+	}
+	if w.resolved.recent(now) { // the operator has listed the proxies, so a public address that names others is likely a liar
+		return Finding{}, false
 	}
 	if s := w.publicProxy(now); s != nil {
 		return s.finding(), true
@@ -124,14 +133,13 @@ func (w *Watch) Find(now int64) (Finding, bool) {
 // publicProxy returns a sample of a proxy if nearly all requests are forwarded, and they name more clients
 // than the limit has counted. So a CDN is found although it has many addresses, and a visitor's own proxy is not.
 func (w *Watch) publicProxy(now int64) (proxy *sample) {
-	namesAddress := func(s *sample) bool { return s.forwarded() && s.header != userAgent }
-	if !w.nearlyAll(now, namesAddress) {
+	if !w.nearlyAllForwarded(now) {
 		return nil
 	}
 	counted, named := map[netip.Addr]int{}, map[uint64]bool{}
 	for i := range w.samples {
 		s := &w.samples[i]
-		if !s.recent(now) || !namesAddress(s) {
+		if !s.recent(now) || !s.forwarded {
 			continue
 		}
 		counted[s.client]++

@@ -31,7 +31,7 @@ func every(n int, rare, usual traffic) traffic {
 
 func (t traffic) request(i int, frontend Frontend) *Request {
 	client, lines := t(i)
-	r := &Request{Frontend: frontend, Client: netip.MustParseAddr(client), Limit: "each", Refused: i >= 5, Header: http.Header{}}
+	r := &Request{Frontend: frontend, Client: netip.MustParseAddr(client), Limit: "each", Appended: frontend != Listener && frontend != Program, Header: http.Header{}}
 	for _, line := range lines {
 		if name, value, ok := strings.Cut(line, ": "); ok {
 			r.Header.Add(name, value)
@@ -51,24 +51,25 @@ func TestABalancerIsFoundButNoFloodOrVisitor(t *testing.T) {
 	}{
 		"a private balancer":               {Listener, from(private, hops+visitor), private + " trusted_hops: auto"},
 		"one with few of the requests":     {Listener, every(60, from(private, hops+visitor), direct), private + " trusted_peers"},
-		"one in a pod network":             {Listener, every(9, from("100.64.0.1", hops+visitor), direct), "100.64.0.1 [100.64.0.1/32]"},
+		"one in a pod network":             {Listener, every(9, from("100.64.0.1", hops+visitor), direct), "100.64.0.1 trusted_peers"},
 		"one behind a trusted one":         {Listener, from(private, hops+visitor, hops+private), private + " trusted_peers"},
 		"a public balancer":                {Listener, every(20, direct, from(public, hops+"192.0.2.1, "+visitor)), public + " trusted_hops"},
-		"a CDN with several addresses":     {Listener, every(2, from(public, "CF-Connecting-IP: "+visitor), from("192.0.2.%", "CF-Connecting-IP: "+visitor)), public + " client_header: CF-Connecting-IP"},
-		"nginx's check":                    {Nginx, from(private, hops+private, "X-Subak-Forwarded-For: "+visitor), private + " set_real_ip_from 10.0.0.5 and real_ip_header X-Forwarded-For"},
-		"HAProxy":                          {HAProxy, from(private, "X-Real-IP: "+visitor), private + " req.hdr_ip(x-real-ip,-1) if { src 10.0.0.5 }"},
-		"an earlier Lua module":            {NginxOrHAProxy, from(private, hops+visitor), private + " to nginx, or put http-request"},
+		"a CDN with several addresses":     {Listener, every(2, from(public, "CF-Connecting-IP: "+visitor), from("192.0.2.%", "CF-Connecting-IP: "+visitor)), public + " trusted_hops"},
+		"nginx's check":                    {Nginx, from(private, hops+private, "X-Subak-Forwarded-For: "+visitor), private + " real_ip_recursive on"},
+		"HAProxy":                          {HAProxy, from(private, "X-Real-IP: "+visitor), private + " req.hdr_ip(x-forwarded-for,-1) if { src NETWORKS }"},
+		"an earlier Lua module":            {NginxOrHAProxy, from(private, hops+visitor), private + " on, or put http-request"},
 		"Caddy":                            {Caddy, from(private, hops+private, "X-Subak-Forwarded-For: "+visitor), private + " trusted_proxies"},
-		"Caddy behind a CDN":               {Caddy, from(public, hops+public, "True-Client-IP: "+visitor), public + " client_header: True-Client-IP"},
-		"Traefik":                          {Traefik, from(private, hops+private, "User-Agent: browser %"), private + " forwardedHeaders.trustedIPs"},
-		"Traefik behind a CDN":             {Traefik, from(public, hops+public, "CF-Connecting-IP: "+visitor), public + " client_header"},
+		"Caddy behind a CDN":               {Caddy, from(public, hops+public, "True-Client-IP: "+visitor), public + " trusted_proxies"},
+		"Traefik":                          {Traefik, from(private, hops+private, "X-Client-IP: "+visitor), private + " forwardedHeaders.trustedIPs"},
+		"Traefik behind a CDN":             {Traefik, from(public, hops+public, "CF-Connecting-IP: "+visitor), public + " forwardedHeaders.trustedIPs"},
+		"a cache":                          {Cache, from(private, hops+visitor+", "+private), private + " the cache's own address"},
 		"a program":                        {Program, from(private, hops+visitor), private + " TrustedHops"},
-		"a program behind a CDN":           {Program, from(private, "X-Real-IP: "+visitor), private + " let it append the client"},
+		"a program behind a CDN":           {Program, from(private, "X-Real-IP: "+visitor), private + " appends to X-Forwarded-For"},
 		"one on loopback":                  {Listener, from("127.0.0.1", hops+visitor), "127.0.0.1 trusted_hops"},
 		"one on a link":                    {Listener, from("169.254.8.1", hops+visitor), "169.254.8.1 trusted_hops"},
 		"one that appends itself":          {Listener, from(private, hops+visitor+", "+private), private + " trusted_hops"},
 		"one that adds a line":             {Listener, from(private, hops+private, hops+visitor, hops+private), private + " trusted_hops"},
-		"a check with an empty list":       {Nginx, from(private, hops+private, "X-Subak-Forwarded-For: ", "X-Real-IP: "+visitor), private + " real_ip_header X-Real-IP"},
+		"a check with an empty list":       {Nginx, from(private, hops+private, "X-Subak-Forwarded-For: ", "X-Real-IP: "+visitor), private + " real_ip_header X-Forwarded-For"},
 		"the busiest of a CDN's addresses": {Listener, every(5, from("192.0.2.1", hops+visitor), from(public, hops+visitor)), public + " trusted_hops"},
 
 		"direct visitors":                    {Listener, direct, ""},
@@ -80,16 +81,13 @@ func TestABalancerIsFoundButNoFloodOrVisitor(t *testing.T) {
 		"a trusted balancer with ports":      {Listener, from("10.1.0.%", hops+"10.1.0.%:40#"), ""},
 		"trusted hops after the client":      {Nginx, from("10.1.0.1", "X-Subak-Forwarded-For: 10.1.0.1, 192.0.2.#", "X-Real-IP: 192.0.2.#"), ""},
 		"visitors who pass several edges":    {Nginx, every(8, from(public, "X-Real-IP: 192.0.2.#"), from(visitor, "X-Real-IP: 192.0.2.%")), ""},
-		"browsers where nothing is hidden":   {Caddy, from(private, hops+private, "User-Agent: browser %"), ""},
+		"several browsers":                   {Traefik, from(private, hops+private, "User-Agent: browser %"), ""},
 		"Traefik's own address":              {Traefik, from(private, hops+private, "X-Real-IP: "+visitor), ""},
 		"a header with the counted client":   {Listener, from(private, "X-Real-IP: "+private+":40#"), ""},
 		"lies before a proxy's one client":   {Listener, from(private, hops+visitor+", 192.0.2.1, "+private), ""},
 		"visitors with a proxy each":         {Listener, from("10.1.0.#", hops+visitor), ""},
 		"a few proxies with one client each": {Listener, from("192.0.2.%", hops+"198.51.100.%"), ""},
 		"one client in two headers":          {Listener, every(3, from(private), every(2, from(private, hops+"192.0.2.1"), from(private, "X-Real-IP: 192.0.2.2"))), ""},
-		"a flood at Traefik":                 {Traefik, from(private, hops+private, "User-Agent: wrk"), ""},
-		"a public flood of browsers' names":  {Traefik, from(public, hops+public, "User-Agent: browser #"), ""},
-		"an office among Traefik's visitors": {Traefik, every(2, direct, from(private, hops+private, "User-Agent: browser #")), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var w Watch
@@ -109,16 +107,48 @@ func TestABalancerIsFoundButNoFloodOrVisitor(t *testing.T) {
 	}
 }
 
-func TestBrowsersAloneAreNoEvidenceUntilTheyAreRefused(t *testing.T) {
+// findingAfter records 100 requests of each kind of traffic in turn.
+func findingAfter(frontend Frontend, phases ...traffic) (Finding, bool) {
 	var w Watch
-	for i := range 6 {
-		if f, found := w.Find(0); found {
-			t.Fatalf("after %d admitted requests, got %+v", i, f)
+	for _, phase := range phases {
+		for i := range 100 {
+			w.Record(0, phase.request(i, frontend))
 		}
-		w.Record(0, from("127.0.0.1", "User-Agent: browser #").request(i, Traefik))
 	}
-	if _, found := w.Find(0); !found {
-		t.Error("a refusal changed nothing")
+	return w.Find(0)
+}
+
+func TestNoRequestChoosesTheFix(t *testing.T) {
+	for frontend := range Cache + 1 {
+		first, _ := findingAfter(frontend, from("10.0.0.5", "X-Forwarded-For: 192.0.2.#"))
+		for _, header := range []string{"X-Forwarded-For", "CF-Connecting-IP", "True-Client-IP", "X-Client-IP"} {
+			if f, found := findingAfter(frontend, from("203.0.113.9", header+": 192.0.2.#")); !found || f.Fix != first.Fix {
+				t.Errorf("frontend %d with %s: got %q, want %q", frontend, header, f.Fix, first.Fix)
+			}
+		}
+		if !strings.Contains(first.Fix, "escape the limit") {
+			t.Errorf("frontend %d: %q has no warning", frontend, first.Fix)
+		}
+	}
+}
+
+func TestAFindingEndsOnceTheProxyIsTrusted(t *testing.T) {
+	const received = "X-Subak-Forwarded-For: "
+	untrusted, trusted := from("10.0.0.5", received+"192.0.2.#"), from("192.0.2.#", received+"192.0.2.#")
+	liar := from("203.0.113.9", received+"192.0.2.#, 203.0.113.9")
+	for name, c := range map[string]struct {
+		phases []traffic
+		want   bool
+	}{
+		"it is trusted":                 {[]traffic{untrusted, trusted}, false},
+		"a liar floods it then":         {[]traffic{untrusted, trusted, liar, liar}, false},
+		"it is no longer trusted":       {[]traffic{trusted, untrusted}, true},
+		"only another one is trusted":   {[]traffic{untrusted, every(4, untrusted, trusted)}, true},
+		"visitors come without a proxy": {[]traffic{untrusted, from("192.0.2.#", "X-Forwarded-For: 192.0.2.#")}, true},
+	} {
+		if f, found := findingAfter(Nginx, c.phases...); found != c.want {
+			t.Errorf("%s: got %+v", name, f)
+		}
 	}
 }
 
@@ -151,35 +181,14 @@ func TestAFloodCostsAFewSamplesAndNoAllocation(t *testing.T) {
 	}
 }
 
-func TestAFindingSaysWhoSharesWhatAndWhichSettingEndsThat(t *testing.T) {
-	for _, c := range []struct {
-		request    func(i int) *Request
-		cause, fix string
-	}{
-		{
-			func(i int) *Request { return from("10.0.0.5", "X-Forwarded-For: 192.0.2.#").request(i, Nginx) },
-			"sends X-Forwarded-For for several clients, but that is ignored, so they all share one count of key limit each", "X-Forwarded-For to nginx",
-		},
-		{
-			func(i int) *Request { return from("10.0.0.5", "User-Agent: browser #").request(i, Traefik) },
-			"for several browsers, so they all share one count of key limit each", "run subak snippet traefik again",
-		},
-		{
-			func(i int) *Request {
-				return &Request{Frontend: Envoy, Client: netip.MustParseAddr("10.0.0.5"), Hops: fmt.Sprint("192.0.2.", i)}
-			},
-			"share the limit of one client address", "xff_num_trusted_hops by one",
-		},
-		{func(i int) *Request { return from("10.0.0.5", "X-Real-IP: 192.0.2.#").request(i, Caddy) }, "each", "Caddy's own address in trusted_peers"},
-		{func(i int) *Request { return from("10.0.0.5", "X-Client-IP: 192.0.2.#").request(i, Traefik) }, "each", "Traefik's own address in trusted_peers"},
-		{func(i int) *Request { return from("10.0.0.5", "X-Forwarded-For: 192.0.2.#").request(i, Program) }, "each", "CDN, raise the middleware's TrustedHops by one"},
-	} {
+func TestAFindingSaysThatItIsAGuessAndWhoSharesWhat(t *testing.T) {
+	for limit, want := range map[string]string{"each": "one count of key limit each", "": "the limit of one client address"} {
 		var w Watch
 		for i := range 9 {
-			w.Record(0, c.request(i))
+			w.Record(0, &Request{Frontend: Envoy, Client: netip.MustParseAddr("10.0.0.5"), Limit: limit, Hops: fmt.Sprint("192.0.2.", i)})
 		}
-		if f, _ := w.Find(0); !strings.HasSuffix(f.Cause, c.cause) || !strings.HasSuffix(f.Fix, c.fix) {
-			t.Errorf("got %+v, want %q and %q", f, c.cause, c.fix)
+		if f, _ := w.Find(0); !strings.HasPrefix(f.Cause, "10.0.0.5 may be a proxy") || !strings.HasSuffix(f.Cause, want) || !strings.Contains(f.Fix, "xff_num_trusted_hops") {
+			t.Errorf("got %+v, want %q", f, want)
 		}
 	}
 }
