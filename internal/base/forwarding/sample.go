@@ -76,7 +76,7 @@ func (r *Request) otherClient() (named string, resolved bool) {
 		return "", true
 	}
 	hops := r.hops()
-	onlyClient := len(hops) == 1 && r.isClient(strings.Trim(hops[0], ", ")) // a proxy may have replaced the list by its own peer
+	onlyClient := len(hops) == 1 && r.listsOnlyClient(hops[0]) // a proxy may have replaced the list by its own peer
 	if len(hops) > 0 && !onlyClient {
 		named = r.hopBeforeClient(hops)
 		return named, named == ""
@@ -134,6 +134,11 @@ func (r *Request) hopBeforeClient(lines []string) (last string) {
 		return ""
 	}
 	return last
+}
+
+func (r *Request) listsOnlyClient(line string) bool {
+	line = strings.Trim(line, ", ") // Traffic Server writes a comma after an empty list
+	return !strings.Contains(line, ",") && r.isClient(line)
 }
 
 func (r *Request) isClient(text string) bool {
