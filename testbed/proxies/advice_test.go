@@ -37,7 +37,7 @@ node: {name: here}
 nodes: [{name: here}]
 gossip: {listen: %q, profile: local}
 admin: {listen: "unix:%s/admin.sock"}
-key_limits: [{name: each, per: {client: true}, limit: 5/hour}]
+key_limits: [{name: each, per: {client: true}, limit: 5/hour%s}]
 listeners:
   - name: web
     listen: %s
@@ -176,6 +176,8 @@ type advisedSite struct {
 	proxy    *rig.Process
 	clients  map[string]*http.Client
 	visitors atomic.Int64
+
+	limitFields string // further fields of the key limit
 }
 
 func startAdvised(t *testing.T, f advisedFrontend, s trust) *advisedSite {
@@ -207,7 +209,7 @@ func (a *advisedSite) writeListener(fields []string) {
 		own, _, _ = strings.Cut(own, "\n    trusted_hops")
 	}
 	listener := strings.Join(append([]string{own}, fields...), "\n    ")
-	a.write("subak.yaml", fmt.Sprintf(advisedNode, a.listeners[nginxListener], a.dir, a.listeners[proxyListener], listener))
+	a.write("subak.yaml", fmt.Sprintf(advisedNode, a.listeners[nginxListener], a.dir, a.limitFields, a.listeners[proxyListener], listener))
 }
 
 // apply keeps the node running, so that its alarms must end by themselves.
@@ -336,7 +338,8 @@ func TestTheFixOfAnUntrustedProxyServesAllVisitorsAndNoLiar(t *testing.T) {
 			if strings.Contains(status, "untrusted-proxy") || strings.Contains(status, "may share one address") {
 				t.Errorf("after the fix, the status is: %s", status)
 			}
-			if a.subak("config", "check", "subak.yaml"); strings.Contains(a.warnings, "trusted_") {
+			a.subak("config", "check", "subak.yaml")
+			if strings.Contains(a.warnings, "trusted_") {
 				t.Errorf("after the fix, config check says: %s", a.warnings)
 			}
 
@@ -430,7 +433,8 @@ func TestBothFixesOfAClientHeaderBesideTrustedHopsKeepAClientToItsAddress(t *tes
 			name := "X-Real-IP"
 			if f.name == "traefik" {
 				a.writeListener([]string{header, peers, fixes[2]})
-				if a.snippet("traefik"); !strings.Contains(a.warnings, "another header") || !strings.Contains(fixes[3], "another header") {
+				a.snippet("traefik")
+				if !strings.Contains(a.warnings, "another header") || !strings.Contains(fixes[3], "another header") {
 					t.Errorf("config check adds %q, and the snippet warns: %s", fixes[3], a.warnings)
 				}
 				name = "X-Client-IP"
