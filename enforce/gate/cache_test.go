@@ -14,7 +14,7 @@ import (
 
 // miss is a request as a cache sends it, whose operator has set another Host and X-Forwarded-For for the origin.
 const miss = "GET /a|From: 127.0.0.1:1|Subak-Host: Shop.example|Subak-Client: 192.0.2.66, 198.51.100.1, 10.0.0.1|" +
-	"X-Forwarded-For: own|Forwarded: for=own|Subak-Cookie: session=removed"
+	"X-Forwarded-For: own|Forwarded: for=own|Subak-Cookie: session=removed|Subak_Site: forged"
 
 func behindCache(cfg gate.Config) gate.Config {
 	cfg.BehindCache, cfg.AutoHops = true, true

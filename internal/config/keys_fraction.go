@@ -73,7 +73,8 @@ func mayBeWrittenPer(stored policy.Amount, period time.Duration) bool {
 }
 
 // NewAmounts are amounts that take the place of others in a key limit. Its methods differ from those of
-// [policy.Allowed] in that 2.5/s and 3/s have the same period.
+// [policy.Allowed] in that a new 2.5/s replaces 3/s. A new 3/s does not replace a stored 5/2s, because that may
+// have been written so.
 type NewAmounts struct {
 	Allowed policy.Allowed
 	written KeyAmounts
@@ -84,7 +85,7 @@ func (a KeyAmounts) in(l *policy.Limit) NewAmounts { return NewAmounts{a.allowed
 
 // Dropped is [policy.Allowed.Dropped].
 func (n NewAmounts) Dropped(before policy.Allowed) []policy.Amount {
-	if a, found := n.bucketAmount(before); found && mayBeWrittenPer(before.Amounts[0], a.writtenPeriod().Period) {
+	if a, found := n.bucketAmount(before); found && a.FractionPer > 0 && mayBeWrittenPer(before.Amounts[0], a.FractionPer) {
 		before.Amounts = before.Amounts[1:]
 	}
 	return n.Allowed.Dropped(before)

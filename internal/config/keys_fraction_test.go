@@ -89,3 +89,14 @@ func TestANewDefaultOfABucketKeepsItsStoredPeriod(t *testing.T) {
 		}
 	}
 }
+
+func TestAWholeAmountReplacesNoAmountWithAnotherPeriod(t *testing.T) {
+	l := bucketWith(t, "21/10s")
+	amounts, err := ParseNewAmounts(l, "50/s")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if dropped := amounts.Dropped(l.Default); len(dropped) != 1 {
+		t.Errorf("21/10s is neither reported nor kept: %v", dropped)
+	}
+}

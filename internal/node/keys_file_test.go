@@ -194,7 +194,7 @@ func TestAnOverrideGivesATokenBucketAFractionalRate(t *testing.T) {
 			want string
 		}{
 			{"2.5/s", true, "5/2s and 900/hour []"},
-			{"3/s", true, "3/s and 900/hour []"},
+			{"3/s", true, "3/s and 5/2s and 900/hour []"},
 			{"0.5/min", true, "only the amount with the shortest period is a token bucket"},
 			{"0.5/s", false, "1/2s [900/hour]"},
 		} {

@@ -158,7 +158,8 @@ func describesClient(name string) bool {
 // client could use the underscore spelling to forge the header.
 func (c *Config) isUnderscoreAlias(name string) bool {
 	dashed := textproto.CanonicalMIMEHeaderKey(strings.ReplaceAll(name, "_", "-"))
-	return describesClient(dashed) || slices.Contains(c.RuleHeaders, dashed)
+	ofCache := c.BehindCache && strings.HasPrefix(dashed, "Subak-") // nginx reads both spellings into one variable
+	return ofCache || describesClient(dashed) || slices.Contains(c.RuleHeaders, dashed)
 }
 
 // hasToken reports whether a comma-separated list has a token, case ignored and
