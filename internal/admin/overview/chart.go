@@ -62,7 +62,51 @@ func ChartOf(in Input, limit Subject) *api.Chart {
 	}
 	c.Admitted = sumOf(in.Reports, min(steps, Steps), func(s Series) []float64 { return s.Admitted })
 	c.Refused = sumOf(in.Reports, min(steps, Steps), func(s Series) []float64 { return s.Refused })
+	c.Gap = gapOf(in, len(c.Admitted))
 	return c
+}
+
+// Presence says when a peer was first and last seen running.
+type Presence struct {
+	Node              string
+	FirstAgo, LastAgo time.Duration
+}
+
+// gapOf returns the part of a chart that lacks the past of some node, or nil. Without that mark, the sum of
+// the other nodes would pass for the cluster's past, and a crash would show no drop.
+func gapOf(in Input, steps int) *api.ChartGap {
+	recorded := map[string]time.Duration{}
+	for i := range in.Reports {
+		recorded[in.Reports[i].Node] = time.Duration(in.Reports[i].SeriesSeconds) * time.Second
+	}
+	silences := map[string]time.Duration{} // gossip takes much longer to declare a node dead
+	for i := range in.Status.Members {
+		if m := &in.Status.Members[i]; !m.Live {
+			silences[m.Name] = time.Duration(m.AgeMillis) * time.Millisecond
+		}
+	}
+	age, lacking := steps, []string(nil)
+	lacks := func(node string, since time.Duration) {
+		if from := int(since / Step); from < steps {
+			age, lacking = min(age, from), append(lacking, node)
+		}
+	}
+	for _, p := range in.Presences {
+		switch span, responds := recorded[p.Node]; {
+		case !responds:
+			lacks(p.Node, max(p.LastAgo, silences[p.Node]))
+		case span > 0 && span < p.FirstAgo-Step: // it has restarted
+			lacks(p.Node, span)
+		}
+	}
+	// The judging node cannot know who ran before its start. The peers' series reach further back only if there was traffic.
+	if own := recorded[in.Status.Node]; own > 0 && int(own/Step)+1 < steps {
+		lacks(in.Status.Node, own)
+	}
+	if lacking == nil {
+		return nil
+	}
+	return &api.ChartGap{Age: age, Words: "Unknown: lacks " + listWords(lacking)}
 }
 
 // sumOf adds the intervals of equal age, so the nodes need no common clock.

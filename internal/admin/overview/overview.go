@@ -9,7 +9,7 @@
 //	problems.go   the problems of all nodes, each cause once; absences.go has those of absent nodes
 //	miscounts.go  the warnings that a limit counts other requests than were meant
 //	change.go     the change that may have caused the refusals
-//	chart.go      which limit the chart shows
+//	chart.go      which limit the chart shows, and which part of its past is unknown
 //	matches.go    the table of the requests that each limit and rule has matched
 //	older.go      the parts of what older releases send only as text
 //
@@ -38,6 +38,8 @@ type Input struct {
 	// Missing lists the nodes that have no report.
 	Missing []string
 	History []api.PastChange
+	// Presences has the peers that the judging node has seen running. Only the chart needs them.
+	Presences []Presence
 }
 
 // Judge returns the overview, without a chart.

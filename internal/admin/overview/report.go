@@ -31,7 +31,9 @@ type Report struct {
 	LatestSeconds int     `json:"latest_s,omitempty"`
 	// Series is the traffic of the limit that was asked for.
 	Series Series `json:"series,omitzero"`
-	Health Health `json:"health,omitzero"`
+	// SeriesSeconds is how long the node has been recording. It is 0 for an older release.
+	SeriesSeconds int    `json:"series_s,omitempty"`
+	Health        Health `json:"health,omitzero"`
 	// EmptyKeys and Proxies are signs that a limit counts other requests than were meant.
 	EmptyKeys []EmptyKey `json:"empty_keys,omitempty"`
 	Proxies   []Proxy    `json:"proxies,omitempty"`

@@ -40,6 +40,10 @@ func TestDashboard(t *testing.T) {
 		test func(*testing.T, *browser)
 	}{
 		{"the dashboard shows the cluster", testTheDashboardShowsTheCluster},
+		{"the first screen is full, and has the nodes and their loans", testTheFirstScreenIsFullAndHasTheNodesAndTheirLoans},
+		{"empty charts are hidden", testEmptyChartsAreHidden},
+		{"no spike flattens the other lines", testNoSpikeFlattensTheOtherLines},
+		{"the past stays, or is marked as unknown", testThePastStaysOrIsMarkedAsUnknown},
 		{"refused keys are listed", testRefusedKeysAreListed},
 		{"a cell explains itself", testACellExplainsItself},
 		{"steering shows backends and flows", testSteeringShowsBackendsAndFlows},

@@ -146,6 +146,16 @@ type Chart struct {
 	Refused       []float64 `json:"refused"` // in shadow mode, what would have been refused
 	// Limit is the configured limit of a budget in each interval.
 	Limit []float64 `json:"limit,omitempty"`
+	// Gap is absent while the chart has the past of all nodes.
+	Gap *ChartGap `json:"gap,omitempty"`
+}
+
+// ChartGap is the part of a chart whose rates are only lower bounds, because a node that ran then has
+// stopped, has restarted or does not respond.
+type ChartGap struct {
+	// Age is the index of the newest such interval. All older ones may lack a node too.
+	Age   int    `json:"age"`
+	Words string `json:"words"`
 }
 
 // OverviewQuery selects the chart of an overview.

@@ -4,7 +4,7 @@
 // it is asked (report.go, keys.go, latest.go). The node that an operator asks collects the reports on demand
 // and caches them (collector.go), so nothing is sent while nobody looks. older.go stands in for the
 // reports of older releases. The table of what each limit has matched is collected likewise (matches.go,
-// match_pages.go).
+// match_pages.go). presence.go records which peers ran, for the chart.
 //
 // A Collector is safe for concurrent use.
 package refusals
@@ -69,6 +69,7 @@ type Collector struct {
 	silent   sync.Map // see askAll
 	matches  matchReader
 	pages    matchPages
+	present  presences
 
 	lastRefusal atomic.Pointer[refusalStep]
 
@@ -108,6 +109,7 @@ func (c *Collector) Run(ctx context.Context) error {
 		case <-time.After(clock.UntilBeat(overview.Step)):
 			c.step(time.Now())
 			c.matches.advance(time.Now())
+			c.present.note(time.Now(), c.deps.Peers())
 		}
 	}
 }
@@ -132,6 +134,7 @@ func (c *Collector) Overview(ctx context.Context, q api.OverviewQuery) api.Overv
 	in.History = history
 	o := overview.Judge(in)
 	if q.Chart {
+		in.Presences = c.present.list(time.Now())
 		o.Chart = overview.ChartOf(in, focus)
 	}
 	return o

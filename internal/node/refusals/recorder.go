@@ -16,6 +16,7 @@ const sampleGap = 250 * time.Millisecond
 // recorder keeps the increases of a node's counters: all of them for a few seconds, and the traffic
 // of each limit for minutes. Counters that stand still take no memory. It is safe for concurrent use.
 type recorder struct {
+	began  time.Time
 	mu     sync.Mutex
 	read   func() counts
 	last   counts
@@ -34,7 +35,7 @@ type interval struct {
 }
 
 func newRecorder(now time.Time, read func() counts) *recorder {
-	return &recorder{read: read, lastAt: now, openAt: now, open: map[overview.Subject]api.Rates{}, series: map[overview.Subject]*overview.Series{}}
+	return &recorder{read: read, began: now, lastAt: now, openAt: now, open: map[overview.Subject]api.Rates{}, series: map[overview.Subject]*overview.Series{}}
 }
 
 func (r *recorder) sampleLocked(now time.Time) {

@@ -46,6 +46,7 @@ func (c *Collector) report(focus overview.Subject) overview.Report {
 		Requests: api.Rates{Admitted: overview.Round(requests.Admitted), Refused: overview.Round(requests.Refused)},
 		Cells:    worthSending(t.cells, focus), Series: c.recorder.seriesOf(focus),
 	}
+	r.SeriesSeconds = int(time.Since(c.recorder.began)/time.Second) + 1 // never 0
 	r.EmptyKeys, r.Proxies = c.matches.emptyKeys(time.Now()), c.proxies()
 	r.ProxiesRepeat = c.deps.Frontends.AssignsQuotasAtListeners() &&
 		slices.ContainsFunc(t.cells, func(cell overview.Cell) bool { return cell.Kind == api.OfKeyLimit && !cell.Shadow })

@@ -159,19 +159,21 @@ function render() {
   tenants.show(s, state.budget);
   keys.show(s);
   matches.show();
-  members.show(s.members ?? [], s.term_ms || 3000);
   const b = current();
-  for (const panel of document.querySelectorAll('.plot-panel, .flow-panel, .heat-panel')) panel.hidden = !s.summary.budgets;
+  members.show(s.members ?? [], s.term_ms || 3000, b);
+  document.querySelector('.heat-panel').hidden = !s.summary.budgets;
+  document.querySelector('.plot-panel').hidden = !s.summary.budgets || plot.lacks('demand');
+  if (!s.summary.budgets) flow.draw(byId('flow'), []);
   node.show(s, b);
   steering.show(s);
   if (!b) return;
   text(byId('plot-title'), `${name(b.title ?? b.name)}: shares and demand`);
   text(byId('plot-note'), `${b.refills ? 'Demand is what nodes ask for to refill their buckets, not the traffic' : 'Demand leaves out most repeats of refused requests'}. Mode ${name(b.mode)}, burst ${b.burst_seconds}\u00a0s.${b.shadow ? ' Shadow: decisions are counted, nothing is refused.' : ''}`);
   plot.unit = b.unit;
-  plot.maxScale = b.refills ? 3 : Infinity; // cap the axis, or a few large calls would flatten all lines
   plot.draw();
   if (!b.cells) return; // per-node figures arrive once this budget's stream is open
   heat.draw(b, s.node);
+  text(byId('flow-title'), `Loans of budget ${name(b.title ?? b.name)}`);
   flow.draw(byId('flow'), b.loans ?? [], b.unit);
 }
 
@@ -240,7 +242,7 @@ async function doFreeze() {
 }
 
 segments(byId('plot-span'), [['60000', '1 min'], ['300000', '5 min']], '300000', (v) => { plot.span = Number(v); plot.draw(); });
-segments(byId('plot-zoom'), [['all', 'Fit demand'], ['limit', 'Fit limit']], 'all', (v) => { plot.fit = v === 'limit'; plot.draw(); });
+segments(byId('plot-zoom'), [['limit', 'Fit limit'], ['all', 'Fit demand']], 'limit', (v) => { plot.fitAll = v === 'all'; plot.draw(); });
 segments(byId('heat-metric'), METRICS, heat.metric, (v) => { heat.metric = v; render(); });
 segments(byId('heat-order'), [['roster', 'Roster order'], ['high', 'Highest first']], heat.order, (v) => { heat.order = v; render(); });
 budgets.listen(follow);

@@ -9,6 +9,7 @@ const BANDS = 130; // px for all loans together
 const SLOT = 34; // px a node needs for its two lines of text
 const GAP = 8;
 const LINE = 16; // px of a band's label
+const LINGER = 30_000; // ms for which the panel stays without loans, so that brief loans do not keep moving the page
 const REST = '\0rest';
 
 // layout sums the loans up by side: {lenders, borrowers, bands}, largest first,
@@ -65,8 +66,12 @@ function sideLabels(nodes, x, anchor, sign, unit, column) {
   });
 }
 
+let shownUntil = 0; // a performance.now()
+
 // draw shows the loans of one budget.
 export function draw(host, loans, unit) {
+  if (loans.length) shownUntil = performance.now() + LINGER;
+  host.closest('.panel').hidden = performance.now() > shownUntil;
   const total = loans.reduce((t, l) => t + l.amount, 0);
   text(byId('flow-sum'), loans.length ? `${rate(total, unit)} on loan` : '');
   byId('flow-details').hidden = !loans.length;

@@ -42,7 +42,7 @@ function draw(refused, traffic) {
 }
 
 function createLimit() {
-  const head = el('tr', {}, el('th', { scope: 'col' }, 'Most refused keys'), el('th', { scope: 'col' }, 'Own limit'),
+  const head = el('tr', {}, el('th', { scope: 'col' }, 'Most refused keys'), el('th', { scope: 'col' }, 'Limit'),
     el('th', { scope: 'col', class: 'num' }, 'Nodes'), el('th', { scope: 'col', class: 'num' }, 'Refusals'));
   const legend = el('ul', { class: 'legend' });
   const host = el('div', { class: 'plot', tabIndex: 0, role: 'group', 'aria-label': 'Plot. Arrow keys move through time.' });
@@ -58,8 +58,8 @@ function updateLimit(box, l) {
   text(title, name(l.name) + (l.shadow ? ' (shadow)' : ''));
   const waits = total(l, 'queued') ? ` \u00b7 ${counted(total(l, 'queued'), 'request')} had to wait` : '';
   text(about, `${name(l.limit)} per ${name(l.per)} \u00b7 ${l.shadow ? 'would have refused' : 'refused'} ${counted(l.refusals, 'request')}${waits}`);
-  graph.hidden = !l.total; // the limits of ratelimit count only their refusals here
   box.plot.samples.points = (l.recent ?? []).map(({ admitted = 0, refused = 0 }, age) => ({ t: -1000 * age * l.step, admitted: admitted / l.step, refused: refused / l.step })).reverse();
+  graph.hidden = !total(l, 'admitted') && !total(l, 'refused'); // also for the limits of ratelimit, which have no such figures
   box.plot.draw();
   table.hidden = l.keys.length === 0;
   keyed(table.querySelector('tbody'), l.keys, (k) => k.fingerprint, (k) => createKey(l, k), updateKey);
@@ -74,7 +74,7 @@ function updateKey(tr, k) {
   const [who, ...cells] = tr.children;
   text(who.querySelector('code'), name(k.address || k.fingerprint, 255));
   text(who.lastElementChild, k.empty ? ' no key' : '');
-  [k.limit ? name(k.limit) : '\u2013', grouped(k.nodes), grouped(k.refusals)].forEach((value, i) => { text(cells[i], value); });
+  [k.limit ? name(k.limit) : 'default', grouped(k.nodes), grouped(k.refusals)].forEach((value, i) => { text(cells[i], value); });
 }
 
 segments(byId('keys-time'), [['60000', '1 min'], ['300000', '5 min']], String(timeSpan), (value) => {

@@ -44,8 +44,8 @@ function draw({ title, rows, notes = [], more = 0, next: following = '' }) {
   text(byId('matches-more'), more ? `${grouped(more)} more` : '');
   byId('matches-back').disabled = starts.length === 1;
   byId('matches-next').disabled = !next;
-  keyed(byId('matches').tBodies[0], rows, (r) => `${r.label}\0${r.match}`,
-    (r) => el('tr', {}, el('td', { class: 'num' }), el('th', { scope: 'row' }, name(r.label, LONGEST)), el('td', {}, name(r.match, LONGEST))),
+  keyed(byId('matches').tBodies[0], rows, (r) => `${r.label}\0${r.match}\0${r.class}`,
+    (r) => el('tr', {}, el('td', { class: 'num' }), el('th', { scope: 'row' }, name(r.label, LONGEST)), el('td', {}, name(r.class ? `class ${r.class}: ${r.match}` : r.match, LONGEST))),
     (tr, r) => text(tr.cells[0], grouped(r.requests) + (r.partial ? '+' : '')));
 }
 

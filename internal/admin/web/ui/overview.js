@@ -11,6 +11,8 @@ const EVERY = 2000; // ms between two fetches
 const LONGEST = 2000; // maximum characters of one text
 
 const chart = new Plot(byId('chart'), byId('chart-legend'), [{ key: 'limit', label: 'Limit' }, ...TRAFFIC]);
+chart.maxHeight = 0;
+let past = { id: '', points: [] }; // the complete samples of the chart so far, with their performance.now()
 let current; // the newest overview
 let failure = ''; // why it is old
 let due = 0; // performance.now() of the next fetch
@@ -28,7 +30,9 @@ export async function load(budget) {
   due = Infinity;
   try {
     const fresh = await get('v1/overview', { chart: budget });
-    if (mine === version) [current, failure] = [fresh, ''];
+    if (mine !== version) return;
+    [current, failure] = [fresh, ''];
+    chart.samples.points = fresh.chart ? samplesOf(fresh.chart) : [];
   } catch (error) {
     if (mine === version) failure = error.message;
   }
@@ -116,16 +120,30 @@ function showChange(change) {
   showRemedy(tile, change);
 }
 
+// samplesOf returns a chart's samples, oldest first. Where the chart lacks the past of a node, it takes
+// the samples that this page has received while that node ran, and marks the others as partial.
+function samplesOf(c) {
+  const [id, now, step] = [`${c.kind} ${c.name}`, performance.now(), 1000 * c.step_seconds];
+  const earlier = past.id === id ? past.points : [];
+  const points = c.admitted.map((admitted, age) => {
+    const point = { t: -age * step, at: now - age * step, admitted, refused: c.refused[age], limit: c.limit?.[age] };
+    if (age < (c.gap?.age ?? Infinity)) return point;
+    const seen = earlier.find((p) => Math.abs(p.at - point.at) <= step / 2);
+    return seen ? { ...seen, t: point.t } : { ...point, partial: true };
+  }).reverse();
+  past = { id, points: points.filter((p) => !p.partial) };
+  return points;
+}
+
 function showChart(c, trouble) {
   const panel = byId('chart-panel');
-  panel.hidden = !c;
-  if (!c) return;
+  panel.hidden = !c?.admitted.length || (chart.lacks('admitted', 'refused') && !c.gap);
+  if (panel.hidden) return;
   attr(panel, 'data-calm', trouble ? null : '');
   text(byId('chart-title'), words(c.title));
   byId('chart-legend').firstElementChild.hidden = !c.limit;
   chart.unit = shownUnit(c);
-  chart.samples.points = c.admitted.map((admitted, age) => ({ t: -1000 * age * c.step_seconds, admitted, refused: c.refused[age], limit: c.limit?.[age] })).reverse();
+  chart.gapWords = words(c.gap?.words);
   chart.span = 60_000 * Math.max(1, Math.ceil((c.admitted.length * c.step_seconds) / 60));
-  chart.maxHeight = Math.min(Math.max(innerHeight - 310, 220), 480); // the details begin below a laptop's first screen
   chart.draw();
 }

@@ -6,16 +6,17 @@ import { axisTitle, perPeriod, rate, ticks, trim } from './format.js';
 
 const KEEP = 310_000; // ms of samples kept
 const GAP = 2_500; // ms; a longer gap between samples breaks the line
+const HEADROOM = 2; // how far an unbounded series may raise the axis, in multiples of the other series
 const PAD = { left: 46, right: 10, top: 28, bottom: 26 };
 
 const SERIES = [
   { key: 'limit', label: 'Limit', inLegend: true },
   { key: 'share', label: 'Sum of shares', filled: true, inLegend: true },
-  { key: 'demand', label: 'Sum of demand', inLegend: true },
+  { key: 'demand', label: 'Sum of demand', inLegend: true, unbounded: true },
 ];
 
 // TRAFFIC has no figures in the legend, because the last interval's would differ from the overview's.
-export const TRAFFIC = [{ key: 'refused', label: 'Refused', filled: true }, { key: 'admitted', label: 'Admitted', filled: true }];
+export const TRAFFIC = [{ key: 'refused', label: 'Refused', filled: true, unbounded: true }, { key: 'admitted', label: 'Admitted', filled: true }];
 
 // Samples is the budget's recent past, ordered by time without duplicates.
 export class Samples {
@@ -67,17 +68,17 @@ function ago(ms, span) {
   return span > 60_000 ? `\u2212${ms / 60_000} min` : `\u2212${ms / 1000} s`;
 }
 
-// Plot draws into host and legend. Set unit, samples, span, fit and maxScale, then draw.
+// Plot draws into host and legend. Set unit, samples, span, fitAll and gapWords, then draw.
 export class Plot {
   constructor(host, legend, series = SERIES) {
     this.host = host;
     this.allSeries = series;
-    this.maxHeight = 280;
+    this.maxHeight = 280; // px, or 0 to fill the host
     this.samples = new Samples();
     this.unit = '/s';
     this.span = 300_000;
-    this.fit = false; // true: scale to the limit and cut demand off
-    this.maxScale = Infinity; // in multiples of the limit; higher demand is always clipped
+    this.fitAll = false; // true: scale to the unbounded series too, even if that flattens the others
+    this.gapWords = ''; // the label of the oldest samples, if they are marked as partial
     this.cursor = null; // index among the points drawn
     this.values = {};
     legend.replaceChildren(...series.map(({ key, label }) => {
@@ -95,6 +96,23 @@ export class Plot {
   // series omits those for which the samples have no figures.
   get series() {
     return this.allSeries.filter(({ key }) => this.samples.points[0]?.[key] !== undefined);
+  }
+
+  // lacks reports whether there are samples, and these series are zero in all of them.
+  lacks(...keys) {
+    const { points } = this.samples;
+    return points.length > 0 && !points.some((p) => keys.some((key) => p[key] > 0));
+  }
+
+  peak({ key }) {
+    return this.shown.reduce((most, p) => Math.max(most, p[key]), 0);
+  }
+
+  // highest returns the rate that the axis has to reach.
+  highest() {
+    const peakOf = (series) => Math.max(0, ...series.map((s) => this.peak(s)));
+    const bounded = peakOf(this.series.filter((s) => !s.unbounded));
+    return Math.min(peakOf(this.series) * 1.02, this.fitAll || !bounded ? Infinity : HEADROOM * bounded);
   }
 
   point(event) {
@@ -124,17 +142,14 @@ export class Plot {
   // draw lays out the whole picture for the host's width.
   draw() {
     const width = Math.max(240, this.host.clientWidth);
-    const height = Math.min(width < 500 ? 180 : Infinity, this.maxHeight);
+    const height = this.maxHeight ? Math.min(width < 500 ? 180 : Infinity, this.maxHeight) : Math.max(180, this.host.clientHeight);
     const points = this.samples.points;
     const now = points.at(-1)?.t ?? 0;
     // One point before the window, so that lines enter from its edge.
     const first = points.findIndex((p) => p.t >= now - this.span);
     this.shown = points.slice(Math.max(0, first));
-    const limit = points.at(-1)?.limit ?? 0;
-    const clipped = (p, key) => (key === 'demand' ? Math.min(p.demand, this.maxScale * p.limit) : p[key]);
-    const highest = this.shown.reduce((m, p) => Math.max(m, ...this.series.map(({ key }) => clipped(p, key))), limit);
-    const marks = ticks(perPeriod(this.fit ? limit * 1.1 : highest * 1.02, this.unit), 4).map((v) => v / perPeriod(1, this.unit));
-    const top = this.fit ? limit * 1.2 || 1 : marks.at(-1);
+    const marks = ticks(perPeriod(this.highest(), this.unit), 4).map((v) => v / perPeriod(1, this.unit));
+    const top = marks.at(-1);
     const inner = { w: width - PAD.left - PAD.right, h: height - PAD.top - PAD.bottom };
     this.x = (t) => PAD.left + inner.w * (1 - (now - t) / this.span);
     this.time = (x) => now - this.span * (1 - (x - PAD.left) / inner.w);
@@ -142,15 +157,34 @@ export class Plot {
     this.size = { width, height };
 
     const root = svg('svg', { width, height, viewBox: `0 0 ${width} ${height}`, role: 'img', 'aria-label': this.describe() });
-    root.append(...this.axes(marks.filter((v) => v <= top), inner));
+    root.append(...this.axes(marks, inner));
     const clip = svg('g', { 'clip-path': 'inset(0)' });
     clip.append(
       ...this.series.filter((s) => s.filled).map(({ key }) => svg('path', { class: `area-${key}`, d: area(this.shown, key, this.x, this.y) })),
       ...this.series.map(({ key }) => svg('path', { class: `line-${key}`, d: line(this.shown, key, this.x, this.y) })).reverse());
     this.hair = svg('g', { class: 'hair' });
-    root.append(clip, this.hair);
+    root.append(clip, ...this.gap(inner), ...this.cutOff(top), this.hair);
     this.host.replaceChildren(root);
     this.mark();
+  }
+
+  // gap fades the samples that are only lower bounds.
+  gap(inner) {
+    const last = this.shown.findLast((p) => p.partial);
+    if (!last) return [];
+    const right = this.x(last.t);
+    const wide = right - PAD.left > inner.w / 2;
+    return [
+      svg('rect', { class: 'gap', x: PAD.left, y: PAD.top - 6, width: right - PAD.left, height: inner.h + 8 }),
+      svg('line', { class: 'gap-edge', x1: right, x2: right, y1: PAD.top, y2: PAD.top + inner.h }),
+      svg('text', { class: 'gap-words', x: right + (wide ? -6 : 6), y: PAD.top + 14, 'text-anchor': wide ? 'end' : 'start' }, wide ? this.gapWords : `\u2190 ${this.gapWords}`),
+    ];
+  }
+
+  // cutOff names the peak of a series that leaves the plot.
+  cutOff(top) {
+    return this.series.filter((s) => s.unbounded && this.peak(s) > top).map((s) =>
+      svg('text', { x: this.size.width - PAD.right, y: 12, 'text-anchor': 'end' }, `\u2191 ${s.label}: up to ${rate(this.peak(s), this.unit)}`));
   }
 
   axes(marks, inner) {
@@ -186,7 +220,7 @@ export class Plot {
       ...this.series.map(({ key }) => svg('circle', { class: `dot-${key}`, cx: x, cy: this.y(at[key]), r: 3.5 })));
     const box = this.host.getBoundingClientRect();
     const seconds = Math.round((this.shown.at(-1).t - at.t) / 1000);
-    tip([seconds ? `${seconds} s ago` : 'now', ...this.series.map(({ key, label }) => `${label}: ${rate(at[key], this.unit)}`)], box.left + x, box.top + 60);
+    tip([seconds ? `${seconds} s ago` : 'now', ...this.series.map(({ key, label }) => `${label}: ${at.partial && key !== 'limit' ? 'at least ' : ''}${rate(at[key], this.unit)}`)], box.left + x, box.top + 60);
   }
 
   describe() {
