@@ -1,6 +1,7 @@
 package envoy
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -51,9 +52,9 @@ func (s observed) describeRule(at int) observe.Rule {
 		place := fmt.Sprintf("domains[%d]", i)
 		switch {
 		case at < len(d.Rules):
-			return observe.Rule{Place: fmt.Sprintf("%s.rules[%d]", place, at), Match: "domain " + d.Name + describeEntries(d.Rules[at].Match)}
+			return observe.Rule{Place: fmt.Sprintf("%s.rules[%d]", place, at), Match: "domain " + d.Name + describeEntries(d.Rules[at].Match), Class: cmp.Or(d.Rules[at].Class, d.Class)}
 		case at == len(d.Rules) && at > 0:
-			return observe.Rule{Place: place, Match: "domain " + d.Name + ", and no rule"}
+			return observe.Rule{Place: place, Match: "domain " + d.Name + ", and no rule", Class: d.Class}
 		case at == 0:
 			return observe.Rule{Place: place, Match: "domain " + d.Name}
 		}

@@ -32,8 +32,8 @@ func TestEachRuleCountsItsDescriptorsAndAKeyLimitItsCalls(t *testing.T) {
 		got = append(got, fmt.Sprint(counter.Recent(1), rules.Describe(i)))
 	}
 	want := []string{
-		"0 {domains[0] domain mail}", "3 {domains[1].rules[0] domain edge, path /pay/*}", "0 {domains[1].rules[1] domain edge, user …}",
-		"6 {domains[1] domain edge, and no rule}", "1 {default other domains}",
+		"0 {domains[0] domain mail }", "3 {domains[1].rules[0] domain edge, path /pay/* low}", "0 {domains[1].rules[1] domain edge, user … low}",
+		"6 {domains[1] domain edge, and no rule low}", "1 {default other domains }",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)

@@ -43,9 +43,9 @@ func (g observed) Rules() observe.Rules {
 	return observe.Rules{Counters: g.rules.matched.counters, Describe: func(i int) observe.Rule {
 		switch rules := g.cfg.Rules; {
 		case i < len(rules):
-			return observe.Rule{Place: fmt.Sprintf("rules[%d]", i), Match: rules[i].Match.describe()}
+			return observe.Rule{Place: fmt.Sprintf("rules[%d]", i), Match: rules[i].Match.describe(), Class: rules[i].Target.Class}
 		case i > 0:
-			return observe.Rule{Place: "default", Match: "requests that match no rule"}
+			return observe.Rule{Place: "default", Match: "requests that match no rule", Class: g.cfg.Default.Class}
 		}
 		return observe.Rule{Match: "all requests"}
 	}}

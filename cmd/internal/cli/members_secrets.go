@@ -27,7 +27,7 @@ func secretRotationLines(members []api.Member) []string {
 // words "at all nodes", which a rotation waits for.
 func groupBySecret(what string, members []api.Member, secret func(*api.Member) string) []string {
 	groups, some := map[string][]string{}, false
-	var unknown []string
+	var unknown, stopped []string
 	for i := range members {
 		m := &members[i]
 		has := secret(m)
@@ -37,6 +37,8 @@ func groupBySecret(what string, members []api.Member, secret func(*api.Member) s
 		case running && m.Refused == "":
 			has = cmp.Or(has, "none, or an older release")
 			groups[has] = append(groups[has], m.Name)
+		case m.Listed && m.Gossip == "left":
+			stopped = append(stopped, m.Name)
 		case m.Listed:
 			unknown = append(unknown, m.Name)
 		}
@@ -56,13 +58,16 @@ func groupBySecret(what string, members []api.Member, secret func(*api.Member) s
 		}
 	case len(kinds) == 0:
 		return nil
-	case unknown == nil:
+	case unknown == nil && stopped == nil:
 		lines = append(lines, fmt.Sprintf("%s: the same at all nodes (%s)", what, kinds[0]))
 	default:
 		lines = append(lines, fmt.Sprintf("%s: the same at the reachable nodes (%s)", what, kinds[0]))
 	}
 	if unknown != nil {
 		lines = append(lines, line(unknown, "unknown, unreachable"))
+	}
+	if stopped != nil {
+		lines = append(lines, line(stopped, "unknown, stopped"))
 	}
 	return lines
 }

@@ -26,6 +26,7 @@ func TestMembersDoNotCallUnknownSecretsDifferent(t *testing.T) {
 		want string
 	}{
 		{"down", api.Member{Gossip: "dead", Keys: []string{"00"}}, "gossip keys: the same at the reachable nodes (01)\n  c: unknown, unreachable"},
+		{"stopped", api.Member{Gossip: "left", Keys: []string{"01"}}, "gossip keys: the same at the reachable nodes (01)\n  c: unknown, stopped"},
 		{"refused", api.Member{Gossip: "alive", Refused: "other cluster", Keys: []string{"02"}}, "gossip keys: the same at the reachable nodes (01)\n  c: unknown, unreachable"},
 		{"just gone", api.Member{Gossip: "suspect", Keys: []string{"01"}}, "gossip keys: the same at the reachable nodes (01)\n  c: unknown, unreachable"},
 		{"behind a broken link", api.Member{Gossip: "suspect", Live: true, Keys: []string{"01"}}, "gossip keys: the same at all nodes (01)"},

@@ -106,15 +106,30 @@ func (a *absences) addIdleParts(s *api.Status) {
 	names := listWords(idle.Nodes)
 	title := names + byCount(len(idle.Nodes), " is ", " are ") + api.DownWords
 	remedy := api.Remedy{Advice: "Start " + names + ", or check the network: a node that is only cut off still serves its own part, and must not be forgotten. " + idle.Remedy.Advice, Command: idle.Remedy.Command}
-	if !slices.ContainsFunc(s.Members, func(m api.Member) bool { return !m.Live && !m.Self && slices.Contains(idle.Nodes, m.Name) }) {
+	level, stopped := api.LevelBad, stoppedNodes(s)
+	switch {
+	case !slices.ContainsFunc(idle.Nodes, func(node string) bool { return !slices.Contains(stopped, node) }):
+		level, title = api.LevelWarn, names+byCount(len(idle.Nodes), " is ", " are ")+string(api.CauseStopped)
+		remedy.Advice = "Start " + names + " again. " + idle.Remedy.Advice
+	case !slices.ContainsFunc(s.Members, func(m api.Member) bool { return !m.Live && !m.Self && slices.Contains(idle.Nodes, m.Name) }):
 		title = names + byCount(len(idle.Nodes), " gossips but shares ", " gossip but share ") + "no key counts"
 		remedy = api.Remedy{Advice: "Open UDP on the gossip port. To test it, run there:", Command: "subak doctor"}
 	}
 	remedy.Advice = strings.TrimSpace(remedy.Advice)
-	a.problems = append(a.problems, newProblem("missing", api.LevelBad, title, title+", so "+cost, remedy))
+	a.problems = append(a.problems, newProblem("missing", level, title, title+", so "+cost, remedy))
 	for _, node := range idle.Nodes {
 		a.nodes[node] = true
 	}
+}
+
+// stoppedNodes returns the members that have shut down cleanly, even if their last message is still recent.
+func stoppedNodes(s *api.Status) (names []string) {
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Listed && m.Gossip == "left" {
+			names = append(names, m.Name)
+		}
+	}
+	return names
 }
 
 // addOtherMembers adds the absent members that cost no capacity, because it was taken over or because
@@ -136,8 +151,11 @@ func (a *absences) addOtherMembers(s *api.Status) {
 		if g.id == string(api.CauseStopped) || g.id == string(api.CauseStarting) {
 			level = api.LevelWarn
 		}
-		a.problems = append(a.problems, newProblem("missing", level, subject+g.id, subject+g.fault.What,
-			api.Remedy{Advice: "Start " + g.names() + ", or check the network. To see what this node reaches:", Command: "subak members"}))
+		remedy := api.Remedy{Advice: "Start " + g.names() + ", or check the network. To see what this node reaches:", Command: "subak members"}
+		if g.id == string(api.CauseStopped) {
+			remedy = api.Remedy{Advice: "Start " + g.names() + " again."}
+		}
+		a.problems = append(a.problems, newProblem("missing", level, subject+g.id, subject+g.fault.What, remedy))
 	}
 }
 

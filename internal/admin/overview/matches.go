@@ -3,6 +3,7 @@ package overview
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +17,9 @@ const MatchRowsMax = 50
 
 // matchLength bounds the description of a row's conditions.
 const matchLength = 200
+
+// soleClass is the class of a budget that lists none.
+const soleClass = "default"
 
 // Position orders the key limits and the rules of all nodes. Each node can therefore send only its first
 // rows after a position, and the first positions of their union still have the counts of all nodes.
@@ -82,11 +86,17 @@ type MatchRow struct {
 	Place    string `json:"place,omitempty"`
 	Match    string `json:"match"`
 	Requests int64  `json:"requests,omitempty"`
+	// Class is absent from the rows of older releases, so it does not distinguish rows.
+	Class string `json:"class,omitempty"`
 }
 
 // NewMatchRow returns a row of a bounded size.
 func NewMatchRow(at Position, rule observe.Rule, requests int64) MatchRow {
-	return MatchRow{at, rule.Place, shorten(rule.Match, matchLength), requests}
+	r := MatchRow{Position: at, Place: rule.Place, Match: shorten(rule.Match, matchLength), Requests: requests}
+	if rule.Class != soleClass {
+		r.Class = rule.Class
+	}
+	return r
 }
 
 // MatchesOf adds up the reports of one page. missing has the nodes that gave none.
@@ -104,7 +114,7 @@ func MatchesOf(reports []MatchReport, missing []string) api.Matches {
 		kind, words := r.Source.names()
 		m.Rows = append(m.Rows, api.MatchRow{
 			Kind: kind, Name: r.Name, Place: r.Place, Label: strings.TrimSpace(words + " " + printable(r.Name) + " " + r.Place), Match: printable(r.Match),
-			Requests: r.Requests, Partial: slices.Contains(delegating, Position{Source: r.Source, Name: r.Name}),
+			Class: printable(r.Class), Requests: r.Requests, Partial: slices.Contains(delegating, Position{Source: r.Source, Name: r.Name}),
 		})
 	}
 	if len(page) > 0 {
@@ -119,18 +129,15 @@ func MatchesOf(reports []MatchReport, missing []string) api.Matches {
 
 // sumRows returns the rows of all reports in order, with the equal ones added up.
 func sumRows(reports []MatchReport) (rows []MatchRow) {
-	sums := map[MatchRow]int64{}
+	sums := map[MatchRow]MatchRow{}
 	for _, report := range reports {
 		for _, r := range report.Rows {
-			requests := r.Requests
-			r.Requests = 0
-			sums[r] += requests
+			id := MatchRow{Position: r.Position, Place: r.Place, Match: r.Match}
+			r.Requests, r.Class = sums[id].Requests+r.Requests, cmp.Or(sums[id].Class, r.Class)
+			sums[id] = r
 		}
 	}
-	for r, requests := range sums {
-		r.Requests = requests
-		rows = append(rows, r)
-	}
+	rows = slices.Collect(maps.Values(sums))
 	slices.SortFunc(rows, func(a, b MatchRow) int {
 		return cmp.Or(a.Compare(b.Position), cmp.Compare(a.Place, b.Place), cmp.Compare(a.Match, b.Match))
 	})

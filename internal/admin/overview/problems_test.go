@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/subak-io/subak/internal/base/fault"
 	"github.com/subak-io/subak/internal/model/api"
@@ -203,5 +204,32 @@ func TestTheHealthThatANodeSendsIsSmallAndHasNoPartOfACommand(t *testing.T) {
 	}
 	if a := h.Alarms[0]; a.Words != "" || len(a.Unreachable) == 0 { // every node sends this one while another is down
 		t.Errorf("got %+v, want only the names of the unreachable nodes", a)
+	}
+}
+
+func TestStoppedNodesAreNotCalledUnreachable(t *testing.T) {
+	for name, conserved := range map[string]bool{"with a conserved key limit": true, "without": false} {
+		in := calm(3)
+		in.Status.Budgets, in.Reports, in.Missing = nil, in.Reports[:2], []string{"n3"}
+		in.Status.Members[2] = api.Member{Name: "n3", Listed: true, Gossip: "left"}
+		in.Status.Describe(3 * time.Second)
+		if conserved {
+			in.idlePart("n3")
+		}
+		if text := textOf(Judge(*in)); !strings.Contains(text, "n3 is stopped") || strings.Contains(text, "unreachable") || strings.Contains(text, "network") {
+			t.Errorf("%s:\n%s", name, text)
+		}
+	}
+}
+
+func TestAKeyIsNotBlamedInTheSecondsAfterNodesHaveStopped(t *testing.T) {
+	for conserved, want := range map[bool]string{true: "n3 has stopped", false: "over its own limit"} {
+		in := calm(3)
+		in.Status.Members[2].Gossip = "left"
+		in.Status.Keys = &api.KeyCounter{Limits: []api.KeyLimitCount{{Name: "per-key", Conserved: conserved}}}
+		in.refuse(1, keyCell("fp:1", "example.com", 20))
+		if text := textOf(Judge(*in)); !strings.Contains(text, want) || conserved && strings.Contains(text, "subak key set") {
+			t.Errorf("conserved: %v, want %q in\n%s", conserved, want, text)
+		}
 	}
 }

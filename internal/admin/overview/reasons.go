@@ -101,6 +101,10 @@ func (t *table) explainKey(r *row) (string, api.Remedy) {
 	case t.followsLoss(r):
 		return "Contact with " + listWords(t.in.Status.Keys.RecentlyLost) + " was lost within the last seconds, which can refuse a key below its limit.",
 			api.Remedy{Advice: "Restore that contact first. To see what this node reaches:", Command: "subak members"}
+	case t.followsStop(r):
+		stopped := stoppedNodes(t.in.Status)
+		return listWords(stopped) + byCount(len(stopped), " has", " have") + " stopped, so a part of each key's rate is missing, which can refuse a key below its limit.",
+			api.Remedy{Advice: "Start " + listWords(stopped) + " again first."}
 	case key == "":
 		return "These keys are over their limits.", which
 	case r.Key.Empty:
@@ -129,11 +133,23 @@ func (t *table) followsLoss(r *row) bool {
 	if s.Keys == nil || len(s.Keys.RecentlyLost) == 0 || s.Keys.Conserved != nil {
 		return false
 	}
-	isConserved := slices.ContainsFunc(s.Keys.Limits, func(l api.KeyLimitCount) bool { return l.Name == r.Name && l.Conserved })
 	wasCutOff := func(node string) bool {
 		return slices.Contains(s.Keys.RecentlyLost, node) || node == s.Node && 2*len(s.Keys.RecentlyLost) > s.Keys.Members
 	}
-	return isConserved || slices.ContainsFunc(ranked(r.byNode), wasCutOff)
+	return isConserved(s.Keys, r.Name) || slices.ContainsFunc(ranked(r.byNode), wasCutOff)
+}
+
+// followsStop is like followsLoss for nodes that have shut down cleanly, which do not count as lost.
+func (t *table) followsStop(r *row) bool {
+	s := t.in.Status
+	if s.Keys == nil || s.Keys.Conserved != nil {
+		return false
+	}
+	return isConserved(s.Keys, r.Name) && stoppedNodes(s) != nil
+}
+
+func isConserved(keys *api.KeyCounter, limit string) bool {
+	return slices.ContainsFunc(keys.Limits, func(l api.KeyLimitCount) bool { return l.Name == limit && l.Conserved })
 }
 
 func setCommand(limit, fingerprint string) string {

@@ -54,6 +54,8 @@ type Rules struct {
 type Rule struct {
 	Place string // in the frontend's configuration, such as rules[2]
 	Match string
+	// Class is the class that the rule assigns, if any. It tells apart rules whose values Match hides.
+	Class string
 }
 
 // Successor hands the counters of a frontend's rules on to its next configuration, so that a reload

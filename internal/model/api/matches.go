@@ -40,10 +40,20 @@ type MatchRow struct {
 	Label string `json:"label"`
 	// Match describes the conditions. It omits the values of a rule that may be secrets.
 	Match string `json:"match"`
+	// Class is the class that a rule assigns, if it names one.
+	Class string `json:"class,omitempty"`
 	// Requests counts descriptors for the rules of Envoy frontends.
 	Requests int64 `json:"requests"`
 	// Partial is set if proxies with quotas decide further requests without asking.
 	Partial bool `json:"partial,omitempty"`
+}
+
+// Conditions writes Match with Class.
+func (r *MatchRow) Conditions() string {
+	if r.Class == "" {
+		return r.Match
+	}
+	return "class " + r.Class + ": " + r.Match
 }
 
 // Figure writes Requests.
