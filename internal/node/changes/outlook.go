@@ -60,7 +60,11 @@ func describeOutlook(o *change.Outlook) []string {
 	if o.Removes {
 		remedy = "the members remove a node after membership.remove_after"
 	}
-	out := []string{fmt.Sprintf("this change waits for %s, which cannot be reached; %s", absent, remedy)}
+	waiting := "this change"
+	if len(o.Stopped)+len(o.Added)+len(o.Held) == 0 && !o.RestartsWait {
+		waiting = "this change applies at once at the reachable nodes; only its completion"
+	}
+	out := []string{fmt.Sprintf("%s waits for %s, which cannot be reached; %s", waiting, absent, remedy)}
 	warn := func(budgets []string, format string) {
 		if len(budgets) > 0 {
 			out = append(out, fmt.Sprintf(format, status.Names(budgets)))
