@@ -132,4 +132,6 @@ type Missed struct {
 	Unmet []Unmet `json:"unmet,omitempty"`
 	// Except describes the exception that the request meets, if Unmet is empty.
 	Except string `json:"except,omitempty"`
+	// Class is the class that the match would select, if it is that of a class.
+	Class string `json:"class,omitempty"`
 }

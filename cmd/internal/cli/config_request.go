@@ -191,7 +191,11 @@ func (p requestPage) keyLimit(l *dryrun.KeyLimit) {
 		p.row("", "  %s", note)
 	}
 	for _, missed := range l.Missed {
-		p.row("", "  %s is not met: %s", missed.Field, unmetWords(missed.Unmet))
+		if missed.Class != "" {
+			p.row("", "  not in class %s: %s", missed.Class, unmetWords(missed.Unmet))
+		} else {
+			p.row("", "  counted despite %s: %s", missed.Field, unmetWords(missed.Unmet))
+		}
 	}
 }
 
@@ -241,6 +245,11 @@ func unmetWords(all []dryrun.Unmet) string {
 			text = fmt.Sprintf("the client is not in the network %s", u.Want)
 		case "except_network":
 			text = fmt.Sprintf("the client is in except_network, %s", u.Want)
+		case "cleared":
+			text = "the request has no clearance"
+			if u.Want == "false" {
+				text = "the request has a clearance"
+			}
 		case "without_header":
 			text = fmt.Sprintf("without_header names %s, which is %s", u.Name, got)
 		case "descriptor", "match":

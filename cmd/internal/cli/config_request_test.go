@@ -186,3 +186,14 @@ func TestConfigCheckShowsTheClosestOfThousandsOfRules(t *testing.T) {
 		t.Errorf("--json lists other than all rules: %v", err)
 	}
 }
+
+func TestARequestWithoutAClearanceIsExplainedInWords(t *testing.T) {
+	t.Chdir(t.TempDir())
+	subak(t, nil, "init", "--job", "edge")
+	out := subak(t, nil, "config", "check", "subak.yaml", "--request", "GET http://example.com/").out
+	for _, want := range []string{"not in class cleared: the request has no clearance\n", "key limit visitor: the request has no clearance\n"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("no %q in\n%s", want, out)
+		}
+	}
+}

@@ -126,7 +126,7 @@ func (it *item) missedClasses(f *match.Request) (missed []dryrun.Missed) {
 			if why == nil {
 				why = []dryrun.Unmet{{Condition: "match", Remark: "some servers would read the request as one of a lower class"}}
 			}
-			missed = append(missed, dryrun.Missed{Field: fmt.Sprintf("classes[%d].%s", k, entryName("match", i, len(class.Matches))), Unmet: why})
+			missed = append(missed, dryrun.Missed{Field: fmt.Sprintf("classes[%d].%s", k, entryName("match", i, len(class.Matches))), Unmet: why, Class: class.Name})
 		}
 	}
 	return missed
