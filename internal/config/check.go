@@ -153,6 +153,9 @@ func (k *checker) nodes() {
 	switch {
 	case nodes.Auto():
 		return
+	case len(nodes) == 0 && k.c.Cluster.Name == "" && k.c.Node.Name != "":
+		k.Fault("nodes", "lists no node", fmt.Sprintf("if this is one node's own file, give the file of all nodes before it, as in -c subak.yaml -c %s.yaml; "+
+			"otherwise list every node as {name: ...}", k.c.Node.Name))
 	case len(nodes) == 0:
 		k.Fault("nodes", "lists no node", "list every node of the cluster as {name: ..., weight: ...}")
 	case len(nodes) > maxNodes:

@@ -34,6 +34,9 @@ type initResult struct {
 	Kept     []string        `json:"kept"`
 	Warnings []string        `json:"warnings"`
 	Steps    []scaffold.Step `json:"steps"`
+
+	// ofFile are the warnings about the written configuration. The JSON has them in Warnings.
+	ofFile []string
 }
 
 func (p *program) initCommand() *cobra.Command {
@@ -123,6 +126,7 @@ func (n *initRun) run() error {
 		return err
 	}
 	if n.json {
+		done.Warnings = append(done.Warnings, done.ofFile...)
 		return printJSON(n.out, done)
 	}
 	n.warn(done.Warnings...)
@@ -134,7 +138,12 @@ func (n *initRun) run() error {
 		page.line("\n%s:\n", step.Purpose)
 		page.lines("  ", step.Commands)
 	}
-	return page.writeTo(n.out)
+	if err := page.writeTo(n.out); err != nil || len(done.ofFile) == 0 {
+		return err
+	}
+	fmt.Fprintf(n.err, "\nBefore real clients reach the nodes, edit %s:\n\n", scaffold.SharedFile)
+	n.warn(done.ofFile...)
+	return nil
 }
 
 // interview prompts for each setting that no flag provides, and repeats a prompt until the answer
@@ -231,7 +240,8 @@ func (n *initRun) write(start *scaffold.Setup) (*initResult, error) {
 	case changed:
 		done.Written = append(done.Written, gitignoreFile)
 	}
-	done.Warnings = append(done.Warnings, n.warnings(start)...)
+	warnings, ofFile := n.warnings(start)
+	done.Warnings, done.ofFile = append(done.Warnings, warnings...), ofFile
 	return done, nil
 }
 
@@ -250,9 +260,9 @@ func secretFiles(start *scaffold.Setup) (files []scaffold.File) {
 	return append(files, scaffold.File{Name: scaffold.TeamFile, Text: text})
 }
 
-// warnings returns the warnings that the first node will log at startup, and warns if an earlier
-// cluster left a data directory.
-func (n *initRun) warnings(start *scaffold.Setup) []string {
+// warnings returns what to know before the first step, such as that an earlier cluster left a data
+// directory, and the warnings that the first node will log at startup.
+func (n *initRun) warnings(start *scaffold.Setup) (warnings, ofFile []string) {
 	names := []string{start.Files[0].Name}
 	if len(start.Files) > 1 {
 		names = append(names, start.Files[1].Name)
@@ -266,14 +276,13 @@ func (n *initRun) warnings(start *scaffold.Setup) []string {
 		_, err = cfg.Secrets()
 	}
 	if err != nil {
-		return []string{err.Error()}
+		return []string{err.Error()}, nil
 	}
-	warnings := cfg.Warnings()
 	if given := n.Answers[scaffold.Teams]; len(start.Teams) > 1 && !strings.Contains(given, ",") && strings.Contains(given, " ") {
 		warnings = append(warnings, fmt.Sprintf("--teams is read as %d teams, because a name has no spaces; if it is one, write %s in %s", len(start.Teams), strings.Join(start.Teams, "-"), scaffold.TeamFile))
 	}
 	if cfg.Cluster.DataDir != "" && exists(cfg.Cluster.DataDir) {
 		warnings = append(warnings, fmt.Sprintf("%s exists, and nodes prefer the limits that they have saved there; for a new cluster, stop them and move it away, or else run subak apply -f %s", scaffold.DataDir, scaffold.SharedFile))
 	}
-	return warnings
+	return warnings, cfg.Warnings()
 }

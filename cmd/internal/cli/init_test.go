@@ -82,3 +82,22 @@ func TestInitAddsItsSecretsAndDataToGitignoreOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestInitEndsWithWhatItsFileLeavesOpen(t *testing.T) {
+	t.Chdir(t.TempDir())
+	var out bytes.Buffer
+	(&program{out: &out, err: &out}).main(t.Context(), []string{"init", "--nodes", machines, "--classes", "paid,free"})
+	if _, end, _ := strings.Cut(out.String(), "subak status"); !strings.HasPrefix(out.String(), "Wrote ") || !strings.Contains(end, "trusted_peers") {
+		t.Errorf("want the files first, and the warning after the steps:\n%s", &out)
+	}
+}
+
+func TestANodesOwnFileAloneGetsAHintAtTheSharedOne(t *testing.T) {
+	t.Chdir(t.TempDir())
+	subak(t, nil, "init", "--nodes", "3")
+	for _, command := range []string{"doctor -c n1.yaml", "run -c n1.yaml", "config check n1.yaml"} {
+		if got := subak(t, nil, strings.Fields(command)...); got.code != exitBroken || !strings.Contains(got.out+got.err, "-c subak.yaml -c n1.yaml") {
+			t.Errorf("%s: %+v", command, got)
+		}
+	}
+}
