@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -51,6 +52,38 @@ func shortenHelp(root *cobra.Command) {
 		fmt.Fprint(out, optionalValueHint.ReplaceAllStringFunc(text.String(), func(s string) string { return strings.Repeat(" ", len(s)) }))
 	})
 }
+
+// nameValues gives each flag of cmd and of its subcommands a placeholder for its value. pflag would print
+// the name of the Go type, unless the flag's text has a word in backquotes, as that of each list has.
+func nameValues(cmd *cobra.Command) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if name := placeholder(f); name != "" && f.NoOptDefVal == "" {
+			f.Value = namedValue{f.Value, name}
+		}
+	})
+	for _, below := range cmd.Commands() {
+		nameValues(below)
+	}
+}
+
+func placeholder(f *pflag.Flag) string {
+	switch kind := f.Value.Type(); {
+	case slices.Contains([]string{"int", "int64", "uint64", "float64"}, kind):
+		return "NUMBER"
+	case kind != "string":
+		return ""
+	case strings.HasSuffix(f.Name, "-file"):
+		return "FILE"
+	}
+	return "VALUE"
+}
+
+type namedValue struct {
+	pflag.Value
+	name string
+}
+
+func (v namedValue) Type() string { return v.name }
 
 // addGroup adds commands that help lists under one title.
 func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {

@@ -151,7 +151,7 @@ func refusalFailure(err *api.Refused) *failure {
 	case http.StatusUnauthorized, http.StatusForbidden:
 		f.fix = "pass the node's token with --token-file or " + config.EnvTokenFile + ", or give all of the node's files with --config"
 	case http.StatusNotFound:
-		f.fix = "see subak status and subak members for the names"
+		f.fix = "see subak status --all and subak members for the names"
 	}
 	return f
 }
@@ -207,5 +207,6 @@ Subak can also
 	root.AddCommand(p.openAPICommand(), p.versionCommand(), p.manCommand(), p.chartHookCommand(), p.originCommand())
 	shortenHelp(root)
 	acceptFileSpellings(root)
+	nameValues(root)
 	return root
 }
