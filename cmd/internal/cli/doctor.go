@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -57,12 +58,15 @@ first start, or no requests at a running node, is only a warning.`,
 // printChecks prints the findings and turns them into an exit code.
 func (a *nodeCommand) printChecks(checks []doctor.Check) error {
 	counts := map[doctor.Verdict]int{}
-	page := &page{}
+	page := pageFor(a.out)
 	for _, c := range checks {
 		counts[c.Verdict]++
-		page.line("%-4s  %s: %s", c.Verdict, c.Name, c.Words)
+		page.paragraph(fmt.Sprintf("%-4s  ", c.Verdict), c.Name+": "+c.Words)
+		for _, row := range c.Rows {
+			page.paragraph("        ", row)
+		}
 		if c.Fix != "" {
-			page.line("      fix: %s", c.Fix)
+			page.paragraph("      fix: ", c.Fix)
 		}
 	}
 	passed := counts[doctor.Fail] == 0

@@ -78,12 +78,12 @@ func classOf(ctx context.Context, c *api.Client, budget, named string) (string, 
 	}
 	b := s.Budget(budget)
 	if b == nil {
-		return "", &failure{exitRefused, fmt.Errorf("there is no budget %q", budget), "see subak status for the names"}
+		return "", &failure{exitRefused, fmt.Errorf("there is no budget %q", budget), "see subak status --all for the names"}
 	}
 	if len(b.Classes) == 1 {
 		return b.Classes[0].Name, nil
 	}
-	return "", &failure{exitUsage, fmt.Errorf("budget %q has several classes", budget), "name one after the budget; subak status lists them"}
+	return "", &failure{exitUsage, fmt.Errorf("budget %q has several classes", budget), "name one after the budget; subak status --all lists them"}
 }
 
 func unitOf(s *api.Status, budget string) string {

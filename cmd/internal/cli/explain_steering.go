@@ -180,7 +180,7 @@ func backendCells(b *api.SteeredBackend) []string {
 func steeringPart(p *page, listeners []api.SteeredListener) {
 	for _, l := range listeners {
 		p.line("")
-		p.line("listener %s: steered by %s, its backends can take %s", l.Name, l.Method, rate(l.Admissible, "/s"))
+		p.line("%s %s: steered by %s, its backends can take %s", p.heading("listener"), l.Name, l.Method, rate(l.Admissible, "/s"))
 		var rows [][]string
 		for _, b := range l.Backends {
 			rows = append(rows, append(backendCells(&b), yesNo(b.Up), percent(b.Weight, 1)))

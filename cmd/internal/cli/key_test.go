@@ -103,7 +103,7 @@ func keyAdminScenario(t *testing.T) {
 	expectAdmitted(3)
 	awaitOutput(1, "key show per-key -", `exit 0.*0 of 3/hour, renews in (59m|1h)`)
 	awaitOutput(1, "status", `exit 0.*per-key +3/hour +\d +\d +3 +3\n`)
-	fingerprint := awaitOutput(2, "top", `exit 0.*would have refused.* 127\.0\.0\.1\n.*refused 3 requests.* 3 +3 +- +(fp:\w{16})\n.*at 3 nodes`)[1]
+	fingerprint := awaitOutput(2, "top", `exit 0.*would have refused.* 127\.0\.0\.1\n.*refused 3 requests.* 3 +3 +default +(fp:\w{16})\n.*at 3 nodes`)[1]
 	awaitOutput(0, "key set per-key "+fingerprint+" 5/hour --note ticket-1", `exit 0\nset: in force at 3 nodes\n.*key +`+fingerprint+`.*by an override`)
 	expectAdmitted(2)
 	awaitOutput(1, "key reset per-key -", `exit 0\nreset: in force at 3 nodes\n.*5 of 5/hour`)

@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/subak-io/subak/internal/admin/overview"
 	"github.com/subak-io/subak/internal/model/api"
@@ -24,15 +22,19 @@ func (p *program) statusCommand() *cobra.Command {
 		Use:   "status [BUDGET]",
 		Short: "Show who is refused, where and why, and what is wrong",
 		Long: `Show the refusals and problems of the whole cluster, with what to do about them, and
-then one node's view of itself, its peers and its budgets. A table shows how many of
-the cluster's recent requests each key limit and rule has matched, 50 on a page. With
---watch, repeat until Ctrl-C, even while the node is unreachable.
+then one node's view of itself, its peers and its limits. With --watch, repeat until
+Ctrl-C, even while the node is unreachable.
 
-With more than 20 budgets, the output has a summary and one page of budgets; name a
-budget to see its details. --json prints all budgets unless you name a budget or a page.
+In a terminal, the details need --all, a budget or --page. A pipe or a file always gets
+them. They are the figures of each class, key limit and backend, and how many of the
+cluster's recent requests each key limit and rule has matched, 50 on a page.
+
+With more than 20 budgets, the details have a summary and one page of budgets; name a
+budget to see its classes. --json prints all budgets unless you name a budget or a page.
 
 ` + exitCodes,
 		Example: `  subak status
+  subak status --all            with each class, key limit and rule
   subak status --watch          every second
   subak status --watch=10s --json`,
 		Args: cobra.MaximumNArgs(1),
@@ -50,7 +52,7 @@ budget to see its details. --json prints all budgets unless you name a budget or
 				}
 				s, err := q.fetchAll(ctx, c)
 				if err == nil {
-					err = a.printStatus(&s)
+					err = a.printStatus(&s, q)
 				}
 				if err != nil {
 					return err
@@ -59,6 +61,7 @@ budget to see its details. --json prints all budgets unless you name a budget or
 			})
 		},
 	}
+	cmd.Flags().BoolVar(&q.details, "all", false, "show the details in a terminal too")
 	cmd.Flags().IntVar(&q.page, "page", 0, "page of budgets and rules to list, starting at 1")
 	cmd.Flags().DurationVar(&watch, "watch", 0, "repeat at this interval until Ctrl-C")
 	cmd.Flags().Lookup("watch").NoOptDefVal = "1s"
@@ -77,7 +80,7 @@ const clearScreen = "\x1b[H\x1b[2J"
 // watchStatus repeatedly prints the status, or the error from fetching it, until ctx ends.
 func (a *nodeCommand) watchStatus(ctx context.Context, c *api.Client, q statusQuery, every time.Duration) error {
 	before := ""
-	if f, ok := a.out.(*os.File); ok && term.IsTerminal(int(f.Fd())) && !a.json {
+	if isTerminal(a.out) && !a.json {
 		before = clearScreen
 	}
 	ticks := time.NewTicker(every)
@@ -91,7 +94,7 @@ func (a *nodeCommand) watchStatus(ctx context.Context, c *api.Client, q statusQu
 		case err != nil:
 			_, err = fmt.Fprintf(a.err, "%s %v\n", time.Now().Format(time.TimeOnly), err)
 		default:
-			err = a.printStatus(&s)
+			err = a.printStatus(&s, q)
 		}
 		if err != nil { // the output was closed
 			return err
@@ -104,11 +107,17 @@ func (a *nodeCommand) watchStatus(ctx context.Context, c *api.Client, q statusQu
 	}
 }
 
-func (a *nodeCommand) printStatus(s *statusResult) error {
+func (a *nodeCommand) printStatus(s *statusResult, q statusQuery) error {
 	if a.json {
 		return printJSON(a.out, s)
 	}
-	return statusPage(s).writeTo(a.out)
+	p := pageFor(a.out)
+	if p.onTerminal() && !q.wantsDetails() {
+		p.briefStatus(s)
+	} else {
+		p.fullStatus(s)
+	}
+	return p.writeTo(a.out)
 }
 
 // statusExitError returns the exit code for a status as an error without a message, since the
@@ -124,11 +133,8 @@ func statusExitError(s *api.Status) error {
 	return failUnless(nil, len(s.Reload.Problems) == 0 && !lost)
 }
 
-func statusPage(r *statusResult) *page {
-	s := &r.Status
-	s.Describe(s.Term())
-	p, o := &page{}, r.overview()
-	p.overview(o)
+// nodeLines writes which node responds, and whether it serves.
+func (p *page) nodeLines(s *api.Status, o *api.Overview) {
 	p.labelled("node", fmt.Sprintf("%s of cluster %s, up %s, version %s", s.Node, s.Cluster, formatSeconds(s.Uptime), cmp.Or(s.Version, "unknown")))
 	if s.Baseline != "" {
 		p.labelled("BASELINE", s.Baseline+": this node is for comparisons; the budget is not protected")
@@ -136,6 +142,12 @@ func statusPage(r *statusResult) *page {
 	p.labelled("ready", readyWords(s, o)...)
 	p.labelled("UNPRICED", s.Unpriced...)
 	p.labelled("TAKEOVER", takeoverWords(s)...)
+}
+
+func (p *page) fullStatus(r *statusResult) *page {
+	s, o := r.described()
+	p.overview(o)
+	p.nodeLines(s, o)
 	p.labelled("budget", budgetSummaryLines(s)...)
 	p.labelled("views", viewWords(s)...)
 	if s.Membership != nil && len(s.Membership.Words) > 0 {
@@ -169,7 +181,9 @@ func readyWords(s *api.Status, o *api.Overview) []string {
 	case api.NeverJoined:
 		words = append(words, "it has never met a peer: check gossip.seeds, the keys, and that firewalls pass both UDP and TCP")
 	case api.LostPeers:
-		words = append(words, "it has lost all its peers: check the network and the other nodes")
+		if slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.Listed && !m.Self && m.Absence(s.Term()) != api.CauseStopped }) {
+			words = append(words, "it has lost all its peers: check the network and the other nodes")
+		}
 	case api.Alone:
 		words = append(words, "configured as a single node")
 	}
@@ -218,7 +232,10 @@ func labelledList(label string, names []string) string {
 
 // configWords describes the config epoch and how the node's file differs from it.
 func configWords(s *api.Status) []string {
-	words := []string{epochWords(s), reloadWords(s)}
+	return append([]string{epochWords(s), reloadWords(s)}, differenceWords(s)...)
+}
+
+func differenceWords(s *api.Status) (words []string) {
 	for _, limit := range s.Overridden {
 		words = append(words, limit+" (set by subak limit; it stays until a new value is deployed or applied)")
 	}

@@ -20,14 +20,17 @@ type statusQuery struct {
 	budget     string
 	page       int  // 1-based; 0 without --page
 	allBudgets bool // with --json, all budgets are returned unless a budget or page is given
+	details    bool // --all
 }
+
+func (q statusQuery) wantsDetails() bool { return q.details || q.budget != "" || q.page > 0 }
 
 func (q statusQuery) fetch(ctx context.Context, c *api.Client) (api.Status, error) {
 	switch {
 	case q.budget != "":
 		s, err := c.Page(ctx, api.PageQuery{Budget: q.budget})
 		if err == nil && len(s.Budgets) == 0 {
-			err = &failure{exitRefused, fmt.Errorf("there is no budget %q", q.budget), "see subak status for the names"}
+			err = &failure{exitRefused, fmt.Errorf("there is no budget %q", q.budget), "see subak status --all for the names"}
 		}
 		return s, err
 	case q.allBudgets && q.page == 0:
@@ -71,7 +74,7 @@ func budgetSummaryLines(s *api.Status) []string {
 	case over.Count > 0:
 		words = append(words, "changing, the new configuration is not in force everywhere yet: "+over.String())
 	case len(s.Budgets) < sum.Budgets:
-		words = append(words, fmt.Sprintf("kept: the live nodes enforce no more than the limit in all %s budgets", number(float64(sum.Budgets))))
+		words = append(words, allKeptWords(sum))
 	default:
 		var names []string
 		for i := range s.Budgets {
@@ -88,13 +91,17 @@ func budgetSummaryLines(s *api.Status) []string {
 	return words
 }
 
+func allKeptWords(sum *api.Summary) string {
+	return fmt.Sprintf("kept: the live nodes enforce no more than the limit in all %s budgets", number(float64(sum.Budgets)))
+}
+
 func adaptPart(p *page, b *api.Budget) {
 	if b.Adapt == nil {
 		return
 	}
-	p.line("  adapt       %s", b.Adapt.Words)
+	p.paragraph("  adapt       ", b.Adapt.Words)
 	if b.Adapt.Seen != "" {
-		p.line("              %s", b.Adapt.Seen)
+		p.paragraph("              ", b.Adapt.Seen)
 	}
 }
 
@@ -130,6 +137,6 @@ func budgetsPart(p *page, s *api.Status, withTraffic bool) {
 	p.line("")
 	p.table("", header, rows)
 	p.line("")
-	p.line("Page %d of %d; budgets in trouble and the fullest come first. For more: subak status --page N, or subak status BUDGET",
-		sum.Offset/budgetsPerPage+1, pagesOf(sum))
+	p.paragraph("", fmt.Sprintf("Page %d of %d; budgets in trouble and the fullest come first. For more: subak status --page N, or subak status BUDGET",
+		sum.Offset/budgetsPerPage+1, pagesOf(sum)))
 }

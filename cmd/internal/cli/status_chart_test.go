@@ -37,7 +37,7 @@ func TestTheChartMarksThePastThatANodeHasTakenWithIt(t *testing.T) {
 		file := fmt.Sprintf(countingNode, dir, 1, a.cfg.Gossip.Keys[0]) + countingLimits + fmt.Sprintf(countingListener, 1)
 		startVirtualNode(c.t, a.network, time.Now().Add(-time.Hour), strings.Replace(file, "state: new, ", "", 1))
 		time.Sleep(time.Minute)
-		expect("after the restart", "Unknown: lacks n1", 90*time.Second)
+		expect("after the restart", "Unknown: lacks n1", time.Minute) // its new past begins with its start
 		time.Sleep(5 * time.Minute)
 		expect("when the crash has left the chart", "", 0)
 	})

@@ -24,27 +24,33 @@ func (q statusQuery) fetchWithKeyTraffic(ctx context.Context, c *api.Client) (ap
 	return s, nil
 }
 
+const demotedWords = "demoted: this node owns no keys until it has been reliable for a minute"
+
+func keyCounterWords(c *api.KeyCounter) string {
+	return fmt.Sprintf("%s, %d of %d nodes answer", c.State, c.Live, c.Members)
+}
+
 func keyCounterPart(p *page, c *api.KeyCounter) {
 	if c == nil {
 		return
 	}
 	p.line("")
-	p.line("key limits: %s, %d of %d nodes answer", c.State, c.Live, c.Members)
+	p.line("%s: %s", p.heading("key limits"), keyCounterWords(c))
 	if c.Demoted {
-		p.line("  demoted: this node owns no keys until it has been reliable for a minute")
+		p.line("  %s", demotedWords)
 	}
 	strict := ""
 	if c.StrictCounts > 0 {
-		strict = fmt.Sprintf(", and %d strict ones", c.StrictCounts)
+		strict = fmt.Sprintf(", and %s strict ones", p.integer(int64(c.StrictCounts)))
 	}
-	p.line("  table: %d of %d counts%s, in %.1f MB", c.Counts, c.Most, strict, float64(c.Bytes)/1e6)
+	p.line("  table: %s of %s counts%s, in %.1f MB", p.integer(int64(c.Counts)), p.integer(int64(c.Most)), strict, float64(c.Bytes)/1e6)
 	keyLimitsTable(p, c)
 	for _, l := range c.Limits {
 		if f := l.File; f != nil {
 			p.line("  %s: %s in its keys_file, %s", l.Name, count(f.Keys, "key", "keys"), count(f.Skipped, "line skipped", "lines skipped"))
 		}
 		if l.UnknownPlans > 0 {
-			p.line("  %s: %d of its requests named an unknown plan and got the default; the latest names: %+q", l.Name, l.UnknownPlans, l.UnknownPlanNames)
+			p.line("  %s: %s of its requests named an unknown plan and got the default; the latest names: %+q", l.Name, p.integer(int64(l.UnknownPlans)), l.UnknownPlanNames)
 		}
 	}
 }
@@ -59,7 +65,7 @@ func keyLimitsTable(p *page, c *api.KeyCounter) {
 	}
 	var rows [][]string
 	for _, l := range c.Limits {
-		each, refusals := l.Default, "%d"
+		each, refusals := l.Default, "%s"
 		if l.Strict {
 			each += ", strict"
 		}
@@ -67,17 +73,17 @@ func keyLimitsTable(p *page, c *api.KeyCounter) {
 			each += ", token bucket"
 		}
 		if l.Shadow {
-			each, refusals = each+", shadow", "(%d)"
+			each, refusals = each+", shadow", "(%s)"
 		}
-		row := []string{l.Name, each, fmt.Sprint(l.Requests["admitted"]), fmt.Sprintf(refusals, l.NotAdmitted())}
+		row := []string{l.Name, each, p.integer(l.Requests["admitted"]), fmt.Sprintf(refusals, p.integer(l.NotAdmitted()))}
 		if all, known := totals[l.Name]; known {
-			row = append(row, fmt.Sprint(all.Admitted), fmt.Sprintf(refusals, all.Refused))
+			row = append(row, p.integer(all.Admitted), fmt.Sprintf(refusals, p.integer(all.Refused)))
 		} else if c.Cluster != nil {
 			row = append(row, "-", "-")
 		}
 		rows = append(rows, row)
 		for _, class := range l.Classes {
-			row := []string{"  " + class.Name, fmt.Sprintf("reserve %g%%", class.ReservePercent), fmt.Sprint(class.Requests["admitted"]), fmt.Sprintf(refusals, class.NotAdmitted()), "", ""}
+			row := []string{"  " + class.Name, fmt.Sprintf("reserve %g%%", class.ReservePercent), p.integer(class.Requests["admitted"]), fmt.Sprintf(refusals, p.integer(class.NotAdmitted())), "", ""}
 			rows = append(rows, row[:len(header)])
 		}
 	}
@@ -86,9 +92,9 @@ func keyLimitsTable(p *page, c *api.KeyCounter) {
 	}
 	for _, l := range c.Limits {
 		if all := totals[l.Name].Queued; all > l.Queued {
-			p.line("  %s: %d of its requests had to wait here, and %d in the cluster", l.Name, l.Queued, all)
+			p.line("  %s: %s of its requests had to wait here, and %s in the cluster", l.Name, p.integer(l.Queued), p.integer(all))
 		} else if l.Queued > 0 {
-			p.line("  %s: %d of its requests had to wait here", l.Name, l.Queued)
+			p.line("  %s: %s of its requests had to wait here", l.Name, p.integer(l.Queued))
 		}
 	}
 	if c.Cluster != nil && len(c.Cluster.Missing) > 0 {

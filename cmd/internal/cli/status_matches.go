@@ -28,11 +28,11 @@ func (p *page) matches(m *api.Matches, number int) {
 		return
 	}
 	p.line("")
-	p.line("%s:", m.Title)
+	p.line("%s%s:", onlyIf(p.onTerminal(), "MATCHES: "), m.Title)
 	var rows [][]string
 	for i := range m.Rows {
 		r := &m.Rows[i]
-		rows = append(rows, []string{r.Figure(), r.Label, r.Match})
+		rows = append(rows, []string{r.Figure(), r.Label, r.Conditions()})
 	}
 	if rows != nil {
 		p.table("  ", []string{">MATCHED", "LIMIT OR RULE", "CONDITIONS"}, rows)
@@ -40,5 +40,7 @@ func (p *page) matches(m *api.Matches, number int) {
 	if m.More > 0 {
 		p.line("  and %s more: subak status --page %d", api.NumberWords(float64(m.More)), number+1)
 	}
-	p.lines("  ", m.Notes)
+	for _, note := range m.Notes {
+		p.paragraph("  ", note)
+	}
 }

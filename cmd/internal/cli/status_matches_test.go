@@ -217,3 +217,22 @@ func TestOnlyAChangeThatCanRefuseMoreIsBlamed(t *testing.T) {
 		}
 	})
 }
+
+func TestRulesThatDifferOnlyInAHiddenValueShowTheirClasses(t *testing.T) {
+	const rules = "      - {match: {header: {X-Class: sk-1}}, budget: api, class: gold}\n      - {match: {header: {X-Class: sk-2}}, budget: api, class: iron}\n"
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(2 * time.Minute) })
+		file := fmt.Sprintf(countingNode, t.TempDir(), 0, rig.NewKey()) + "budgets: [{name: api, limit: 40/s, classes: [{name: gold, reserve: 50%}, {name: iron, reserve: 50%}]}]\n" +
+			`listeners:
+  - name: web
+    listen: "127.0.0.1:8000"
+    check: {enabled: true}
+    default: {budget: api, class: iron}
+    rules:
+` + rules
+		c := &countingCluster{t: t, nodes: []*virtualNode{startVirtualNode(t, memnet.New(1), time.Now().Add(-time.Hour), file)}}
+		time.Sleep(5 * time.Second)
+		c.expect("status", `rules\[0\] +class gold: header X-Class`, `rules\[1\] +class iron: header X-Class`, `default +class iron: `, "!sk-")
+	})
+}

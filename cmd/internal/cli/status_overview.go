@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/subak-io/subak/internal/admin/overview"
@@ -39,17 +40,19 @@ func (q statusQuery) fetchAll(ctx context.Context, c *api.Client) (r statusResul
 	return r, nil
 }
 
-func (r *statusResult) overview() *api.Overview {
+// described returns the status with its texts filled in, and an overview even if the node gave none.
+func (r *statusResult) described() (*api.Status, *api.Overview) {
+	r.Describe(r.Term())
 	if r.Overview == nil {
-		return new(overview.OfStatus(&r.Status))
+		return &r.Status, new(overview.OfStatus(&r.Status))
 	}
-	return r.Overview
+	return &r.Status, r.Overview
 }
 
 // overview writes the answer of the node as it is.
 func (p *page) overview(o *api.Overview) {
-	p.line("%s", o.Headline)
-	p.line("%s", o.Totals)
+	p.paragraph("", o.Headline)
+	p.paragraph("", o.Totals)
 	p.line("")
 	for i := range o.Problems {
 		p.problem(&o.Problems[i])
@@ -59,7 +62,7 @@ func (p *page) overview(o *api.Overview) {
 	}
 	p.refusals(o)
 	if c := o.Change; c != nil {
-		p.labelled("CHANGED", c.Words, c.Advice, indented(c.Command))
+		p.advised("CHANGED", c.Words, c.Remedy)
 		p.line("")
 	}
 }
@@ -69,17 +72,19 @@ func (p *page) problem(problem *api.Problem) {
 	if problem.IsMiscount() {
 		label = "WARNING"
 	}
-	p.labelled(label, problem.Words, problem.Advice, indented(problem.Command))
+	p.advised(label, problem.Words, problem.Remedy)
 }
 
-func indented(command string) string {
-	if command == "" {
-		return ""
+// advised writes words and their remedy. It never wraps the command, which is to be copied.
+func (p *page) advised(label, words string, r api.Remedy) {
+	p.labelled(label, words, r.Advice)
+	if r.Command != "" {
+		p.line("%s  %s", labelColumn(""), r.Command)
 	}
-	return "  " + command
 }
 
 // refusals writes the table of refusals. An explanation follows the last of the rows that share it.
+// If the table is too wide for the terminal, each row is a sentence.
 func (p *page) refusals(o *api.Overview) {
 	if len(o.Refusals) == 0 {
 		return
@@ -91,11 +96,18 @@ func (p *page) refusals(o *api.Overview) {
 	var table page
 	table.table("", []string{"REFUSED ", "BY", "WHERE", "WHO"}, rows)
 	lines := strings.Split(table.text.String(), "\n")
-	p.line("%s", lines[0])
+	tooWide := slices.ContainsFunc(lines, func(line string) bool { return !p.fits(line) })
+	if !tooWide {
+		p.line("%s", lines[0])
+	}
 	for i, r := range o.Refusals {
-		p.line("%s", lines[1+i])
+		if tooWide {
+			p.labelled("REFUSED", fmt.Sprintf("%s: %s of %s, at %s.", r.Rate, r.Who, r.Limit, r.Where))
+		} else {
+			p.line("%s", lines[1+i])
+		}
 		if next := o.Refusals[i+1:]; len(next) == 0 || next[0].Why != r.Why || next[0].Remedy != r.Remedy {
-			p.labelled("", r.Why, r.Advice, indented(r.Command))
+			p.advised("", r.Why, r.Remedy)
 		}
 	}
 	p.labelled("", o.Omitted)

@@ -15,7 +15,7 @@ func TestStatusGivesALongRemedyOnce(t *testing.T) {
 		Membership: &api.Membership{Words: []string{"automatic", "half of the members are unreachable. " + fault.Repair + remedy}},
 		Budgets:    []api.Budget{{Name: "origin", Idle: []api.Idle{{Rate: 2, Nodes: []string{"b", "c"}, Words: "2/s out of reach: b, c are unreachable", Fix: "Start b, c. " + remedy}}}},
 	}
-	text := strings.Join(strings.Fields(statusPage(&statusResult{Status: *s}).text.String()), " ")
+	text := strings.Join(strings.Fields(new(page).fullStatus(&statusResult{Status: *s}).text.String()), " ")
 	if strings.Count(text, remedy) != 1 {
 		t.Errorf("want the remedy once:\n%s", text)
 	}

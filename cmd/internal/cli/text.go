@@ -12,7 +12,10 @@ import (
 )
 
 // page buffers the human-readable output of a command, to be written in one piece.
-type page struct{ text strings.Builder }
+type page struct {
+	text  strings.Builder
+	width int // of the terminal, or 0 if no line is to be wrapped
+}
 
 func (p *page) line(format string, args ...any) { fmt.Fprintf(&p.text, format+"\n", args...) }
 
@@ -33,16 +36,22 @@ func newPage(format string, args ...any) *page {
 func (p *page) labelled(label string, lines ...string) {
 	for _, text := range lines {
 		if text != "" {
-			p.line("%-9s %s", label, text)
+			p.paragraph(labelColumn(label), text)
 			label = ""
 		}
 	}
 }
 
+func labelColumn(label string) string { return fmt.Sprintf("%-9s ", label) }
+
 // table writes aligned columns. A header that starts with > aligns its column to the
 // right.
 func (p *page) table(indent string, header []string, rows [][]string) {
-	p.text.WriteString(report.Table(rows).Headed(indent, header...))
+	var headings []string
+	for _, words := range header {
+		headings = append(headings, p.heading(words))
+	}
+	p.text.WriteString(report.Table(rows).Headed(indent, headings...))
 }
 
 // writeTo writes the page without control characters. Names and messages come from another process,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 
@@ -43,7 +44,7 @@ func (a *nodeCommand) showTop(ctx context.Context, q api.TenantQuery, args []str
 		} else if all.Keys == nil || !notFound(err) {
 			return err
 		}
-		p := &page{}
+		p := pageFor(a.out)
 		if !a.json {
 			p.recentRefusals(ctx, c, q.Budget)
 		}
@@ -73,11 +74,11 @@ func (p *page) recentRefusals(ctx context.Context, c *api.Client, name string) {
 	}
 	o.Refusals = slices.DeleteFunc(o.Refusals, func(r api.Refusal) bool { return name != "" && r.Name != name })
 	if len(o.Refusals) > 0 {
-		p.line("%s", o.Totals)
+		p.paragraph("", o.Totals)
 	}
 	for _, problem := range o.Problems {
 		if problem.Kind == "paused" {
-			p.line("%s", problem.Words)
+			p.paragraph("", problem.Words)
 		} else if problem.IsMiscount() && (name == "" || name == problem.Limit) {
 			p.problem(&problem)
 			p.line("")
@@ -93,25 +94,25 @@ func (p *page) refusedKeys(all *api.RefusedKeys) {
 		if l.Shadow {
 			verb = "in shadow mode, would have refused"
 		}
-		p.line("key limit %s, %s per %s: %s %s", l.Name, l.Limit, l.Per, verb, count(int(l.Refusals), "request", "requests"))
+		p.line("key limit %s, %s per %s: %s %s request%s", l.Name, l.Limit, l.Per, verb, p.integer(l.Refusals), onlyIf(l.Refusals != 1, "s"))
 		var rows [][]string
 		for _, k := range l.Keys {
 			shown := cmp.Or(terminalText(k.Address), k.Fingerprint)
 			if k.Empty {
 				shown += " (requests without a key)"
 			}
-			rows = append(rows, []string{number(float64(k.Refusals)), number(float64(k.Nodes)), cmp.Or(k.Limit, "-"), shown})
+			rows = append(rows, []string{number(float64(k.Refusals)), number(float64(k.Nodes)), cmp.Or(k.Limit, "default"), shown})
 		}
 		if len(rows) > 0 {
-			p.table("  ", []string{">REFUSALS", ">NODES", "OWN LIMIT", "KEY"}, rows)
+			p.table("  ", []string{">REFUSALS", ">NODES", "LIMIT", "KEY"}, rows)
 		}
 		p.line("")
 	}
-	p.line("Refusals are those of the last %d minutes at %s. For more on a key: subak key show NAME KEY", all.Minutes, count(all.Nodes, "node", "nodes"))
+	p.paragraph("", fmt.Sprintf("Refusals are those of the last %d minutes at %s. For more on a key: subak key show NAME KEY", all.Minutes, count(all.Nodes, "node", "nodes")))
 	if slices.ContainsFunc(all.Limits, func(l api.LimitRefused) bool {
 		return l.Hidden && slices.ContainsFunc(l.Keys, func(k api.RefusedKey) bool { return k.Address == "" })
 	}) {
-		p.line("The values of descriptors are hidden because they may be secrets; set usage.names or SUBAK_USAGE_NAMES=true to show them.")
+		p.paragraph("", "The values of descriptors are hidden because they may be secrets; set usage.names or SUBAK_USAGE_NAMES=true to show them.")
 	}
 	if len(all.Missing) > 0 {
 		p.line("No answer from %s.", list(all.Missing))

@@ -78,7 +78,7 @@ func (q *request) addBudget(c *call) *problem {
 	index := slices.Index(classes, c.class)
 	switch {
 	case limiter == nil:
-		return notFound("no budget has that name; subak status lists the budgets")
+		return notFound("no budget has that name; subak status --all lists the budgets")
 	case c.class == "" && len(classes) == 1:
 		index = 0
 	case c.class == "":

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/subak-io/subak/internal/model/api"
 )
@@ -10,17 +11,15 @@ import (
 // login is often idle. A node of an older release has none of these figures.
 func (x *examination) checkCounts(ctx context.Context, c *api.Client) {
 	if m, err := c.Matches(ctx, ""); err == nil && len(m.Rows)+len(m.Notes) > 0 {
-		x.ok("matches", "%s:", m.Title)
+		var rows []string
 		for i := range m.Rows {
 			r := &m.Rows[i]
-			x.ok("matches", "%s by %s (%s)", r.Figure(), r.Label, r.Match)
+			rows = append(rows, fmt.Sprintf("%s by %s (%s)", r.Figure(), r.Label, r.Conditions()))
 		}
 		if m.More > 0 {
-			x.ok("matches", "and %d more: subak status --page 2", m.More)
+			rows = append(rows, fmt.Sprintf("and %d more: subak status --page 2", m.More))
 		}
-		for _, note := range m.Notes {
-			x.ok("matches", "%s", note)
-		}
+		x.checks = append(x.checks, Check{Name: "matches", Verdict: OK, Words: m.Title + ":", Rows: append(rows, m.Notes...)})
 	}
 	o, err := c.Overview(ctx)
 	if err != nil {

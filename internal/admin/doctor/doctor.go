@@ -40,6 +40,8 @@ type Check struct {
 	Verdict Verdict `json:"verdict"`
 	Words   string  `json:"words"`
 	Fix     string  `json:"mend,omitempty"`
+	// Rows are the lines of a table that Words introduces.
+	Rows []string `json:"rows,omitempty"`
 }
 
 // Options are the settings of [Examine].
@@ -63,15 +65,15 @@ type examination struct {
 }
 
 func (x *examination) ok(name, format string, args ...any) {
-	x.checks = append(x.checks, Check{name, OK, fmt.Sprintf(format, args...), ""})
+	x.checks = append(x.checks, Check{Name: name, Verdict: OK, Words: fmt.Sprintf(format, args...)})
 }
 
 func (x *examination) warn(name, fix, format string, args ...any) {
-	x.checks = append(x.checks, Check{name, Warn, fmt.Sprintf(format, args...), fix})
+	x.checks = append(x.checks, Check{Name: name, Verdict: Warn, Words: fmt.Sprintf(format, args...), Fix: fix})
 }
 
 func (x *examination) fail(name, fix, format string, args ...any) {
-	x.checks = append(x.checks, Check{name, Fail, fmt.Sprintf(format, args...), fix})
+	x.checks = append(x.checks, Check{Name: name, Verdict: Fail, Words: fmt.Sprintf(format, args...), Fix: fix})
 }
 
 // Examine checks the node that cfg describes. It takes up to twenty seconds; ctx
@@ -106,7 +108,7 @@ func Examine(ctx context.Context, cfg *config.Config, opts Options) []Check {
 func Faults(err error) []Check {
 	var faults config.Faults
 	if !errors.As(err, &faults) {
-		return []Check{{"config", Fail, err.Error(), ""}}
+		return []Check{{Name: "config", Verdict: Fail, Words: err.Error()}}
 	}
 	var checks []Check
 	for _, f := range faults {
@@ -114,7 +116,7 @@ func Faults(err error) []Check {
 		if f.Field != "" {
 			words = f.Field + ": " + words
 		}
-		checks = append(checks, Check{"config", Fail, fmt.Sprintf("%s: %s", f.Place, words), f.Fix})
+		checks = append(checks, Check{Name: "config", Verdict: Fail, Words: fmt.Sprintf("%s: %s", f.Place, words), Fix: f.Fix})
 	}
 	return checks
 }

@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -285,7 +286,10 @@ func TestARunningNodeShowsWhatItsLimitsCount(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _ = json.NewEncoder(w).Encode(responses[r.URL.Path]) }))
 	defer server.Close()
 	checks := Examine(t.Context(), parsed(t, fmt.Sprintf("listen: 127.0.0.1:7946, seeds: [\"127.0.0.1:1\"], keys: [%q]", testKey), server.Listener.Addr().String(), t.TempDir()), Options{})
-	says(t, checks, "matches", "0 by key limit login (path /login)", "and 7 more")
+	table := slices.DeleteFunc(slices.Clone(checks), func(c Check) bool { return c.Name != "matches" })
+	if text := fmt.Sprint(table); len(table) != 1 || !strings.Contains(text, "0 by key limit login (path /login)") || !strings.Contains(text, "and 7 more") {
+		t.Errorf("want one check with all rows: %s", text)
+	}
 	says(t, checks, "empty-key", "it is refused; Run: this")
 	if got := strings.Join(verdicts(checks, false), ","); !strings.Contains(got, "warn empty-key") || strings.Contains(got, "matches") || strings.Contains(got, "frozen") {
 		t.Errorf("the findings that are not ok: %s", got)

@@ -21,7 +21,7 @@ func (v *view) explain(budgetName, class, node string) (api.Explanation, error) 
 	c := v.Core
 	b := share.Named(c.Budgets(), budgetName)
 	if b == nil {
-		return api.Explanation{}, fmt.Errorf("%w: no budget %q; see `subak status` for their names", web.ErrNotFound, budgetName)
+		return api.Explanation{}, fmt.Errorf("%w: no budget %q; see `subak status --all` for their names", web.ErrNotFound, budgetName)
 	}
 	k := slices.IndexFunc(b.Doc.Spec.Classes, func(s allocator.ClassSpec) bool { return s.Name == class })
 	if k < 0 {

@@ -198,7 +198,7 @@ func (k *Keys) Collector() prometheus.Collector {
 				add(float64(l.Queued), l.Name)
 			}
 		}, "limit"),
-		status.NewFamily("key_unknown_plans_total", "Requests that named a plan which the key limit does not have, and so got its default. subak status shows the latest names.", func(r *report, add status.Add) {
+		status.NewFamily("key_unknown_plans_total", "Requests that named a plan which the key limit does not have, and so got its default. subak status --all shows the latest names.", func(r *report, add status.Add) {
 			for _, l := range r.Limits {
 				add(float64(l.UnknownPlans), l.Name)
 			}
