@@ -141,7 +141,7 @@ func (n *initRun) run() error {
 	if err := page.writeTo(n.out); err != nil || len(done.ofFile) == 0 {
 		return err
 	}
-	fmt.Fprintf(n.err, "\nBefore real clients reach the nodes, edit %s:\n\n", scaffold.SharedFile)
+	fmt.Fprint(n.err, "\nBefore you send real traffic:\n\n")
 	n.warn(done.ofFile...)
 	return nil
 }

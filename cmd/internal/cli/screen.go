@@ -62,7 +62,7 @@ func cutLine(text string, width int) (line, rest string) {
 // labelledSome writes one line with as many of the items as fit, and counts the rest of total.
 func (p *page) labelledSome(label string, items []string, total int) {
 	var text string
-	for shown := len(items); shown > 0; shown-- {
+	for shown := min(len(items), p.width); shown > 0; shown-- {
 		text = strings.Join(items[:shown], ", ")
 		if shown < total {
 			text += fmt.Sprintf(" and %s more", number(float64(total-shown)))

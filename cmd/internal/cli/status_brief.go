@@ -66,10 +66,21 @@ func (p *page) briefBudgets(s *api.Status) {
 		return
 	}
 	lines := budgetSummaryLines(s)
-	if sum.Over.Count == 0 && sum.Budgets > 1 && !p.fits(labelColumn("")+lines[0]) {
-		lines[0] = allKeptWords(sum)
+	if sum.Over.Count > 0 || p.fits(labelColumn("")+lines[0]) || len(s.Budgets) == 0 {
+		p.labelled("budget", lines...)
+		return
 	}
-	p.labelled("budget", lines...)
+	var limits []string
+	for i := range s.Budgets {
+		b := &s.Budgets[i]
+		limit := rate(b.Limit, b.ShownUnit())
+		if b.Blocked {
+			limit = "blocked"
+		}
+		limits = append(limits, onlyIf(i == 0, "kept: ")+b.ShownName()+" "+limit)
+	}
+	p.labelledSome("budget", limits, sum.Budgets)
+	p.labelled("", lines[1:]...)
 }
 
 func (p *page) briefKeyLimits(c *api.KeyCounter) {

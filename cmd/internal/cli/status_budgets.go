@@ -74,7 +74,7 @@ func budgetSummaryLines(s *api.Status) []string {
 	case over.Count > 0:
 		words = append(words, "changing, the new configuration is not in force everywhere yet: "+over.String())
 	case len(s.Budgets) < sum.Budgets:
-		words = append(words, allKeptWords(sum))
+		words = append(words, fmt.Sprintf("kept: the live nodes enforce no more than the limit in all %s budgets", number(float64(sum.Budgets))))
 	default:
 		var names []string
 		for i := range s.Budgets {
@@ -89,10 +89,6 @@ func budgetSummaryLines(s *api.Status) []string {
 		words = append(words, fmt.Sprintf("SHADOW: budgets %s refuse nothing", sum.Shadow))
 	}
 	return words
-}
-
-func allKeptWords(sum *api.Summary) string {
-	return fmt.Sprintf("kept: the live nodes enforce no more than the limit in all %s budgets", number(float64(sum.Budgets)))
 }
 
 func adaptPart(p *page, b *api.Budget) {
