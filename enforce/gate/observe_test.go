@@ -33,14 +33,14 @@ func TestEachRuleCountsARequestOnceAndIsDescribedWithoutSecrets(t *testing.T) {
 		g.ServeHTTP(httptest.NewRecorder(), requestOf("GET "+uri))
 	}
 	got := describeRules(g)
-	want := []string{"2 {rules[1] path /a}", "0 {rules[2] path /c, model lark}", "1 {default requests that match no rule}"}
+	want := []string{"2 {rules[1] path /a high}", "0 {rules[2] path /c, model lark high}", "1 {default requests that match no rule low}"}
 	if !slices.Equal(got[1:], want) || strings.Contains(got[0], "secret") || !strings.Contains(got[0], "*") {
 		t.Errorf("got %q, want %q after the first", got, want)
 	}
 	if got := metric(t, collector(g), "budget_gate_unknown_total"); got != 1 {
 		t.Errorf("%v requests are unknown", got)
 	}
-	if got := describeRules(w.gate(gate.Config{Check: gate.Check{Enabled: true}})); !slices.Equal(got, []string{"0 { all requests}"}) {
+	if got := describeRules(w.gate(gate.Config{Check: gate.Check{Enabled: true}})); !slices.Equal(got, []string{"0 { all requests }"}) {
 		t.Errorf("without rules: got %q", got)
 	}
 }

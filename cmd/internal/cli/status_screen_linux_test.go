@@ -81,7 +81,11 @@ func TestTheStatusOfAHealthyClusterFitsTwelveLinesOfATerminal(t *testing.T) {
 	}{
 		"a budget":        {func(*api.Status, *overview.Report) {}, "budget    kept: the live nodes enforce origin 20,000/s of 20,000/s\n"},
 		"only key limits": {func(s *api.Status, _ *overview.Report) { s.Budgets = nil; withKeyLimits(s, 2) }, "per-key-0 (10/s), per-key-1 (10/s)\n"},
-		"many of all":     {crowd, "budget    kept: origin 20,000/s, a-budget-with-a-long-name-0 20,000/s and 299 more\n"},
+		"many of all":     {crowd, "in all 301 budgets\n"},
+		"some budgets": {func(s *api.Status, r *overview.Report) {
+			crowd(s, r)
+			s.Budgets = s.Budgets[:5]
+		}, "budget    kept: origin 20,000/s, a-budget-with-a-long-name-0 20,000/s and 3 more\n"},
 		"many pins, behind proxies, after a flood": {func(s *api.Status, r *overview.Report) {
 			crowd(s, r)
 			r.ProxiesRepeat, r.Latest = true, overview.Subject{Kind: api.OfBudget, Name: "origin"}
