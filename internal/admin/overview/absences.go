@@ -106,17 +106,17 @@ func (a *absences) addIdleParts(s *api.Status) {
 	names := listWords(idle.Nodes)
 	title := names + byCount(len(idle.Nodes), " is ", " are ") + api.DownWords
 	remedy := api.Remedy{Advice: "Start " + names + ", or check the network: a node that is only cut off still serves its own part, and must not be forgotten. " + idle.Remedy.Advice, Command: idle.Remedy.Command}
-	level, stopped := api.LevelBad, stoppedNodes(s)
+	stopped := stoppedNodes(s)
 	switch {
 	case !slices.ContainsFunc(idle.Nodes, func(node string) bool { return !slices.Contains(stopped, node) }):
-		level, title = api.LevelWarn, names+byCount(len(idle.Nodes), " is ", " are ")+string(api.CauseStopped)
+		title = names + byCount(len(idle.Nodes), " is ", " are ") + string(api.CauseStopped)
 		remedy.Advice = "Start " + names + " again. " + idle.Remedy.Advice
 	case !slices.ContainsFunc(s.Members, func(m api.Member) bool { return !m.Live && !m.Self && slices.Contains(idle.Nodes, m.Name) }):
 		title = names + byCount(len(idle.Nodes), " gossips but shares ", " gossip but share ") + "no key counts"
 		remedy = api.Remedy{Advice: "Open UDP on the gossip port. To test it, run there:", Command: "subak doctor"}
 	}
 	remedy.Advice = strings.TrimSpace(remedy.Advice)
-	a.problems = append(a.problems, newProblem("missing", level, title, title+", so "+cost, remedy))
+	a.problems = append(a.problems, newProblem("missing", api.LevelBad, title, title+", so "+cost, remedy))
 	for _, node := range idle.Nodes {
 		a.nodes[node] = true
 	}
