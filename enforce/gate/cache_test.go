@@ -25,7 +25,7 @@ func behindCache(cfg gate.Config) gate.Config {
 func respond(g *gate.Gate, request string) response {
 	w := httptest.NewRecorder()
 	g.ServeHTTP(w, requestOf(request))
-	return response{w.Result(), w.Body.String()} //nolint:bodyclose // a recorder's body needs no closing
+	return response{w.Result(), w.Body.String()}
 }
 
 func TestAMissReturnsToTheCacheWithTheCountedHostAndNothingAdded(t *testing.T) {

@@ -254,7 +254,7 @@ func wantSameRawResponses(t *testing.T, before, after *machine, visits []rawVisi
 func wantStreams(t *testing.T, m *machine) {
 	host := domainName(int(byAddress))
 	socket := m.connect(t, false, host)
-	res, err := socket.start(rawVisit{line: "GET /socket", host: host, headers: upgradeHeaders}) //nolint:bodyclose // the test closes the connection
+	res, err := socket.start(rawVisit{line: "GET /socket", host: host, headers: upgradeHeaders})
 	must(t, err)
 	if res.StatusCode != http.StatusSwitchingProtocols {
 		t.Fatalf("a WebSocket got %s", res.Status)
@@ -267,7 +267,7 @@ func wantStreams(t *testing.T, m *machine) {
 		}
 	}
 
-	res, err = m.connect(t, false, host).start(rawVisit{line: "GET /events", host: host}) //nolint:bodyclose // likewise
+	res, err = m.connect(t, false, host).start(rawVisit{line: "GET /events", host: host})
 	must(t, err)
 	if got, err := bufio.NewReader(res.Body).ReadString('\n'); got != "data: first\n" {
 		t.Errorf("the first event of an open stream: got %q, %v", got, err)

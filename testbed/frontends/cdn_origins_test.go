@@ -97,7 +97,7 @@ func (n *customerBase) startOrigins(t *testing.T, m *machine) (servers map[int]*
 			servers[i] = m.Serve(t, originHost(i)+":9080", &tellingOrigin{i, &m.cluster.origin})
 			listener, err := m.host.Listen("tcp", originHost(i)+":9443")
 			must(t, err)
-			go servers[i].Serve(tls.NewListener(listener, &tls.Config{Certificates: []tls.Certificate{pair}})) //nolint:errcheck // it fails only once it is closed
+			go servers[i].Serve(tls.NewListener(listener, &tls.Config{Certificates: []tls.Certificate{pair}}))
 		case sharedHosting:
 			apache += n.apacheHosts(i)
 		case localAdmin:

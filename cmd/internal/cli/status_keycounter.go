@@ -50,7 +50,7 @@ func keyCounterPart(p *page, c *api.KeyCounter) {
 			p.line("  %s: %s in its keys_file, %s", l.Name, count(f.Keys, "key", "keys"), count(f.Skipped, "line skipped", "lines skipped"))
 		}
 		if l.UnknownPlans > 0 {
-			p.line("  %s: %s of its requests named an unknown plan and got the default; the latest names: %+q", l.Name, p.integer(int64(l.UnknownPlans)), l.UnknownPlanNames)
+			p.line("  %s: %s of its requests named an unknown plan and got the default; the latest names: %+q", l.Name, p.integer(l.UnknownPlans), l.UnknownPlanNames)
 		}
 	}
 }

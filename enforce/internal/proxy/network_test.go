@@ -152,7 +152,7 @@ func forwardAll(p *Proxy, call Call) http.HandlerFunc {
 		f.Read(r, &match.Trust{})
 		x := p.Prepare(w, r, &f, call)
 		defer x.End()
-		_, problem := x.Send() //nolint:bodyclose // Relay closes it
+		_, problem := x.Send()
 		if problem == nil {
 			x.Response.Head()
 			problem = x.Response.Relay(nil)

@@ -94,7 +94,7 @@ func keepEmptyLength(out *http.Request) {
 	case http.MethodPost, http.MethodPut, http.MethodPatch:
 	default:
 		if length := out.Header["Content-Length"]; len(length) == 1 && length[0] == "0" {
-			out.Header["Content-length"] = length //nolint:staticcheck // not canonical on purpose
+			out.Header["Content-length"] = length // not canonical on purpose
 		}
 	}
 }
