@@ -37,6 +37,7 @@ const (
 	keepsEscapes                         // %61 is not decoded to "a": Express, Rails
 	keepsParents                         // .. is an ordinary segment: Express, object stores
 	countsEmpty                          // .. removes an empty segment too: RFC 3986
+	trimsParents                         // ".. " is ..: servers that trim segments, Windows
 )
 
 const (
@@ -136,6 +137,8 @@ func isNormal(p string) bool {
 // interpretation.
 func relevantQuirks(raw string) (open quirks, ambiguity, problem string) {
 	var before byte
+	padding := false // the current run of dots and spaces has a space
+	parent := false  // and it has ..
 	for i := 0; i < len(raw); i++ {
 		c := raw[i]
 		escaped := c == '%'
@@ -165,8 +168,14 @@ func relevantQuirks(raw string) (open quirks, ambiguity, problem string) {
 		case escaped && neverEscaped(c):
 			open |= keepsEscapes
 		}
-		if c == '.' && before == '.' {
+		twoDots := c == '.' && before == '.'
+		if twoDots {
 			open |= keepsParents | countsEmpty
+		}
+		inRun := c == '.' || c == ' '
+		padding, parent = inRun && padding || c == ' ', inRun && parent || twoDots
+		if padding && parent {
+			open |= trimsParents
 		}
 		before = c
 	}
@@ -192,6 +201,8 @@ func reading(raw string, how quirks) (text, problem string) {
 			switch {
 			case (name == "." || name == "..") && (cut || name != segment):
 				return "", "the path hides a dot segment"
+			case how&trimsParents != 0 && isPaddedParent(name):
+				names = names[:max(len(names)-1, 0)]
 			case name == ".", name == "" && how&countsEmpty == 0:
 			case name != ".." || how&keepsParents != 0:
 				names, directory = append(names, name), false
@@ -206,6 +217,11 @@ func reading(raw string, how quirks) (text, problem string) {
 		names = append(names, "")
 	}
 	return mergeSlashes("/" + strings.Join(names, "/")), ""
+}
+
+// isPaddedParent reports whether a segment is .. with spaces, and perhaps further dots, around it.
+func isPaddedParent(name string) bool {
+	return strings.Contains(name, "..") && strings.Contains(name, " ") && strings.Trim(name, ". ") == ""
 }
 
 func mergeSlashes(p string) string {
