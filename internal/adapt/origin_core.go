@@ -11,6 +11,7 @@ const unobservedWindow = int64(10 * time.Second)
 // coreState holds the fields of an Origin that only the core's goroutine uses.
 type coreState struct {
 	admitted func() int64
+	limit    int64 // at the last NoteLimit
 
 	counted              struct{ admitted, calls, paid int64 } // at the last Tally
 	unseen               int64                                 // unobserved admitted units that do not yet add up to one request
@@ -55,6 +56,14 @@ func (o *Origin) Tally(now int64) {
 // Alarm returns, for a budget without adapt, the fraction of units that the origin has recently
 // throttled, and the time when throttling began. The fraction is 0 if it is too small for an alarm.
 func (o *Origin) Alarm(now int64) (fraction, since int64) { return o.alarm.Tick(now, o.admitted()) }
+
+// NoteLimit takes the budget's limit. A lower one ends the alarm, which is then about another rate.
+func (o *Origin) NoteLimit(limit int64) {
+	if limit < o.limit {
+		o.alarm.Restart()
+	}
+	o.limit = limit
+}
 
 // Enforce records whether the node's share is lowered because of the origin, and when the current
 // pause ends (0 for no pause). The watchdog may call it too.

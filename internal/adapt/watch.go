@@ -30,6 +30,13 @@ func (w *throttleWatch) Throttled(units int64) {
 	w.units.Add(units)
 }
 
+// Restart discards what was counted, and ends the alarm.
+func (w *throttleWatch) Restart() {
+	w.throttled.Store(0)
+	w.units.Store(0)
+	w.started, w.until = false, 0
+}
+
 // Tick takes the total units that this node has admitted. It returns the fraction that the origin
 // has recently throttled, and the time when throttling began. Both are 0 if the fraction is too
 // small for an alarm.

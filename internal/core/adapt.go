@@ -208,6 +208,7 @@ func (s *AdaptiveBudgets) checkThrottling(now int64) {
 		if b.Adapt.On() {
 			continue
 		}
+		b.Limiter.Origin().NoteLimit(int64(b.Doc.Spec.Budget))
 		if fraction, since := b.Limiter.Origin().Alarm(now); fraction > 0 {
 			s.throttled[b.Name] = Throttling{fraction, since}
 		}

@@ -31,6 +31,7 @@ type alarmState struct {
 	minoritySince, strictSince int64
 	idleSince                  int64 // of some part of the conserved limits
 	lost, lostAt               int64 // the number of counts evicted or dropped, and when that number last rose
+	most                       int   // the table's size at the last check
 }
 
 // persists tracks since when a condition has held, and reports whether that is long enough to raise
@@ -145,6 +146,10 @@ func (k *Keys) alarms(c *api.KeyCounter) (list []api.Alarm) {
 	if lost := c.Evicted + c.Uncounted; lost != t.lost {
 		t.lost, t.lostAt = lost, now
 	}
+	if c.Most > t.most && t.most != 0 { // the operator has followed the alarm's advice
+		t.lostAt = 0
+	}
+	t.most = c.Most
 	if t.lostAt != 0 && now-t.lostAt < tableAlarmDuration {
 		raise(api.AlarmKeyTable, "raise node.key_table and reload, or stop the client that invents keys",
 			"the table of keys is full at %d counts: %d counts of keys that had used little were given up, and %d new ones found no room, "+
