@@ -184,7 +184,7 @@ func (k frontendChecker) concurrencyAndShed(path string, l *Listener) {
 	case c.PerTenant+c.PerBackend > 0 && len(l.Backends) == 0:
 		k.Fault(at, noBackends, "remove it")
 	case c.PerTenant > 0 && len(l.tenantSources()) == 0 && l.Auth == nil:
-		k.Fault(at+".per_tenant", "is set, but the listener identifies no tenants", "add tenant: {header: X-Api-Key}")
+		k.Fault(at+".per_tenant", "is set, but the listener identifies no tenants", "add tenant: {client: true}, or a header that clients cannot choose")
 	case c.Queue < 0 || c.Queue > maxQueue:
 		k.Fault(at+".queue", fmt.Sprintf("%d is not between 0 and %d", c.Queue, maxQueue), "write 0 for no queue")
 	case c.Queue > 0 && c.PerTenant+c.PerBackend == 0:

@@ -315,8 +315,7 @@ func (k keyChecker) cost(path string, p *policy.Limit) {
 	case len(names) == 0 && p.Unit == "dollars":
 		k.Fault(path+".limit", "is in dollars, but no budget is", "for the prices of models, write it as $500/month")
 	case len(names) == 0:
-		k.Fault(path+".limit", fmt.Sprintf("is in %s, but no budget is, so nothing says what a request costs", unit),
-			fmt.Sprintf("add a budget in %s, which may be as high as you like, and charge it in the listener's charges; or, to count requests, write %v", unit, p.Default))
+		k.Fault(path+".limit", fmt.Sprintf("is in %s, but no budget is, so nothing says what a request costs", unit), missingBudgetFix(p))
 	case len(names) > 1:
 		k.Fault(at, fmt.Sprintf("is missing, and several budgets are in %s", unit), "write "+yamlfile.OneOf(names))
 	}

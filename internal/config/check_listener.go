@@ -53,7 +53,7 @@ func (k frontendChecker) listener(path string, l *Listener) {
 	k.forwardAuth(path, l)
 	k.listenerQuota(path, l)
 	if k.listenerBudget(path, l) && (l.Default != Target{} || !allHaveBudgets(l.Backends)) {
-		k.onUnknown(path, &l.OnUnknown, &l.Default)
+		k.listenerDefault(path, l)
 	}
 	k.tls(path+".tls", &l.TLS)
 	k.limits(path+".limits", &l.Limits)
@@ -135,6 +135,35 @@ func (k frontendChecker) forwardAuth(path string, l *Listener) {
 		k.Fault(path+".check.path", fmt.Sprintf("%q is not a path", l.Check.Path), "write /v1/check")
 	}
 	between(k.Report, path+".check.refusal_status", l.Check.RefusalStatus, 400, 499, "write 403 for nginx, 429 for Traefik and Caddy")
+}
+
+// listenerDefault offers no on_unknown to a listener with charges, because only a default makes the requests
+// that match no rule pay them.
+func (k frontendChecker) listenerDefault(path string, l *Listener) {
+	missing := l.OnUnknown == ToDefault && l.Default == Target{} && !k.Given(path+".default")
+	if missing && l.hasCharges() && len(k.c.Budgets) > 0 {
+		k.Fault(path+".default", "is missing", "write "+k.c.defaultFor(l))
+		return
+	}
+	k.onUnknown(path, &l.OnUnknown, &l.Default)
+}
+
+func (l *Listener) hasCharges() bool { return len(l.Charges) > 0 || l.Egress != nil }
+
+// defaultFor proposes a default. It avoids the budget of egress, which would refuse requests while downloads
+// use it up.
+func (c *Config) defaultFor(l *Listener) string {
+	b := c.budget(cmp.Or(l.Default.Budget, l.Budget))
+	if b == nil && len(l.Charges) > 0 {
+		return "default: {" + c.shortest(Target{l.Charges[0].Budget, l.Charges[0].Class}).fields() + "}"
+	}
+	if i := slices.IndexFunc(c.Budgets, func(b Budget) bool { return b.Limit.Unit == Requests }); b == nil && i >= 0 {
+		b = &c.Budgets[i]
+	}
+	if b == nil {
+		return "default: {budget: requests}, and add {name: requests, limit: 1M/s} to budgets"
+	}
+	return "default: {" + c.lowestClass(b).fields() + "}"
 }
 
 // onUnknown validates how a frontend handles requests that match no rule.

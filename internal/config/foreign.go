@@ -60,6 +60,7 @@ func foreignField(path, key string) (fix string) {
 		{limitSection, "blockduration bantime", "write how long a key stays refused, such as ban: 15m"},
 		{perSection, "ip ipaddress address addr remoteaddr remoteaddress clientip sourceip", "write {client: true}"},
 		{perSection, "post body form json jwt claim user username", "a listener reads no bodies or tokens; let your own code state the key, through limit_api"},
+		{perSection, "segment pathsegment pathparam pathprefix pathregex regex", partOfPathFix},
 		{matchSection, "prefix pathprefix startswith location url uri route", "write a pattern such as path: /api/*"},
 		{matchSection, "regex regexp pathregex pathregexp", "there are no regular expressions; write a pattern such as path: /users/*"},
 		{matchSection, "ip ips clientip source sourcerange cidr", "write network: [192.0.2.0/24]"},
@@ -74,7 +75,25 @@ func foreignField(path, key string) (fix string) {
 	return ""
 }
 
-// misshapen returns the fix for a field that should be a list, a set of fields or a single value, or "".
+const partOfPathFix = "a part of a path cannot be a key, and path: true gives each whole path its own count; " +
+	"let clients send that part as a parameter or header, and write per: {query: token}, or let your own code state the key, through limit_api"
+
+// misshapenSource returns the fix for a source of a key that takes only true, but was given a pattern or a name.
+func misshapenSource(source string) (fix string) {
+	switch source {
+	case "path":
+		return partOfPathFix
+	case "host":
+		return `a part of a host cannot be a key; write true for a count for each host, and choose the hosts with match: {host: "*.example.com"}`
+	case "client":
+		return "write true; for a count for each network, add ipv4_prefix: 24, and to choose the clients, write match: {network: [192.0.2.0/24]}"
+	case "tenant":
+		return "write true for the tenant that the listener identifies, or name the header, as in per: {header: X-Tenant}"
+	}
+	return ""
+}
+
+// misshapen returns the fix for a field that should be a list, a set of fields, a single value or a boolean, or "".
 func misshapen(path string) (fix string) {
 	switch sectionAt(path) {
 	case perSection:
@@ -84,8 +103,12 @@ func misshapen(path string) (fix string) {
 	default:
 	}
 	for at := strings.LastIndexByte(path, '.'); at > 0; at = strings.LastIndexByte(path[:at], '.') {
-		if sectionAt(path[:at]) == matchSection {
+		switch sectionAt(path[:at]) {
+		case matchSection:
 			return misshapenCondition(path[at+1:], strings.HasPrefix(path, "listeners["))
+		case perSection:
+			return misshapenSource(path[at+1:])
+		default:
 		}
 	}
 	return ""

@@ -48,7 +48,7 @@ func (c *Config) limitAPIChargePaths() (all []chargePath) {
 	}
 	for _, b := range c.Budgets {
 		for _, class := range b.Classes {
-			all = append(all, chargePath{Target: Target{b.Name, class.Name}, naming: anyName})
+			all = append(all, chargePath{Target: Target{b.Name, class.Name}, naming: anyName, statesCost: true})
 		}
 	}
 	return all

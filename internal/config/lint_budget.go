@@ -118,7 +118,8 @@ func (d *linter) reachable(path string, own []Allowance, limit Limit, burst time
 // spread warns that a rate with a long period is spread evenly over that period. The author
 // probably meant an allowance, a daily or monthly total that can be spent at once.
 func (d *linter) spread(path string, l Limit) {
-	d.warnf(path, "%v is a rate, spread evenly: %s; for an amount that can be spent at once, write it under allowances, per day or month", l, rateWords(l.Amount, time.Hour, 1))
+	d.warnf(path, "%v is a rate, spread evenly: %s; for an amount that can be spent at once, write it under allowances, per day or month, "+
+		"and here the rate at which it may be spent", l, rateWords(l.Amount, time.Hour, 1))
 }
 
 // tenantSection is one tenants section of the file, and the indexes of the classes that it applies

@@ -1,25 +1,79 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/hostname"
 	"github.com/subak-io/subak/internal/config/respell"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // This file warns about key limits that a client escapes by what it sends, unless a limit for each address remains.
 
-// forgeable reports whether any client can make its requests meet m. A trusted proxy does not change that,
-// because it passes on its clients' headers unless it is told otherwise.
-func (m *Match) forgeable() bool {
-	headers := len(m.Header)
-	if _, host := m.Header["Host"]; host {
+// forgery is how a client makes a request for any resource meet a match.
+type forgery uint8
+
+const (
+	noForgery forgery = iota
+	byValue           // of a header, cookie or parameter
+	byHost            // most origins serve their default site under any name
+	bySuffix          // many routers ignore the end of /login.css
+)
+
+// forgeryOf returns how any client can make requests that match m meet the exception e. A trusted proxy does not
+// change that, because it passes on its clients' headers unless it is told otherwise.
+func (m *Match) forgeryOf(e *Match) forgery {
+	headers := len(e.Header)
+	if _, host := e.Header["Host"]; host {
 		headers--
 	}
-	return headers+len(m.WithoutHeader)+len(m.Cookie)+len(m.Query) > 0 && len(m.Network) == 0 && (m.Cleared == nil || !*m.Cleared)
+	start, _, hasStar := strings.Cut(e.Path, "*")
+	ownStart, _, _ := strings.Cut(m.Path, "*")
+	switch {
+	case len(e.Network) > 0, e.Cleared != nil && *e.Cleared:
+		return noForgery
+	case headers+len(e.WithoutHeader)+len(e.Cookie)+len(e.Query) > 0:
+		return byValue
+	case !patternCovers(e.Path, cmp.Or(m.Path, "/*")):
+		if hasStar && strings.HasPrefix(cmp.Or(ownStart, "/"), start) {
+			return bySuffix
+		}
+		return noForgery // the operator has named the resources
+	case !patternCovers(e.hostPattern(), m.hostPattern()):
+		return byHost
+	}
+	return noForgery
+}
+
+func (m *Match) hostPattern() string { return hostname.Pattern(cmp.Or(m.Host, m.Header["Host"])) }
+
+func (m *Match) hasForgeable(e *Match) bool { return m.forgeryOf(e) != noForgery }
+
+// fix says how to narrow a match that has this forgery.
+func (f forgery) fix() string {
+	if f == bySuffix {
+		return "begin its path with a folder, such as /static/*"
+	}
+	return "add network to it"
+}
+
+// forgeableExemption is forgeableExceptions for a rule with allow. Rules with other headers than Host have a
+// warning of their own.
+func (d *linter) forgeableExemption(path string, m *Match) {
+	var all Match
+	switch how := all.forgeryOf(&Matches{*m}.canonical()[0]); {
+	case len(m.Cookie)+len(m.Query) > 0 && len(m.Network)+len(m.Header) == 0:
+		d.warnf(path, "lets any client exempt itself from all limits with a cookie or a parameter; add network, unless the value is a secret")
+	case how == byHost:
+		d.warnf(path, "lets any client exempt itself from all limits by naming this host, if your origin serves the same site under any name; %s", how.fix())
+	case how == bySuffix:
+		d.warnf(path, "lets any client exempt itself from all limits by the end of a path, if your origin ignores it, as many do in /login.css; %s", how.fix())
+	}
 }
 
 // boundedPerAddress reports whether a limit other than l gives each address an amount for all requests that
@@ -32,7 +86,7 @@ func (d *linter) boundedPerAddress(l *scopedLimit, m Match) bool {
 		}
 		return slices.ContainsFunc(other.matches, func(o Match) bool {
 			o.ExceptNetwork = nil // the operator has chosen those clients
-			return o.covers(&m) && !o.exceptsAny(&m, (*Match).forgeable)
+			return o.covers(&m) && !o.exceptsAny(&m, o.hasForgeable)
 		})
 	})
 }
@@ -42,9 +96,10 @@ func (d *linter) forgeableExceptions(l *scopedLimit) {
 		for j, e := range m.Except {
 			at := entryPath(d.Report, entryPath(d.Report, l.path+".match", i)+".except", j)
 			excepted, _ := m.intersect(&e)
-			if !l.Shadow && e.forgeable() && !d.hasReferencedValue(at, &l.written.Match[i].Except[j]) && !d.boundedPerAddress(l, excepted) {
-				d.warnAs("forgeable exception", at, fmt.Sprintf("any client can escape %s by sending a request that meets this exception, unless your proxy prevents that; "+
-					"add network to it, or keep a higher limit for each address, such as %s", l.Name, l.ceiling(m)))
+			how := m.forgeryOf(&e)
+			if !l.Shadow && how != noForgery && !d.hasReferencedValue(at, &l.written.Match[i].Except[j]) && !d.boundedPerAddress(l, excepted) {
+				d.warnAs("forgeable exception", at, fmt.Sprintf("any client can escape %s by sending a request that meets this exception, unless your proxy or origin prevents that; "+
+					"%s, or keep a higher limit for each address, such as %s", l.Name, how.fix(), l.ceiling(m)))
 			}
 		}
 	}
@@ -66,7 +121,7 @@ func (d *linter) hasReferencedValue(path string, m *Match) bool {
 // isCeiling reports whether l is probably there for the clients that escape another limit, and so is meant to be generous.
 func (d *linter) isCeiling(l *policy.Limit) bool {
 	escapable := func(m Match) bool {
-		return len(m.Header) > 0 || slices.ContainsFunc(m.Except, func(e Match) bool { return e.forgeable() })
+		return len(m.Header) > 0 || slices.ContainsFunc(m.Except, func(e Match) bool { return m.hasForgeable(&e) })
 	}
 	return perAddress(l) && slices.ContainsFunc(d.scopedLimits(), func(other scopedLimit) bool {
 		return other.Name != l.Name && slices.ContainsFunc(other.matches, escapable)

@@ -35,10 +35,19 @@ func (d *linter) listeners() {
 		for at, b := range l.eachBackend(path) {
 			d.charges(at, b.Charges)
 		}
-		if l.OnUnknown != ToDefault && !slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return !r.Allow && len(r.Charges) == 0 }) {
-			d.unused(path, l, "while every rule has its own, and nothing goes to a default", "charges")
-		}
+		d.skippedCharges(path, l)
 		d.rules(path, l)
+	}
+}
+
+// skippedCharges warns if requests that match no rule do not pay what the listener charges.
+func (d *linter) skippedCharges(path string, l *Listener) {
+	switch {
+	case l.OnUnknown == Allow && l.hasCharges():
+		d.warnf(path+".on_unknown", "is allow, so requests that match no rule escape the listener's charges and egress, and the limits that count them; "+
+			"replace it with %s, or move those settings into the rules that should pay", d.c.defaultFor(l))
+	case l.OnUnknown == Deny && every(l.Rules, func(r ClassRule) bool { return r.Allow || len(r.Charges) > 0 }):
+		d.unused(path, l, "while every rule has its own, and nothing goes to a default", "charges")
 	}
 }
 
@@ -101,10 +110,10 @@ func (d *linter) rules(path string, l *Listener) {
 		}
 		d.spellings(at+".match", r.Match, r.use(), written)
 		if given := func(field string) bool { return d.Given(at + "." + field) }; given("allow") && !r.Allow && !slices.ContainsFunc(ruleSettings(), given) {
-			d.warnf(at+".allow", "is false, which refuses nothing; to refuse these requests, write a key limit with this match, per: {client: true} and limit: blocked")
+			d.warnf(at+".allow", "is false, which refuses nothing; to refuse these requests, replace the rule with a key limit that has this match, per: {client: true} and limit: blocked")
 		}
-		if m := &r.Match; r.Allow && len(m.Cookie)+len(m.Query) > 0 && len(m.Network)+len(m.Header) == 0 {
-			d.warnf(at+".match", "lets any client exempt itself from all limits with a cookie or a parameter; add network, unless the value is a secret")
+		if r.Allow {
+			d.forgeableExemption(at+".match", &r.Match)
 		}
 		if !r.Allow && r.Budget == "" && len(d.c.KeyLimits) == 0 && len(withBackendCharges(l.Charges, l.backendsOf(&r))) == 0 {
 			d.warnf(at, "has no budget, and there are no key limits, so nothing limits its requests")

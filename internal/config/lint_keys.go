@@ -137,7 +137,7 @@ func (d *linter) keyLimitsAtFrontends() {
 			d.warnf(path+".per", "no frontend of this node identifies a tenant, so all requests are one key; add tenant to a listener, or write the header here")
 		}
 		if p.CostOf != "" && p.CostOf != policy.Priced && d.c.standalone && !slices.ContainsFunc(ways, func(w chargePath) bool { return w.Budget == p.CostOf && !w.egress }) {
-			d.warnf(path, "counts nothing at this node: no request is charged to budget %s, and egress is no charge; add it to a listener's charges", p.CostOf)
+			d.warnf(path, "counts nothing at this node: no request is charged to budget %s, and egress is no charge; %s", p.CostOf, d.c.chargingFix(p.CostOf))
 		}
 	}
 }

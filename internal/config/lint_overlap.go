@@ -228,7 +228,8 @@ func (d *linter) beyondBudget(path string, l *policy.Limit) {
 	for _, a := range l.Default.Amounts {
 		// Add one, because parsing has rounded the rate down.
 		if a.Period > 0 && unitsIn(b.Limit.Rate, max(a.Period, b.BurstInForce()))+1 < a.Units {
-			d.warnf(path+".limit", "%v is out of reach: budget %s allows only %v for all keys together; raise the budget's limit", a, b.Name, b.Limit)
+			d.warnf(path+".limit", "%v is out of reach: budget %s allows only %v for all keys together; "+
+				"lower this amount or, if the backend can take more, raise the budget's limit", a, b.Name, b.Limit)
 			return
 		}
 	}

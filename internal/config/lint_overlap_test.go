@@ -145,7 +145,10 @@ func TestKeyLimitsGetAWarningOnlyIfTheyMissTheirPurpose(t *testing.T) {
 		{withLimits("", bySession, anonymous, ceiling+", match: {cookie: {sid: '*'}}"), ""},
 		{withLimits("", except("header: {X-Internal: '1'}, network: [10.0.0.0/8]")), ""},
 		{withLimits("", except("method: [OPTIONS]")), ""},
-		{withLimits("", except("header: {host: a.example}")), ""},
+		{withLimits("", except("header: {host: a.example}")), forgeable},
+		{withLimits("", except("host: a.example, path: /health")), ""},
+		{withLimits("", except("path: /static/*.css")), ""},
+		{withLimits("", site+", match: {host: a.example, except: {host: a.example, method: [GET]}}"), ""},
 
 		{withLimits("", site+", match: {header: {X-Plan: free}}"), "by leaving the header out"},
 		{withLimits("", site+", match: {header: {X-Plan: free}}", ceiling), ""},

@@ -23,6 +23,8 @@ type chargePath struct {
 	// in a class with tenants.fair.
 	fairOnly []string
 	egress   bool // paces response bodies, and is not part of a request's cost
+	// statesCost is false if every request costs 1 only because nothing says otherwise.
+	statesCost bool
 }
 
 // naming classifies the tenant names that a chargePath can produce, from none to arbitrary.
@@ -39,24 +41,25 @@ const (
 func (c *Config) chargePaths() (all []chargePath) {
 	for i := range c.Listeners {
 		path, l := fmt.Sprintf("listeners[%d]", i), &c.Listeners[i]
-		add := func(to Target, source string, t *TenantSource, charges []Charge, egress *Target) {
+		add := func(to Target, cost int64, source string, t *TenantSource, charges []Charge, egress *Target) {
 			w := t.chargePath(source)
 			if l.Auth != nil {
 				w.naming, w.source = anyName, path+".auth"
 			}
-			for _, charge := range append([]Charge{{Budget: to.Budget, Class: to.Class}}, charges...) {
-				w.Target = Target{charge.Budget, charge.Class}
+			for _, charge := range append([]Charge{{Budget: to.Budget, Class: to.Class, Cost: cost}}, charges...) {
+				rule := charge.Rule()
+				w.Target, w.statesCost = Target{charge.Budget, charge.Class}, rule.Varies() || charge.Cost > 1
 				all = append(all, w)
 			}
 			if egress != nil {
-				w.Target, w.egress = *egress, true
+				w.Target, w.egress, w.statesCost = *egress, true, true
 				all = append(all, w)
 			}
 		}
 		if l.OnUnknown == ToDefault {
-			add(l.Default, path+".tenant", l.Tenant, withBackendCharges(l.Charges, l.Backends), l.Egress)
+			add(l.Default, 1, path+".tenant", l.Tenant, withBackendCharges(l.Charges, l.Backends), l.Egress)
 		} else if l.OnUnknown == Allow && len(c.KeyLimits) > 0 {
-			add(Target{}, path+".tenant", l.Tenant, nil, nil)
+			add(Target{}, 1, path+".tenant", l.Tenant, nil, nil)
 		}
 		for j, r := range l.Rules {
 			source, charges := path+".tenant", l.Charges
@@ -67,7 +70,7 @@ func (c *Config) chargePaths() (all []chargePath) {
 				charges = r.Charges
 			}
 			if !r.Allow {
-				add(Target{r.Budget, r.Class}, source, cmp.Or(r.Tenant, l.Tenant), withBackendCharges(charges, l.backendsOf(&r)), cmp.Or(r.Egress, l.Egress))
+				add(Target{r.Budget, r.Class}, r.Cost, source, cmp.Or(r.Tenant, l.Tenant), withBackendCharges(charges, l.backendsOf(&r)), cmp.Or(r.Egress, l.Egress))
 			}
 		}
 	}
@@ -105,6 +108,9 @@ func (e *Envoy) chargePaths(path string) (all []chargePath) {
 			}
 			all = append(all, w)
 		}
+	}
+	for i := range all {
+		all[i].statesCost = true // Envoy can send it as hits_addend
 	}
 	return all
 }
@@ -146,7 +152,8 @@ func (d *linter) tenantWiring() {
 			for _, j := range s.classes {
 				n, ok := named[Target{b.Name, b.Classes[j].Name}]
 				if !s.Fair && n <= addressIfFair && (ok || !d.c.standalone) || ok && n == noName {
-					d.warnf(s.path, "budget %s, class %s bounds its tenants, but no frontend of this node identifies the tenant of a request: add tenant to a listener, to a rule or to a rule of an Envoy service", b.Name, b.Classes[j].Name)
+					d.warnf(s.path, "budget %s, class %s bounds its tenants, but no frontend of this node identifies the tenant of a request: "+
+						"add tenant: {client: true} to a listener or rule, or a header that clients cannot choose, or tenant to a rule of an Envoy service", b.Name, b.Classes[j].Name)
 				}
 				best, charged = max(best, n), charged || ok
 			}
@@ -169,7 +176,8 @@ func (d *linter) names(s tenantSection, best naming) {
 		case strings.Contains(n.Name, "*") || notNetwork == nil:
 			d.warnf(at, "%q is one name, not a pattern or a network; list each tenant, or send such requests to a class of their own by a rule", n.Name)
 		case best != anyName && notIP != nil:
-			d.warnf(at, "no request can be tenant %q: no listener that charges this class reads a name, so its tenants are client addresses; add tenant: {header: X-Tenant} to the listener", n.Name)
+			d.warnf(at, "no request can be tenant %q: no listener that charges this class reads a name, so its tenants are client addresses; "+
+				"add tenant: {header: X-Tenant} to the listener, and let your own proxy set that header, or clients can choose their tenant", n.Name)
 		case best != anyName && clientaddr.TenantName(ip) != n.Name:
 			d.warnf(at, "no request can be tenant %q: the tenant of that address is %s", n.Name, clientaddr.TenantName(ip))
 		case strings.TrimSpace(n.Name) != n.Name:

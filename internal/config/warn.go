@@ -20,7 +20,7 @@ func (k *checker) warn() {
 	c := k.c
 	warnf := func(format string, args ...any) { c.warnings = append(c.warnings, fmt.Sprintf(format, args...)) }
 	k.warnCalendar()
-	k.lint((*linter).node, (*linter).budgets, (*linter).adapting, (*linter).listeners, (*linter).envoys, (*linter).tenantWiring, (*linter).keyLimits, (*linter).keyLimitsAtFrontends, (*linter).clearances)
+	k.lint((*linter).node, (*linter).budgets, (*linter).adapting, (*linter).listeners, (*linter).envoys, (*linter).tenantWiring, (*linter).unmeasuredUnits, (*linter).keyLimits, (*linter).keyLimitsAtFrontends, (*linter).clearances)
 	c.warnings = append(c.warnings, k.Warnings()...)
 	if c.standalone && c.Node.Name == "" {
 		warnf("node.name is not set: give it by --node or SUBAK_NODE when running")
@@ -100,7 +100,7 @@ func (c *Config) warnEnvoy(e *Envoy, warnf func(string, ...any)) {
 
 func (c *Config) warnListener(l *Listener, warnf func(string, ...any)) {
 	c.warnGateway(l, warnf)
-	if l.OnUnknown == Allow && len(c.KeyLimits) == 0 {
+	if l.OnUnknown == Allow && len(c.KeyLimits) == 0 && !l.hasCharges() { // see linter.skippedCharges
 		warnf("listener %s lets requests that match no rule pass without limit (on_unknown: allow)", l.Name)
 	}
 	// Headers that rules match are untrusted even on loopback, because a local proxy passes on its

@@ -116,7 +116,7 @@ func casesWithoutBudgets(teamFile string) map[string]fieldCase {
 		"rules.allow":         {written: allow("path: /limited"), works: func(f *frontend) { f.want(200, "GET /limited", "GET /limited") }},
 		"rules.match.path":    {written: allow("path: /other"), works: exempts("GET /other")},
 		"rules.match.method":  {written: allow("method: [GET]"), works: exempts("GET /limited")},
-		"rules.match.host":    {written: allow("host: a.test"), works: exempts("GET http://a.test/limited")},
+		"rules.match.host":    {written: allow("host: a.test"), says: "by naming this host", works: exempts("GET http://a.test/limited")},
 		"rules.match.header":  {written: allow("header: {A: b}"), works: exempts("GET /limited|A: b")},
 		"rules.match.network": {written: allow("network: [10.0.0.0/8]"), works: exempts("GET /limited|From: 10.0.0.1")},
 		"rules.match.model":   {written: allow("model: small")},

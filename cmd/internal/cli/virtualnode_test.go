@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,9 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,18 +32,41 @@ type virtualNode struct {
 	endpoint *memnet.Endpoint
 	cfg      *config.Config
 	logPath  string
+	edited   chan *config.Config
+	hangUp   chan os.Signal
 }
 
-// emptyOrigin is every backend of a virtual node.
-type emptyOrigin struct{}
+// virtualOrigin is every backend of a virtual node. Its response is empty, unless the query asks for a
+// status, a body of some bytes, a cost in X-Cost, a model's tokens, a delay or a clearance.
+type virtualOrigin struct{}
 
-func (emptyOrigin) RoundTrip(r *http.Request) (*http.Response, error) {
-	return &http.Response{StatusCode: http.StatusOK, ProtoMajor: 1, ProtoMinor: 1, Header: http.Header{}, Body: http.NoBody, Request: r}, nil
+func (virtualOrigin) RoundTrip(r *http.Request) (*http.Response, error) {
+	query := r.URL.Query()
+	number := func(name string) int {
+		n, _ := strconv.Atoi(query.Get(name))
+		return n
+	}
+	time.Sleep(time.Duration(number("ms")) * time.Millisecond)
+	response := &http.Response{StatusCode: cmp.Or(number("status"), http.StatusOK), ProtoMajor: 1, ProtoMinor: 1, Header: http.Header{}, Body: http.NoBody, Request: r}
+	for parameter, header := range map[string]string{"cost": "X-Cost", "clear": "Subak-Clear"} {
+		if query.Has(parameter) {
+			response.Header.Set(header, query.Get(parameter))
+		}
+	}
+	body := strings.Repeat("x", number("bytes"))
+	if query.Has("tokens") {
+		response.Header.Set("Content-Type", "application/json")
+		body = fmt.Sprintf(`{"usage": {"prompt_tokens": 1, "completion_tokens": %d, "total_tokens": %d}}`, number("tokens")-1, number("tokens"))
+	}
+	if body != "" {
+		response.Body, response.ContentLength = io.NopCloser(strings.NewReader(body)), int64(len(body))
+	}
+	return response, nil
 }
 
 // startVirtualNode returns when the node listens. booted is when its machine was started.
 func startVirtualNode(t *testing.T, network *memnet.Network, booted time.Time, text string) *virtualNode {
-	n := &virtualNode{t: t, network: network, logPath: filepath.Join(t.TempDir(), "log")}
+	n := &virtualNode{t: t, network: network, logPath: filepath.Join(t.TempDir(), "log"), edited: make(chan *config.Config, 1), hangUp: make(chan os.Signal)}
 	log, err := os.Create(n.logPath)
 	n.must(err)
 	n.cfg, err = config.Parse("subak.yaml", []byte(text))
@@ -49,8 +75,10 @@ func startVirtualNode(t *testing.T, network *memnet.Network, booted time.Time, t
 	started, done := make(chan struct{}), make(chan struct{})
 	options := node.Options{
 		Log:     slog.New(slog.NewTextHandler(log, nil)),
+		Load:    func() (*config.Config, error) { return <-n.edited, nil },
+		Reload:  n.hangUp,
 		Started: func(*node.Node) { close(started) },
-		Host:    node.Host{Clock: clock.NewVirtual(time.Since(booted)), BootID: n.cfg.Node.Name, Gossip: n.endpoint, Listen: n.endpoint.Listen, Backends: emptyOrigin{}},
+		Host:    node.Host{Clock: clock.NewVirtual(time.Since(booted)), BootID: n.cfg.Node.Name, Gossip: n.endpoint, Listen: n.endpoint.Listen, Backends: virtualOrigin{}},
 	}
 	go func() {
 		defer close(done)
@@ -69,6 +97,15 @@ func startVirtualNode(t *testing.T, network *memnet.Network, booted time.Time, t
 		t.FailNow()
 	}
 	return n
+}
+
+// reload makes the node read its file again, which now has this text.
+func (n *virtualNode) reload(text string) {
+	cfg, err := config.Parse("subak.yaml", []byte(text))
+	n.must(err)
+	n.edited <- cfg
+	n.hangUp <- syscall.SIGHUP
+	synctest.Wait()
 }
 
 // kill simulates a crash. It returns a copy of the data directory, without what the node still

@@ -127,6 +127,9 @@ func New(o Options) (*Setup, error) {
 	if p.auto && len(p.nodes) == 1 {
 		return nil, &AnswerError{Nodes, "one node is too few for --auto, which needs a majority", "start with three, or leave out --auto"}
 	}
+	if err := p.checkUnits(); err != nil {
+		return nil, err
+	}
 	if err := p.planGateway(); err != nil {
 		return nil, err
 	}

@@ -249,7 +249,7 @@ func (d *decoder) leaf(path string, n ast.Node, v reflect.Value) {
 	if !ok {
 		return
 	}
-	if kind := v.Kind(); quoted && !refers && (kind == reflect.Bool || kind == reflect.Int || kind == reflect.Int64) && isPlain(v) {
+	if quoted && !refers && isBoolOrInt(v) && SetText(reflect.New(v.Type()).Elem(), text) == nil {
 		d.Unreadable(d.Place(path), path, fmt.Sprintf("%q is a quoted string", text), "remove the quotes")
 		return
 	}
@@ -259,6 +259,9 @@ func (d *decoder) leaf(path string, n ast.Node, v reflect.Value) {
 	}
 	if bad, ok := errors.AsType[*ValueError](SetText(v, text)); ok {
 		fix := bad.Fix
+		if v.Kind() == reflect.Bool && d.Misshapen != nil {
+			fix = cmp.Or(d.Misshapen(path), fix)
+		}
 		if m := otherReference.FindStringSubmatch(text); m != nil && !refers {
 			fix = fmt.Sprintf("for a variable write ${env:%s}", m[1])
 		}
@@ -271,6 +274,11 @@ func (d *decoder) leaf(path string, n ast.Node, v reflect.Value) {
 			d.noteRetypedText(path, text)
 		}
 	}
+}
+
+func isBoolOrInt(v reflect.Value) bool {
+	kind := v.Kind()
+	return isPlain(v) && (kind == reflect.Bool || kind == reflect.Int || kind == reflect.Int64)
 }
 
 // isPlain reports whether v has a built-in type rather than a named type.

@@ -91,7 +91,7 @@ type Report struct {
 	// Misplaced, if set, may return the fix for an unknown field below path.
 	Misplaced func(path, key string) (fix string)
 	// Misshapen, if set, may return the fix for a field that is a list, a set of fields or a single
-	// value, but should be another of the three.
+	// value, but should be another of the three, and for a boolean that is neither true nor false.
 	Misshapen func(path string) (fix string)
 	// TooLargeHint is appended to the fix for a file that is too large.
 	TooLargeHint string
