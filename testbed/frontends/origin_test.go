@@ -25,6 +25,12 @@ const statusHeader = "X-Status"
 // delayHeader has the time that the origin takes to respond.
 const delayHeader = "X-Delay"
 
+// sizeHeader has the size of the origin's response in bytes, and costHeader the cost that it states in X-Cost.
+const (
+	sizeHeader = "X-Size"
+	costHeader = "X-Work"
+)
+
 // origin is the service that a cluster protects. It records when each request arrives. The zero value
 // is ready, and is safe for concurrent use.
 type origin struct {
@@ -54,6 +60,12 @@ func (o *origin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, "The news") // Traffic Server drops a stale page that is empty
 	case "sign-in":
 		w.Header().Set("Subak-Clear", "true")
+	}
+	if cost := r.Header.Get(costHeader); cost != "" {
+		w.Header().Set("X-Cost", cost)
+	}
+	if size, err := strconv.Atoi(r.Header.Get(sizeHeader)); err == nil {
+		defer func() { _, _ = w.Write(make([]byte, size)) }() // without the lock, because the client may be slow
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/vishvananda/netlink"
 
@@ -31,6 +32,7 @@ type wish struct {
 
 	init     string   // the flags of subak init; "" is perClient
 	limits   []string // if any, they replace the file's key limits
+	budgets  []string // are added to the file's
 	listener []string // fields of the listener
 	// settings differ between the frontends. With alarm, the user first makes the first visit without them.
 	// subak status must then show that text, and the name of the frontend's setting.
@@ -67,6 +69,8 @@ type visit struct {
 	headers []string
 
 	served int // at the origin
+	// takesAtLeast is the least time until all responses have ended.
+	takesAtLeast time.Duration
 	// response maps headers of the last response to regular expressions for their whole value.
 	response map[string]string
 }
@@ -121,7 +125,11 @@ func (w wish) try(t *testing.T, f frontend) {
 
 	m.serve(t, file, s.proxy)
 	for _, v := range w.visits {
+		start := time.Now()
 		v.judge(t, m.visit(t, v))
+		if took := time.Since(start); took < v.takesAtLeast {
+			t.Errorf("%d responses with %q took %v, want at least %v", v.send, v.headers, took, v.takesAtLeast)
+		}
 	}
 }
 
@@ -142,6 +150,12 @@ func (w wish) begin(t *testing.T, f frontend) (m *terminal, file string) {
 	}
 	if len(w.limits) > 0 {
 		file = replaceOnce(t, file, keyLimitsSection.FindString(file), "key_limits:\n  - "+strings.Join(w.limits, "\n  - ")+"\n")
+	}
+	for _, budget := range w.budgets {
+		if !strings.Contains(file, "\nbudgets:\n") {
+			file += "budgets:\n"
+		}
+		file = replaceOnce(t, file, "\nbudgets:\n", "\nbudgets:\n  - "+budget+"\n")
 	}
 	return m, withListenerFields(file, w.listener)
 }
@@ -304,7 +318,7 @@ func TestWishesCoverTheGuide(t *testing.T) {
 
 // typed returns what the user types for the wish at Subak's own proxy.
 func (w wish) typed() string {
-	texts := slices.Concat([]string{w.init}, w.limits, w.listener, w.settings["subak"].listener)
+	texts := slices.Concat([]string{w.init}, w.limits, w.budgets, w.listener, w.settings["subak"].listener)
 	for _, v := range w.visits {
 		texts = append(texts, v.before)
 	}

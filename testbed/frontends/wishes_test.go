@@ -2,7 +2,10 @@
 
 package frontends
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // The addresses from which the wishes' requests come. All belong to the test's own machine.
 const (
@@ -336,7 +339,11 @@ func wishesForExceptions() []wish {
 
 // wishesForAmounts say how much a key gets.
 func wishesForAmounts() []wish {
-	const failures = "count_status: [401]"
+	const (
+		failures   = "count_status: [401]"
+		work       = "{name: work, limit: 1M credits/s}"
+		statedCost = "charges: [{budget: work, measure: header, fields: [X-Cost], cost: 1, max: 1000}]"
+	)
 	return []wish{{
 		name: "page", words: "that a lone visitor can load a page",
 		init:   "--job per-client" + largeBudget,
@@ -384,6 +391,32 @@ func wishesForAmounts() []wish {
 		limits:   eachClient("cost_of: api"),
 		listener: []string{"rules: [{match: {path: /export}, cost: 2}]"},
 		visits:   []visit{{send: 3, request: "GET /export", served: 1}, {send: 3, served: 1}},
+	}, {
+		name: "bandwidth", words: "to limit each client's bandwidth at a node",
+		at:       []string{"subak"},
+		init:     "--job per-client" + largeBudget,
+		budgets:  []string{"{name: bandwidth, limit: 10GB/s, tenants: {each: 1MB/s}}"},
+		listener: []string{"egress: {budget: bandwidth}", "tenant: {client: true}"},
+		visits: []visit{
+			// Of the 4 MB, one is in the client's bucket at the start.
+			{send: 4, atOnce: true, headers: with(sizeHeader+": 1000000", "X-Forwarded-For: 192.0.2.#"), served: 4, takesAtLeast: 2900 * time.Millisecond},
+			{send: 1, from: neighbour, headers: with(sizeHeader + ": 1000"), served: 1},
+		},
+	}, {
+		name: "stated-cost", words: "that the origin states each request's cost",
+		at:       []string{"subak"},
+		init:     perKey,
+		limits:   []string{"{name: wish, per: {header: X-Api-Key}, limit: 100 credits/hour}"},
+		budgets:  []string{work},
+		listener: []string{statedCost, "budget: work"},
+		visits:   []visit{{send: 8, headers: with("X-Api-Key: a", costHeader+": 50", "X-Cost: 0"), served: 2}, {send: 8, headers: with("X-Api-Key: b", costHeader+": 1"), served: 8}},
+	}, {
+		name: "stated-cost-beside-a-budget", words: "that the origin states the cost for each address",
+		at:       []string{"subak"},
+		limits:   []string{"{name: wish, per: {client: true}, limit: 100 credits/hour}"},
+		budgets:  []string{work},
+		listener: []string{statedCost},
+		visits:   []visit{{send: 8, headers: with(costHeader + ": 50"), served: 2}},
 	}, {
 		name: "above-the-budget", words: "more for each client than init's budget has",
 		at:       []string{"subak"},
