@@ -1,9 +1,10 @@
 # Configuration of a Subak node. All nodes of a cluster use the same file; only
 # node.name differs, and is usually given as --node NAME or SUBAK_NODE=NAME.
 #
-# Every field outside of a list is also an environment variable and a flag:
+# Most fields outside of a list are also an environment variable and a flag:
 # gossip.listen is SUBAK_GOSSIP_LISTEN and --gossip-listen. Flags override the
-# environment, and the environment overrides the file.
+# environment, and the environment overrides the file. "subak run --help" lists
+# the fields that have no flag.
 #
 # Any value may contain ${env:NAME}, ${env:NAME:-default} or ${file:PATH}.
 #
@@ -402,6 +403,9 @@ listeners:
     trusted_peers: [10.0.0.0/8]
     # The header in which a peer in trusted_peers, such as your CDN, states the client's address. Default none.
     client_header: ""
+    # true if a cache sends its misses here, and the backend is its second listener. See
+    # docs/guides/caches.md. Default false.
+    behind_cache: false
     # The networks of TCP load balancers that send the PROXY protocol. Default none.
     proxy_protocol_from: []
     # Rate-limit headers in responses: ietf, draft03, x or off. Default ietf.
