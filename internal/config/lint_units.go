@@ -133,3 +133,11 @@ func missingBudgetFix(p *policy.Limit) string {
 	}
 	return fix
 }
+
+// tokenChargeFix says how to measure the tokens that prices need.
+func (c *Config) tokenChargeFix() string {
+	if i := slices.IndexFunc(c.Budgets, func(b Budget) bool { return b.Limit.Unit.noun() == "tokens" }); i >= 0 {
+		return c.chargingFix(c.Budgets[i].Name)
+	}
+	return "add {name: tokens, limit: 1G tokens/s} to budgets, and " + MeasuringFix(Target{Budget: "tokens"}, "tokens")
+}

@@ -261,7 +261,7 @@ func (k *checker) unmeasured(path string, l *Listener) {
 // node without prices refuses the calls that such a limit covers.
 func (k *checker) dollars() {
 	measuring := k.c.MeasuresTokens()
-	const chargeFix = "add charges: [{budget: tokens, measure: llm-tokens}] to a listener with backends"
+	chargeFix := k.c.tokenChargeFix()
 	if k.c.Prices != nil && !measuring && len(k.c.Listeners)+len(k.c.Envoy) > 0 {
 		k.Warn("prices", "has no effect: no listener measures tokens; "+chargeFix)
 	}

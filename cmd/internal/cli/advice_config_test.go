@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 )
@@ -115,23 +116,38 @@ func TestInitRefusesAUnitThatItsFileWouldNotMeasure(t *testing.T) {
 	}
 }
 
-func TestTheFixOfInitLimitsEachClientsBandwidth(t *testing.T) {
+// afterInit follows the fix with which init refuses a flag. budget and fields are what the user adds to the file.
+func afterInit(t *testing.T, job, flag, advice, budget, fields string, test func(site)) {
 	t.Chdir(t.TempDir())
-	refusal := subak(t, nil, "init", "--job=per-client", "--each=1MB/s").err
-	subak(t, nil, "init", "--job=per-client")
-	file := strings.Replace(contentOf(t, "subak.yaml"), "budgets:\n", "budgets:\n  - <<|${1}>>\n", 1) + "    <<|${2}\n    ${3}>>\n    trusted_hops: 1\n    trusted_peers: [127.0.0.0/8]\n"
-	file = edited(t, file, `add (\{name.*\}) to budgets, and (egress: \{.*?\}) and (tenant: \{.*?\}) to the listener`, strings.Join(strings.Fields(refusal), " "))
+	refusal := strings.Join(strings.Fields(subak(t, nil, "init", job, flag).err), " ")
+	subak(t, nil, "init", job)
+	file := strings.Replace(contentOf(t, "subak.yaml"), "requests: refused", "requests: none", 1) // it would go to the test's output
+	file = strings.Replace(file, "budgets:\n", "budgets:\n  - <<|"+budget+">>\n", 1) + "    <<|" + fields + ">>\n    trusted_hops: 1\n    trusted_peers: [127.0.0.0/8]\n"
+	file = edited(t, file, advice, refusal)
 	if said := checked(t, file); said != "" {
 		t.Fatal(said)
 	}
-	withWholeFile(t, "", file, func(s site) {
-		flooded := make(chan struct{})
-		go func() {
-			defer close(flooded)
+	withWholeFile(t, "", file, test)
+}
+
+func TestTheFixOfInitLimitsEachClientsBandwidth(t *testing.T) {
+	const advice = `add (\{name.*\}) to budgets, and (egress: \{.*?\}) and (tenant: \{.*?\}) to the listener`
+	afterInit(t, "--job=per-client", "--each=1MB/s", advice, "${1}", "${2}\n    ${3}", func(s site) {
+		var other sync.WaitGroup
+		defer other.Wait()
+		other.Go(func() {
 			s.wantBandwidth(visit{send: 8, request: "GET /?bytes=2000000", every: soon, from: otherGuest}, 1e6)
-		}()
+		})
 		s.wantBandwidth(visit{send: 1, request: "GET /?bytes=12000000"}, 1e6)
-		<-flooded
+	})
+}
+
+func TestTheFixOfInitMeasuresATotal(t *testing.T) {
+	afterInit(t, "--job=limit", "--limit=1MB/s", `add (\{name.*\}) to budgets, and (egress: \{.*?\})`, "${1}", "${2}", func(s site) {
+		s.wantBandwidth(visit{send: 6, request: "GET /?bytes=2000000", every: soon, from: crowd}, 1e6)
+	})
+	afterInit(t, "--job=limit", "--limit=1000 ms/s", `add (\{name.*\}) to budgets, and write (charges: \[.*\])`, "${1}", "${2}", func(s site) {
+		s.judge(visit{send: 200, request: "GET /?ms=200", every: 50 * time.Millisecond, passes: 45, atMost: 60})
 	})
 }
 
@@ -154,6 +170,8 @@ func TestNoFixTurnsTheChargesOfAListenerOff(t *testing.T) {
 		{"allow beside a budget", charged + "budget: work\n    <<on_unknown: allow|${1}>>", `on_unknown.*replace it with (default: \{.*?\})`, twoPass},
 		{"allow beside a rule", charged + "rules: [{match: {path: /a}, budget: work}]\n    <<on_unknown: allow|${1}>>", `on_unknown.*replace it with (default: \{.*?\})`, twoPass},
 	})
+	onlyBytes := strings.Replace(paced, "{name: api, limit: 1000/s}, ", "<<|${2}, >>", 1) + "<<|${1}>>"
+	follow(t, []followed{{"no budget in requests", onlyBytes, `(default: \{.*?\}), and add (\{.*\}) to budgets`, []visit{{send: 5, request: "GET /?bytes=2000000", every: soon, passes: 3}}}})
 	for _, file := range []string{paced + "<<|${1}>>", paced + "<<on_unknown: allow|${1}>>"} {
 		withSite(t, edited(t, file, `(default: \{budget: api.*?\})`, checked(t, head+unedited(file))), func(s site) {
 			s.wantBandwidth(visit{send: 1, request: "GET /?bytes=12000000"}, 1e6)
@@ -272,7 +290,10 @@ func TestTheWarningsAboutKeyLimitsLeadToTheirGoal(t *testing.T) {
 		"a tenant for concurrency", api[:len(api)-1] + siteListener + "budget: api\n    concurrency: {per_tenant: 2}\n    <<|${1}>>",
 		`add (tenant: \{.*?\})`, []visit{{send: 10, request: "GET /?ms=1000|X-Api-Key: invented-#", every: soon, passes: 2}},
 	}, {
-		"only an unknown key limit", api + keyLimits(threeEach+"}") + "rules: [{match: {path: /a}, budget: api}]\n    <<|${1}>>", `or (on_unknown: allow)`, threePass,
+		"a star in a key", keyLimits("{name: k, per: {header: X-Key}, limit: 3/hour<<, keys: {'test-*': blocked}}|}, {name: tests, per: {header: X-Key}, limit: blocked, match: {header: {X-Key: 'test-*'}}}>>"),
+		"use match for a pattern", []visit{{send: 5, request: "GET /|X-Key: test-#"}, {send: 5, request: "GET /|X-Key: k", passes: 3}},
+	}, {
+		"a budget for some paths", api + keyLimits(threeEach+"}") + "rules: [{match: {path: /a}, budget: api}]\n    <<|${1}>>", `or (on_unknown: allow)`, threePass,
 	}})
 }
 
@@ -302,6 +323,9 @@ func TestTheWarningsAboutBudgetsLeadToTheirGoal(t *testing.T) {
 	}, {
 		"no name for a tenant", "budgets: [{name: api, limit: 1000/s, tenants: {named: [{name: acme, limit: blocked}]}}]" + web + "<<|${1}>>",
 		`add (tenant: \{.*?\}) to the listener, and let your own proxy set that header`, []visit{{send: 5, request: "GET /|X-Tenant: acme"}, {send: 5, request: "GET /|X-Tenant: b", passes: 5}},
+	}, {
+		"a key that nothing reads", "budgets: [{name: api, limit: 1000/s, tenants: {each: 3/s<<|, ${1}>>}}]" + web + "tenant: {client: true, key: X-User}",
+		`add (fair: true) to its tenants`, []visit{flood("GET /|X-User: invented-#", 28, 34)},
 	}, {
 		"a pattern as a tenant", "budgets: [{name: api, limit: 1000/s, tenants: {named: [<<{name: 'a*', limit: blocked}|{name: a1, limit: blocked}, {name: a2, limit: blocked}>>]}}]" + web + "tenant: {header: X-Tenant}",
 		"list each tenant", []visit{{send: 4, request: "GET /|X-Tenant: a#", passes: 2}},
@@ -362,6 +386,38 @@ func TestTheFixesForAClearanceServeVisitorsInAFlood(t *testing.T) {
 					s.judge(visit{send: 40, request: "GET /|Cookie: " + cookie.Name + "=" + cookie.Value, from: otherGuest, every: 250 * time.Millisecond, passes: 39, atMost: 40})
 				})
 			})
+		})
+	}
+}
+
+func TestTheFixForUnusedPricesLimitsTheDollars(t *testing.T) {
+	const (
+		prices = "prices: {models: {m: {input: 1, output: 10}}}\n"
+		call   = "POST /v1/chat/completions?tokens=100000"
+	)
+	dollars := keyLimits("{name: k, per: {client: true}, limit: <<$3|$$3>>/day}") + "budget: api\n    <<|${2}>>"
+	follow(t, []followed{{
+		"no budget in tokens", prices + "budgets: [{name: api, limit: 1000/s}<<|, ${1}>>]\n" + dollars,
+		`add (\{name.*?\}) to budgets.*(charges: \[.*?\])`, []visit{{send: 10, request: call, every: time.Second, passes: 3, atMost: 4}},
+	}, {
+		"a budget with another name", prices + "budgets: [{name: api, limit: 1000/s}, {name: words, limit: 1G tokens/s}]" + siteListener + "budget: api\n    <<|${1}>>",
+		`no listener measures tokens.*(charges: \[.*?\])`, []visit{{send: 3, request: call, passes: 3}},
+	}})
+}
+
+// Virtual time begins at midnight in UTC, which is 19:00 in New York.
+func TestACityAsTheTimeZoneRenewsAQuotaAtItsMidnight(t *testing.T) {
+	for _, zone := range []string{"EST", "Etc/GMT-5"} {
+		file := strings.Replace(fmt.Sprintf(siteHead, t.TempDir()), "single", "time_zone: <<"+zone+"|America/New_York>>, single", 1) + keyLimits("{name: k, per: {client: true}, limit: 3/day}")
+		file = edited(t, file, "write a city", checked(t, unedited(file)))
+		if said := checked(t, file); said != "" {
+			t.Fatal(said)
+		}
+		withWholeFile(t, "", file, func(s site) {
+			s.judge(visit{send: 5, request: "GET /", passes: 3})
+			if response, _ := s.request("GET /", "198.51.100.1"); !strings.HasPrefix(response.Header.Get("Retry-After"), "179") {
+				t.Errorf("the quota renews after %s s, want nearly five hours", response.Header.Get("Retry-After"))
+			}
 		})
 	}
 }

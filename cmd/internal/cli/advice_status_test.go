@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -193,5 +194,36 @@ func TestTheCommandThatUndoesAMistakeRestoresTheLimit(t *testing.T) {
 		s.obey(`To undo it at once: subak (limit api \S+ --pin)`, "")
 		s.judge(flood("GET /", 380, 441))
 		s.wantGone("To undo")
+	})
+}
+
+func TestACorrectedFileOfKeysEndsItsAlarm(t *testing.T) {
+	const lines = "a.example,5/hour\nb.example,<<many|7/hour>>\n"
+	path := fileOf(t, unedited(lines))
+	withSite(t, keyLimits(fmt.Sprintf("{name: k, per: {host: true}, limit: 3/hour, keys_file: %q}", path)), func(s site) {
+		s.must(os.WriteFile(path, []byte(edited(s.t, lines, "skipped line 2.*write an amount", s.status())), 0o600))
+		time.Sleep(10 * time.Second)
+		s.wantGone("ALARM")
+		s.judge(flood("GET /|Host: b.example", 7, 0))
+	})
+}
+
+func TestUnfreezingANodeLetsItBorrowAgain(t *testing.T) {
+	withCountingCluster(t, "", func(c *countingCluster) {
+		n := c.nodes[0]
+		passing := func() (passed int) {
+			for end := time.Now().Add(10 * time.Second); time.Now().Before(end); {
+				passed += boolToInt(n.call(""))
+				time.Sleep(2 * soon)
+			}
+			return passed
+		}
+		n.pipe("", "freeze")
+		frozen := passing()
+		site{virtualNode: n}.obey(`To end that, run there: subak (unfreeze)`, "")
+		if got := passing(); frozen > 240 || got < 340 || got > 441 {
+			t.Errorf("in 10 s of 40/s, %d requests passed while the node was frozen, and %d afterwards", frozen, got)
+		}
+		site{virtualNode: n}.wantGone("is frozen")
 	})
 }

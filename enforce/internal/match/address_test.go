@@ -93,7 +93,7 @@ func TestATargetIsReadFromEveryForm(t *testing.T) {
 		{"http://other.example", "/", "other.example"},
 	} {
 		r := httptest.NewRequest("GET", tc.target, nil)
-		a, problem := addressOf(r)
+		a, problem := addressOf(r, r.Host)
 		if problem != "" || a.Path != tc.path || a.Host != tc.host {
 			t.Errorf("%q: %+v (%s)", tc.target, a, problem)
 		}
@@ -102,7 +102,7 @@ func TestATargetIsReadFromEveryForm(t *testing.T) {
 		r := httptest.NewRequest("GET", "/", nil)
 		r.RequestURI = target
 		r.URL, _ = url.ParseRequestURI(target)
-		if a, problem := addressOf(r); problem == "" {
+		if a, problem := addressOf(r, r.Host); problem == "" {
 			t.Errorf("%q: %+v, want an error", target, a)
 		}
 	}
