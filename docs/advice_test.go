@@ -18,7 +18,7 @@ import (
 )
 
 // unfollowedAdvice is how many places in the table still say "unfollowed". It may only fall.
-const unfollowedAdvice = 91
+const unfollowedAdvice = 77
 
 const adviceTable = "testdata/advice.txt"
 

@@ -29,7 +29,8 @@ func TestAHeaderThatOnlyAListedProxySetsLiftsNoStrangersLimit(t *testing.T) {
 			t.Parallel()
 			a := startAdvised(t, advisedFrontends()[0], trust{})
 			a.limitFields = c.limit
-			if a.writeListener([]string{c.listener}); !strings.Contains(a.warningsWhenExposed(), c.fix) {
+			a.writeListener([]string{c.listener})
+			if !strings.Contains(a.warningsWhenExposed(), c.fix) {
 				t.Fatalf("config check says: %s", a.warningsWhenExposed())
 			}
 			a.apply(trust{listener: []string{c.listener, "trusted_hops: auto", "trusted_peers: [" + ownBalancer + "/32]"}})

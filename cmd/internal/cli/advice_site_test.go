@@ -94,7 +94,8 @@ func (s site) send(v visit) (passed int, bytes int64) {
 				passed, bytes = passed+1, bytes+size
 			}
 		})
-		if time.Sleep(v.every); v.every == 0 {
+		time.Sleep(v.every)
+		if v.every == 0 {
 			pending.Wait()
 		}
 	}
