@@ -81,6 +81,12 @@ func (s step) butWithToken(want, warning string) step {
 	return s
 }
 
+// paddedParent is a request with a segment that some origins trim to "..". A proxy with quotas cannot
+// charge both readings.
+func paddedParent(request, want string) step {
+	return gets(request, want).but("400", "", nginxQuotas, haproxyQuotas)
+}
+
 func frontendCases() []frontendCase { return slices.Concat(tenantCases(), ruleCases(), keyCases()) }
 
 func tenantCases() []frontendCase {
@@ -175,6 +181,17 @@ func ruleCases() []frontendCase {
 				gets(`GET /paths/x\..\login`, "400"),
 				gets("GET /paths/x/../login", empty).but("400", "a . or .. segment", haproxyQuotas),
 				gets("GET /paths/login.json", empty).butWithToken("pass", "/login.json"),
+			},
+		},
+		{
+			name: "padded", needs: requests,
+			rules: []string{`{match: {path: "/padded/static/*"}, allow: true}`, `{match: {path: "/padded/login*"}, budget: empty}`},
+			steps: []step{
+				passes(1, "GET /padded/static/a..%20/b"), passes(1, "GET /padded/static/..%20b/c"), passes(1, "GET /padded/static/.%20./b"),
+				passes(1, "GET /padded/static/.../b"), passes(1, "GET /padded/static/a?to=/..%20/login"),
+				paddedParent("GET /padded/static/..%20/login", empty), paddedParent("GET /padded/static/%20%2E.%20./login", empty),
+				paddedParent("GET /padded/other/..%20/login", empty), paddedParent("GET /padded/other%2f..%20%2flogin", empty),
+				paddedParent("GET /padded/other/..%20;x/login", empty),
 			},
 		},
 		{

@@ -58,6 +58,13 @@ func keyCases() []frontendCase {
 			},
 		},
 		{
+			name: "excepted", needs: requests, rules: []string{},
+			keys: `match: {path: "/excepted/*", except: {path: "/excepted/static/*"}}, per: {client: true}, limit: 1/hour`,
+			steps: []step{
+				passes(1, "GET /excepted/login"), passes(2, "GET /excepted/static/a"), paddedParent("GET /excepted/static/..%20/login", "excepted"),
+			},
+		},
+		{
 			name: "twice", needs: requests, rules: []string{}, keys: "per: [{header: X-Key}, {query: user}], limit: 1/hour",
 			steps: []step{
 				gets("GET /twice|X-Key: a|X-Key: b", "400"), gets("GET /twice?user=a&user=b", "400"), gets("GET /twice?user[]=a", "400"),

@@ -176,7 +176,7 @@ func countWords(line string) (n int) {
 // classify emits the rules that determine a request's bucket and tenant. In HAProxy a later rule
 // overrides an earlier one, so the routes are emitted in reverse order.
 func (f *frontend) classify() {
-	malformed := malformedPath
+	malformed := f.rejectedPaths()
 	if f.matchesPaths() { // HAProxy does not resolve . and .. segments, so such paths could bypass the rules
 		malformed += "|" + dotSegment
 	}

@@ -72,7 +72,7 @@ func luaPath(r route) string {
 func beforeQuery(pattern string) string { return `[[(?i)^[^?]*?(?:` + pattern + `)]]` }
 
 // NginxMalformed returns the pattern of the request targets that nginx rejects with 400.
-func (*plan) NginxMalformed() string { return beforeQuery(malformedPath) }
+func (p *plan) NginxMalformed() string { return beforeQuery(p.rejectedPaths()) }
 
 // NginxValidHost returns the pattern of the hosts that nginx does not reject with 400.
 func (*plan) NginxValidHost() string { return "[=[" + validHost + "]=]" }
