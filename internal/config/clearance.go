@@ -128,7 +128,7 @@ func (d *linter) limitWithClearance(path string) {
 		d.warnf(path, "depends on a clearance, but no listener has one, so no request is cleared; add clearance: {challenge: true} to a listener")
 	}
 	if len(d.c.Envoy) > 0 {
-		d.warnf(path, "depends on a clearance, which the services for Envoy do not check, so all their requests are uncleared; send browsers through a listener with clearance")
+		d.warnf(path, "depends on a clearance, which the services for Envoy do not check, so all their requests are uncleared; replace those services with a listener that has the same limits and a clearance")
 	}
 }
 

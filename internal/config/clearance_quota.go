@@ -45,7 +45,7 @@ func (d *linter) pagesWithQuotas(path string, l *Listener) {
 	if slices.ContainsFunc(policy.PlanForProxy(d.c.KeyPolicy()).When, always) {
 		return
 	}
-	const fix = "add a key limit without match, or use forward-auth"
+	const fix = "add a key limit with per: {client: true} and no match, and run subak snippet again"
 	if l.Clearance != nil {
 		d.warnf(path+".clearance", "a proxy with quotas ignores a backend's Subak-Clear unless a key limit may match the request; %s", fix)
 	}

@@ -152,7 +152,7 @@ func (d *linter) envoys() {
 		}
 		for j, domain := range e.Domains {
 			if !e.RLS && (domain.CostsAfterwards || slices.ContainsFunc(domain.Rules, func(r DescriptorRule) bool { return r.CostsAfterwards })) {
-				d.warnf(fmt.Sprintf("%s.domains[%d]", path, j), "books no costs with rls: false, because quotas count only requests; remove costs_afterwards")
+				d.warnf(fmt.Sprintf("%s.domains[%d]", path, j), "books no costs with rls: false, because quotas count only requests; to count costs, %s; otherwise remove costs_afterwards", e.WithoutQuotasFix())
 			}
 			d.descriptorSpellings(fmt.Sprintf("%s.domains[%d]", path, j), domain.Rules)
 			for k, r := range domain.Rules {

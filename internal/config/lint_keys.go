@@ -100,7 +100,7 @@ func (d *linter) keyLimitsAtFrontends() {
 	}
 	for i := range d.c.Envoy {
 		if d.c.Envoy[i].Quota.Enabled {
-			d.warnf(fmt.Sprintf("envoy[%d].quota", i), "key limits do not apply to Envoys that take quotas; give those Envoy's rate limit filter too")
+			d.warnf(fmt.Sprintf("envoy[%d].quota", i), "key limits do not apply to Envoys that take quotas; %s", d.c.Envoy[i].WithoutQuotasFix())
 		}
 	}
 	ways, limits := d.c.chargePaths(), d.c.KeyPolicy()

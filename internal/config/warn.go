@@ -80,18 +80,28 @@ func (k *checker) warn() {
 	}
 }
 
+// WithoutQuotasFix tells how to have the node decide each request of Envoy. Both filters together would
+// charge a request twice.
+func (e *Envoy) WithoutQuotasFix() string {
+	fields := "quota"
+	if !e.RLS {
+		fields = "quota and rls"
+	}
+	return "remove " + fields + ", and replace Envoy's quota filter with the rate limit filter that subak snippet envoy then prints"
+}
+
 func (c *Config) warnEnvoy(e *Envoy, warnf func(string, ...any)) {
 	if e.OnUnknown == Allow && len(c.KeyLimits) == 0 && e.RateLimit == nil {
 		warnf("Envoy service %s lets descriptors that no rule matches pass without limit (on_unknown: allow)", e.Name)
 	}
 	if e.RateLimit != nil && e.Quota.Enabled {
-		warnf("Envoy service %s: ratelimit does not apply to Envoys that take quotas, and on_unknown is %s for them too; give those Envoy's rate limit filter as well", e.Name, e.OnUnknown)
+		warnf("Envoy service %s: ratelimit does not apply to Envoys that take quotas, and on_unknown is %s for them too; %s", e.Name, e.OnUnknown, e.WithoutQuotasFix())
 	}
 	if e.Shadow {
 		warnf("Envoy service %s is in shadow mode: nothing is refused there", e.Name)
 	}
 	if !e.Listen.Loopback() && e.TLS.ClientCAFile == "" {
-		warnf("Envoy service %s: anyone who reaches %v can spend its budgets: add tls.client_ca_file, or listen on loopback or unix:", e.Name, e.Listen)
+		warnf("Envoy service %s: anyone who reaches %v can spend its budgets: add tls with cert_file, key_file and client_ca_file, and give Envoy a certificate of that authority; or listen on loopback or unix:", e.Name, e.Listen)
 	}
 	if r := e.RateLimit; r != nil && r.HTTP != nil && !r.HTTP.Loopback() && e.TLS.ClientCAFile != "" {
 		warnf("Envoy service %s: anyone who reaches %v can use /json without a certificate: let ratelimit.http listen on loopback or unix:", e.Name, r.HTTP)

@@ -27,7 +27,7 @@ func (f snippetFault) describe() (_ fault.Fault, lasts time.Duration) {
 		return fault.Fault{
 			What: "a proxy gives up on checks before the node has decided them, so requests over a limit may pass",
 			Fix: "run subak snippet again, or copy the files from the proxy's guide again, and reload the proxy. " +
-				"They wait 1.5 s, and state that in the check's URL as ?timeout=1500ms",
+				"They wait 1.5 s, and state that in the check's URL as ?timeout=1500ms. The alarm ends 10 minutes after the last such check",
 		}, 10 * time.Minute
 	case otherKeyLimits:
 		return fault.Fault{

@@ -71,9 +71,7 @@ func (w *writer) envoy() (*envoyPlan, error) {
 	if p.Pass, err = w.passOrRefuse(!p.Quotas); err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(d.Rules, func(r config.DescriptorRule) bool { return r.Match["path"] != "" }) {
-		w.warn("Envoy sends a path as it is spelled, with its query: /login?x and /LOGIN do not match /login; end the pattern with *, and limit the other paths too")
-	}
+	w.warnOfSpellings(e, d)
 	if !p.Quotas {
 		p.Actions = w.envoyActions(e, d)
 		return p, nil
@@ -86,7 +84,7 @@ func (w *writer) envoy() (*envoyPlan, error) {
 	for _, r := range d.Rules {
 		p.Buckets = append(p.Buckets, envoyBucket{w.predicate(r.Match), bucketID(r.Match), p.Pass})
 		if r.Match["method"]+r.Match[":method"] != "" {
-			w.warn("Envoy's quota filter matches only a request's own method; remove X-HTTP-Method-Override, X-HTTP-Method, X-Method-Override and _method if your backend obeys them")
+			w.warn("Envoy's quota filter matches only a request's own method; if your backend obeys X-HTTP-Method-Override, X-HTTP-Method, X-Method-Override or _method, %s", e.WithoutQuotasFix())
 		}
 		if r.Tenant != "" {
 			w.ignored("tenant")
@@ -94,6 +92,31 @@ func (w *writer) envoy() (*envoyPlan, error) {
 	}
 	return p, nil
 }
+
+// warnOfSpellings warns of the paths that a domain's rules miss. It offers no pattern that ends with * after
+// the path, because that would also take longer paths from stricter rules.
+func (w *writer) warnOfSpellings(e *config.Envoy, d *config.Domain) {
+	restIsFree := d.Class == "" && e.OnUnknown == config.Allow
+	for _, r := range d.Rules {
+		path := pathOf(r)
+		if path == "" {
+			continue
+		}
+		w.warn("Envoy sends a path as it is spelled, with its query, so a rule takes /LOGIN and /login?x for other paths than /login")
+		if r.Allow {
+			continue
+		}
+		coversQuery := func(o config.DescriptorRule) bool { return pathOf(o) == path+"?*" }
+		if !strings.HasSuffix(path, "*") && !slices.ContainsFunc(d.Rules, coversQuery) {
+			w.warn("a query takes a request out of the rule for %s; add a copy of the rule below it, with the path %q", path, path+"?*")
+		}
+		if restIsFree {
+			w.warn("no budget limits a path that is spelled differently from the rules; give domain %s a budget and class for the other paths", d.Name)
+		}
+	}
+}
+
+func pathOf(r config.DescriptorRule) string { return cmp.Or(r.Match["path"], r.Match[":path"]) }
 
 func (w *writer) envoyAddress(e *config.Envoy) (string, error) {
 	if e.Listen.Network == "unix" && w.Address == "" && e.TLS.Files() == nil {

@@ -86,6 +86,8 @@ type section struct {
 
 func (s section) kind() string { return s.header[0] }
 
+func (s section) name() string { return strings.Join(s.header, " ") }
+
 func isMarker(line string) bool { return strings.TrimSpace(line) == marker }
 
 func (s section) isMarked() bool { return slices.ContainsFunc(s.lines, isMarker) }
@@ -125,7 +127,7 @@ func firstLimited(lines []string) (at int, err error) {
 			at = s.start
 		}
 		if slices.ContainsFunc(sections, func(b section) bool { return b.isMarked() && s.routesTo(b) }) {
-			return 0, fmt.Errorf("%s and its backend both have the line %q, so a request could count twice; keep it only in the backend", strings.Join(s.header, " "), marker)
+			return 0, fmt.Errorf("%s and its backend both have the line %q, so a request could count twice; keep it only in the backend", s.name(), marker)
 		}
 	}
 	if at < 0 {

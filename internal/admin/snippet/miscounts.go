@@ -15,7 +15,7 @@ func (w *writer) warnOfMiscounts(sections []section) {
 			continue
 		}
 		if rule := firstLine(s.lines[slices.IndexFunc(s.lines, isMarker):], answersItself); rule != "" {
-			w.warn(counted+"move %q into the backend, below such rules", rule, marker)
+			w.warn(counted+"move %q below such rules in %s", rule, marker, s.name())
 		}
 		if rule := firstLine(s.lines, isPlainRedirect); rule != "" {
 			w.warn(counted+"write it as %q, above %q", rule, "http-request "+rule, marker)
@@ -26,11 +26,19 @@ func (w *writer) warnOfMiscounts(sections []section) {
 				continue
 			}
 			if rule := firstLine(backend.lines, answersInBackend); rule != "" {
-				w.warn(counted+"move %q into the backend, below such rules", rule, marker)
+				w.warn(counted+"%smove %q from %s into each of its backends, below such rules", rule, s.beforeMovingMarker(), marker, s.name())
 			}
 			w.warnOfRetries(sections, j)
 		}
 	}
+}
+
+// beforeMovingMarker returns the step without which a section's own servers would lose their limit, or "".
+func (s section) beforeMovingMarker() string {
+	if firstLine(s.lines, func(words []string) bool { return words[0] == "server" || words[0] == "server-template" }) == "" {
+		return ""
+	}
+	return "give the servers of " + s.name() + " a backend of their own, and "
 }
 
 // firstLine returns the first line whose words satisfy is, without its comment, or "".
@@ -66,7 +74,7 @@ func (w *writer) warnOfRetries(sections []section, at int) {
 	events := setting(sections, at, "retry-on")
 	if slices.ContainsFunc(events, func(event string) bool { return event != "none" && event != "conn-failure" }) {
 		w.warn("the retries of %q are not counted, so a failing origin can get several times the limit; write \"retry-on conn-failure\" in %s",
-			"retry-on "+strings.Join(events, " "), strings.Join(sections[at].header, " "))
+			"retry-on "+strings.Join(events, " "), sections[at].name())
 	}
 }
 

@@ -106,7 +106,8 @@ func (w *writer) warnOfDifferences(p *plan) {
 	}
 	for _, r := range p.allRoutes() {
 		if path := r.match.Path; path != "" && !r.exempt && !strings.HasSuffix(path, "*") {
-			w.warn("while it has tokens, %s takes spellings such as /login.json and /login;x for other paths than /login; if your backend does not, end the rule's path with *", w.proxy)
+			w.warn("while it has tokens, %s takes spellings such as /login.json and /login;x for other paths than /login; if your backend does not, end the rule's path with *, "+
+				"and put rules above it for the longer paths that need another limit", w.proxy)
 		}
 		for _, name := range append(slices.Sorted(maps.Keys(r.match.Header)), r.tenant) {
 			if w.proxy == "nginx" && name != byClient && strings.Trim(strings.ToLower(name), plainLetters) != "" {

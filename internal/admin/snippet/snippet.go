@@ -225,9 +225,17 @@ func (w *writer) listener(lacks func(*config.Listener) string) (*config.Listener
 		return nil, netip.AddrPort{}, err
 	}
 	at, err := w.frontendAddress(l.Listen, l.TLS)
-	trusted := func(p netip.Prefix) bool { return p.Contains(at.Addr()) }
+	from := at.Addr()
+	if from.Is4() { // Linux connects to every address of 127.0.0.0/8 from this one
+		from = netip.AddrFrom4([4]byte{127, 0, 0, 1})
+	}
+	trusted := func(p netip.Prefix) bool { return p.Contains(from) }
 	if at.Addr().IsLoopback() && len(l.TrustedPeers) > 0 && !slices.ContainsFunc(l.TrustedPeers, trusted) {
-		w.warn("%v is not in trusted_peers of listener %s; add it, or pass the node's address with --address", at.Addr(), l.Name)
+		fix := "add it"
+		if l.Listen.Addr().IsUnspecified() {
+			fix = "add it if the proxy runs on the node's machine, and otherwise pass the node's address with --address"
+		}
+		w.warn("%v is not in trusted_peers of listener %s; %s", from, l.Name, fix)
 	}
 	for _, r := range l.Rules {
 		if len(r.Match.Header) > 0 {

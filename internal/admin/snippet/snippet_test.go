@@ -170,9 +170,9 @@ func TestIntoWarnsOfMiscountsAndOfNothingElse(t *testing.T) {
 		{"listen l\n# subak\n" + redirect, rewrite},
 		{"frontend f\n" + redirect + " default_backend b\n" + marked, ""},
 		{"backend b\n http-request" + redirect + "# subak\n", ""},
-		{entrance + redirect, "into the backend"},
-		{entrance + " tcp-request content reject if { src 192.0.2.1 }\n", "into the backend"},
-		{entrance + " tcp-request content silent-drop\n", "into the backend"},
+		{entrance + redirect, "into each of its backends"},
+		{entrance + " tcp-request content reject if { src 192.0.2.1 }\n", "into each of its backends"},
+		{entrance + " tcp-request content silent-drop\n", "into each of its backends"},
 		{entrance + " tcp-request inspect-delay 1s\n", ""},
 		{marked + " tcp-request content reject if { src 192.0.2.1 }\n", ""},
 
