@@ -64,7 +64,7 @@ func (c *Config) CheckKeyFiles() error {
 // defaults that depend on them.
 func (k frontendChecker) gateway(path string, l *Listener) {
 	k.auth(path, l)
-	if c := k.c; !k.Given("usage.names") && c.standalone && len(c.Envoy) == 0 && every(c.Listeners, func(l Listener) bool { return l.Auth != nil }) {
+	if c := k.c; !k.Given("usage.names") && c.standalone && c.onlyGateways() {
 		c.Usage.Names = c.anyClass(func(*Tenants) bool { return true })
 	}
 	for name, value := range l.AddHeaders {
@@ -150,11 +150,27 @@ func (k frontendChecker) auth(path string, l *Listener) {
 		}
 		at := fmt.Sprintf("key_limits[%d].per", i)
 		if onlyFrontend {
-			k.Fault(at, gone, "write per: {tenant: true}, which is the team")
-		} else {
-			k.Warn(at, fmt.Sprintf("%s; so all teams are one key at listener %s; per: {tenant: true} is the team", gone, l.Name))
+			k.Fault(at, gone, perTeamFix)
+		} else if !slices.Contains(limit.Per.parts(), policy.Source{From: policy.Tenant}) {
+			k.Warn(at, fmt.Sprintf("%s; so all teams are one key at listener %s; %s", gone, l.Name, k.c.countTeamsFix()))
 		}
 	}
+}
+
+const perTeamFix = "write per: {tenant: true}, which is the team"
+
+// countTeamsFix returns how a key limit can count teams. A key limit applies at every frontend, and
+// at one without auth the tenant is either the same for all clients or not their key.
+func (c *Config) countTeamsFix() string {
+	if c.onlyGateways() {
+		return perTeamFix
+	}
+	return "the frontends without auth need this per, so move the listener to a cluster of its own, and there " + perTeamFix
+}
+
+// onlyGateways reports whether every frontend checks teams' keys.
+func (c *Config) onlyGateways() bool {
+	return len(c.Envoy) == 0 && every(c.Listeners, func(l Listener) bool { return l.Auth != nil })
 }
 
 // tenantOfTeam validates a tenant field on a listener with auth, where the team is always the

@@ -200,7 +200,7 @@ func (c *Config) warnSteering(l *Listener, warnf func(string, ...any)) {
 		capacity += cmp.Or(b.PerSecond(), math.Inf(1))
 		for i := range c.Listeners {
 			if o := &c.Listeners[i]; o != l && b.Capacity != nil && slices.ContainsFunc(o.Backends, func(x Backend) bool { return x.Address() == b.Address() }) {
-				warnf("listener %s does not count the requests that listener %s sends to backend %s: give it only its part of the capacity", l.Name, o.Name, b.Label())
+				warnf("listener %s does not count the requests that listener %s sends to backend %s: send both kinds of requests through one listener, and let its rules choose their budgets", l.Name, o.Name, b.Label())
 			}
 		}
 	}
@@ -209,7 +209,8 @@ func (c *Config) warnSteering(l *Listener, warnf func(string, ...any)) {
 			limit += units(b.Limit.Rate)
 		}
 	}
-	if most := steer.MaxUtilization * capacity; most < limit {
+	const rounding = 1 + 1e-6 // a limit that equals the printed rate is low enough
+	if most := steer.MaxUtilization * capacity; most*rounding < limit {
 		warnf("listener %s: its backends can take %.7g/s (%g%% of their capacity), less than the limit of %.7g/s, and the rest is refused: add capacity or lower the limit",
 			l.Name, most, 100*steer.MaxUtilization, limit)
 	}

@@ -251,7 +251,7 @@ func (k *checker) unmeasured(path string, l *Listener) {
 		}
 		if i := slices.IndexFunc(c.backends, Backend.fixesModel); i >= 0 && c.model == "" && (countTokens(c.charges) || measures(c.backends[i])) {
 			k.Warn(c.path, fmt.Sprintf("has backend %s, whose URL chooses the model, so a call could name a cheaper model and pay for that; "+
-				"end the URL before /deployments or /model, or give the backend to a rule with match.model", c.backends[i].Address()))
+				"end the URL before /deployments or /model, or list the backend in a rule whose match.model is that model's whole name, and let no other call reach it, as with on_unknown: deny", c.backends[i].Address()))
 		}
 	}
 }

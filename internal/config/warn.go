@@ -196,8 +196,8 @@ func (c *Config) warnStoredTokens(b *Budget, typicalCost int64, warnf func(strin
 	if int64(nodes) <= fit {
 		return false
 	}
-	warnf("budget %s: each node saves up %d requests of cost %d, so %d or more nodes can send more at once than %v allows in a whole period; lower the cost, write a burst, or run fewer nodes",
-		b.Name, enforce.DeepRequests, typicalCost, fit+1, b.Limit)
+	warnf("budget %s: each node saves up %d requests of cost %d, so %d or more nodes can send more at once than %v allows in a whole period; write burst: %v in the budget",
+		b.Name, enforce.DeepRequests, typicalCost, fit+1, b.Limit, b.BurstInForce())
 	return true
 }
 

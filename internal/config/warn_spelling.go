@@ -18,8 +18,12 @@ var (
 	muchPerM = regexp.MustCompile(`^(\d{5,}|[\d.]+ ?[kKMGT])[^/]*/\s*m$`)
 )
 
+// asAllowance says where a month's amount, written as AMOUNT, goes if the field takes only rates.
+const asAllowance = "write a rate such as 100/s here, and beside it allowances: [AMOUNT]"
+
 // ambiguousRateWarning returns a warning if a rate or allowance is probably misspelled, or "".
-func ambiguousRateWarning(text string) string {
+// monthly is the fix for an AMOUNT that was meant for a month.
+func ambiguousRateWarning(text, monthly string) string {
 	text = strings.TrimSpace(text)
 	amount, per, _ := cutRate(text)
 	amount, per = strings.TrimSpace(amount), strings.TrimSpace(per)
@@ -27,16 +31,18 @@ func ambiguousRateWarning(text string) string {
 		return fmt.Sprintf("B means bytes, not a billion; for %s billion requests write %sG/%s, and to confirm bytes write them in kB", m[1], m[1], per)
 	}
 	if muchPerM.MatchString(text) {
-		return fmt.Sprintf("m means a minute, not a month; write %s/min to confirm that, or allowances: [%s/month]", amount, amount)
+		return fmt.Sprintf("m means a minute, not a month; write %s/min to confirm that, or %s", amount, strings.ReplaceAll(monthly, "AMOUNT", amount+"/month"))
 	}
 	return ""
 }
 
 // Warning implements [yamlfile.Warner].
-func (Amount) Warning(text string) string { return ambiguousRateWarning(text) }
+func (Amount) Warning(text string) string { return ambiguousRateWarning(text, asAllowance) }
 
-// Warning implements [yamlfile.Warner].
-func (Portion) Warning(text string) string { return ambiguousRateWarning(text) }
+// Warning implements [yamlfile.Warner]. Neither a class nor tenants.each has allowances.
+func (Portion) Warning(text string) string {
+	return ambiguousRateWarning(text, "for each tenant's month, replace tenants.each by a key limit with per: {tenant: true}, limit: AMOUNT")
+}
 
 // Warning implements [yamlfile.Warner]. Key limits accept /month directly, so the advice omits
 // allowances.
@@ -44,11 +50,11 @@ func (a KeyAmount) Warning(text string) string {
 	if a.Unit == money.Unit {
 		return a.dollarsWarning()
 	}
-	return strings.NewReplacer("allowances: [", "", "/month]", "/month").Replace(ambiguousRateWarning(text))
+	return ambiguousRateWarning(text, "AMOUNT")
 }
 
 // Warning implements [yamlfile.Warner].
-func (Allowance) Warning(text string) string { return ambiguousRateWarning(text) }
+func (Allowance) Warning(text string) string { return ambiguousRateWarning(text, "AMOUNT") }
 
 // dollarsWarning returns a warning if an amount of money is probably a mistake, or "". Spending is
 // nearly always limited per month, so "/m" (per minute) gets a warning at any size.

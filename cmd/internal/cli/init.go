@@ -279,7 +279,7 @@ func (n *initRun) warnings(start *scaffold.Setup) (warnings, ofFile []string) {
 		return []string{err.Error()}, nil
 	}
 	if given := n.Answers[scaffold.Teams]; len(start.Teams) > 1 && !strings.Contains(given, ",") && strings.Contains(given, " ") {
-		warnings = append(warnings, fmt.Sprintf("--teams is read as %d teams, because a name has no spaces; if it is one, write %s in %s", len(start.Teams), strings.Join(start.Teams, "-"), scaffold.TeamFile))
+		warnings = append(warnings, fmt.Sprintf("--teams is read as %d teams, because a name has no spaces; if it is one, write %s in place of each of their names in %s", len(start.Teams), strings.Join(start.Teams, "-"), scaffold.TeamFile))
 	}
 	if cfg.Cluster.DataDir != "" && exists(cfg.Cluster.DataDir) {
 		warnings = append(warnings, fmt.Sprintf("%s exists, and nodes prefer the limits that they have saved there; for a new cluster, stop them and move it away, or else run subak apply -f %s", scaffold.DataDir, scaffold.SharedFile))
