@@ -75,7 +75,8 @@ func ParseAmount(s string) (Amount, error) {
 	}
 	period, ok := periodSeconds(strings.TrimSpace(per))
 	if !ok && calendarPeriod(per) != "" {
-		return Amount{}, yamlfile.Wrong(fmt.Sprintf("%q is not a rate, because months differ in length", s), fmt.Sprintf("write a rate such as 100/s here, and beside it allowances: [%s]", s))
+		return Amount{}, yamlfile.Wrong(fmt.Sprintf("%q is not a rate, because months differ in length", s),
+			fmt.Sprintf("write a rate such as 100/s here; then add allowances: [%s] to the budget or, for each tenant, a key limit with per: {tenant: true}", s))
 	}
 	if !ok {
 		return bad(fmt.Sprintf("%q has an unknown time unit %q", s, strings.TrimSpace(per)))
