@@ -38,7 +38,12 @@ func (t *table) explainBudget(r *row) (string, api.Remedy) {
 	b := t.budget(r.Subject)
 	switch r.Cause {
 	case CauseBlocked:
-		return "The tenant is blocked.", api.Remedy{Advice: "To end that, change its entry in the file."}
+		const unblock = "To end that, change its entry in the file."
+		if b != nil && b.Blocked {
+			return "The tenant is blocked.", api.Remedy{Advice: unblock}
+		}
+		tenants.Advice = unblock + " " + tenants.Advice
+		return "A tenant is blocked.", tenants
 	case "tenant-limit":
 		return "The tenant has used up its own limit.", api.Remedy{Advice: "If it should get more, change its entry in the file."}
 	case "each", "tenant-allowance", "too-large-for-tenant":

@@ -39,6 +39,7 @@ type rowID struct {
 	Subject
 	class, key, unit string
 	shadow           bool
+	blockedTenants   bool // they have their own row, which must not hide a shortage of their class
 }
 
 func newTable(in Input) *table {
@@ -60,7 +61,7 @@ func rowsOf(reports []Report) []*row {
 			c.Key, c.Class, c.Allowed = Key{}, "", ""
 		}
 		hasKeyRows[c.Subject] = hasKeyRows[c.Subject] || c.Key.Fingerprint != ""
-		id := rowID{c.Subject, c.Class, c.Key.Fingerprint, c.Unit, c.Shadow}
+		id := rowID{c.Subject, c.Class, c.Key.Fingerprint, c.Unit, c.Shadow, c.Kind == api.OfBudget && c.Cause == CauseBlocked}
 		if byID[id] == nil {
 			byID[id] = &row{Cell: Cell{Subject: c.Subject, Class: c.Class, Key: c.Key, Unit: c.Unit, Shadow: c.Shadow}}
 		}
@@ -210,6 +211,8 @@ func (t *table) rate(r *row) string { return rateWords(r.Refused, t.unitOf(r)) }
 func (r *row) who(length int, b *api.Budget) string {
 	var key string
 	switch {
+	case r.Cause == CauseBlocked && b != nil && !b.Blocked:
+		return "blocked tenants"
 	case r.Kind == api.OfListener, b != nil && len(b.Classes) == 1:
 		return "requests"
 	case r.Kind == api.OfBudget:

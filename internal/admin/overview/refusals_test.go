@@ -35,7 +35,7 @@ func TestEachCauseIsExplainedWithWhatToDo(t *testing.T) {
 		cell         Cell
 		why, command string
 	}{
-		{budgetCell("free", CauseBlocked, 20), "tenant is blocked", ""},
+		{budgetCell("free", CauseBlocked, 20), "tenant is blocked", "subak top api"},
 		{budgetCell("free", "tenant-limit", 20), "its own limit", ""},
 		{budgetCell("free", "fair-share", 20), "fair share", "subak top api"},
 		{budgetCell("free", "allowance", 20), "allowance", "subak top api"},

@@ -196,7 +196,8 @@ func (t *tally) addDecided(cell overview.Cell, c *classTraffic) (requests api.Ra
 		} else {
 			requests.Refused += rate
 		}
-		if why.cause != tenantLimitCause && why.cause != overview.CauseBlocked { // the tenant's own budget has that cell, with its name
+		// A tenant's own budget has the cell for its limit, with its name. A blocked tenant's requests never reach that budget.
+		if why.cause != tenantLimitCause {
 			t.cells = append(t.cells, own)
 		}
 	}

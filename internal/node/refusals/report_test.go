@@ -114,8 +114,8 @@ func TestAReportCountsEachRequestOnceAndNamesTheLimitThatRefusedIt(t *testing.T)
 		}, 10, 0, "trial class 4 of 10 in shadow", ""},
 		{"named tenants", true, counts{
 			arrived: 10, decidedAtListener("api", ""): 5, decidedAtListener("api", "tenant-limit"): 3, decidedAtListener("api", "blocked"): 2,
-			unitsOf("api/acme", ""): 5, unitsOf("api/acme", refused): 3, unitsOf("api/banned", refused): 2,
-		}, 5, 5, "api/acme tenant-limit 3 of 8; api/banned blocked 2 of 2", "api/acme"},
+			unitsOf("api/acme", ""): 5, unitsOf("api/acme", refused): 3,
+		}, 5, 5, "api blocked 2 of 10; api/acme tenant-limit 3 of 8", "api/acme"},
 		{"a listener's own refusals", false, counts{
 			arrived: 10, decidedAtListener("api", ""): 7, decidedAtListener("", "busy"): 3,
 		}, 7, 3, "web busy 3 of 10", ""},
