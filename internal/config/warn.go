@@ -46,7 +46,7 @@ func (k *checker) warn() {
 		warnf("cluster.state is new: remove it after the first start of the cluster, or use --bootstrap once instead")
 	}
 	if a := c.Admin; !a.Listen.Loopback() && a.TokenFile == "" {
-		warnf("admin.listen %v is open without a token (admin.insecure): anybody who reaches it can freeze this node", a.Listen)
+		warnf("admin.listen %v is open without a token (admin.insecure): anybody who reaches it can freeze this node and change the limits; replace admin.insecure with admin.token_file", a.Listen)
 	}
 	c.warnEdge(warnf)
 	if len(c.Nodes) > manyNodes {

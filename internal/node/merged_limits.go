@@ -34,6 +34,7 @@ func (m *mergedLimits) alarms(now int64, present *epoch.Document) []api.Alarm {
 		return nil
 	}
 	f := fault.New("%s ago this node's cluster merged into another of the same name and gossip key, which has other limits (%s)", status.Seconds(now-m.at), status.Names(changed))
-	f.Fix = "if the clusters must be separate, give each its own cluster.name and gossip key. Restore the limits with subak apply -f FILE --revert"
+	f.Fix = "if the clusters must be separate, stop the nodes that have this alarm, and repeat their first start with new data directories and their own cluster.name and gossip key. " +
+		"Otherwise, to restore the limits for all nodes, run subak apply -f FILE --revert"
 	return api.AlarmOf(api.AlarmMerged, f.WithID(status.Names(changed)))
 }

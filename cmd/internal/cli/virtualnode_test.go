@@ -34,6 +34,7 @@ type virtualNode struct {
 	logPath  string
 	edited   chan *config.Config
 	hangUp   chan os.Signal
+	stop     func() // shuts the node down cleanly
 }
 
 // virtualOrigin is every backend of a virtual node. Its response is empty, unless the query asks for a
@@ -73,6 +74,12 @@ func startVirtualNode(t *testing.T, network *memnet.Network, booted time.Time, t
 	n.must(err)
 	n.endpoint = network.Attach(n.cfg.Gossip.Listen.String())
 	started, done := make(chan struct{}), make(chan struct{})
+	ctx, cancel := context.WithCancel(context.Background())
+	n.stop = func() {
+		cancel()
+		<-done
+		n.endpoint.Kill()
+	}
 	options := node.Options{
 		Log:     slog.New(slog.NewTextHandler(log, nil)),
 		Load:    func() (*config.Config, error) { return <-n.edited, nil },
@@ -83,7 +90,7 @@ func startVirtualNode(t *testing.T, network *memnet.Network, booted time.Time, t
 	go func() {
 		defer close(done)
 		defer log.Close()
-		if err := node.Run(context.Background(), n.cfg, options); !errors.Is(err, memnet.ErrKilled) {
+		if err := node.Run(ctx, n.cfg, options); ctx.Err() == nil && !errors.Is(err, memnet.ErrKilled) {
 			t.Errorf("%s has ended by itself: %v", n.cfg.Node.Name, err)
 		}
 	}()

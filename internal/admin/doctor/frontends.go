@@ -111,7 +111,7 @@ func (x *examination) checkTraffic(s *api.Status) {
 	}
 	advice := "send a request the way clients do and run this again; if nothing changes, it bypasses this node or matches no rule"
 	if slices.ContainsFunc(x.cfg.Listeners, func(l config.Listener) bool { return l.Check.Enabled }) {
-		advice += ". With nginx on Debian or Ubuntu, remove /etc/nginx/sites-enabled/default: that site answers instead of yours"
+		advice += ". With nginx on Debian or Ubuntu, the default site may answer instead of yours: remove /etc/nginx/sites-enabled/default, unless your site is in that file"
 	}
 	x.warn("traffic", advice, "no request has been charged to a budget or a key limit since the node started %v ago, so nothing is being limited here", up)
 }

@@ -37,7 +37,7 @@ func (x *examination) checkRoster() {
 		x.warn("takeover", "add a third node, even one without listeners, or remove takeover",
 			"of two nodes only %s can take over: if it fails, the other gives up %v of its own base too", largest.Name, maxTakeover)
 	case len(nodes)%2 == 0:
-		x.warn("takeover", "use an odd number of nodes, or keep fewer than half of them in any one place",
+		x.warn("takeover", "use an odd number of nodes, and keep fewer than half of them in any one place",
 			"%d nodes can split evenly: if the half with %s fails, the other half takes nothing over and gives up %v of its bases", len(nodes), largest.Name, maxTakeover)
 	}
 	if part := 100 * float64(largest.Weight) / float64(weights); part > 50 && maxTakeover > 0 {

@@ -54,7 +54,8 @@ func (l *Manager) Alarms(now int64) (list []api.Alarm) {
 	if s.Rivals != nil {
 		list = append(list, api.NewAlarm(api.AlarmSplit, fault.New(
 			"a second cluster has this name and key, and a limit of its own: %s. The two merge by themselves, unless the one that wins does not list the other's nodes, "+
-				"neither has a majority, or an older release runs there; fix, if this lasts: save a snapshot of the wrong nodes and restart them with new data directories, or give them another cluster.name", status.Names(s.Rivals))))
+				"neither has a majority, or an older release runs there; fix, if this lasts: save a snapshot of the wrong nodes, and restart them with new data directories. "+
+				"If they must be a separate cluster, make that a first start, with their own cluster.name and gossip key", status.Names(s.Rivals))))
 	}
 	if s.Regroups > 0 && now-s.RegroupedAt < regroupedFor && l.witness == nil {
 		what := "the reachable nodes had no majority, and continued without the others, whose reserved parts of the allowances count as spent (see subak correct)"
