@@ -18,7 +18,7 @@ import (
 )
 
 // unfollowedAdvice is how many places in the table still say "unfollowed". It may only fall.
-const unfollowedAdvice = 29
+const unfollowedAdvice = 2
 
 const adviceTable = "testdata/advice.txt"
 
