@@ -129,8 +129,8 @@ func followAtEnvoy(t *testing.T, ownActions string, cases []followed) {
 	}
 }
 
-// tenASecond is a flood of two seconds, of which a budget of 10/s admits its share and its burst.
-func tenASecond(request string) visit {
+// tenTimesASecond is a flood of two seconds, of which a budget of 10/s admits its share and its burst.
+func tenTimesASecond(request string) visit {
 	return visit{send: 100, request: request, every: 2 * soon, passes: 15, atMost: 31}
 }
 
@@ -142,14 +142,14 @@ func TestTheFixesForEnvoysRulesLimitTheirRequests(t *testing.T) {
 	const wide, narrow = `{match: {path: "/*"}, budget: api}`, `{match: {path: "/login*"}, budget: login}`
 	followAtEnvoy(t, "", []followed{{
 		"the order", envoyBudgets + envoyService + "domains: [{name: d, rules: [<<" + wide + ", " + narrow + "|" + narrow + ", " + wide + ">>]}]",
-		"put the narrower rule first", []visit{tenASecond("GET /login"), unlimited("GET /page")},
+		"put the narrower rule first", []visit{tenTimesASecond("GET /login"), unlimited("GET /page")},
 	}, {
 		"a query", envoyBudgets + envoyService + `domains: [{name: d, budget: api, rules: [{match: {path: /login}, budget: login}<<|, {match: {path: ${1}}, budget: login}>>]}]`,
-		`add a copy of the rule below it, with the path (".*?")`, []visit{tenASecond("GET /login?#"), tenASecond("GET /login"), unlimited("GET /logins")},
+		`add a copy of the rule below it, with the path (".*?")`, []visit{tenTimesASecond("GET /login?#"), tenTimesASecond("GET /login"), unlimited("GET /logins")},
 	}, {
 		"other paths", "budgets: [{name: api, limit: 10/s}, {name: login, limit: 10/s}]\nenvoy: [{name: e, listen: '" + envoyAddress +
 			`', on_unknown: allow, domains: [{name: d, <<|budget: api, >>rules: [{match: {path: "/login*"}, budget: login}]}]}]`,
-		"give domain d a budget and class", []visit{tenASecond("GET /LOGIN"), tenASecond("GET /login")},
+		"give domain d a budget and class", []visit{tenTimesASecond("GET /LOGIN"), tenTimesASecond("GET /login")},
 	}})
 }
 
@@ -166,11 +166,11 @@ func TestTheFixesForEnvoysQuotasApplyWhatQuotasLeaveOut(t *testing.T) {
 		{
 			"a method", envoyBudgets + envoyService + onlyQuota + "domains: [{name: d, budget: api, rules: [{match: {method: DELETE}, budget: login}]}]",
 			"own method.*remove quota and rls, and " + toRateLimit,
-			[]visit{tenASecond("POST /|X-HTTP-Method-Override: DELETE"), tenASecond("POST /?_method=DELETE"), unlimited("POST /")},
+			[]visit{tenTimesASecond("POST /|X-HTTP-Method-Override: DELETE"), tenTimesASecond("POST /?_method=DELETE"), unlimited("POST /")},
 		},
 		{
 			"costs afterwards", "budgets: [{name: api, limit: 10/s}]" + envoyService + onlyQuota + "domains: [{name: d, budget: api, costs_afterwards: true}]",
-			"books no costs.*remove quota and rls, and " + toRateLimit, []visit{tenASecond("GET /")},
+			"books no costs.*remove quota and rls, and " + toRateLimit, []visit{tenTimesASecond("GET /")},
 		},
 	})
 }
