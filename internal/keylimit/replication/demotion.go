@@ -144,11 +144,13 @@ func (c *cluster) findUnreliable() (unreliable, reliableLive int) {
 func (p *peer) reportsLate(index int) bool { return p.live && p.reliability.Late.Has(index) }
 
 // hasOtherOwner reports whether another member may own the slots. One that only this node has lost probably does.
+// An unreliable one does not count, because it gets the same demotion. The nodes of a minority that hears the majority, but
+// is not heard, would otherwise keep handing their slots to each other.
 func (c *cluster) hasOtherOwner() bool {
 	for i, p := range c.roll {
 		lostByOthers := slices.ContainsFunc(c.roll, func(other *peer) bool { return other != c.self && other.reportsLate(i) })
 		dead := !p.live && lostByOthers
-		if p != c.self && p.staysOwner() && !dead {
+		if p != c.self && p.staysOwner() && !dead && !p.unreliable {
 			return true
 		}
 	}
