@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/base/memnet"
-	"github.com/subak-io/subak/internal/config"
 )
 
 // This file has what the tests of advice share: a user's node, and the traffic that judges its limits.
@@ -162,7 +161,7 @@ func checked(t *testing.T, file string) string {
 		t.Fatal(err)
 	}
 	if len(result.Faults) > 0 {
-		return config.Faults(result.Faults).Error()
+		return result.Faults.Error()
 	}
 	return strings.Join(result.Warnings, "\n")
 }
