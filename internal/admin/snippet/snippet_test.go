@@ -80,6 +80,7 @@ func TestSnippetsFitTheFileOrSayWhatToChange(t *testing.T) {
 		want             string
 	}{
 		{"nginx", "", Options{}, "has no listener"},
+		{"nginx", strings.Replace(cache, "cache: true", "cache: false", 1), Options{}, "instead of backends"},
 		{"varnish", plain, Options{}, "listener x needs behind_cache: true"},
 		{"varnish", cache, Options{}, "-a origins=127.0.0.1:2\n"},
 		{"varnish", cache, Options{Address: "10.0.0.1:3"}, `.host = "10.0.0.1";`},
