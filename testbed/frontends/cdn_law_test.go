@@ -41,6 +41,7 @@ proxy_cache_key $scheme$host$request_uri$slice_range; client_max_body_size 50m; 
 slice 64k; proxy_set_header Range $range;`
 	const varnishLines = `sub vcl_recv {
     set req.http.X-Real-IP = client.ip;
+    if (req.url == "/elsewhere") { set req.backend_hint = origin3; }
     if (req.http.Upgrade || req.url ~ "/piped$") { return (pipe); }
 }
 sub vcl_pipe {
@@ -232,6 +233,13 @@ func TestACacheRespondsAsWithoutSubak(t *testing.T) {
 					}
 				})
 			}
+			if f.name == "varnish" { // its site has a line outside choose_origin that sends this URL to another origin
+				t.Run("other-backend", func(t *testing.T) {
+					if got := m.visitRaw(t, rawVisit{line: "GET /elsewhere", host: domainName(0)}); got.StatusCode != http.StatusMisdirectedRequest {
+						t.Errorf("the two passes have chosen different origins, and the visitor got %s", got)
+					}
+				})
+			}
 			t.Run("download", func(t *testing.T) { wantWholeDownload(t, m, f.name == "nginx-cache") })
 			t.Run("no-way-around", func(t *testing.T) { wantNothingWithoutTheNode(t, m, hasTLS) })
 		})
@@ -286,8 +294,10 @@ func wantNoConnectionShared(t *testing.T, m *machine) {
 	if got := c.visit(rawVisit{line: "GET /admin", host: admin, headers: forged}); got.StatusCode == http.StatusOK {
 		t.Errorf("the visitor's next request has skipped the cache: %s", got)
 	}
-	for range 5 {
-		if got := m.visitRaw(t, rawVisit{line: "GET /", host: admin}); !strings.Contains(got.body, "origin 3 saw") {
+	// The node has a pool of connections for each of these.
+	for _, v := range []rawVisit{{line: "GET /", headers: upgradeHeaders}, {line: "POST /", body: "a"}, {line: "GET /"}} {
+		v.host = admin
+		if got := m.visitRaw(t, v); !strings.Contains(got.body, "origin 3 saw") {
 			t.Errorf("another customer's request got %s", got)
 		}
 	}
