@@ -5,12 +5,9 @@ package machines
 import (
 	"fmt"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -28,24 +25,10 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	fleet.Main(m, wan.Isolate, useOwnDNS, func() error {
+	fleet.Main(m, wan.Isolate, nameserver.UseFirstHost, func() error {
 		rig.RaisePriority() // the session ends with the tests
 		return nil
 	})
-}
-
-// useOwnDNS points the resolver at the first host of each network. Only the tests' mount namespace is affected.
-func useOwnDNS() error {
-	dir, err := os.MkdirTemp("", "sbk")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(dir)
-	file := filepath.Join(dir, "resolv.conf")
-	if err := os.WriteFile(file, []byte("nameserver 10.77.0.1\n"), 0o600); err != nil {
-		return err
-	}
-	return syscall.Mount(file, "/etc/resolv.conf", "", syscall.MS_BIND, "")
 }
 
 // site is a network of machines. Its first host has DNS, the origin and the clients.
@@ -77,10 +60,7 @@ func newSite(t *testing.T, machines int) *site {
 		m.Timeout = 20 * time.Second
 		s.machines = append(s.machines, m)
 	}
-	dns, err := s.outside.ListenPacket("udp", ":53")
-	s.must(err)
-	t.Cleanup(func() { dns.Close() })
-	go nameserver.Serve(dns, func(string) []netip.Addr { return s.running(s.machines) })
+	nameserver.Start(t, s.outside, func(string) []netip.Addr { return s.running(s.machines) })
 	s.origin = s.newOrigin(9000)
 	s.cut()
 	return s

@@ -2,15 +2,49 @@
 package nameserver
 
 import (
+	"encoding/binary"
+	"io"
+	"math"
 	"net"
 	"net/netip"
+	"testing"
 
 	"golang.org/x/net/dns/dnsmessage"
 )
 
-// Serve answers queries for IPv4 addresses until conn is closed. resolve gets a name with its final
-// dot, and is called concurrently.
-func Serve(conn net.PacketConn, resolve func(name string) []netip.Addr) {
+// datagramMax is the size of the largest response over UDP, in bytes. Go's resolver reads no more, which is
+// about 70 addresses.
+const datagramMax = 1232
+
+// Resolve returns the IPv4 addresses of a name, which has its final dot. It is called concurrently.
+type Resolve func(name string) []netip.Addr
+
+// Host is a network namespace, such as a host of package wan.
+type Host interface {
+	Listen(network, address string) (net.Listener, error)
+	ListenPacket(network, address string) (net.PacketConn, error)
+}
+
+// Start serves DNS over UDP and TCP at the host, until the test ends.
+func Start(t testing.TB, host Host, resolve Resolve) {
+	t.Helper()
+	conn, err := host.ListenPacket("udp", ":53")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	listener, err := host.Listen("tcp", ":53")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { listener.Close() })
+	go Serve(conn, resolve)
+	go serveStreams(listener, resolve)
+}
+
+// Serve answers queries over UDP until conn is closed. It truncates a long response, so that the client
+// repeats its query over TCP.
+func Serve(conn net.PacketConn, resolve Resolve) {
 	for {
 		packet := make([]byte, 1500)
 		size, from, err := conn.ReadFrom(packet)
@@ -18,14 +52,46 @@ func Serve(conn net.PacketConn, resolve func(name string) []netip.Addr) {
 			return
 		}
 		go func() {
-			if response, err := answer(packet[:size], resolve); err == nil {
+			if response, err := answer(packet[:size], resolve, datagramMax); err == nil {
 				_, _ = conn.WriteTo(response, from) // the client repeats its query
 			}
 		}()
 	}
 }
 
-func answer(query []byte, resolve func(name string) []netip.Addr) ([]byte, error) {
+// serveStreams answers one query on each connection, until the listener is closed.
+func serveStreams(listener net.Listener, resolve Resolve) {
+	for {
+		conn, err := listener.Accept()
+		if err != nil {
+			return
+		}
+		go func() {
+			defer conn.Close()
+			_ = answerStream(conn, resolve) // the client repeats its query
+		}()
+	}
+}
+
+// answerStream handles messages that follow their length (RFC 1035, section 4.2.2).
+func answerStream(conn net.Conn, resolve Resolve) error {
+	var size uint16
+	if err := binary.Read(conn, binary.BigEndian, &size); err != nil {
+		return err
+	}
+	query := make([]byte, size)
+	if _, err := io.ReadFull(conn, query); err != nil {
+		return err
+	}
+	response, err := answer(query, resolve, math.MaxUint16)
+	if err != nil {
+		return err
+	}
+	_, err = conn.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(response))), response...))
+	return err
+}
+
+func answer(query []byte, resolve Resolve, sizeMax int) ([]byte, error) {
 	var m dnsmessage.Message
 	if err := m.Unpack(query); err != nil {
 		return nil, err
@@ -43,5 +109,10 @@ func answer(query []byte, resolve func(name string) []netip.Addr) ([]byte, error
 			})
 		}
 	}
+	response, err := m.Pack()
+	if len(response) <= sizeMax {
+		return response, err
+	}
+	m.Truncated, m.Answers = true, nil
 	return m.Pack()
 }
