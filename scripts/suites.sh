@@ -207,6 +207,11 @@ suite_sick() { ## callers at healthy nodes fare no worse beside a sick node than
     tagged -parallel 3
 }
 
+suite_hundred() { ## 100 nodes under pages and a flood, through a power cut, a partition and a deploy; as root; RUN=TestEdge for one, FLAGS='-nodes 20 -tick 200ms'
+    scripts/released.sh 633ef2e >/dev/null # the tests' network namespace cannot download its modules
+    tagged
+}
+
 suite_promises() { ## every promise through every frontend, on an idle machine; RUN=Promises/near/nginx/pages for some, FLAGS=-update writes the manual's table
     setup
     name=frontends run=${run:-TestPromises} tagged -parallel 4

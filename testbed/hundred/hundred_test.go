@@ -1,0 +1,186 @@
+//go:build linux && hundred
+
+package hundred
+
+import (
+	"flag"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/testbed/fleet"
+	"github.com/subak-io/subak/testbed/internal/nameserver"
+	"github.com/subak-io/subak/testbed/wan"
+)
+
+var (
+	size        = flag.Int("nodes", 100, "the number of nodes; at least 6")
+	tick        = flag.Duration("tick", time.Second, "gossip.tick; gossip.term is 15 ticks, so 200ms gives the defaults of both")
+	phaseLength = flag.Duration("phase", 15*time.Second, "the length of each phase without a fault")
+	batches     = flag.Int("batches", 4, "the number of batches in which the deploy restarts the nodes")
+	patience    = flag.Duration("patience", 3*time.Minute, "how long the cluster may take to form or to heal")
+)
+
+const (
+	// The limit before and after its change, in requests/s.
+	firstLimit, loweredLimit = 400, 300
+	// release runs on every second node of a mixed cluster.
+	release = "633ef2e"
+)
+
+func term() time.Duration { return 15 * *tick }
+
+// settling is the time after a change of the network from which a conserved limit holds again
+// (docs/reference/keys-file.md).
+func settling() time.Duration {
+	return 5*time.Second + time.Duration(max(0, *size-40))*70*time.Millisecond
+}
+
+func TestMain(m *testing.M) { fleet.Main(m, wan.Isolate, nameserver.UseFirstHost) }
+
+func TestBudget(t *testing.T)      { play(t, budgetJob(), fleet.Binary()) }
+func TestEdge(t *testing.T)        { play(t, edgeJob(), fleet.Binary()) }
+func TestMixedBudget(t *testing.T) { play(t, budgetJob(), fleet.Released(t, release)) }
+func TestMixedEdge(t *testing.T)   { play(t, edgeJob(), fleet.Released(t, release)) }
+
+// scenario takes one cluster through all phases.
+type scenario struct {
+	t        *testing.T
+	job      job
+	cluster  *cluster
+	traffic  *traffic
+	timeline *timeline
+	limit    int // in force, in requests/s
+}
+
+// play runs the scenario. The binary older writes the files, and runs on every second node until the deploy.
+// The deploy comes last, so a mixed cluster meets all faults, and the changed limit must survive it.
+func play(t *testing.T, j job, older string) {
+	if *size < 6 || *batches < 3 {
+		t.Fatal("the faults and the deploy must leave a majority, which needs at least 6 nodes and 3 batches")
+	}
+	c := newCluster(t)
+	o := newOrigin(t, c)
+	c.install(j, older)
+	s := &scenario{t: t, job: j, cluster: c, limit: firstLimit, timeline: newTimeline(t, o)}
+	s.traffic = newTraffic(t, j, c, s.timeline)
+	defer s.timeline.judge() // also if the cluster does not heal
+
+	s.form()
+	c.expectVersions(older)
+	s.traffic.startVisitors()
+	s.calm("pages", steady)
+	s.traffic.startFlood(c.flooded())
+	s.timeline.flooded = true
+	s.calm("pages and a flood", floodStarts)
+	s.cutPower()
+	s.calm("after the power cut", steady)
+	s.partition()
+	s.calm("after the partition", steady)
+	s.lowerLimit()
+	s.calm("with the lower limit", steady)
+	s.deploy()
+	c.expectVersions(fleet.Binary())
+	s.calm("after the deploy", steady)
+}
+
+func (s *scenario) begin(name string, during condition) *phase {
+	return s.timeline.begin(name, s.limit, s.job.bound(s.limit, during))
+}
+
+// calm is a phase without a fault. It ends only when its pages have, so that the next fault breaks none.
+func (s *scenario) calm(name string, during condition) {
+	s.begin(name, during).calm = true
+	time.Sleep(*phaseLength)
+	s.timeline.awaitPages()
+	s.cluster.checkNoCrash()
+}
+
+// changeNetwork makes a change, and returns once the steady bound applies again. Meanwhile it calls await.
+func (s *scenario) changeNetwork(name string, change, await func()) {
+	s.begin(name+", first seconds", networkSettles)
+	change()
+	settled := make(chan struct{})
+	time.AfterFunc(settling(), func() {
+		s.begin(name, steady)
+		close(settled)
+	})
+	defer func() { <-settled }()
+	await()
+}
+
+func (s *scenario) form() {
+	p := s.begin("forming", steady)
+	s.cluster.start(s.cluster.machines)
+	s.cluster.awaitWhole()
+	s.timeline.took("forming", p.from)
+	s.traffic.logIn()
+}
+
+// suffer waits until the loans of the lost nodes have expired, and checks that the fault has had an effect.
+func (s *scenario) suffer(lost []*machine) {
+	time.Sleep(max(term(), settling()) + *phaseLength/3)
+	s.cluster.expectLost(lost)
+}
+
+func (s *scenario) heal(name string, change func()) {
+	began := time.Now()
+	s.changeNetwork(name, change, func() {
+		s.cluster.awaitWhole()
+		s.timeline.took(name, began)
+	})
+}
+
+// cutPower takes a tenth of the machines. Nodes send in the order of names, so it takes early ones, whose
+// blocked sends could delay the others.
+func (s *scenario) cutPower() {
+	c := s.cluster
+	lost := c.machines[1 : 1+max(2, *size/10)]
+	s.changeNetwork("power cut", func() { c.cutPower(lost) }, func() { s.suffer(lost) })
+	s.heal("power returns", func() {
+		c.separate(nil)
+		c.start(lost)
+	})
+}
+
+// partition cuts off a third of the machines. One of them is flooded too, or their side would never reach its
+// part of the bound.
+func (s *scenario) partition() {
+	c := s.cluster
+	minority := c.machines[*size-*size/3:]
+	var stopFlood func()
+	s.changeNetwork("partition", func() {
+		c.separate(minority)
+		stopFlood = s.traffic.startFlood(minority[0])
+	}, func() { s.suffer(minority) })
+	s.heal("partition heals", func() {
+		c.separate(nil)
+		stopFlood()
+	})
+}
+
+// lowerLimit runs the command at a node without a flood. In a mixed cluster, that node runs the older release.
+func (s *scenario) lowerLimit() {
+	p := s.begin("lowering the limit", steady)
+	s.cluster.machines[1].MustRun(s.t, s.job.setLimit(loweredLimit)...)
+	s.timeline.took("lowering the limit", p.from)
+	s.limit = loweredLimit
+}
+
+// deploy follows docs/operate/upgrade.md, but with a batch of nodes in each step.
+func (s *scenario) deploy() {
+	p := s.begin("deploy", floodStarts) // the flooded node restarts
+	c := s.cluster
+	for batch := range slices.Chunk(c.machines, (*size+*batches-1) / *batches) {
+		began := time.Now()
+		c.stop(batch)
+		for _, m := range batch {
+			m.Install(s.t, fleet.Binary())
+		}
+		c.start(batch)
+		c.awaitReady(batch)
+		s.t.Logf("%s to %s were replaced in %.1f s", batch[0].Name, batch[len(batch)-1].Name, time.Since(began).Seconds())
+	}
+	c.awaitWhole()
+	s.timeline.took("the deploy", p.from)
+}
