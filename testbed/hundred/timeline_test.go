@@ -181,13 +181,10 @@ func (tl *timeline) checkAllowance(a allowance) {
 		if i+1 < len(tl.phases) && a.covers(tl.phases[i+1].bound) {
 			continue
 		}
-		excess, window := tl.origin.excess(first.from, last.to, a.rate)
-		report := tl.t.Logf
-		if excess > float64(a.burst) {
-			report = tl.t.Errorf
+		if excess, window := tl.origin.excess(first.from, last.to, a.rate); excess > float64(a.burst) {
+			tl.t.Errorf("the bound is broken: from %q to %q, a window of %.1f s has %.0f requests above %d/s, want at most %d",
+				first.name, last.name, window.Seconds(), excess, a.rate, a.burst)
 		}
-		report("from %q to %q, the worst window, of %.1f s, has %.0f requests above %d/s; the bound allows %d",
-			first.name, last.name, window.Seconds(), excess, a.rate, a.burst)
 		first = nil
 	}
 }
