@@ -53,6 +53,7 @@ type peer struct {
 	sentHello wire.Hello // the last hello sent to the peer
 	helloDue  int64
 
+	copied   slotSet  // the slots whose counts this node sends to the peer
 	handover handover // the progress of sending this peer the counts of its slots
 	transfer transfer // the progress of sending this peer the counts of strict limits
 	// spreadUntil is the value of cluster.swept up to which sweeps send this peer the spent quotas.
@@ -100,6 +101,7 @@ type cluster struct {
 func newCluster(cfg Config, now int64) *cluster {
 	c := &cluster{Config: cfg, now: now, began: now, byName: map[string]*peer{}, items: wire.NewWriter(), head: wire.NewWriter(), fallbacks: wire.NewWriter()}
 	c.slots = make([]placement, cmp.Or(cfg.Slots, table.Slots))
+	c.servingNow.top = make([][2]*peer, len(c.slots))
 	c.successors = make([]*peer, len(c.slots))
 	c.stableOwners = make([]*peer, len(c.slots))
 	c.bySlot = make([]int32, len(c.slots))

@@ -36,7 +36,7 @@ type replicator struct {
 
 // handover tracks which slots have been sent in full to one peer.
 type handover struct {
-	sent   [table.Slots / 64]uint64
+	sent   slotSet
 	cursor cursor
 	mark   uint64 // the Link.Mark after the last item that the peer must acknowledge
 	// queued is set while all slots and rights are on the link, and never for this node itself. Only then is
@@ -114,10 +114,8 @@ func (r *replicator) newView() {
 		if !p.live || p == r.self {
 			continue
 		}
-		for slot := range r.slots {
-			if !r.getsCopies(p, slot) {
-				p.handover.sent[slot/64] &^= 1 << (slot % 64)
-			}
+		for i, copied := range &p.copied {
+			p.handover.sent[i] &= copied
 		}
 		p.handover.cursor = cursor{}
 		p.handover.queued, p.handover.changed = false, nil
@@ -246,13 +244,15 @@ func (r *replicator) copyTo(o placement, shard count.Copy) {
 func (r *replicator) handOver(p *peer) {
 	h := &p.handover
 	for at := &h.cursor; at.slot < len(r.slots); *at = (cursor{slot: at.slot + 1}) {
-		word, bit := &h.sent[at.slot/64], uint64(1)<<(at.slot%64)
-		if *word&bit != 0 || !r.getsCopies(p, at.slot) {
-			continue
+		slot := min(p.copied.next(at.slot, &h.sent), len(r.slots))
+		if slot != at.slot {
+			*at = cursor{slot: slot}
+		}
+		if slot == len(r.slots) {
+			return
 		}
 		// Expired shards are not sent, so last month's must be archived first. That can move the
 		// cursor back, if the link is congested.
-		slot := at.slot
 		r.archive.collect(r.now, slot)
 		if at.slot != slot {
 			return
@@ -264,7 +264,7 @@ func (r *replicator) handOver(p *peer) {
 			}
 			h.mark = p.link.Mark()
 		}
-		*word |= bit
+		h.sent.add(slot)
 	}
 }
 

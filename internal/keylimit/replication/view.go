@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"math/bits"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -23,6 +24,9 @@ type view struct {
 	// it can become the owner. If all nodes are leaving, it has the owner, since a handover would save nothing.
 	stableOwners []*peer
 	moving       []*peer // the live peers that are joining or leaving
+	// The rankings of the peers that serve now, of those that will serve after the joins and leaves in progress, and
+	// of those that are in both sets. The last two are empty while no peer is moving.
+	servingNow, servingSoon, staying ranking
 	// Bitmap of the slots that this node owns; atomic because Prefetch runs without the lock.
 	ownedSlots [table.Slots / 64]atomic.Uint64
 	gained     [table.Slots / 64]uint64 // the owned slots that were acquired shortly before rankedAt
@@ -43,44 +47,31 @@ type placement [5]*peer
 
 func (pl *placement) has(p *peer) bool { return slices.Contains(pl[:], p) }
 
+// slotSet is a bitmap of slots.
+type slotSet [table.Slots / 64]uint64
+
+func (s *slotSet) add(slot int) { s[slot/64] |= 1 << (slot % 64) }
+
+// next returns the first slot of the set that is at least from and not in except, or table.Slots.
+func (s *slotSet) next(from int, except *slotSet) int {
+	for ; from < table.Slots; from += 64 - from%64 {
+		if rest := (s[from/64] &^ except[from/64]) >> (from % 64); rest != 0 {
+			return from + bits.TrailingZeros64(rest)
+		}
+	}
+	return table.Slots
+}
+
 // owned returns 1 if this node owns the count with that ID, and 0 otherwise.
 func (v *view) owned(id uint64) uint64 {
 	slot := uint(table.SlotOf(id))
 	return v.ownedSlots[slot/64].Load() >> (slot % 64) & 1
 }
 
-// mix is the finalizer of SplitMix64.
-func mix(x uint64) uint64 {
-	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
-	x = (x ^ x>>27) * 0x94d049bb133111eb
-	return x ^ x>>31
-}
-
-// rankOf returns a peer's rendezvous hash for a slot. The highest owns the slot.
-func rankOf(slot int, p *peer) uint64 { return mix(p.hash + uint64(slot)*0x9e3779b97f4a7c15) }
-
 func (p *peer) serves() bool { return p.hello.State == wire.Serving || p.hello.State == wire.Leaving }
 
 func (p *peer) moves() bool {
 	return p.live && (p.hello.State == wire.Joining || p.hello.State == wire.Leaving)
-}
-
-// topTwo returns the two peers with the highest rendezvous hash for a slot. The second becomes the
-// first if the first fails, so the replica is always the next owner.
-func topTwo(slot int, peers []*peer) (first, second *peer) {
-	var best, next uint64
-	for _, p := range peers {
-		switch score := rankOf(slot, p); {
-		case first == nil || score > best:
-			second = first
-			first = p
-			next = best
-			best = score
-		case second == nil || score > next:
-			second, next = p, score
-		}
-	}
-	return first, second
 }
 
 // rank recomputes the placement of every slot from the peers' liveness and states.
@@ -107,17 +98,23 @@ func (c *cluster) rank() {
 		c.countMember(p)
 	}
 	steady := slices.Equal(now, soon)
-	var own [len(c.ownedSlots)]uint64
+	c.servingNow.update(now)
+	if steady {
+		c.servingSoon, c.staying = ranking{}, ranking{}
+	} else {
+		c.rankMoves(soon, staying)
+	}
+	var own slotSet
 	for slot := range c.slots {
 		var o placement
-		o[0], o[1] = topTwo(slot, now)
+		o[0], o[1] = c.servingNow.top[slot][0], c.servingNow.top[slot][1]
 		c.successors[slot] = o[0]
 		c.stableOwners[slot] = o[0]
 		if !steady {
 			if len(soon) > 0 {
-				c.stableOwners[slot], _ = topTwo(slot, staying)
+				c.stableOwners[slot] = c.staying.top[slot][0]
 			}
-			first, second := topTwo(slot, soon)
+			first, second := c.servingSoon.top[slot][0], c.servingSoon.top[slot][1]
 			c.successors[slot] = first
 			if !o.has(first) {
 				o[2] = first
@@ -131,9 +128,10 @@ func (c *cluster) rank() {
 		}
 		c.slots[slot] = o
 		if o[0] == c.self {
-			own[slot/64] |= 1 << (slot % 64)
+			own.add(slot)
 		}
 	}
+	c.listCopiedSlots()
 	if !c.viewChangedRecently() {
 		clear(c.gained[:])
 	}
@@ -144,6 +142,37 @@ func (c *cluster) rank() {
 	c.stale = false
 	c.changedAt = c.now
 	c.rankedAt = c.now
+}
+
+func (c *cluster) rankMoves(soon, staying []*peer) {
+	if c.servingSoon.top == nil {
+		c.servingSoon, c.staying = c.servingNow.clone(), c.servingNow.clone()
+	}
+	c.servingSoon.update(soon)
+	c.staying.update(staying)
+}
+
+// listCopiedSlots records for each peer the slots whose counts this node sends to it. Only the owner sends them to
+// nodes outside the placement. Otherwise all nodes of a cluster that starts would be sent all saved counts.
+func (c *cluster) listCopiedSlots() {
+	for _, p := range c.peers {
+		p.copied = slotSet{}
+	}
+	for slot := range c.slots {
+		for _, p := range &c.slots[slot] {
+			if p != nil {
+				p.copied.add(slot)
+			}
+		}
+		if c.slots[slot][0] != c.self {
+			continue
+		}
+		for _, p := range c.moving {
+			if c.mayTakeOver(p, slot) {
+				p.copied.add(slot)
+			}
+		}
+	}
 }
 
 // viewChangedRecently reports whether slots were reassigned so recently that other nodes may still
@@ -173,12 +202,6 @@ func (c *cluster) mayTakeOver(p *peer, slot int) bool {
 		return false
 	}
 	return c.state() == wire.Leaving && o.has(p) || c.mayOwn(p, slot)
-}
-
-// getsCopies reports whether this node sends a slot's counts to a peer. Only the owner sends them to nodes
-// outside the placement. Otherwise all nodes of a cluster that starts would be sent all saved counts.
-func (c *cluster) getsCopies(p *peer, slot int) bool {
-	return c.slots[slot].has(p) || c.mayTakeOver(p, slot)
 }
 
 func (c *cluster) countMember(p *peer) {
