@@ -153,7 +153,12 @@ func (c *Counter) Activity() (active bool, lasts time.Duration) {
 
 // Receive processes a packet from a peer. It does not retain the bytes.
 func (c *Counter) Receive(from string, packet []byte) {
-	c.With(func(core *replication.Core, now int64) { core.Receive(now, from, packet) })
+	c.mu.Lock()
+	needsTurn := c.core.Receive(c.nowLocked(), from, packet)
+	c.mu.Unlock()
+	if needsTurn {
+		c.signalWake()
+	}
 }
 
 // Leave hands this node's counts over to their next owners. It returns when the handover is

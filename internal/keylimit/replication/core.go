@@ -91,6 +91,8 @@ type Core struct {
 	deferred []deferredRequest
 	leaving  bool
 	tickedAt int64
+	// stateAdvanced tells Receive that a hello had news.
+	stateAdvanced bool
 }
 
 // New returns a Core without counts, with the given membership roster.

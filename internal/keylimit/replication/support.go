@@ -67,10 +67,11 @@ func Apportion(names []string, weights []int64) map[string]int64 {
 
 // support is this node's knowledge of where the members' parts go.
 type support struct {
-	parts   Parts
-	roll    []*peer      // the members, in the order of the roster
-	stated  wire.Support // what this node's hellos say
-	version uint64       // changes with stated
+	parts    Parts
+	roll     []*peer      // the members, in the order of the roster
+	stated   wire.Support // what this node's hellos say
+	version  uint64       // changes with stated
+	statedAt int64        // when stated last changed
 	// repeatedAt is when this node last lost a peer that had not been quiet, or 0.
 	repeatedAt int64
 	// These cache partOf and sidePart. They hold the part plus one, or 0.
@@ -175,8 +176,8 @@ func (c *cluster) updateSupport() {
 			own.Stopped.Add(i)
 		}
 	}
-	if own != c.stated {
-		c.stated = own
+	if own != c.stated && !c.mayPostpone(&own) {
+		c.stated, c.statedAt = own, c.now
 		c.version++
 		c.handleSupport(c.self, &own)
 	}
@@ -186,6 +187,19 @@ func (c *cluster) updateSupport() {
 			c.dropCachedParts()
 		}
 	}
+}
+
+// mayPostpone reports whether a change of this node's Support can wait for further ones. Each change costs a hello to
+// every peer, so n nodes that start together would send n³. A change that only adds members which have begun to serve
+// can wait, because the part is then used late, but never twice. It waits for as long as keeps such hellos to
+// twice the rate of a large cluster's heartbeats, which is a few milliseconds in a small one.
+func (c *cluster) mayPostpone(next *wire.Support) bool {
+	if c.now-c.statedAt >= heartbeatPerPeer*int64(len(c.members))/2 {
+		return false
+	}
+	others := *next
+	others.Skips = c.stated.Skips
+	return others == c.stated && c.stated.Skips.Contains(&next.Skips)
 }
 
 // handleSupport records the Support in a peer's latest hello. While the rosters differ, as they briefly do

@@ -19,8 +19,9 @@ const (
 	stall = 3 * idleTick
 )
 
-// Receive processes a packet from the named node. Call Turn after one or several packets.
-func (c *Core) Receive(now int64, from string, packet []byte) {
+// Receive processes a packet from the named node. Call Turn after one or several packets. If needsTurn
+// is false, the packet was a heartbeat that changed nothing, and the next regular Turn is early enough.
+func (c *Core) Receive(now int64, from string, packet []byte) (needsTurn bool) {
 	cl, in := c.cluster, c.reader
 	cl.now = now
 	var h wire.Header
@@ -29,22 +30,23 @@ func (c *Core) Receive(now int64, from string, packet []byte) {
 	p := cl.peerNamed(from)
 	if !in.OK() || p == nil || p == cl.self {
 		cl.stats.Dropped++
-		return
+		return true
 	}
 	cl.stats.Received++
 	if !c.voter.checkMarker(p, &h) {
-		return
+		return true
 	}
 	hasFallback := in.BeginsWith(wire.KindExpiring)
 	if hasFallback && p.link.Expired(now, &h) || c.commander.resumedWithin(maxWait) && p.link.Stale(now, &h) {
-		return
+		return true
 	}
+	wasAtRest := p.live && !p.silent && !p.link.Busy()
 	a := p.link.Receive(now, &h)
 	if a.Unverified {
 		if _, any := in.Next(); any { // a handshake reply has no items, and must not be replied to
 			cl.emit(p, p.link.Reply(now, &h), nil)
 		}
-		return
+		return true
 	}
 	if a.Restarted {
 		cl.handleRestart(p)
@@ -59,10 +61,13 @@ func (c *Core) Receive(now int64, from string, packet []byte) {
 	if hasFallback {
 		p.link.AckSoon()
 	}
+	c.stateAdvanced = false
 	if a.New {
 		c.read(p, h.Stamp)
 	}
 	c.requester.sendAfterRefunds()
+	isHeartbeat := wasAtRest && h.Seq == 0 && !a.Restarted
+	return !isHeartbeat || c.stateAdvanced || cl.pending
 }
 
 // read dispatches each item of the current packet to the role that handles it.
@@ -275,6 +280,7 @@ func (c *Core) tick(gap int64) {
 // recomputes the assignment of slots to nodes after each transition.
 func (c *Core) advanceState() {
 	cl := c.cluster
+	c.stateAdvanced = true
 	c.voter.update()
 	for {
 		cl.updateDemotions()

@@ -220,9 +220,9 @@ func (m *secretsMessage) secrets(now int64) (list []secretEntry) {
 
 // lacks reports whether the message omits any of the given secrets. It is always false for a sender
 // of v0.3.0, which sends no list.
-func (m *secretsMessage) lacks(ours []wireSecret) bool {
-	return len(m.Set) > 0 && slices.ContainsFunc(ours, func(our wireSecret) bool {
-		return !slices.ContainsFunc(m.Set, func(t wireSecret) bool { return slices.Equal(t.Value, our.Value) })
+func (m *secretsMessage) lacks(ours []secretEntry) bool {
+	return len(m.Set) > 0 && slices.ContainsFunc(ours, func(our secretEntry) bool {
+		return !slices.ContainsFunc(m.Set, func(t wireSecret) bool { return slices.Equal(t.Value, our.Value[:]) })
 	})
 }
 
@@ -315,10 +315,9 @@ func (k *Keys) mergeSecretsMessage(from string, n *secretsMessage) (reply *secre
 			k.updateSecretsLocked(r)
 		}
 	}
-	reply = k.secretsMessageLocked()
-	reply.Reply = true
-	if k.secrets.current().precedes(n.secret()) || !n.Reply && n.lacks(reply.Set) {
-		return reply
+	if k.secrets.current().precedes(n.secret()) || !n.Reply && n.lacks(k.secrets.list) {
+		reply = k.secretsMessageLocked()
+		reply.Reply = true
 	}
-	return nil
+	return reply
 }

@@ -1,0 +1,85 @@
+package replication
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/wire"
+)
+
+// hearing is a node whose peers send it only hellos.
+type hearing struct {
+	*Core
+	names []string
+	now   int64
+	sent  int
+}
+
+func newHearing(nodes int) *hearing {
+	h := &hearing{now: int64(time.Hour)}
+	for i := range nodes {
+		h.names = append(h.names, fmt.Sprint("n", i))
+	}
+	h.Core = New(Config{Name: "n0", Incarnation: 1, Slots: 8, Send: func(string, []byte) { h.sent++ }}, h.now, h.names)
+	return h
+}
+
+func (h *hearing) hear(from string, state wire.State, seq uint64) (needsTurn bool) {
+	head, items := wire.NewWriter(), wire.NewWriter()
+	h.now++
+	(&wire.Header{From: 2, To: 1, Stamp: h.now, Echo: h.now - 1, Seq: seq, Floor: seq}).Code(head)
+	features := wire.AllFeatures.Announcement()
+	features.Code(items.Begin(wire.KindLeaseReport))
+	(&wire.Hello{State: state}).Code(items.Begin(wire.KindHello))
+	return h.Receive(h.now, from, append(head.Take(), items.Take()...))
+}
+
+func TestOnlyAnUnchangedHeartbeatNeedsNoTurn(t *testing.T) {
+	h := newHearing(2)
+	for _, step := range []struct {
+		name  string
+		state wire.State
+		seq   uint64
+		want  bool
+	}{
+		{"the first hello", wire.Joining, 0, true},
+		{"the same again", wire.Joining, 0, false},
+		{"a new state", wire.Serving, 0, true},
+		{"that state again", wire.Serving, 0, false},
+		{"a packet that must be acknowledged", wire.Serving, 7, true},
+	} {
+		if got := h.hear("n1", step.state, step.seq); got != step.want {
+			t.Errorf("%s: got %v, want %v", step.name, got, step.want)
+		}
+		h.Turn(h.now)
+	}
+}
+
+func TestPeersThatBeginToServeTogetherAreAnnouncedTogether(t *testing.T) {
+	const nodes = 60
+	h := newHearing(nodes)
+	h.StopWaiting(h.now)
+	for _, name := range h.names[1:] {
+		h.hear(name, wire.Joining, 0)
+	}
+	h.Turn(h.now)
+	h.sent = 0
+	for _, name := range h.names[1:] {
+		h.now += int64(5 * time.Millisecond)
+		h.hear(name, wire.Serving, 0)
+		h.Turn(h.now)
+	}
+	if h.sent > 5*nodes {
+		t.Errorf("%d packets while %d peers began to serve, want a few for each peer", h.sent, nodes-1)
+	}
+	h.now += h.cluster.heartbeat() / 2
+	h.Turn(h.now)
+	if skips := h.cluster.stated.Skips; skips != (wire.Set{}) {
+		t.Errorf("half a heartbeat later, the node still skips %v", skips)
+	}
+	h.hear("n1", wire.Joining, 0)
+	if !h.cluster.stated.Skips.Has(1) {
+		t.Error("a peer that no longer serves is not skipped at once")
+	}
+}
