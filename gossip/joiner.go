@@ -21,7 +21,7 @@ const (
 	firstDelayMax = 250 * time.Millisecond
 	// eagerEvery is the shorter mean interval between contacts to seeds that applies while no peer
 	// is live. It also applies to the first eagerTries contacts in any case, because nodes that all
-	// start at once form disconnected groups around different seeds.
+	// start at once miss some of each other's announcements.
 	eagerEvery = 1500 * time.Millisecond
 	eagerTries = 5
 	// contactWait is how long a contact that gets no response may delay the next one.
@@ -58,7 +58,7 @@ func (k *joiner) rejoinLoop() {
 	wait := k.random(firstDelayMax)
 	for try := 1; k.pause(wait); try++ {
 		if !k.leaving.Load() {
-			k.rejoinSeed()
+			k.exchangeState(try)
 			k.rejoinLost()
 		}
 		wait = k.jitter(k.cfg.RejoinInterval)
@@ -66,6 +66,18 @@ func (k *joiner) rejoinLoop() {
 			wait = min(wait, k.jitter(eagerEvery))
 		}
 	}
+}
+
+// exchangeState makes the given contact of rejoinLoop. The early ones of a node that has joined only complete its
+// list of members, so they go to any peer. A few seeds could not serve them all when many nodes start together.
+func (k *joiner) exchangeState(try int) {
+	peers := *k.peers.targets.Load()
+	if try == 1 || try > eagerTries || len(peers) == 0 {
+		k.rejoinSeed()
+		return
+	}
+	peer := sample(k.sharedState, peers, 1)[0]
+	k.contactMember(peer.name, peer.node.Address())
 }
 
 // rejoinSeed contacts one random seed. A node without peers tries the next seed at once
@@ -90,12 +102,15 @@ func (k *joiner) rejoinSeed() {
 	}
 }
 
-// contactSeed does a push/pull with a seed, like contact. If this node has no peers yet, it waits
-// only contactWait, because a connection to a machine that is gone would otherwise block for the
-// full TCP timeout.
+// contactSeed does a push/pull with a seed, like contact. A node that has peers contacts one of the
+// seed's addresses, so that a name with many costs no more than a single address; callLoop contacts those
+// that are missing. A node without peers contacts several. It waits only contactWait, because a connection
+// to a machine that is gone would otherwise block for the full TCP timeout.
 func (k *joiner) contactSeed(seed string, addrs []string) bool {
 	if len(*k.peers.reach.Load()) > 0 {
-		return k.contact(seed, addrs)
+		// An address that responds but is no member's may lead to another group of nodes.
+		strangers := sample(k.sharedState, k.seeds.strangers(seed), 1)
+		return k.contact(seed, slices.Compact(append(strangers, sample(k.sharedState, addrs, 1)...)))
 	}
 	done := make(chan bool, len(addrs))
 	for _, addr := range addrs {
@@ -198,7 +213,28 @@ func (k *joiner) contact(who string, addrs []string) bool {
 }
 
 func (k *joiner) logRejoin(who string, err error) {
+	if k.isStarting() && !isRefusal(err.Error()) {
+		k.logEvery("await "+who, isolatedEvery, slog.LevelInfo, "waiting for a node to start", "node", who, "error", joinFailure(err))
+		return
+	}
 	k.logEvery("rejoin "+who, isolatedEvery, slog.LevelWarn, "cannot join", "node", who, "error", joinFailure(err), "hint", joinHint(err.Error()))
+}
+
+// isStarting reports whether this node is still within its first, frequent contacts to the seeds. Nodes that
+// start together do not all listen at once, so a missing one is no reason for a warning until then.
+func (s *sharedState) isStarting() bool { return time.Since(s.startedAt) < eagerTries*eagerEvery }
+
+// isRefusal reports whether a contact failed at a node that is running, but has another cluster name or key.
+func isRefusal(text string) bool { return closedByPeer(text) || keysDiffer(text) }
+
+func closedByPeer(text string) bool { return containsAny(text, "EOF", "connection reset") }
+
+func keysDiffer(text string) bool {
+	return containsAny(text, "o installed keys could decrypt", "ncryption", "encrypted")
+}
+
+func containsAny(text string, parts ...string) bool {
+	return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(text, part) })
 }
 
 // joinFailure puts the error of memberlist's Join on one line.
@@ -210,9 +246,9 @@ func joinFailure(err error) string {
 func joinHint(text string) string {
 	has := func(s string) bool { return strings.Contains(text, s) }
 	switch {
-	case has("EOF"), has("connection reset"):
+	case closedByPeer(text):
 		return "it closed the connection: check that it has the same cluster.name and gossip.keys"
-	case has("o installed keys could decrypt"), has("ncryption"), has("encrypted"):
+	case keysDiffer(text):
 		return "it has another gossip key, or none: give all nodes the same gossip.keys"
 	case has("resolve "):
 		return "the name does not resolve: check gossip.seeds and DNS; the node keeps trying"
@@ -291,6 +327,12 @@ func (t *seedTable) resolved(seed string, addrs []netip.AddrPort) {
 	})
 }
 
+func (t *seedTable) hasResolved(seed string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.addrs[seed] != nil
+}
+
 // keepOnly drops the addresses of seeds that a reload has removed.
 func (t *seedTable) keepOnly(seeds []string) {
 	t.mu.Lock()
@@ -307,6 +349,18 @@ func (t *seedTable) missing(seed string, live map[string]bool) (addrs []netip.Ad
 			delete(t.skipped, a)
 		} else if !t.skipped[a] {
 			addrs = append(addrs, a)
+		}
+	}
+	return addrs
+}
+
+// strangers returns the addresses of a seed that callLoop skips, although no live node is known there.
+func (t *seedTable) strangers(seed string) (addrs []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, a := range t.addrs[seed] {
+		if t.skipped[a] {
+			addrs = append(addrs, a.String())
 		}
 	}
 	return addrs
@@ -358,7 +412,9 @@ func (k *joiner) callLoop() {
 			}
 		}
 		for _, seed := range k.currentSeeds() {
-			if len(k.seeds.missing(seed, live)) > 0 {
+			// Nodes that start at once form disconnected groups around different seeds, so each must learn all seeds.
+			untried := k.isStarting() && !k.seeds.hasResolved(seed)
+			if untried || len(k.seeds.missing(seed, live)) > 0 {
 				k.callMissing(seed, live)
 			}
 		}

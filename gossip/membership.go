@@ -144,7 +144,7 @@ func (m *membership) watchLoop() {
 			m.log.Info("membership state", "was", was.String(), "now", j.State.String(), "live", j.Live)
 			was, logged = j.State, now
 		}
-		if j.Isolated && now.Sub(logged) >= isolatedEvery {
+		if j.Isolated && !m.isStarting() && now.Sub(logged) >= isolatedEvery {
 			logged = now
 			m.log.Warn("isolated: no peer can be reached", "state", j.State.String(), "seeds", strings.Join(m.currentSeeds(), ","))
 		}

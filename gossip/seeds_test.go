@@ -5,6 +5,9 @@ import (
 	"net/netip"
 	"testing"
 	"testing/synctest"
+	"time"
+
+	"github.com/subak-io/subak/internal/base/memnet"
 )
 
 func TestEachAttemptContactsEightAddressesOfALargeSeedAndAllGetATurn(t *testing.T) {
@@ -32,5 +35,81 @@ func TestEachAttemptContactsEightAddressesOfALargeSeedAndAllGetATurn(t *testing.
 			t.Errorf("only %v are contacted", contacted)
 		}
 		c.stop()
+	})
+}
+
+// startByName starts nodes whose only seed is a name with all their addresses.
+func (c *cluster) startByName(count int) {
+	var addresses []netip.Addr
+	for i := range count {
+		addresses = append(addresses, netip.MustParseAddrPort(addrOf(i)).Addr())
+	}
+	for i := range count {
+		c.start(i, func(cfg *Config) {
+			cfg.Seeds = []string{"peers.test:7946"}
+			cfg.Lookup = func(context.Context, string) ([]netip.Addr, error) { return addresses, nil }
+		})
+	}
+	c.within(time.Minute, "all see all", c.see(count-1))
+}
+
+func TestANameAsTheSeedCostsNoMoreExchangesOfStateThanThreeAddresses(t *testing.T) {
+	const nodes = 12
+	exchanges := func(start func(*cluster, int)) (sum float64) {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 7)
+			defer c.stop()
+			start(c, nodes)
+			for _, n := range c.nodes {
+				n.SetState([]byte("state"))
+			}
+			for _, sign := range []float64{-1, 1} {
+				time.Sleep(time.Minute)
+				for _, n := range c.nodes {
+					sum += sign * counter(n.metrics.received.WithLabelValues(Sync.String()))
+				}
+			}
+		})
+		return sum
+	}
+	byName, byAddresses := exchanges((*cluster).startByName), exchanges((*cluster).startAll)
+	if byAddresses == 0 || byName > 1.2*byAddresses {
+		t.Errorf("%v states a minute with a name, and %v with three addresses", byName, byAddresses)
+	}
+}
+
+func TestAPartitionHealsWithinSecondsWithANameAsTheSeed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const nodes = 12
+		c := newCluster(t, 8)
+		defer c.stop()
+		c.startByName(nodes)
+		left := map[string]bool{}
+		for i := range nodes / 2 {
+			left[addrOf(i)] = true
+		}
+		c.net.SetLinks(func(src, dst string) memnet.Link {
+			return memnet.Link{Delay: defaultDelay, Cut: left[src] != left[dst]}
+		})
+		c.within(2*time.Minute, "each side is alone", c.see(nodes/2-1))
+		time.Sleep(forgetAfter + time.Minute)
+		c.net.SetLinks(func(string, string) memnet.Link { return memnet.Link{Delay: defaultDelay} })
+		c.within(15*time.Second, "all see all again", c.see(nodes-1))
+	})
+}
+
+func TestASeedThatIsNotUpIsAWarningOnlyAfterTheFirstSeconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 9)
+		defer c.stop()
+		n := c.start(0, func(cfg *Config) { cfg.Keys = keysOf("k") })
+		time.Sleep(eagerTries*eagerEvery - time.Second)
+		if got := n.logs.count("level=WARN"); got != 0 || n.logs.count("waiting for a node to start") == 0 {
+			t.Errorf("%d warnings in the first seconds, want only a note:\n%s", got, &n.logs.b)
+		}
+		time.Sleep(time.Minute + 5*time.Second)
+		if n.logs.count("cannot join") == 0 || n.logs.count("isolated") == 0 {
+			t.Errorf("want warnings about the seeds and the isolation:\n%s", &n.logs.b)
+		}
 	})
 }
