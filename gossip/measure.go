@@ -78,23 +78,24 @@ func (t *peerTable) setCoord(name string, c *coordinate.Coordinate) {
 	}
 }
 
-// duePings takes up to n members whose ping is due.
+// duePings takes up to n members whose ping is due, those that have waited longest first. In a large cluster
+// more are due than can be taken, and each must get its turn.
 func (t *peerTable) duePings(now time.Time, every time.Duration, n int) (due []target) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, tg := range *t.targets.Load() {
-		if len(due) == n {
-			break
+		if p := t.byName[tg.name]; p != nil && !now.Before(p.nextPing) {
+			due = append(due, tg)
 		}
+	}
+	slices.SortStableFunc(due, func(a, b target) int { return t.byName[a.name].nextPing.Compare(t.byName[b.name].nextPing) })
+	due = due[:min(n, len(due))]
+	for _, tg := range due {
 		p := t.byName[tg.name]
-		if p == nil || now.Before(p.nextPing) {
-			continue
-		}
 		p.nextPing = now.Add(every)
 		if p.rttCount < rttSamples { // a new peer: measure its round trip soon
 			p.nextPing = now.Add(min(every, 2*time.Second))
 		}
-		due = append(due, tg)
 	}
 	return due
 }

@@ -90,9 +90,25 @@ type peer struct {
 	reconnectedAt time.Time
 	leftAt        time.Time // when its leave message arrived
 	coord         *coordinate.Coordinate
+	described     description
 	isLossy       bool
 	sent          atomic.Uint32 // rows sent to it; not guarded
 	route         route         // not guarded
+}
+
+// description is what a Member shows of a memberlist entry. It is cached, because the members are listed often.
+type description struct {
+	of     *memberlist.Node
+	addr   string
+	greets bool
+	held   Held
+}
+
+func (p *peer) describeEndpoint() *description {
+	if n := p.endpoint(); p.described.of != n {
+		p.described = description{n, n.Address(), metaGreets(n.Meta), parseKeyMeta(n.Meta).export()}
+	}
+	return &p.described
 }
 
 // target is the send state of one peer, such as its address. It is immutable, except for the values
@@ -111,6 +127,7 @@ type target struct {
 type peerTable struct {
 	mu      sync.Mutex
 	byName  map[string]*peer
+	names   []string                 // the sorted keys of byName, or nil after they have changed
 	own     atomic.Uint64            // this node's fingerprint; written with mu held
 	reach   atomic.Pointer[[]target] // the live peers that are not refused, sorted by name
 	targets atomic.Pointer[[]target] // the peers in reach that have this node's fingerprint, and so exchange rows
@@ -126,6 +143,13 @@ func newPeerTable(own uint64) *peerTable {
 	return t
 }
 
+func (t *peerTable) namesLocked() []string {
+	if t.names == nil {
+		t.names = slices.Sorted(maps.Keys(t.byName))
+	}
+	return t.names
+}
+
 // setOwn changes this node's fingerprint. It returns the members whose fingerprint differs from the
 // new one, and whether the fingerprint changed.
 func (t *peerTable) setOwn(fp uint64) (foreignPeers []string, changed bool) {
@@ -134,7 +158,7 @@ func (t *peerTable) setOwn(fp uint64) (foreignPeers []string, changed bool) {
 	if t.own.Swap(fp) == fp {
 		return nil, false
 	}
-	for _, name := range slices.Sorted(maps.Keys(t.byName)) {
+	for _, name := range t.namesLocked() {
 		p := t.byName[name]
 		if p.member && p.refused == reasonFingerprint && relate(fp, p.refusedFP) != foreign {
 			p.refused, p.fingerprint = "", p.refusedFP
@@ -288,7 +312,7 @@ func (t *peerTable) entryLocked(name string) *peer {
 		return nil
 	}
 	p := &peer{state: Dead}
-	t.byName[name] = p
+	t.byName[name], t.names = p, nil
 	return p
 }
 
@@ -304,6 +328,7 @@ func (t *peerTable) evictLocked() bool {
 		return false
 	}
 	delete(t.byName, victim)
+	t.names = nil
 	return true
 }
 
@@ -320,6 +345,7 @@ func (t *peerTable) expire(now time.Time) (forgotten []string) {
 		}
 		if !p.member && now.Sub(last) > forgetAfter {
 			delete(t.byName, name)
+			t.names = nil
 			forgotten = append(forgotten, name)
 		}
 		if p.member && p.refused != "" && now.Sub(p.refusedAt) > refusedFor {
@@ -341,7 +367,7 @@ func (t *peerTable) expire(now time.Time) (forgotten []string) {
 func (t *peerTable) publishLocked() {
 	reach, targets := make([]target, 0, len(t.byName)), make([]target, 0, len(t.byName))
 	members := int64(0)
-	for _, name := range slices.Sorted(maps.Keys(t.byName)) {
+	for _, name := range t.namesLocked() {
 		p := t.byName[name]
 		if p.member {
 			members++
@@ -383,7 +409,7 @@ func udpAddr(n *memberlist.Node) net.Addr { return &net.UDPAddr{IP: n.Addr, Port
 func (t *peerTable) lostAddresses() (names, addrs []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, name := range slices.Sorted(maps.Keys(t.byName)) {
+	for _, name := range t.namesLocked() {
 		if p := t.byName[name]; !p.member && p.state == Dead && p.refused == "" && p.node != nil {
 			names = append(names, name)
 			addrs = append(addrs, p.endpoint().Address())
@@ -416,16 +442,15 @@ func (t *peerTable) list(distance func(*coordinate.Coordinate) time.Duration) []
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	out := make([]Member, 0, len(t.byName))
-	for _, name := range slices.Sorted(maps.Keys(t.byName)) {
+	for _, name := range t.namesLocked() {
 		p := t.byName[name]
 		m := Member{
 			Name: name, State: p.state, Since: p.since, Fingerprint: p.fingerprint, Refused: t.refusedLocked(p),
 			Provisional: p.member && p.fingerprint == 0, RTT: p.medianRTT(), LossPPM: p.lossPPM, Lossy: p.isLossy, Relay: p.route.relayName(),
 		}
 		if p.node != nil {
-			m.Addr = p.endpoint().Address()
-			m.Greets = metaGreets(p.endpoint().Meta)
-			m.Held = parseKeyMeta(p.endpoint().Meta).export()
+			d := p.describeEndpoint()
+			m.Addr, m.Greets, m.Held = d.addr, d.greets, d.held
 		}
 		if p.successor != nil {
 			m.State = Alive

@@ -21,6 +21,8 @@ const (
 	pingPause = 300 * time.Millisecond
 	pingTick  = 500 * time.Millisecond
 	maxPings  = 16
+	// minPingsPerTick is how many pings a small cluster may begin at once, so that new peers are soon measured.
+	minPingsPerTick = 6
 )
 
 // pinger measures the round trip and the loss on the direct path to each peer.
@@ -33,7 +35,9 @@ func (p *pinger) pingLoop() {
 	slots := make(chan struct{}, maxPings)
 	every := p.cfg.Profile.pingEvery()
 	for p.pause(pingTick) && !p.leaving.Load() {
-		for _, t := range p.peers.duePings(time.Now(), every, maxPings-len(slots)) {
+		// The extra pings to new peers must not multiply the work of many nodes that start together.
+		perTick := max(minPingsPerTick, 1+len(*p.peers.targets.Load())/int(every/pingTick))
+		for _, t := range p.peers.duePings(time.Now(), every, min(perTick, maxPings-len(slots))) {
 			slots <- struct{}{}
 			pings.Go(func() {
 				defer func() { <-slots }()
