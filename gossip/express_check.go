@@ -125,6 +125,7 @@ func (e *express) runCheck(c *pathCheck) {
 	}
 	round := time.NewTimer(0)
 	defer round.Stop()
+	warned := false
 	for !s.done {
 		select {
 		case <-e.ctx.Done():
@@ -143,22 +144,27 @@ func (e *express) runCheck(c *pathCheck) {
 			}
 			round.Reset(next)
 		}
-		e.setRelay(c.target, s.relay)
+		r.setRelay(s.relay)
+		if !warned && s.directPathFails() {
+			warned = true
+			e.logEvery("relay "+name, time.Minute, slog.LevelWarn,
+				"a peer does not answer directly, so packets of key limits are relayed; check the network and firewalls between the two nodes", "peer", name, "relay", s.relay)
+		}
+	}
+	if warned {
+		e.logEvery("direct "+name, time.Minute, slog.LevelInfo, "packets of key limits to a peer are no longer relayed", "peer", name)
 	}
 	r.unanswered.Store(0)
 	r.check.Store(nil)
 }
 
-func (e *express) setRelay(t target, relay string) {
+func (r *route) setRelay(relay string) {
 	switch relay {
-	case t.route.relayName():
+	case r.relayName():
 	case "":
-		t.route.relay.Store(nil)
-		e.logEvery("direct "+t.name, time.Minute, slog.LevelInfo, "packets of key limits to a peer are no longer relayed", "peer", t.name)
+		r.relay.Store(nil)
 	default:
-		t.route.relay.Store(new(relay))
-		e.logEvery("relay "+t.name, time.Minute, slog.LevelWarn,
-			"a peer does not answer directly, so packets of key limits are relayed; check the network and firewalls between the two nodes", "peer", t.name, "relay", relay)
+		r.relay.Store(new(relay))
 	}
 }
 
@@ -180,9 +186,15 @@ type pathSearch struct {
 	relayDue time.Duration
 	directAt time.Duration // time of the last direct reply
 	directs  int           // consecutive replies on the direct path
+	// onlyRelayed counts the replies through the relay since the last direct one.
+	onlyRelayed int
 }
 
 func (s *pathSearch) end() { s.relay, s.done = "", true }
+
+// directPathFails reports whether the peer keeps replying through the relay alone. One such reply proves nothing,
+// because a peer that has just started, or was busy, replies on whichever path it reads first.
+func (s *pathSearch) directPathFails() bool { return s.relay != "" && s.onlyRelayed > healedAfter }
 
 // round returns the paths to probe now, with "" for the direct one, and the time until the next round.
 func (s *pathSearch) round(now time.Duration, used bool) (paths []string, next time.Duration) {
@@ -242,11 +254,13 @@ func (s *pathSearch) observe(now time.Duration, seen probeEvent) {
 			s.directs = 0
 		}
 		s.directAt, s.directs = now, s.directs+1
+		s.onlyRelayed = 0
 		//mutant:relay-around-cut/heal set false at 2
 		if s.relay == "" || s.directs >= healedAfter {
 			s.end()
 		}
 	case s.relay == "" || s.relay == seen.relay:
 		s.relay, s.relayDue = seen.relay, now+relayTimeout+seen.rtt
+		s.onlyRelayed++
 	}
 }

@@ -271,3 +271,23 @@ func TestAStreamTakesTheRelayToo(t *testing.T) {
 		}
 	})
 }
+
+func TestARelayIsAWarningOnlyIfTheDirectPathKeepsFailing(t *testing.T) {
+	const warning = "does not answer directly"
+	inMesh(t, 3, onLAN, func(t *testing.T, m *mesh) {
+		m.cut(bothWays(0, 1)...)
+		m.within(relayWithin, "a relay is used", func() bool { return m.relay() != "" })
+		m.cut()
+		time.Sleep(5 * time.Second)
+		if got := m.nodes[0].logs.count(warning) + m.nodes[0].logs.count("no longer relayed"); got != 0 {
+			t.Errorf("%d lines about a relay that was needed for a moment", got)
+		}
+		m.cut(bothWays(0, 1)...)
+		time.Sleep(2 * time.Second)
+		m.cut()
+		time.Sleep(2 * time.Second)
+		if logs := m.nodes[0].logs; logs.count(warning) != 1 || logs.count("no longer relayed") != 1 {
+			t.Errorf("want one warning and its end:\n%s", &logs.b)
+		}
+	})
+}
