@@ -205,11 +205,17 @@ type receiver struct {
 	*sharedState
 	membership *membership
 	inbox      chan Message
+	arrivals   chan struct{}
 	overheard  atomic.Bool // see Overheard
 }
 
 // Inbox delivers packets from other nodes. It is never closed.
 func (r *receiver) Inbox() <-chan Message { return r.inbox }
+
+// Arrivals signals that the inbox has a message that should be read at once, or is filling up. It does not signal
+// the unchanged rows of PublishEach. A reader that empties the inbox periodically anyway can wait for this channel
+// instead of the inbox, and is then not woken by each routine row of each peer.
+func (r *receiver) Arrivals() <-chan struct{} { return r.arrivals }
 
 // Overheard reports whether this node received a frame from an existing cluster while it had no
 // cluster fingerprint of its own. That is evidence of a running cluster even before any peer has
@@ -252,6 +258,9 @@ func (r *receiver) open(b []byte, limit int) (frame, bool) {
 func (r *receiver) enqueue(f *frame, via Via) bool {
 	if offer(r.inbox, Message{From: f.from, Fingerprint: f.fingerprint, Packet: append([]byte(nil), f.packet...), Via: via}) {
 		r.metrics.received.WithLabelValues(via.String()).Inc()
+		if !f.routine || 2*len(r.inbox) >= cap(r.inbox) {
+			offer(r.arrivals, struct{}{})
+		}
 		return true
 	}
 	r.metrics.dropped.WithLabelValues(reasonFull).Inc()

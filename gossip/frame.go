@@ -16,6 +16,7 @@ const (
 	frameFixed   = 1 + 1 + 8 + 2 + 1
 	frameCopy    = 0x80 // second copy of a row, sent 25 ms after the first
 	frameOnly    = 0x40 // a row encoded for one receiver, which neither relays it nor checks it for duplicates
+	frameRoutine = 0x20 // a row without an urgent change, for which the reader of the inbox need not wake up
 	frameKind    = 0x0f
 )
 
@@ -42,6 +43,7 @@ type frame struct {
 	kind        kind
 	copied      bool // see frameCopy
 	only        bool // see frameOnly
+	routine     bool // see frameRoutine
 	fingerprint uint64
 	counter     uint16 // rows only: how many the sender has sent to this peer, modulo 65536
 	from        string
@@ -63,6 +65,9 @@ func (f *frame) append(b []byte) []byte {
 	if f.only {
 		k |= frameOnly
 	}
+	if f.routine {
+		k |= frameRoutine
+	}
 	b = append(b, frameVersion, k)
 	b = binary.BigEndian.AppendUint64(b, f.fingerprint)
 	b = binary.BigEndian.AppendUint16(b, f.counter)
@@ -83,6 +88,7 @@ func parseFrame(b []byte) (frame, error) {
 		kind:        kind(b[1] & frameKind),
 		copied:      b[1]&frameCopy != 0,
 		only:        b[1]&frameOnly != 0,
+		routine:     b[1]&frameRoutine != 0,
 		fingerprint: binary.BigEndian.Uint64(b[2:]),
 		counter:     binary.BigEndian.Uint16(b[10:]),
 	}

@@ -91,6 +91,7 @@ func newGossip(cfg Config, logger *slog.Logger, reg prometheus.Registerer, looku
 	g := &Gossip{sharedState: sharedState{
 		cfg: cfg, log: logger.With("subsystem", "gossip"), metrics: newMetrics(), limit: newLogLimit(), lookup: lookup,
 		peers: newPeerTable(cfg.Fingerprint), coords: coords, rng: rand.New(rand.NewPCG(seed, 0x5ba4)), ctx: ctx, cancel: cancel,
+		startedAt: time.Now(),
 	}}
 	g.SetSeeds(cfg.Seeds)
 	g.connect()
@@ -114,7 +115,7 @@ func (g *Gossip) connect() {
 	g.membership = membership{sharedState: s, joiner: &g.joiner, sender: &g.sender, announcing: make(chan struct{}, 1)}
 	g.joiner = joiner{sharedState: s, reconnects: make(chan string, maxReconnects), conflicts: make(chan nameConflict, maxQueuedConflicts)}
 	g.sender = sender{sharedState: s, shortcut: newShortcut(s)}
-	g.receiver = receiver{sharedState: s, membership: &g.membership, inbox: make(chan Message, s.cfg.QueueLen)}
+	g.receiver = receiver{sharedState: s, membership: &g.membership, inbox: make(chan Message, s.cfg.QueueLen), arrivals: make(chan struct{}, 1)}
 	g.rows = rows{
 		sharedState: s, sender: &g.sender, receiver: &g.receiver, joiner: &g.joiner,
 		seen: newSeenTable(maxSeen), resends: make(chan resend, maxResends),
@@ -178,6 +179,8 @@ func (g *Gossip) Close() error {
 // and the lifetime of the goroutines.
 type sharedState struct {
 	seedList atomic.Pointer[[]string] // initially cfg.Seeds
+
+	startedAt time.Time
 
 	cfg     Config
 	log     *slog.Logger

@@ -63,13 +63,14 @@ func (x *rows) Publish(packet []byte, changed bool) {
 // peer. It calls packet to get each encoding; the argument lossy says that rows to that peer are
 // often lost (see "Loss" in the package comment). packet may reuse its buffer. If packet returns
 // nil, the peer is skipped, and a result over MaxPacket is sent over TCP. Nothing is relayed, since
-// only the one peer can use its encoding. changed is as in Publish.
+// only the one peer can use its encoding. changed is as in Publish; without it, the row does not
+// signal the receiver's Arrivals.
 func (x *rows) PublishEach(changed bool, packet func(name string, lossy bool) []byte) {
 	if x.Fingerprint() == 0 {
 		return
 	}
 	again := resend{due: time.Now().Add(resendAfter)}
-	f := frame{kind: kindRow, only: true, fingerprint: x.Fingerprint(), from: x.cfg.Name}
+	f := frame{kind: kindRow, only: true, routine: !changed, fingerprint: x.Fingerprint(), from: x.cfg.Name}
 	var b []byte
 	for _, t := range *x.peers.targets.Load() {
 		f.packet = packet(t.name, t.lossy)
@@ -119,8 +120,12 @@ func (x *rows) takeRow(f *frame) {
 			x.joiner.requestReconnect(f.from)
 		}
 	}
+	if f.only {
+		x.receiver.enqueue(f, via)
+		return
+	}
 	key, order, ok := x.cfg.Key(f.packet)
-	if !ok || f.only {
+	if !ok {
 		x.receiver.enqueue(f, via)
 		return
 	}

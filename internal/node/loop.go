@@ -21,22 +21,20 @@ func (n *Node) runLoop(ctx context.Context) error {
 	defer timer.Stop()
 	var at schedule
 	n.watchdog.last.Store(n.clock.Now()) // startup time is not a stall
-	inbox := n.gossip.Inbox()
 	for {
 		hasInput := false
 		select {
 		case <-ctx.Done():
 			return nil
-		case m := <-inbox:
-			n.receive(m)
-			n.drain(inbox)
-			hasInput = true
+		case <-n.gossip.Arrivals():
 		case call := <-n.calls:
 			call(n.turn())
 			hasInput = true
 		case <-n.wake:
 		case <-timer.C:
 		}
+		// Routine rows do not wake the loop. They wait for its next turn, which is at most a tick away.
+		hasInput = n.drain(n.gossip.Inbox()) || hasInput
 		timer.Reset(n.runDueWork(&at, hasInput))
 	}
 }
@@ -121,15 +119,19 @@ func (n *Node) announceHang(t loop.Turn) {
 	}
 }
 
-func (n *Node) drain(inbox <-chan gossip.Message) {
+// drain receives up to batchMax messages, and reports whether there was any.
+func (n *Node) drain(inbox <-chan gossip.Message) (received bool) {
 	for range batchMax {
 		select {
 		case m := <-inbox:
 			n.receive(m)
+			received = true
 		default:
-			return
+			return received
 		}
 	}
+	n.wakeLoop() // for the rest
+	return true
 }
 
 func (n *Node) receive(m gossip.Message) {
