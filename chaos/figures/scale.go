@@ -71,6 +71,8 @@ type sender struct {
 	*engine.Host
 	all  []*engine.Host
 	sent *traffic
+	// lossy stands for the estimate of package gossip, which is the same for all peers here.
+	lossy bool
 }
 
 // traffic counts what the nodes sent.
@@ -126,7 +128,7 @@ func scale(c scaleCase) (row []string, figures []figure) {
 	budget := w.Budgets[0]
 	var t traffic
 	for _, h := range w.Hosts {
-		h.Outbox, h.Load[0] = &sender{h, w.Hosts, &t}, []int64{idle, idle}
+		h.Outbox, h.Load[0] = &sender{h, w.Hosts, &t, c.lossPPM >= 50_000}, []int64{idle, idle}
 	}
 	// mbit returns the mean outgoing Mbit/s of a node since the last call, without and with UDP/IP headers.
 	var since int64
@@ -176,14 +178,14 @@ func scale(c scaleCase) (row []string, figures []figure) {
 	}, []figure{bandwidth, reaction}
 }
 
-func (s *sender) Lossy() bool { return false }
+func (s *sender) Lossy() bool { return s.lossy }
 
 func (s *sender) Publish(packet []byte, _ bool) { s.Spread(slices.Clone(packet)) }
 
 func (s *sender) PublishEach(_ bool, packet func(name string, lossy bool) []byte) {
 	for _, to := range s.all {
 		if to != s.Host {
-			s.send(to, slices.Clone(packet(to.Name, false)))
+			s.send(to, slices.Clone(packet(to.Name, s.lossy)))
 		}
 	}
 }

@@ -52,11 +52,12 @@ func (c *Core) pass(now int64, wallMillis uint64, tick bool) (wake int64) {
 	c.shares.Planner.Settle(now)
 
 	if tick {
+		c.rows.ObserveLinks(now)
 		c.rows.ObserveCalm(now, !c.hasReports() && c.shares.Set.Calm(now))
 	}
 	due, wake := c.timing.rowDue(now, tick, c.hasReports())
 	if due {
-		c.publish(now, wallMillis)
+		c.publish(now, wallMillis, !tick && !c.node.Urgent)
 	} else {
 		c.shares.Installer.Install(now) // no row is sent, so only update the limiters (step 7)
 	}
@@ -64,8 +65,8 @@ func (c *Core) pass(now int64, wallMillis uint64, tick bool) (wake int64) {
 }
 
 // publish builds and sends a gossip row. A wrong order of steps 1 to 4 only causes delay, but a
-// wrong order of the steps here can exceed the budget.
-func (c *Core) publish(now int64, wallMillis uint64) {
+// wrong order of the steps here can exceed the budget. A reply goes only to the peers that have just returned.
+func (c *Core) publish(now int64, wallMillis uint64, isReply bool) {
 	led, urgent := c.node.Ledger, c.node.Urgent
 	c.node.Urgent, c.timing.published = false, now
 
@@ -104,6 +105,10 @@ func (c *Core) publish(now int64, wallMillis uint64) {
 	}
 
 	// 9. Send the row. It comes last because it cannot be undone.
+	if isReply {
+		c.rows.Reply(now, row)
+		return
+	}
 	c.rows.Send(now, row, urgent, quiet && !c.hasReports())
 }
 

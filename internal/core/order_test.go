@@ -59,7 +59,7 @@ func TestOrderTheFirstRowAfterAPeersDemandLends(t *testing.T) {
 	t.Parallel()
 	p, b := threeNodes(t)
 	p.ticks(3)
-	p.demand(1, 1, 2000)
+	p.jump(1, 1, 2000)
 	p.ticks(2)
 	if len(b.core.rows.Last().Sections[1].Loans) == 0 {
 		t.Error("the row lends nothing: steps 4 and 5 must come before step 6")
@@ -71,7 +71,7 @@ func TestOrderAFullDiskPreventsALoanButNotTheRow(t *testing.T) {
 	p, b := threeNodes(t)
 	p.ticks(5)
 	b.full = true
-	p.demand(1, 1, 2000)
+	p.jump(1, 1, 2000)
 	p.ticks(3)
 	if failing, silent := b.core.Unsaved(); !failing || silent || len(b.core.rows.Last().Sections[1].Loans) != 0 {
 		t.Errorf("failing %v, silent %v: step 5 must come between steps 4 and 6", failing, silent)

@@ -86,7 +86,7 @@ func (c *Core) merge(now int64, row *ledger.Row, packet []byte) {
 			c.node.Urgent = true // the peer discarded the rows that arrived before it had the epoch
 		}
 		if back {
-			c.node.Urgent = true // the peer has just returned, and is waiting for an acknowledgement
+			c.rows.NoteReturn(now, row.Node)
 		}
 		if delta := c.rows.Unblocked(row); delta != nil {
 			c.Receive(now, c.node.Dir.Name(row.Node), delta)

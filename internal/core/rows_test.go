@@ -37,6 +37,7 @@ type testNode struct {
 	sent     []sentPacket
 	kinds    map[wire.Kind]int
 	drops    map[string]int
+	relayed  int // rows that were offered for relay
 	saves    int
 	saved    uint64 // the version on disk
 	stored   ledger.Stored
@@ -95,7 +96,10 @@ func (b *testNode) put(to int, packet []byte) {
 	b.sent = append(b.sent, sentPacket{to, append([]byte(nil), packet...)})
 }
 
-func (b *testNode) Publish(packet []byte, _ bool) { b.Spread(packet) }
+func (b *testNode) Publish(packet []byte, _ bool) {
+	b.relayed++
+	b.Spread(packet)
+}
 
 func (b *testNode) PublishEach(_ bool, packet func(name string, lossy bool) []byte) {
 	for i, to := range b.p.boxes {
@@ -165,6 +169,12 @@ func (p *testNetwork) deliver() {
 func (p *testNetwork) demand(node, budget int, rate allocator.Rate) {
 	p.boxes[node].core.rows.Wake(p.now) // a change in the meters would do this
 	p.boxes[node].core.Ledger().SetDemand(budget, []allocator.Rate{rate * allocator.Unit, 0})
+}
+
+// jump is demand for a change that is large enough to go to all peers at once.
+func (p *testNetwork) jump(node, budget int, rate allocator.Rate) {
+	p.demand(node, budget, rate)
+	p.boxes[node].core.node.Urgent = true
 }
 
 func (p *testNetwork) clear() {
@@ -270,7 +280,7 @@ func TestALostDeltaIsRepairedByOneRequest(t *testing.T) {
 	p.clear()
 	spread := func(step int) {
 		for k := range 60 {
-			p.demand(1, (step*60+k)%300, allocator.Rate(10+step))
+			p.jump(1, (step*60+k)%300, allocator.Rate(10+step))
 		}
 	}
 	cut := true
@@ -303,13 +313,15 @@ func TestADeltaThatOvertakesItsBaseIsHeldBack(t *testing.T) {
 	t.Parallel()
 	p := newTestNetwork(t, documentWith(4, 300))
 	p.ticks(12)
+	p.jump(1, 0, 0) // gives all peers the newest row
+	p.ticks(1)
 	var late [][]byte
 	take := func() []byte { // no time passes, so the row has no spare bandwidth in which to repeat older changes
 		for k := range 60 {
-			p.demand(1, (len(late)*60+k)%300, 50)
+			p.jump(1, (len(late)*60+k)%300, 50)
 		}
 		b := p.boxes[1]
-		b.core.publish(p.now, uint64(p.now/1e6))
+		b.core.publish(p.now, uint64(p.now/1e6), false)
 		packet := b.sent[0].packet
 		b.sent = nil
 		return packet

@@ -103,7 +103,7 @@ func BenchmarkManyBudgets(b *testing.B) {
 				}
 				c.now += int64(time.Millisecond)
 				c.sent = c.sent[:0]
-				peer.publish(c.now, uint64(c.now/1e6))
+				peer.publish(c.now, uint64(c.now/1e6), false)
 				packet := bytes.Clone(c.sent[len(c.sent)-1][1].([]byte))
 				b.StartTimer()
 				self.Receive(c.now, "n1", packet)

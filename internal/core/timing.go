@@ -123,7 +123,7 @@ func (t *timing) rowDue(now int64, tick, steers bool) (due bool, wake int64) {
 		return false, wake
 	case tick && (steers || !t.rows.MaySkip(now)):
 		return true, wake
-	case !t.node.Urgent:
+	case !t.node.Urgent && !t.rows.ReplyIsDue():
 		return false, wake
 	}
 	if earliest := t.published + max(t.gapMin.Nanoseconds(), t.rows.Gap()); now < earliest {
@@ -144,10 +144,11 @@ func (t *timing) listening(now int64) bool {
 type epochStage struct {
 	epoch, active ledger.EpochID
 	acked         bool
+	recovering    bool // peers do not count a recovering node's confirmation of their start
 }
 
 func (t *timing) currentStage() epochStage {
-	return epochStage{t.node.Epoch.ID, t.node.Ledger.Active(), t.node.Ledger.Concurs(0, t.node.ID)}
+	return epochStage{t.node.Epoch.ID, t.node.Ledger.Active(), t.node.Ledger.Concurs(0, t.node.ID), t.node.Ledger.Standing().Recovering}
 }
 
 // noteStanding marks all budgets for recomputation if the node's progress in a config change, or

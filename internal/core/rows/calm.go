@@ -16,7 +16,8 @@ const calmEvery = 3
 // relayed.
 func (x *Exchange) ObserveCalm(now int64, clusterIsCalm bool) {
 	x.calm = false
-	if !clusterIsCalm || x.fieldsChanged || x.node.Ledger.Quiet() || !x.maySkipTicks(now) {
+	// In a large cluster, a node with loans already sends most peers only every restEvery-th row.
+	if !clusterIsCalm || x.fieldsChanged || x.node.Ledger.Quiet() || len(x.node.Epoch.Roster) >= copiesFrom || !x.maySkipTicks(now) {
 		return
 	}
 	if x.somePeerIsLate(now) {

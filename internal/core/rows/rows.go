@@ -1,7 +1,7 @@
 // Package rows sends and receives a node's rows (its periodic gossip messages) and config epochs.
 // It sits between package core and the network, and uses package wire for the encoding.
 //
-// send.go and calm.go choose which peer gets which row, receive.go requests missing data, and state.go
+// send.go, calm.go, relay.go and reply.go choose which peer gets which row, receive.go requests missing data, and state.go
 // keeps the newest rows for push/pull. The package never writes to the ledger, and losing any packet is
 // safe.
 package rows
@@ -59,8 +59,15 @@ type Exchange struct {
 	size           int         // size of the last row's packet, or of its per-peer copies, in bytes
 	at             int64       // when the last row was sent
 	toAll, relayed int64       // when a row was last sent to every peer, and when one was last relayed
+	fullToAll      int64       // when a full row was last sent to every peer
+	relayUntil     int64       // until when an idle node has its rows relayed; see ObserveLinks
 	activeAt       int64       // when the node last had an update or a loan
 	incarnations   map[ledger.NodeID]incarnation
+	turn           uint64        // the number of calls of Send, by which the peers take turns
+	fields         ledger.Tagged // the extension fields of the last row of Send
+
+	returnedAt map[ledger.NodeID]int64 // the peers that have not acknowledged a row since they returned
+	unanswered []ledger.NodeID         // those of them that have returned since the last row
 
 	calm   bool  // as of the last tick; see ObserveCalm
 	lateAt int64 // when a calm node last found that rows were missing
@@ -72,6 +79,8 @@ type Exchange struct {
 	rebuilt map[ledger.NodeID]*ledger.Row // newer rows that came as deltas, not yet encoded
 	early   map[ledger.NodeID]earlyDelta
 	held    heldRows
+	// stateSize is the room for the next result of State, so that it need not grow step by step.
+	stateSize int
 
 	// When requests were last sent and served, for rate limiting.
 	requestedAt    map[uint64]int64 // for vectors and epochs; at most maxRequested
@@ -99,6 +108,7 @@ func New(node *local.Node, out Network, epochs Epochs) *Exchange {
 		node: node, out: out, epochs: epochs,
 		enc:          wire.NewEncoder(node.Epoch.Root, node.Dir, vectors),
 		dec:          wire.NewDecoder(node.Epoch.Root, node.Dir, vectors, epochs.Epoch),
+		returnedAt:   map[ledger.NodeID]int64{},
 		incarnations: map[ledger.NodeID]incarnation{}, early: map[ledger.NodeID]earlyDelta{},
 		packets: map[ledger.NodeID][]byte{}, rebuilt: map[ledger.NodeID]*ledger.Row{},
 		requestedAt: map[uint64]int64{}, rowRequestedAt: map[ledger.NodeID]int64{}, rowServedAt: map[string]int64{},

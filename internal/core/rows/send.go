@@ -18,8 +18,10 @@ import (
 //     peers on lossy paths. Every fullEvery-th row goes to all peers and is relayed. In a liveness
 //     window of 15 ticks, each peer gets three rows directly and one more by relay.
 //   - An idle node has had no loans and no updates for a liveness window. It sends a row to all
-//     peers every quietEvery ticks, and every second one is relayed. Peers get as many rows as
-//     before with fewer wake-ups, which are half of an idle node's cost.
+//     peers every quietEvery ticks. Every second one is relayed, but only while rows are getting
+//     lost (relay.go).
+//
+// A peer that has just started or returned gets every row until it acknowledges one (reply.go).
 //
 // With copiesFrom or more members, the vector of acknowledged rows dominates a row's size. So each
 // peer gets a copy that has only its own entry of that vector:
@@ -27,9 +29,10 @@ import (
 //   - Every fullEvery-th row goes to all peers in full, as does every row during a change of epoch.
 //     Confirming a restart, activating an epoch and checking agreement need full rows.
 //   - Peers that started recently get full rows, which confirm their start.
-//   - An urgent row goes to all peers, and every row goes to lenders and borrowers.
-//   - Other peers get every restEvery-th row, or 5 per liveness window by default. At 5 % loss, all
-//     five are lost once in 3 million windows.
+//   - An urgent row goes to all peers.
+//   - A node with loans sends every row to its lenders and borrowers. Other peers get every restEvery-th
+//     row, or 5 per liveness window by default. At 5 % loss, all five are lost once in 3 million windows.
+//   - A quiet or idle node keeps the schedule of a small cluster. Every second row of an idle one is full.
 //
 // With 330 members, 5 rows/s, full rows of 430 bytes and copies of 90, a node sends 329 * 5/s * 8 *
 // (11/12*(90+60)/3 + 1/12*(430+60)) = 1.1 Mbit/s instead of 6.4, plus urgent rows.
@@ -51,63 +54,96 @@ const rowBudget = 850
 // Send gossips this node's row to its peers. changed means that the row has an urgent update, and
 // quiet that the node has no loans.
 func (x *Exchange) Send(now int64, row *ledger.Row, changed, quiet bool) {
-	ep := x.epochs.Epoch(row.Epoch)
+	packet := x.encode(now, row)
+	if packet == nil {
+		x.unanswered = nil
+		return
+	}
+	x.turn++
+	x.fieldsChanged = x.turn == 1 || !bytes.Equal(row.Tagged, x.fields)
+	x.fields = row.Tagged
+	if changed || !quiet {
+		x.activeAt = now
+	}
+	each, ok := x.out.(EachNetwork)
+	switch {
+	case x.calm && !changed && !x.fieldsChanged:
+		x.toAll = now
+		each.PublishEach(changed, func(string, bool) []byte { return packet })
+	case !ok || x.changing(now) || x.relaysRow(now, changed || !quiet):
+		x.toAll, x.fullToAll, x.relayed = now, now, now
+		x.out.Publish(packet, changed)
+	default:
+		x.sendEach(now, each, slices.Clone(packet), changed, changed || !quiet)
+	}
+	x.unanswered = nil
+}
+
+// encode makes row the current one, and returns its packet, or nil if it cannot be encoded. It sends all peers
+// what they need to decode the packet.
+func (x *Exchange) encode(now int64, row *ledger.Row) []byte {
 	// Compute the bytes that this row may use. The encoder fills any spare bytes by repeating
 	// earlier changes, for peers that missed them.
 	share := rowBudget * min(now-x.at, x.node.Tick.Nanoseconds()) / x.node.Tick.Nanoseconds()
 	x.enc.SetLimit(int(share) - Overhead)
-	packet, extra, err := x.enc.Row(row, ep)
+	packet, extra, err := x.enc.Row(row, x.epochs.Epoch(row.Epoch))
 	if packet == nil {
 		x.node.CountDrop("row-" + wire.ReasonOf(err).String())
-		return
+		return nil
 	}
-	x.fieldsChanged = x.own == nil || !bytes.Equal(row.Tagged, x.own.Tagged)
 	x.own = row
 	x.size = len(packet)
 	x.at = now
 	for _, p := range extra {
 		x.out.Spread(p)
 	}
-	if changed || !quiet {
-		x.activeAt = now
+	return packet
+}
+
+// relaysRow reports whether the current row goes to all peers in full, and is relayed. active means that the
+// node has loans or an urgent update.
+func (x *Exchange) relaysRow(now int64, active bool) bool {
+	if x.idle(now) {
+		return x.relayIsDue(now)
 	}
-	each, ok := x.out.(EachNetwork)
-	if x.calm && !changed && !x.fieldsChanged {
-		x.toAll = now
-		each.PublishEach(changed, func(string, bool) []byte { return packet })
-		return
-	}
-	copies, idle := len(ep.Roster) >= copiesFrom, x.idle(now)
-	inTurn := (row.Seq+uint64(x.node.Pos+1))%fullEvery == 0
-	if idle && !copies {
-		inTurn = x.ticksSince(now, x.relayed) >= relayEvery
-	}
-	if !ok || inTurn || x.changing(now) || !copies && (changed || !quiet || !x.maySendLess()) {
-		x.toAll, x.relayed = now, now
-		x.out.Publish(packet, changed)
-		return
-	}
-	full := slices.Clone(packet)
-	if copies && x.enc.StartCopies(row, ep) != nil {
-		x.out.Publish(full, changed)
-		return
-	}
+	inTurn := (x.turn+uint64(x.node.Pos+1))%fullEvery == 0
+	return inTurn || !x.sendsCopies() && (active || !x.maySendLess())
+}
+
+func (x *Exchange) sendsCopies() bool { return len(x.epochs.Epoch(x.own.Epoch).Roster) >= copiesFrom }
+
+// sendEach sends the current row, whose full encoding is given, to the peers that need it now.
+func (x *Exchange) sendEach(now int64, each EachNetwork, full []byte, changed, active bool) {
+	copies, idle := x.sendsCopies(), x.idle(now)
 	all := idle && x.ticksSince(now, x.toAll) >= quietEvery
 	if all {
 		x.toAll = now
 	}
+	if all && x.ticksSince(now, x.fullToAll) >= relayEvery {
+		x.fullToAll, copies = now, false
+	}
+	if copies && x.enc.StartCopies(x.own, x.epochs.Epoch(x.own.Epoch)) != nil {
+		x.out.Publish(full, changed)
+		return
+	}
+	needsRow := func(id ledger.NodeID, lossy bool) bool {
+		turn := x.turn + uint64(id)
+		switch {
+		case idle:
+			return all || lossy
+		case active || !x.maySendLess(): // only in a large cluster; see relaysRow
+			return turn%restEvery == 0 || changed || x.node.Ledger.Dealing(id)
+		}
+		return turn%quietEvery == 0 || lossy
+	}
 	each.PublishEach(changed, func(name string, lossy bool) []byte {
 		id, ok := x.node.Dir.Lookup(name)
-		if !ok || x.recentlyStarted(now, id) {
-			return full
-		}
-		turn := row.Seq + uint64(id)
 		switch {
-		case copies && turn%restEvery != 0 && !changed && !x.node.Ledger.Dealing(id):
+		case !ok || x.needsEveryRow(now, id):
+			return full
+		case !needsRow(id, lossy):
 			return nil
-		case !copies && !all && !lossy && (idle || turn%quietEvery != 0):
-			return nil
-		case !copies:
+		case !copies || x.recentlyStarted(now, id):
 			return full
 		}
 		if p := x.enc.Copy(id); p != nil {
@@ -128,27 +164,30 @@ func (x *Exchange) Wake(now int64) { x.activeAt = now }
 // peer needs a row yet.
 func (x *Exchange) MaySkip(now int64) bool {
 	switch {
-	case x.node.Urgent:
+	case x.node.Urgent || x.ReplyIsDue():
 		return false
 	case x.calm:
 		return x.ticksSince(now, x.toAll) < calmEvery
 	}
-	return x.idle(now) && x.ticksSince(now, x.toAll) < quietEvery && x.node.Ledger.Quiet() && x.maySkipTicks(now)
+	rowIsDue := x.ticksSince(now, x.toAll) >= quietEvery || x.relayIsDue(now)
+	return x.idle(now) && !rowIsDue && x.node.Ledger.Quiet() && x.maySkipTicks(now)
 }
 
 // maySkipTicks reports whether the network and the state of the cluster allow ticks without a row.
 func (x *Exchange) maySkipTicks(now int64) bool {
 	each, ok := x.out.(EachNetwork)
-	if !ok || len(x.node.Epoch.Roster) >= copiesFrom || !x.maySendLess() || each.Lossy() || x.changing(now) {
+	if !ok || !x.maySendLess() || each.Lossy() || x.changing(now) {
 		return false
 	}
 	return !slices.ContainsFunc(x.node.Epoch.Roster, func(m ledger.Member) bool {
-		return m.ID != x.node.ID && x.node.Ledger.Live(now, m.ID) && x.recentlyStarted(now, m.ID)
+		return m.ID != x.node.ID && x.hears(now, m.ID) && x.needsEveryRow(now, m.ID)
 	})
 }
 
-// idle reports whether the node has had no update and no loan for a liveness window.
-func (x *Exchange) idle(now int64) bool { return now-x.activeAt >= x.node.Live.Nanoseconds() }
+// idle reports whether the node has had no update and no loan for a liveness window, and may send less.
+func (x *Exchange) idle(now int64) bool {
+	return now-x.activeAt >= x.node.Live.Nanoseconds() && x.maySendLess()
+}
 
 // maySendLess reports whether a node may gossip less often. The timeout after which
 // peers consider the node down must be long enough to cover three messages at the lower frequency.
@@ -179,13 +218,6 @@ func (x *Exchange) changing(now int64) bool {
 		}
 	}
 	return false
-}
-
-// recentlyStarted reports whether a peer may still be waiting for confirmation of its start.
-func (x *Exchange) recentlyStarted(now int64, id ledger.NodeID) bool {
-	l, ok := x.incarnations[id]
-	r := x.node.Ledger.PeerRow(id)
-	return !ok || r == nil || !r.Acked || now-l.at < 2*x.node.Live.Nanoseconds()
 }
 
 // SpreadEpoch sends an epoch to every live peer.

@@ -44,7 +44,7 @@ func (x *Exchange) State() []byte {
 	if x.own != nil {
 		x.packets[x.node.ID] = x.encodeFull(x.own)
 	}
-	var blob []byte
+	blob := make([]byte, 0, x.stateSize)
 	ids := slices.SortedFunc(maps.Keys(x.packets), cmp.Compare[ledger.NodeID])
 	own, _ := slices.BinarySearch(ids, x.node.ID)
 	for _, id := range slices.Concat(ids[own:], ids[:own]) {
@@ -58,6 +58,7 @@ func (x *Exchange) State() []byte {
 		}
 		blob = longer
 	}
+	x.stateSize = len(blob) + len(blob)/16
 	return blob
 }
 

@@ -1,0 +1,113 @@
+package core
+
+import (
+	"testing"
+
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/gossip/wire"
+)
+
+func (b *testNode) rowsSent() int { return b.kinds[wire.KindRow] + b.kinds[wire.KindCopy] }
+
+func (p *testNetwork) expectAllLive() {
+	p.t.Helper()
+	for i, b := range p.boxes {
+		for j := range p.boxes {
+			if !b.core.Ledger().Live(p.now+1, ledger.NodeID(j)) {
+				p.t.Fatalf("node %d does not see node %d live", i, j)
+			}
+		}
+	}
+}
+
+func TestAnIdleNodeSendsEachPeerAsManyRowsInALargeClusterAsInASmallOne(t *testing.T) {
+	t.Parallel()
+	const rounds = 4
+	for _, nodes := range []int{6, 66} {
+		p := newTestNetwork(t, documentWith(nodes, 1))
+		p.ticks(40)
+		p.clear()
+		for range rounds * quietEvery {
+			p.ticks(1)
+			p.expectAllLive()
+		}
+		b := p.boxes[0]
+		if got, want := b.rowsSent(), rounds*(nodes-1); got != want {
+			t.Errorf("%d nodes: %d rows, want %d", nodes, got, want)
+		}
+		if full := b.kinds[wire.KindRow]; nodes > 64 && full != b.kinds[wire.KindCopy] {
+			t.Errorf("%d full rows and %d copies, want every second one full", full, b.kinds[wire.KindCopy])
+		}
+		if !b.core.Agrees(p.now, 1) {
+			t.Errorf("%d nodes: the first two do not agree", nodes)
+		}
+	}
+}
+
+func TestAnIdleNodesRowsAreRelayedOnlyWhileSomeAreLost(t *testing.T) {
+	t.Parallel()
+	p := newTestNetwork(t, documentWith(4, 1))
+	relayed := func(ticks int) (rows [4]int) {
+		for _, b := range p.boxes {
+			b.relayed = 0
+		}
+		p.ticks(ticks)
+		for i, b := range p.boxes {
+			rows[i] = b.relayed
+		}
+		return rows
+	}
+	p.ticks(40)
+	if got := relayed(30); got != [4]int{} {
+		t.Fatalf("relayed rows of a healthy cluster: %v", got)
+	}
+	p.lost = func(from, to int, _ wire.Kind) bool { return from == 1 && to == 2 }
+	if got := relayed(2 * quietEvery); got[1] == 0 || got[2] == 0 || got[0]+got[3] > 0 {
+		t.Errorf("relayed rows after a cut from node 1 to node 2: %v, want some of these two alone", got)
+	}
+	p.lost = nil
+	p.ticks(60)
+	if got := relayed(30); got != [4]int{} {
+		t.Errorf("relayed rows after the link has healed: %v", got)
+	}
+}
+
+func TestAReturningPeerIsAnsweredAtOnceAndAloneUntilItAcknowledges(t *testing.T) {
+	t.Parallel()
+	const away = 3
+	p := newTestNetwork(t, documentWith(6, 1))
+	p.lost = func(from, to int, _ wire.Kind) bool { return from == away || to == away }
+	p.ticks(60)
+	p.lost = func(_, to int, _ wire.Kind) bool { return to == away }
+	b := p.boxes[0]
+	for b.core.Ledger().PeerRow(away) == nil {
+		p.ticks(1)
+	}
+	between := p.now + testTick.Nanoseconds()/2
+	b.core.pass(between, uint64(between/1e6), false)
+	if len(b.sent) != 1 || b.sent[0].to != away {
+		t.Fatalf("%d packets before the next tick, want one to the peer that has returned", len(b.sent))
+	}
+	rowsToPeer := func() (rows int) {
+		p.deliver()
+		lost := p.lost
+		p.lost = func(from, to int, kind wire.Kind) bool {
+			if from == 0 && to == away {
+				rows++
+			}
+			return lost != nil && lost(from, to, kind)
+		}
+		p.ticks(2 * quietEvery)
+		p.lost = lost
+		return rows
+	}
+	if got := rowsToPeer(); got != 2*quietEvery {
+		t.Errorf("%d rows in %d ticks while they are lost, want one at each", got, 2*quietEvery)
+	}
+	p.lost = nil
+	p.ticks(3)
+	p.expectAllLive()
+	if got := rowsToPeer(); got > 3 {
+		t.Errorf("%d rows in %d ticks after it has acknowledged one", got, 2*quietEvery)
+	}
+}
