@@ -115,6 +115,14 @@ func (n *Node) newKeys(secrets config.Secrets) *keylimits.Keys {
 // Keys returns the key limits, for a program that embeds the node.
 func (n *Node) Keys() *keylimit.Service { return n.keys.Service() }
 
+// RosterSize returns the number of nodes in the roster in force or, until that is known, in this node's file.
+func (n *Node) RosterSize() int {
+	if members := n.keys.Members(); members != nil {
+		return len(members)
+	}
+	return len(n.cfg.Nodes)
+}
+
 // CountsKeys reports whether the node's key counter is running.
 func (n *Node) CountsKeys() bool { return n.keys.InUse() }
 

@@ -20,9 +20,12 @@ import (
 //
 // An idle node collects only every few seconds, so it gets idleGOGC, which is below the default, to
 // save memory. A value below idleGOGC would cost more CPU time than the memory is worth. A node
-// with a large live heap (many tenants) gets the default.
+// with a large live heap (many tenants) gets the default. The garbage of an idle node grows with the
+// number of its peers, so a large cluster gets more, and its nodes collect no more often.
 const (
 	idleGOGC         = 60
+	idleGOGCPerNode  = 2 // replaces idleGOGC if it gives more, up to maxIdleGOGC
+	maxIdleGOGC      = 400
 	minIdleGOGC      = 15  // minimum GOGC while the node is idle
 	defaultGOGC      = 100 // GOGC under load with a large live heap
 	maxBusyGOGC      = 800 // maximum GOGC under load
@@ -44,6 +47,7 @@ type gcTuner struct {
 	// An owner therefore counts as busy at a lower load, and then collects as rarely as
 	// garbageAllowance permits.
 	ownsKeys bool
+	nodes    int // in the cluster
 
 	recentLive []uint64 // live heap bytes in each of the last peakSeconds seconds
 }
@@ -67,7 +71,7 @@ func (h *gcTuner) next(requested int64, cycles, live uint64) int {
 	}
 	h.recentLive = append(h.recentLive[max(len(h.recentLive)-peakSeconds+1, 0):], live)
 	if (!often || !loaded) && h.percent == idleGOGC {
-		return gogcIgnoringPeak(live, slices.Min(h.recentLive))
+		return gogcIgnoringPeak(h.idlePercent(), live, slices.Min(h.recentLive))
 	}
 	h.percent = defaultGOGC
 	for h.percent < maxBusyGOGC && live*uint64(2*h.percent)/100 <= garbageAllowance {
@@ -78,17 +82,19 @@ func (h *gcTuner) next(requested int64, cycles, live uint64) int {
 		// Go's minimum heap target is 4 MB times GOGC/100, so treat a smaller live heap as 4 MB.
 		h.percent = max(h.percent, int(garbageAllowance*100/max(live, 4<<20)/step*step))
 	}
-	return h.percent
+	return max(h.percent, h.idlePercent())
 }
 
-// gogcIgnoringPeak returns a GOGC that keeps the heap target at its usual size during a brief peak
+func (h *gcTuner) idlePercent() int { return min(max(idleGOGC, idleGOGCPerNode*h.nodes), maxIdleGOGC) }
+
+// gogcIgnoringPeak lowers percent so that the heap target keeps its usual size during a brief peak
 // in the live heap. live is the current size of the live heap, and usual its normal size. A peak
 // occurs if a collection runs during a metrics scrape, whose temporary data is then all live.
-func gogcIgnoringPeak(live, usual uint64) int {
+func gogcIgnoringPeak(percent int, live, usual uint64) int {
 	if usual == 0 { // before the first collection
-		return idleGOGC
+		return percent
 	}
-	return max(int(usual*(100+idleGOGC)/live)-100, minIdleGOGC)
+	return max(int(usual*uint64(100+percent)/live)-100, minIdleGOGC)
 }
 
 // gogcIgnoringTables lowers the GOGC value percent so that large pointer-free tables, such as the
@@ -109,18 +115,18 @@ func tuneGC(ctx context.Context, goGC string, n *node.Node) {
 	if goGC != "" {
 		return
 	}
-	debug.SetGCPercent(idleGOGC)
-	h := gcTuner{percent: idleGOGC}
+	h := gcTuner{percent: idleGOGC, nodes: n.RosterSize()}
+	debug.SetGCPercent(h.idlePercent())
 	now := samples()
 	metrics.Read(now)
-	for set, cost := idleGOGC, n.RequestedCost(); ; {
+	for set, cost := h.idlePercent(), n.RequestedCost(); ; {
 		last, before := now[0].Value.Uint64(), cost
 		if !clock.Sleep(ctx, clock.UntilBeat(time.Second)) {
 			return
 		}
 		metrics.Read(now)
 		live := now[1].Value.Uint64()
-		h.ownsKeys = n.CountsKeys()
+		h.ownsKeys, h.nodes = n.CountsKeys(), n.RosterSize()
 		cost = n.RequestedCost()
 		percent := h.next(cost-before, now[0].Value.Uint64()-last, live)
 		if percent = gogcIgnoringTables(percent, live, now[2].Value.Uint64()); percent != set {

@@ -80,3 +80,12 @@ func TestTheRuntimeSupportsTheSampledMetrics(t *testing.T) {
 		}
 	}
 }
+
+func TestAnIdleNodeOfALargeClusterGetsRoomForItsPeersGarbage(t *testing.T) {
+	for nodes, want := range map[int]int{1: idleGOGC, 22: idleGOGC, 100: 200, 330: maxIdleGOGC} {
+		h := gcTuner{percent: idleGOGC, nodes: nodes}
+		if got := h.next(0, 1, 2<<20); got != want {
+			t.Errorf("%d nodes: GOGC %d, want %d", nodes, got, want)
+		}
+	}
+}

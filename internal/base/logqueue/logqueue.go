@@ -28,7 +28,7 @@ const (
 // Queue passes records to a handler in the background.
 type Queue struct {
 	to      slog.Handler
-	entries chan entry
+	entries chan *entry   // pointers, so that an empty queue takes little memory
 	done    chan struct{} // closed when the last record is handled
 	noDebug atomic.Bool   // the handler refused debug records when it was last checked
 	lost    atomic.Int64
@@ -45,7 +45,7 @@ type entry struct {
 
 // New starts a queue. Its goroutine ends after Close, or with the process if the handler blocks forever.
 func New(to slog.Handler) *Queue {
-	q := &Queue{to: to, entries: make(chan entry, size), done: make(chan struct{})}
+	q := &Queue{to: to, entries: make(chan *entry, size), done: make(chan struct{})}
 	go q.run()
 	return q
 }
@@ -76,7 +76,7 @@ func (q *Queue) add(e entry) {
 		return
 	}
 	select {
-	case q.entries <- e:
+	case q.entries <- &e:
 	default:
 		q.lost.Add(1)
 	}
