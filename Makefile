@@ -77,15 +77,15 @@ CI_STEPS = setup build test beside:lint,suite/macos beside:suite/slow-pure besid
 ci: ## the checks for every change; installs what they need, and prints the time of each
 	@MAKEFLAGS= TIER=ci RUN= FLAGS= MAKE='$(MAKE)' scripts/steps.sh $(CI_STEPS)
 
-# Two lanes of suites that only compute. All other suites run one after the other, and the one that needs an idle machine
-# runs before the lanes start.
-ALONE  = suite/promises
+# Two lanes of suites that only compute. All other suites run one after the other, and those that need an idle machine
+# run before the lanes start.
+ALONE  = suite/promises suite/idle
 LANE_1 = suite/campaigns,suite/mutants,suite/explore,suite/explore-voting,suite/hour
 LANE_2 = suite/macos,suite/slow-pure,suite/seeded,suite/adapt-claims,suite/tables
 
 ci-full: setup build ## all suites; continues after a failure, records passes in .ci/passed and resumes from there, and ends with one table
 	@scripts/suite.sh
-	@others=$$(scripts/suite.sh --names | sed 's|^|suite/|' | grep -vxFf <(tr , '\n' <<<$(ALONE),$(LANE_1),$(LANE_2))); \
+	@others=$$(scripts/suite.sh --names | sed 's|^|suite/|' | grep -vxFf <(tr ", " "\n" <<<"$(ALONE),$(LANE_1),$(LANE_2)")); \
 	    CI=true MAKEFLAGS= TIER= RUN= FLAGS= STEPS_NAME=$@ STEPS_RESUME=1 MAKE='$(MAKE)' scripts/steps.sh lint test $(ALONE) beside:$(LANE_1) beside:$(LANE_2) $$others
 
 setup: ## install the programs that suites need (as root on Debian; elsewhere it lists what is missing)

@@ -254,6 +254,11 @@ suite_scaling() { ## 3 to 20 to 2 nodes under load; FLAGS='-nodes 30 -limit 300 
     go_test -tags slow -count 1 -v ./testbed/scaling -nodes 20 -limit 150
 }
 
+suite_idle() { ## start, CPU time and traffic of up to 100 idle nodes, beside those of 633ef2eb; as root, on an idle machine
+    scripts/released.sh 633ef2e >/dev/null # the tests' network namespace cannot download its modules
+    tagged
+}
+
 suite_cpu() { ## CPU time of 22 nodes under light traffic, beside that of afb79ce0; FLAGS='-rate 0' for idle nodes
     tagged
 }
