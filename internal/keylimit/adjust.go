@@ -37,7 +37,7 @@ func (c *Counter) Set(ctx context.Context, charges []Charge, ttl time.Duration) 
 	var former []*command
 	for _, ch := range charges {
 		for i := 0; ch.former != nil && i < len(ch.former.ids); i++ {
-			former = appendPart(former, wire.Reset, wire.Part{ID: ch.former.ids[i], Rule: ch.Rule})
+			former = c.appendPart(former, wire.Reset, wire.Part{ID: ch.former.ids[i], Rule: ch.Rule})
 		}
 	}
 	if _, err := c.runAll(ctx, former); err != nil {
@@ -69,9 +69,9 @@ func (c *Counter) adjust(ctx context.Context, op wire.Op, charges []Charge, prep
 	if slices.ContainsFunc(charges, func(ch Charge) bool { return ch.Rule.Strict }) {
 		return ErrStrict
 	}
-	commands := commandsFor(op, charges, func(*Charge) bool { return true })
+	commands := c.commandsFor(op, charges, func(*Charge) bool { return true })
 	if op != wire.Block {
-		commands = append(commands, commandsFor(op, failureCharges(charges), func(*Charge) bool { return true })...)
+		commands = append(commands, c.commandsFor(op, failureCharges(charges), func(*Charge) bool { return true })...)
 	}
 	for _, m := range commands {
 		prepare(m)

@@ -28,7 +28,7 @@ type Counter struct {
 	send              func(string, []byte)
 	wake              chan struct{}
 	partRecordChanged chan struct{}
-	waits             sync.Pool
+	waits, commands   sync.Pool
 
 	turnedAt, backlogUntil atomic.Int64 // see late.go
 
@@ -62,6 +62,7 @@ type outgoing struct {
 func NewCounter(cfg Config) *Counter {
 	c := &Counter{now: cfg.Now, send: cfg.Send, wake: make(chan struct{}, 1), waits: sync.Pool{New: newWait}}
 	c.partRecordChanged = make(chan struct{}, 1)
+	c.commands.New = allocateCommand
 	c.core = replication.New(replication.Config{
 		Name: cfg.Name, Incarnation: rand.Uint64() | 1, Random: rand.Uint64, Send: c.queue, Tuning: cfg.Tuning,
 		PartRecordChanged: func() { signal(c.partRecordChanged) },

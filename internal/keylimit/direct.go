@@ -93,6 +93,10 @@ type command struct {
 	charges []*Charge
 	result  *wire.Result // nil if the owner did not respond
 
+	counter  *Counter // the one that runs the command
+	wait     *wait    // nil unless run is waiting for the result; guarded by the counter's lock
+	released bool     // the core no longer refers to the command
+
 	// Most commands have one part, which then needs no allocations of its own.
 	firstPart   [1]wire.Part
 	firstCharge [1]*Charge
@@ -104,8 +108,14 @@ func (m *command) accepts(key, id uint64) bool {
 	return m.Key == key && len(m.Parts) < wire.MaxParts && !slices.ContainsFunc(m.Parts, func(p wire.Part) bool { return p.ID == id })
 }
 
-func newCommand(op wire.Op, key uint64) *command {
+func allocateCommand() any {
 	m := &command{}
+	m.Done = m.complete
+	return m
+}
+
+func (c *Counter) newCommand(op wire.Op, key uint64) *command {
+	m := c.commands.Get().(*command)
 	m.Op = op
 	m.Key = key
 	m.Parts = m.firstPart[:0]
@@ -113,8 +123,22 @@ func newCommand(op wire.Op, key uint64) *command {
 	return m
 }
 
+// recycle lets later decisions use the memory of commands that have run.
+func (c *Counter) recycle(commands []*command) {
+	for _, m := range commands {
+		if m.released {
+			*m = command{Call: replication.Call{Done: m.Done}}
+			c.commands.Put(m)
+		}
+	}
+}
+
 // commandsFor returns one command for each key among the selected charges.
-func commandsFor(op wire.Op, charges []Charge, selected func(*Charge) bool) (commands []*command) {
+func (c *Counter) commandsFor(op wire.Op, charges []Charge, selected func(*Charge) bool) []*command {
+	return c.appendCommands(nil, op, charges, selected)
+}
+
+func (c *Counter) appendCommands(commands []*command, op wire.Op, charges []Charge, selected func(*Charge) bool) []*command {
 	var m *command
 	for i := range charges {
 		ch := &charges[i]
@@ -126,7 +150,7 @@ func commandsFor(op wire.Op, charges []Charge, selected func(*Charge) bool) (com
 			key = ch.direct.banID
 		}
 		if m == nil || !m.accepts(key, ch.ID) || m.charges[0].Key != ch.Key || m.charges[0].Entry.Shadow != ch.Entry.Shadow {
-			m = newCommand(op, key)
+			m = c.newCommand(op, key)
 			commands = append(commands, m)
 		}
 		m.Parts, m.charges = append(m.Parts, ch.part()), append(m.charges, ch)
@@ -162,17 +186,8 @@ func (c *Counter) run(ctx context.Context, commands []*command, maxWait time.Dur
 	c.mu.Lock()
 	defer c.unlock()
 	w.open = len(commands)
-	waiting := true // guarded by the lock
 	for _, m := range commands {
-		m.Done = func(result *wire.Result) {
-			if result != nil && result.OK && (waiting || m.Op == wire.Settle) {
-				c.addCommandLocked(&m.Command)
-			}
-			if waiting {
-				m.result = result
-				w.completeOne()
-			}
-		}
+		m.counter, m.wait = c, w
 		for i := 0; m.Op != wire.Check && i < len(m.Parts); i++ {
 			c.longestLifetime = max(c.longestLifetime, m.Parts[i].Rule.Lifetime(), m.Parts[i].TTL, m.Span)
 		}
@@ -186,19 +201,32 @@ func (c *Counter) run(ctx context.Context, commands []*command, maxWait time.Dur
 	}
 	for _, m := range commands {
 		switch {
-		case m.Op == wire.Settle:
+		case m.Op == wire.Settle || m.result != nil:
 		case end == callerLeft:
 			c.core.AbandonCall(c.nowLocked(), &m.Call)
 		default:
 			c.core.GiveUp(c.nowLocked(), &m.Call)
 		}
 	}
-	waiting = false
+	for _, m := range commands {
+		m.wait, m.released = nil, c.core.Release(&m.Call)
+	}
 	w.open = 0
 	if len(w.done) > 0 {
 		<-w.done
 	}
 	return !slices.ContainsFunc(commands, func(m *command) bool { return m.result == nil })
+}
+
+// complete is the command's Done.
+func (m *command) complete(result *wire.Result) {
+	if result != nil && result.OK && (m.wait != nil || m.Op == wire.Settle) {
+		m.counter.addCommandLocked(&m.Command)
+	}
+	if m.wait != nil {
+		m.result = result
+		m.wait.completeOne()
+	}
 }
 
 // verdict returns the verdict on one part.
@@ -267,7 +295,7 @@ func (c *Counter) decideDirect(ctx context.Context, charges []Charge) bool {
 		op, maxWait = wire.Check, probeWait(ctx)
 	}
 	c.dropUnpaidReservations(charges, true) // before the check, which would count them as holds
-	commands := commandsFor(op, charges, func(ch *Charge) bool {
+	commands := c.appendCommands(make([]*command, 0, 1), op, charges, func(ch *Charge) bool {
 		return ch.direct != nil && (!ch.Rule.Strict || ch.paid && !ch.wantsReservation() || op == wire.Check)
 	})
 	for _, m := range commands {
@@ -285,6 +313,7 @@ func (c *Counter) decideDirect(ctx context.Context, charges []Charge) bool {
 			c.banOnFailures(ctx, m)
 		}
 	}
+	c.recycle(commands)
 	c.dropUnpaidReservations(charges, false)
 	if !anyRefuses(charges) {
 		return true
@@ -301,7 +330,7 @@ func anyRefuses(charges []Charge) bool {
 // checkDirect sets the verdicts of the direct charges without taking anything, and reports whether
 // all owners responded.
 func (c *Counter) checkDirect(ctx context.Context, charges []Charge, maxWait time.Duration) bool {
-	commands := commandsFor(wire.Check, charges, isDirect)
+	commands := c.commandsFor(wire.Check, charges, isDirect)
 	all := c.run(ctx, commands, maxWait)
 	for _, m := range commands {
 		m.apply()
@@ -321,7 +350,7 @@ func (c *Counter) inspectDirect(ctx context.Context, charges []Charge) bool {
 // refundDirect returns what commands have taken for the charges.
 func (c *Counter) refundDirect(ctx context.Context, charges []Charge, maxWait time.Duration) {
 	c.refundMonthly(charges)
-	commands := commandsFor(wire.Settle, charges, func(ch *Charge) bool {
+	commands := c.commandsFor(wire.Settle, charges, func(ch *Charge) bool {
 		return ch.direct != nil && ch.paid && !ch.wantsReservation() && (!ch.Rule.Strict || ch.held())
 	})
 	for _, m := range commands {

@@ -53,7 +53,7 @@ func failureCharges(charges []Charge) (failures []Charge) {
 // banOnFailures bans the key of a refused command if failures alone have used up one of the amounts
 // that refused it.
 func (c *Counter) banOnFailures(ctx context.Context, refused *command) {
-	check := newCommand(wire.Check, refused.Key)
+	check := c.newCommand(wire.Check, refused.Key)
 	for _, ch := range refused.charges {
 		if !ch.OK && ch.Cause == wire.Spent && ch.bansOnFailures() {
 			p := wire.Part{Cost: ch.Cost}
@@ -81,7 +81,7 @@ func (c *Counter) recordFailures(ctx context.Context, settled []*command, failed
 			if m.result != nil && m.result.OK && slices.Contains(failed, p.ID) {
 				failure := wire.Part{Actual: p.Actual}
 				failure.ID, failure.Rule = failuresOf(p.ID, p.Rule)
-				commands = appendPart(commands, wire.Settle, failure)
+				commands = c.appendPart(commands, wire.Settle, failure)
 			}
 		}
 	}

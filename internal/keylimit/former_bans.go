@@ -17,7 +17,7 @@ func banIDOf(hash, reset uint64) uint64 { return countID(hash, scramble(banKind+
 
 // formerBanCommands returns one command for each ban that the charges' keys may have under a former
 // secret.
-func formerBanCommands(op wire.Op, charges []Charge) (commands []*command) {
+func (c *Counter) formerBanCommands(op wire.Op, charges []Charge) (commands []*command) {
 	for i := range charges {
 		if charges[i].former == nil {
 			continue
@@ -26,7 +26,7 @@ func formerBanCommands(op wire.Op, charges []Charge) (commands []*command) {
 			if !slices.ContainsFunc(commands, func(m *command) bool { return m.Key == id }) {
 				// An owner reports a ban in the verdicts on the parts. This part names a count that never
 				// exists, so only a ban refuses it.
-				m := newCommand(op, id)
+				m := c.newCommand(op, id)
 				m.Parts = append(m.Parts, wire.Part{ID: id, Rule: count.Rule{Limit: 1, Period: time.Second}})
 				commands = append(commands, m)
 			}
@@ -37,7 +37,7 @@ func formerBanCommands(op wire.Op, charges []Charge) (commands []*command) {
 
 // readFormerBans sets how long each charge's key is still banned under former secrets.
 func (c *Counter) readFormerBans(ctx context.Context, charges []Charge, maxWait time.Duration) {
-	commands := formerBanCommands(wire.Check, charges)
+	commands := c.formerBanCommands(wire.Check, charges)
 	if len(commands) == 0 {
 		return
 	}
@@ -62,7 +62,7 @@ func (c *Counter) readFormerBans(ctx context.Context, charges []Charge, maxWait 
 
 // endFormerBans ends the bans that the charges' keys have under former secrets.
 func (c *Counter) endFormerBans(ctx context.Context, charges []Charge) error {
-	_, err := c.runAll(ctx, formerBanCommands(wire.Reset, charges))
+	_, err := c.runAll(ctx, c.formerBanCommands(wire.Reset, charges))
 	return err
 }
 

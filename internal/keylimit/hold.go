@@ -102,7 +102,7 @@ func (l *Limits) settlements(h Hold, cost func(*heldPart) int64) (commands []*co
 		if p.calendar != "" { // the calendar window may have advanced
 			(&Entry{env: l.env}).byCalendar(&p.Rule, p.calendar)
 		}
-		commands = appendPart(commands, wire.Settle, p.Part)
+		commands = l.appendPart(commands, wire.Settle, p.Part)
 	}
 	return commands, failed
 }
@@ -112,16 +112,16 @@ func (l *Limits) settlements(h Hold, cost func(*heldPart) int64) (commands []*co
 func (l *Limits) Renew(ctx context.Context, h Hold, ttl time.Duration) (open bool, err error) {
 	var commands []*command
 	for _, p := range h.parts {
-		commands = appendPart(commands, wire.Renew, p.Part)
+		commands = l.appendPart(commands, wire.Renew, p.Part)
 		commands[len(commands)-1].Span = holdTTL(ttl)
 	}
 	return l.runAll(ctx, commands)
 }
 
 // appendPart adds a part to the last command if possible, and otherwise to a new one.
-func appendPart(commands []*command, op wire.Op, p wire.Part) []*command {
+func (c *Counter) appendPart(commands []*command, op wire.Op, p wire.Part) []*command {
 	if n := len(commands); n == 0 || !commands[n-1].accepts(wire.NoBan(p.ID), p.ID) {
-		commands = append(commands, newCommand(op, wire.NoBan(p.ID)))
+		commands = append(commands, c.newCommand(op, wire.NoBan(p.ID)))
 	}
 	last := commands[len(commands)-1]
 	last.Parts = append(last.Parts, p)

@@ -94,7 +94,7 @@ func (c *Counter) WriteNote(ctx context.Context, name string, data []byte) error
 	key := noteKey(name)
 	for i, v := range values {
 		if v > 0 { // the limit equals the value, so a repeated command adds nothing
-			commands = appendPart(commands, wire.Take, notePart(key, i, v, v))
+			commands = c.appendPart(commands, wire.Take, notePart(key, i, v, v))
 			commands[len(commands)-1].Receipt = 1
 		}
 	}
@@ -155,7 +155,7 @@ func (c *Counter) readCounts(ctx context.Context, key uint64, from, n int) (valu
 	for range jobAttempts {
 		var commands []*command
 		for i := range n {
-			commands = appendPart(commands, wire.Check, notePart(key, from+i, 0, count.MaxLimit))
+			commands = c.appendPart(commands, wire.Check, notePart(key, from+i, 0, count.MaxLimit))
 		}
 		if !c.run(ctx, commands, maxSleep) {
 			continue
@@ -177,7 +177,7 @@ func (c *Counter) ClaimNote(ctx context.Context, n Note) bool {
 	// As a hold, the unit is copied to the replica at once, and is never granted without the owner. It
 	// stays charged when the hold expires.
 	p.TTL = DefaultHoldTTL
-	commands := appendPart(nil, wire.Take, p)
+	commands := c.appendPart(nil, wire.Take, p)
 	ok, err := c.runAll(ctx, commands)
 	if ok || err != nil {
 		return true

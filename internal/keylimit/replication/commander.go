@@ -21,7 +21,7 @@ const maxResultDelay = int64(time.Hour)
 type Call struct {
 	wire.Command
 	// Done is called exactly once, with nil if the key's owner did not respond in time. It must not
-	// call the Core.
+	// call the Core. The result is stored in the call.
 	Done func(*wire.Result)
 
 	// Retried is set once an attempt has been abandoned. That attempt may have taken effect.
@@ -35,6 +35,12 @@ type Call struct {
 	finished bool
 	// hasFallback is set if Done decides a request without a result itself.
 	hasFallback bool
+	index       int // in commander.calls, if the call is listed there
+
+	// Most calls have one attempt and one part, which then need no allocations of their own.
+	firstAttempt attempt
+	result       wire.Result
+	firstState   [1]wire.PartResult
 }
 
 // attempt is one transmission of a command to one node.
@@ -51,7 +57,8 @@ type commander struct {
 	requester *requester
 	owner     *owner
 
-	calls     []*Call
+	calls     []*Call             // finished ones stay until the next tick
+	released  Call                // a finished call, which takes the place of those that Release removes from calls
 	attempts  map[uint64]*attempt // by number
 	abandoned ring[*attempt]      // attempts to take, which may still have a late result
 	postponed bool                // some call may await a debt; see reservations.go
@@ -84,6 +91,19 @@ func (c *Core) GiveUp(now int64, call *Call) {
 	c.commander.giveUp(call)
 }
 
+// Release reports whether the caller may reuse a call's memory, which the Core then no longer refers to.
+func (c *Core) Release(call *Call) bool {
+	cm := c.commander
+	if !call.finished || call.Retried { // the late result of an abandoned attempt may have to be undone
+		return false
+	}
+	if call.index < len(cm.calls) && cm.calls[call.index] == call {
+		cm.released.finished = true
+		cm.calls[call.index] = &cm.released
+	}
+	return true
+}
+
 func (cm *commander) submit(call *Call) {
 	call.since = cm.now
 	if call.Op == wire.Settle && call.Receipt == 0 && !call.relayed {
@@ -97,7 +117,7 @@ func (cm *commander) submit(call *Call) {
 	default:
 		cm.send(call, call.relayed)
 		if !call.finished {
-			cm.calls = append(cm.calls, call)
+			call.index, cm.calls = len(cm.calls), append(cm.calls, call)
 		}
 	}
 }
@@ -109,7 +129,12 @@ func (cm *commander) owns(id uint64) bool {
 
 func (call *Call) finish(result *wire.Result) {
 	call.finished, call.attempt = true, nil
-	call.Done(result)
+	if result == nil {
+		call.Done(nil)
+		return
+	}
+	call.result = wire.Result{Number: result.Number, OK: result.OK, Parts: append(call.firstState[:0], result.Parts...)}
+	call.Done(&call.result)
 }
 
 func (c *cluster) takesCommands(p *peer) bool {
@@ -163,20 +188,25 @@ func (cm *commander) send(call *Call, forwarded bool) {
 		call.finish(cm.owner.execute(&call.Command))
 		return
 	}
-	call.attempt = &attempt{call, inflightRequest{to: to, session: to.session, number: call.Number, sent: cm.now}}
+	call.attempt = &call.firstAttempt
+	if call.Retried {
+		call.attempt = new(attempt)
+	}
+	*call.attempt = attempt{call, inflightRequest{to: to, session: to.session, number: call.Number, sent: cm.now}}
 	cm.attempts[call.Number] = call.attempt
 	call.Code(cm.begin(wire.KindCommand))
 	cm.enqueue(to)
 }
 
-// handleCommand executes a peer's command, or forwards it if the peer's view is outdated.
-func (cm *commander) handleCommand(request pendingRequest) {
+// handleCommand executes a peer's command, or forwards it if the peer's view is outdated. It reports
+// whether it has kept the command.
+func (cm *commander) handleCommand(request pendingRequest) (kept bool) {
 	command := request.command
 	if to, _ := cm.executor(command.Key); (to == cm.self || command.Forwarded) && !cm.awaitsCopies(command) {
-		cm.owner.handleCommand(request)
-	} else {
-		cm.relay(request)
+		return cm.owner.handleCommand(request)
 	}
+	cm.relay(request)
+	return true
 }
 
 // awaitsCopies reports whether a command must wait because this process has just been paused. The
@@ -187,9 +217,11 @@ func (cm *commander) handleCommand(request pendingRequest) {
 //
 // The refund of a job also waits during a partition, because its sender repeats it.
 func (cm *commander) awaitsCopies(m *wire.Command) bool {
-	//mutant:repeat-correction/refund set false
-	if slices.ContainsFunc(m.Parts, func(p wire.Part) bool { return cm.wouldLoseRefund(m, &p) }) {
-		return true
+	for i := range m.Parts {
+		//mutant:repeat-correction/refund set false
+		if cm.wouldLoseRefund(m, &m.Parts[i]) {
+			return true
+		}
 	}
 	if !cm.justResumed() {
 		return false
@@ -366,6 +398,9 @@ func (cm *commander) tick() {
 		}
 		return call.finished
 	})
+	for i, call := range cm.calls {
+		call.index = i
+	}
 	for late := &cm.abandoned; late.len() > maxCalls || late.len() > 0 && cm.now-late.items[late.head].sent > maxResultDelay; {
 		delete(cm.attempts, late.pop().number)
 	}

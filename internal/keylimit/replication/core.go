@@ -83,6 +83,8 @@ type Core struct {
 	// or too large for the stack.
 	request     wire.TokenRequest
 	tokenReturn wire.TokenReturn
+	command     *wire.Command // nil after a role has kept it
+	result      wire.Result
 	vote        wire.Vote
 	support     wire.Support
 	reliability wire.Reliability // zero, unless a hello follows in the packet

@@ -28,17 +28,19 @@ const (
 	receiptLevel = table.MaxLevel / 2
 )
 
-// handleCommand executes a command and responds, after a recall if one is needed.
-func (o *owner) handleCommand(request pendingRequest) {
+// handleCommand executes a command and responds, after a recall if one is needed. It reports whether it
+// has kept the command for that.
+func (o *owner) handleCommand(request pendingRequest) (kept bool) {
 	if !request.from.live || request.from.session != request.session {
-		return // the result could not be sent, so nobody would settle the holds
+		return false // the result could not be sent, so nobody would settle the holds
 	}
 	if p := o.needsRecall(request.command); p != nil {
 		request.ID, request.Rule = p.ID, p.Rule
 		o.recall(request)
-		return
+		return true
 	}
 	o.sendResult(&request, o.execute(request.command))
+	return false
 }
 
 // resumeCommands handles the commands whose recall has completed. Each may need another recall, for
@@ -68,6 +70,7 @@ func (o *owner) needsRecall(m *wire.Command) *wire.Part {
 // counted reports whether commands charge a part's cost to its count.
 func counted(p *wire.Part) bool { return !p.Concurrent && !p.Rule.Strict }
 
+// execute returns a result that is valid until its next call.
 func (o *owner) execute(m *wire.Command) *wire.Result {
 	if m.Op == wire.Take || m.Op == wire.Check {
 		return o.decide(m)
@@ -109,7 +112,8 @@ func (o *owner) execute(m *wire.Command) *wire.Result {
 // decide executes Take or Check. It checks all parts before it charges any, so a request that one
 // part refuses never makes another part refuse, or ban, a concurrent request.
 func (o *owner) decide(m *wire.Command) *wire.Result {
-	result, spent := &wire.Result{OK: true, Parts: make([]wire.PartResult, len(m.Parts))}, false
+	result, spent := &o.result, false
+	*result = wire.Result{OK: true, Parts: slices.Grow(result.Parts[:0], len(m.Parts))[:len(m.Parts)]}
 	for i := range m.Parts {
 		p := &m.Parts[i]
 		state, exhausted := o.check(p)

@@ -26,6 +26,7 @@ type owner struct {
 	recalling  []*lease
 	resumed    []pendingRequest // commands whose recall has completed
 	receipts   receiptQuota
+	result     wire.Result // the buffer of decide
 
 	early    []*earlyCorrection
 	raisedAt map[uint64]int64 // for the counts in early: when a copy last had units that this node lacked
@@ -117,7 +118,7 @@ func (o *owner) handleRequest(from *peer, a *wire.TokenRequest) {
 		return
 	}
 	if a.Class.Number != 0 {
-		o.grantClass(&request)
+		o.grantClass(new(request)) // a copy, so that other requests stay off the heap
 		return
 	}
 	if a.Seen.TTL > 0 {

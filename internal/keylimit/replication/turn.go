@@ -142,10 +142,9 @@ func (c *Core) read(from *peer, sentAt int64) {
 		case wire.KindCommand:
 			c.readCommand(from)
 		case wire.KindResult:
-			var r wire.Result
-			r.Code(in)
+			c.result.Code(in)
 			if in.OK() {
-				c.commander.handleResult(&r)
+				c.commander.handleResult(&c.result)
 			}
 		case wire.KindProposal:
 			var p wire.Proposal
@@ -191,10 +190,16 @@ func (c *Core) readSupport(from *peer, sentAt int64) {
 }
 
 func (c *Core) readCommand(from *peer) {
-	request := pendingRequest{from: from, session: from.session, arrived: c.cluster.now, command: &wire.Command{}}
-	request.command.Code(c.reader)
-	if c.reader.OK() && !c.deferRequest(request) {
-		c.commander.handleCommand(request)
+	if c.command == nil {
+		c.command = new(wire.Command)
+	}
+	c.command.Code(c.reader)
+	if !c.reader.OK() {
+		return
+	}
+	request := pendingRequest{from: from, session: from.session, arrived: c.cluster.now, command: c.command}
+	if kept := c.deferRequest(request) || c.commander.handleCommand(request); kept {
+		c.command = nil
 	}
 }
 

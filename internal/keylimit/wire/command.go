@@ -62,7 +62,7 @@ type Part struct {
 // Reserves reports whether the part has a reservation.
 func (p *Part) Reserves() bool { return p.Reservation.Ticket.Generation != 0 }
 
-// Code reads or writes the item.
+// Code reads or writes the item. Reading overwrites the memory of Parts.
 func (m *Command) Code(c *Coder) {
 	c.word(&m.Number)
 	choice(c, &m.Op, ops)
@@ -70,7 +70,7 @@ func (m *Command) Code(c *Coder) {
 	c.span(&m.Span)
 	c.word(&m.Receipt)
 	c.flag(&m.Forwarded)
-	for i := range List(c, &m.Parts, MaxParts) {
+	for i := range reusedList(c, &m.Parts, MaxParts) {
 		m.Parts[i].codeInCommand(c)
 		if table.SlotOf(m.Parts[i].ID) != table.SlotOf(m.Key) {
 			c.fail()
@@ -133,11 +133,11 @@ type PartResult struct {
 	Reset, Retry time.Duration
 }
 
-// Code reads or writes the item.
+// Code reads or writes the item. Reading overwrites the memory of Parts.
 func (r *Result) Code(c *Coder) {
 	c.word(&r.Number)
 	c.flag(&r.OK)
-	for i := range List(c, &r.Parts, MaxParts) {
+	for i := range reusedList(c, &r.Parts, MaxParts) {
 		p := &r.Parts[i]
 		c.flag(&p.OK)
 		choice(c, &p.Cause, causes)
@@ -160,10 +160,23 @@ func (c *Coder) ticket(t *count.Ticket) {
 // List reads or writes the length of a list, and returns it. When reading, it allocates the list.
 // The caller then codes each element.
 func List[T any](c *Coder, list *[]T, limit int64) int {
+	if !c.writes {
+		*list = nil
+	}
+	return reusedList(c, list, limit)
+}
+
+// reusedList is List, but reads into the list's memory if that is large enough.
+func reusedList[T any](c *Coder, list *[]T, limit int64) int {
 	n := int64(len(*list))
 	c.bounded(&n, limit)
-	if !c.writes {
+	switch {
+	case c.writes:
+	case *list == nil || int64(cap(*list)) < n:
 		*list = make([]T, n)
+	default:
+		*list = (*list)[:n]
+		clear(*list)
 	}
 	return int(min(n, limit))
 }
