@@ -69,8 +69,8 @@ func records() map[string]record {
 
 		"perkey/redis":         {1.53, mean},
 		"perkey/same-rate-p99": {0.71, tail},
-		"perkey/api-cpu":       {2.36, mean},
-		"perkey/api-check-cpu": {1.79, mean},
+		"perkey/api-cpu":       {1.78, mean},
+		"perkey/api-check-cpu": {1.71, mean},
 		"perkey/nodes-flat":    {1.04, mean},
 		"perkey/decision":      {0.603, short},
 	}

@@ -36,9 +36,9 @@ func (b *Bench) limitAPI() measure.Case {
 		ID: id, Batches: 2, RoundsDivisor: 2, Show: []measure.Metric{measure.Rate, measure.CPU, measure.Busy, measure.Mid, measure.Tail},
 		What: fmt.Sprintf("one call under 100/min for one of 100,000 keys, %d in flight", t.Conns),
 		Expectations: []measure.Expectation{
-			atMost(id+"-cpu", "limit API: CPU of three nodes per call, beside a script in Redis with one replica", measure.CPU, 1.5),
+			atMost(id+"-cpu", "limit API: CPU of three nodes per call, beside a script in Redis with one replica", measure.CPU, 1.3),
 			reportOnly(atMost(id+"-p99", "the p99 beside that", measure.Tail, 0)),
-			{ID: id + "-check-cpu", What: "forward-auth: CPU of three nodes per check, beside that script", Metric: measure.CPU, Side: 2, Other: 1, Goal: 1.5},
+			{ID: id + "-check-cpu", What: "forward-auth: CPU of three nodes per check, beside that script", Metric: measure.CPU, Side: 2, Other: 1, Goal: 1.3},
 		},
 	}
 	api := func(ctx context.Context, r *harness) (server, error) {
