@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/rig"
@@ -33,10 +34,12 @@ type floodTrial struct {
 	settle, span time.Duration
 	// These describe the node's latest batch.
 	onsetSeconds, nodeErrors float64
+	// firstPages has the pages of the flood's first span in the latest batch, by the defence's name.
+	firstPages map[string]measure.Reading
 }
 
 func (b *Bench) newFloodTrial(kind drive.Kind, conns, perSecond int, span time.Duration) *floodTrial {
-	f := &floodTrial{bench: b, perSecond: perSecond, settle: 2 * time.Second, span: span}
+	f := &floodTrial{bench: b, perSecond: perSecond, settle: 2 * time.Second, span: span, firstPages: map[string]measure.Reading{}}
 	if b.Scale.Smoke {
 		conns = 10
 		f.perSecond = 100
@@ -73,7 +76,14 @@ func (b *Bench) floodPages(suffix, protocol string, kind drive.Kind) measure.Cas
 	id := "flood/pages-" + suffix
 	f := b.newFloodTrial(kind, 2000, 1000, 5*time.Second)
 	f.visitors = max(int(pagesPerSecond*f.span.Seconds()), 1)
-	c := f.newCase(f.node(), f.nginxQueueing(), f.haproxyTarpit())
+	defences := []defence{f.node(), f.nginxQueueing(), f.haproxyTarpit()}
+	c := f.newCase(defences...)
+	first := len(c.Sides)
+	for _, d := range defences {
+		c.Sides = append(c.Sides, measure.Side{Name: d.name + ", first seconds", Batch: func(context.Context) (measure.Reading, error) {
+			return f.firstPages[d.name], nil
+		}})
+	}
 	c.ID, c.What = id, fmt.Sprintf("%d visitors load a page of %d requests each, during a flood from %d %s connections", f.visitors, pageRequests, f.target.Conns, protocol)
 	c.Show = []measure.Metric{measure.Busy, measure.Mid, measure.Tail, measure.Value}
 	c.Expectations = []measure.Expectation{
@@ -82,12 +92,16 @@ func (b *Bench) floodPages(suffix, protocol string, kind drive.Kind) measure.Cas
 		f.percentage(id+"-whole", "pages that arrive whole under that flood", 0, 100),
 		reportOnly(f.percentage(id+"-whole-nginx", "the same at nginx that queues it", 1, 0)),
 		reportOnly(f.percentage(id+"-whole-haproxy", "the same at HAProxy", 2, 0)),
+		{
+			ID: id + "-first", What: fmt.Sprintf("p99 page time in the flood's first %v, beside nginx that queues it", f.span),
+			Metric: measure.Tail, Side: first, Other: first + 1, Goal: 1,
+		},
+		f.percentage(id+"-first-whole", "pages that arrive whole in that time", first, 100),
 	}
 	return f.withOnset(c)
 }
 
-// withOnset also reports what the flood did to the node before it was paused, because the other
-// figures do not show that.
+// withOnset also reports how long the node took to pause the flood, and its server errors.
 func (f *floodTrial) withOnset(c measure.Case) measure.Case {
 	add := func(suffix, what, unit string, value *float64) {
 		c.Expectations = append(c.Expectations, measure.Expectation{
@@ -135,12 +149,23 @@ func (f *floodTrial) batch(ctx context.Context, d defence) (none measure.Reading
 	defer s.process.Kill() // a graceful stop would wait for the flood's requests
 	measured := func() (measure.Reading, error) { return f.responses(ctx, r, s, f.span) }
 	if f.visitors > 0 {
-		if measured, err = f.logIn(r, s, d); err != nil {
+		if measured, err = f.logIn(r, s); err != nil {
 			return none, err
 		}
 	}
-	began, err := f.start(ctx, r, s, d)
-	if err != nil {
+	t, began := f.target, time.Now()
+	t.Addr = s.addr
+	if err := r.gen.StartFlood(t); err != nil {
+		return none, err
+	}
+	var visiting sync.WaitGroup
+	var firstErr error
+	if f.visitors > 0 {
+		visiting.Go(func() { f.firstPages[d.name], firstErr = s.withCPU(measured) })
+	}
+	err = f.awaitSteadyState(ctx, r, s, d)
+	visiting.Wait()
+	if err := cmp.Or(err, firstErr); err != nil {
 		return none, err
 	}
 	reading, err1 := s.withCPU(measured)
@@ -148,16 +173,11 @@ func (f *floodTrial) batch(ctx context.Context, d defence) (none measure.Reading
 	if d.pauses {
 		f.nodeErrors = float64(counts.Failed)
 	}
-	return reading, cmp.Or(err2, err1, f.check(d, counts, time.Since(began)))
+	return reading, cmp.Or(err2, err1, f.check(d, counts, time.Since(began)), f.checkPages(d, reading))
 }
 
-// start starts the flood and lets it settle. It returns a time before the first request.
-func (f *floodTrial) start(ctx context.Context, r *harness, s server, d defence) (time.Time, error) {
-	t, began := f.target, time.Now()
-	t.Addr = s.addr
-	if err := r.gen.StartFlood(t); err != nil {
-		return began, err
-	}
+// awaitSteadyState lets a flood settle that has just begun.
+func (f *floodTrial) awaitSteadyState(ctx context.Context, r *harness, s server, d defence) error {
 	var failed error
 	err := s.process.Await(ctx, "the flood's first responses", func() bool {
 		var c drive.FloodCounts
@@ -165,12 +185,12 @@ func (f *floodTrial) start(ctx context.Context, r *harness, s server, d defence)
 		return failed != nil || c.Served > 0 && (d.holds || c.Refused > 0)
 	})
 	if err := cmp.Or(failed, err); err != nil {
-		return began, err
+		return err
 	}
 	if d.pauses && !f.bench.Scale.Smoke {
-		return began, f.awaitPause(ctx, r, s)
+		return f.awaitPause(ctx, r, s)
 	}
-	return began, rig.Sleep(ctx, f.settle)
+	return rig.Sleep(ctx, f.settle)
 }
 
 // awaitPause waits until the flood's connections have used up their bursts of refusals, so that the
@@ -213,23 +233,27 @@ func (f *floodTrial) responses(ctx context.Context, r *harness, s server, span t
 
 // logIn prepares the visitors, and returns the function that loads their pages. They have their own
 // process, so that they do not wait behind the flood's goroutines.
-func (f *floodTrial) logIn(r *harness, s server, d defence) (func() (measure.Reading, error), error) {
+func (f *floodTrial) logIn(r *harness, s server) (func() (measure.Reading, error), error) {
 	visitors, err := r.generator()
 	if err != nil {
 		return nil, err
 	}
-	visit := func() (measure.Reading, error) {
-		pages, err := visitors.Visit(f.span)
-		// Broken pages at a proxy with its best settings would flatter Subak.
-		if err == nil && d.holds && pages.Value < 90 && !f.bench.Scale.Smoke {
-			err = fmt.Errorf("only %.0f %% of the pages were whole, so these settings are no fair baseline", pages.Value)
-		}
-		return pages, err
-	}
+	visit := func() (measure.Reading, error) { return visitors.Visit(f.span) }
 	return visit, visitors.LogIn(drive.Site{
 		Addr: s.addr, Host: domain, Certificate: f.target.Certificate, LoginPath: bare.LoginPath,
 		Visitors: f.visitors, Resources: pageRequests - 1, Patience: patience,
 	})
+}
+
+// checkPages fails a batch with broken pages at a proxy with its best settings, which would flatter Subak.
+func (f *floodTrial) checkPages(d defence, pages measure.Reading) error {
+	if f.visitors == 0 || !d.holds || f.bench.Scale.Smoke {
+		return nil
+	}
+	if whole := min(pages.Value, f.firstPages[d.name].Value); whole < 90 {
+		return fmt.Errorf("only %.0f %% of the pages were whole, so these settings are no fair baseline", whole)
+	}
+	return nil
 }
 
 // check fails a batch whose flood was not limited in the way that the case claims.
