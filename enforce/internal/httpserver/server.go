@@ -99,6 +99,7 @@ func New(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
 	}
 	if cfg.Refusals > 0 {
 		s.pauses = s.newPauses()
+		context.AfterFunc(s.leaving, s.pauses.turns.close)
 	}
 	s.conns.heads.capacity = max(headsCapacity, minLargeHeads*int64(cfg.HeaderBytes))
 	s.http = &http.Server{

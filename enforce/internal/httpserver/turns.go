@@ -6,21 +6,30 @@ import (
 )
 
 // turns lets the readers of connections that may be part of a flood continue only as fast as the
-// node serves what they have read.
+// node serves what they have read, and only after all other connections with input.
 //
 // A pause begins only after refusals. Until then Go would run the readers of all connections before
 // most of their handlers, and 2,000 HTTP/2 connections would start 32,000 handlers at once. Every
-// other goroutine would then wait for seconds. Here a reader yields the processor while it holds one
-// of a few turns. That takes no time on an idle node, and the longer the more goroutines are runnable.
+// other goroutine would then wait for seconds. Here a reader holds one of a few turns until Go has
+// polled the network. That takes no time on an idle node, and the longer the more goroutines are runnable.
+//
+// Yielding the processor would not suffice. While any goroutine is runnable, Go polls the network only
+// every 10 ms, and a page would wait that long for each of its messages from the client or the backend.
 type turns struct {
-	held    chan struct{}
-	refused chan struct{} // admits a few refused connections to the queue for held, so that new ones wait less
+	free    chan *pollWaiter // one for each turn that nobody holds
+	all     []*pollWaiter
+	refused chan struct{} // admits a few refused connections to the queue for free, so that new ones wait less
 	waiting atomic.Int64
 }
 
 func newTurns() *turns {
 	n := runtime.GOMAXPROCS(0)
-	return &turns{held: make(chan struct{}, n), refused: make(chan struct{}, n)}
+	t := &turns{free: make(chan *pollWaiter, n), refused: make(chan struct{}, n)}
+	for i := range n {
+		t.all = append(t.all, newPollWaiter())
+		t.free <- t.all[i]
+	}
+	return t
 }
 
 // await waits for a turn, in order of arrival among the connections of the same kind.
@@ -31,10 +40,18 @@ func (t *turns) await(wasRefused bool) {
 		t.refused <- struct{}{}
 		defer func() { <-t.refused }()
 	}
-	t.held <- struct{}{}
-	runtime.Gosched()
-	<-t.held
+	turn := <-t.free
+	turn.wait()
+	runtime.Gosched() // the goroutines that the same poll has woken run first
+	t.free <- turn
 }
 
 // backlogged reports whether a reader is waiting for a turn.
-func (t *turns) backlogged() bool { return t.waiting.Load() > int64(cap(t.held)) }
+func (t *turns) backlogged() bool { return t.waiting.Load() > int64(len(t.all)) }
+
+// close frees the turns' file descriptors. A later turn only yields the processor.
+func (t *turns) close() {
+	for _, turn := range t.all {
+		turn.close()
+	}
+}

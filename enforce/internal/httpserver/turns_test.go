@@ -13,7 +13,7 @@ func TestANewConnectionDoesNotWaitBehindRefusedOnes(t *testing.T) {
 		for range cap(queue.refused) { // as if refused connections were ahead, and the processors were busy
 			queue.refused <- struct{}{}
 		}
-		refused := cap(queue.held) + 1
+		refused := len(queue.all) + 1
 		for range refused {
 			go queue.await(true)
 		}
@@ -39,7 +39,7 @@ func TestNoConnectionIsResumedEarlyWhileReadersWaitForTurns(t *testing.T) {
 		s := &pauses{begin: time.Now(), turns: newTurns(), queues: map[LimitID]*resumeQueue{}}
 		p := &Pauser{of: s, wake: make(chan struct{}, 1), last: Refusal{Fill: fill}}
 		p.until.Store(int64(time.Minute))
-		s.turns.waiting.Store(int64(cap(s.turns.held)) + 1)
+		s.turns.waiting.Store(int64(len(s.turns.all)) + 1)
 		defer p.enter()()
 		time.Sleep(5 * fill)
 		if !p.isPaused() {
@@ -65,8 +65,8 @@ func TestWhichReadsWaitForATurn(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			p := &Pauser{of: &pauses{begin: time.Now().Add(-time.Second), turns: newTurns()}}
 			queue := p.of.turns
-			for range cap(queue.held) {
-				queue.held <- struct{}{}
+			for range queue.all {
+				<-queue.free
 			}
 			p.requests.Store(1)
 			tc.prepare(p)
@@ -75,7 +75,7 @@ func TestWhichReadsWaitForATurn(t *testing.T) {
 			if queue.waiting.Load() != tc.waiting {
 				t.Errorf("%s: %d reads wait, want %d", name, queue.waiting.Load(), tc.waiting)
 			}
-			<-queue.held
+			queue.free <- queue.all[0]
 		})
 	}
 }
