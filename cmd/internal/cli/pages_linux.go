@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/subak-io/subak/internal/base/clock"
 )
 
 // dropStartupPages reduces resident memory after startup. It returns garbage to the OS and releases
@@ -18,15 +20,34 @@ import (
 // does so immediately, and again at growing intervals while the node connects to its peers. Pages
 // that are still needed are reloaded from the page cache, at the cost of a few hundred page faults.
 func dropStartupPages(ctx context.Context) {
-	for _, wait := range []time.Duration{0, time.Second, 2 * time.Second, 4 * time.Second} {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(wait):
-			debug.FreeOSMemory()
-			dropPages()
+	afterStartup(ctx, cpuTime, func() {
+		debug.FreeOSMemory()
+		dropPages()
+	})
+}
+
+// afterStartup calls release at once, and after each interval. It repeats an interval in which the
+// process has used a tenth of a core or more. A forced collection would delay the requests of such a
+// node, which would also need the memory again.
+func afterStartup(ctx context.Context, used func() time.Duration, release func()) {
+	release()
+	for _, wait := range []time.Duration{time.Second, 2 * time.Second, 4 * time.Second} {
+		for busy := true; busy; {
+			before := used()
+			if !clock.Sleep(ctx, wait) {
+				return
+			}
+			busy = used()-before >= wait/10
 		}
+		release()
 	}
+}
+
+// cpuTime returns the CPU time that the process has used.
+func cpuTime() time.Duration {
+	var used unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &used) // if it fails, the node counts as idle
+	return time.Duration(used.Nano())
 }
 
 func dropPages() {
