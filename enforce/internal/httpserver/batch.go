@@ -46,7 +46,7 @@ func startBatching(c net.Conn) {
 	if b, ok := c.(*batched); ok {
 		b.on.Store(true)
 		if p := b.pauser.Load(); p != nil {
-			p.multiplexed.Store(true)
+			p.beginHTTP2()
 		}
 	}
 }

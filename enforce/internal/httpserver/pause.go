@@ -100,6 +100,7 @@ type Pauser struct {
 	transfers   atomic.Int32  // see BeginTransfer
 	served      atomic.Bool   // the latest request was admitted, or the connection is a visitor's and not due to close
 	multiplexed atomic.Bool   // the connection uses HTTP/2
+	openedAt    atomic.Int64  // when multiplexed was set, like until
 	wake        chan struct{} // the pause may have to end; capacity 1
 
 	// Guarded by pauses.mu.
@@ -248,9 +249,21 @@ func (p *Pauser) delay(interrupted func() bool) (paused bool) {
 // awaitTurn does nothing after an admission. The first request on HTTP/1 needs no turn either, because
 // it comes alone.
 func (p *Pauser) awaitTurn() {
-	if isNew := p.requests.Load() == 0; !p.served.Load() && (!isNew || p.multiplexed.Load()) {
-		p.of.turns.await(!isNew)
+	switch isNew := p.requests.Load() == 0; {
+	case p.served.Load(), isNew && !p.multiplexed.Load():
+	case !isNew:
+		p.of.turns.await(refusedReader)
+	case time.Since(p.of.begin)-time.Duration(p.openedAt.Load()) > promptMax:
+		p.of.turns.await(lateReader)
+	default:
+		p.of.turns.await(promptReader)
 	}
+}
+
+// beginHTTP2 records that the connection has turned out to use HTTP/2.
+func (p *Pauser) beginHTTP2() {
+	p.openedAt.Store(int64(time.Since(p.of.begin)))
+	p.multiplexed.Store(true)
 }
 
 // hold waits until the connection's pause is over, or until interrupted reports true after a signal.

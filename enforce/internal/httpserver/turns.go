@@ -3,6 +3,7 @@ package httpserver
 import (
 	"runtime"
 	"sync/atomic"
+	"time"
 )
 
 // turns lets the readers of connections that may be part of a flood continue only as fast as the
@@ -18,13 +19,29 @@ import (
 type turns struct {
 	free    chan *pollWaiter // one for each turn that nobody holds
 	all     []*pollWaiter
-	refused chan struct{} // admits a few refused connections to the queue for free, so that new ones wait less
 	waiting atomic.Int64
+	// Each of these admits only a few connections of one kind to the queue for free, so that the other
+	// kinds wait less.
+	refused, late chan struct{}
 }
+
+// promptMax is the time after its handshake within which a connection counts as opened for its first
+// request. The cost of handshakes limits how fast such connections arrive. But a flood can open any
+// number in advance, and then use them all at once.
+const promptMax = 100 * time.Millisecond
+
+// readerKind selects the queue in which a reader waits for its turn.
+type readerKind uint8
+
+const (
+	promptReader  readerKind = iota // has had no request decided, and is within promptMax
+	lateReader                      // has had no request decided, and is older
+	refusedReader                   // its latest request was refused
+)
 
 func newTurns() *turns {
 	n := runtime.GOMAXPROCS(0)
-	t := &turns{free: make(chan *pollWaiter, n), refused: make(chan struct{}, n)}
+	t := &turns{free: make(chan *pollWaiter, n), refused: make(chan struct{}, n), late: make(chan struct{}, n)}
 	for i := range n {
 		t.all = append(t.all, newPollWaiter())
 		t.free <- t.all[i]
@@ -33,15 +50,21 @@ func newTurns() *turns {
 }
 
 // await waits for a turn, in order of arrival among the connections of the same kind.
-func (t *turns) await(wasRefused bool) {
+func (t *turns) await(kind readerKind) {
 	t.waiting.Add(1)
 	defer t.waiting.Add(-1)
-	if wasRefused {
-		t.refused <- struct{}{}
-		defer func() { <-t.refused }()
+	if kind != promptReader {
+		entry := t.refused
+		if kind == lateReader {
+			entry = t.late
+		}
+		entry <- struct{}{}
+		defer func() { <-entry }()
 	}
 	turn := <-t.free
-	turn.wait()
+	if kind != promptReader { // a node that admitted traffic saturates polls too rarely for all new connections
+		turn.wait()
+	}
 	runtime.Gosched() // the goroutines that the same poll has woken run first
 	t.free <- turn
 }

@@ -35,7 +35,7 @@ func TestInputOfOtherConnectionsIsReadBeforeFurtherTurns(t *testing.T) {
 	for sent := range int64(messages) {
 		client.Write([]byte{0})
 		for ; reads.Load() == sent; taken++ {
-			queue.await(true)
+			queue.await(refusedReader)
 		}
 	}
 	if taken > 2*messages { // the scheduler sometimes prefers a goroutine that has yielded
@@ -56,6 +56,6 @@ func TestAServerThatEndsLeavesNoDescriptorOfItsTurns(t *testing.T) {
 				t.Errorf("a turn's descriptor is still open: %v", err)
 			}
 		}
-		s.pauses.turns.await(true) // a connection that is still draining must not block
+		s.pauses.turns.await(refusedReader) // a connection that is still draining must not block
 	})
 }

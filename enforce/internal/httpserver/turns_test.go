@@ -2,6 +2,7 @@ package httpserver
 
 import (
 	"context"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,13 +16,13 @@ func TestANewConnectionDoesNotWaitBehindRefusedOnes(t *testing.T) {
 		}
 		refused := len(queue.all) + 1
 		for range refused {
-			go queue.await(true)
+			go queue.await(refusedReader)
 		}
 		synctest.Wait()
 		if !queue.backlogged() {
 			t.Error("the refused connections do not wait")
 		}
-		queue.await(false)
+		queue.await(promptReader)
 		if queue.waiting.Load() != int64(refused) {
 			t.Errorf("%d connections wait after the new one has passed, want %d", queue.waiting.Load(), refused)
 		}
@@ -29,6 +30,37 @@ func TestANewConnectionDoesNotWaitBehindRefusedOnes(t *testing.T) {
 		synctest.Wait()
 		if queue.waiting.Load() != 0 {
 			t.Errorf("%d connections still wait", queue.waiting.Load())
+		}
+	})
+}
+
+func TestANewConnectionDoesNotWaitBehindThoseThatWereOpenedInAdvance(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	synctest.Test(t, func(t *testing.T) {
+		s := &pauses{begin: time.Now(), turns: newTurns()}
+		defer s.turns.close()
+		open := func() *Pauser {
+			p := &Pauser{of: s}
+			p.beginHTTP2()
+			return p
+		}
+		turn := <-s.turns.free // as if the processor were busy
+		var flood []*Pauser
+		for range 100 {
+			flood = append(flood, open())
+		}
+		time.Sleep(time.Second)
+		for _, p := range flood {
+			go p.awaitTurn()
+		}
+		synctest.Wait()
+		go func() {
+			synctest.Wait()
+			s.turns.free <- turn
+		}()
+		open().awaitTurn()
+		if ahead := len(flood) - int(s.turns.waiting.Load()); ahead > len(flood)/10 {
+			t.Errorf("%d of %d connections were read before the new one", ahead, len(flood))
 		}
 	})
 }
