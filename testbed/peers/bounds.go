@@ -62,10 +62,12 @@ func records() map[string]record {
 		"scale/budgets":     {1.41, mean},
 
 		"flood/cpu":                 {0.163, paced},
-		"flood/pages-http1":         {4.97, pages},
-		"flood/pages-http1-haproxy": {4.11, pages},
-		"flood/pages-http2":         {4.85, pages},
-		"flood/pages-http2-haproxy": {4.00, pages},
+		"flood/pages-http1":         {1.31, pages},
+		"flood/pages-http1-haproxy": {0.93, pages},
+		"flood/pages-http1-first":   {2.27, pages},
+		"flood/pages-http2":         {2.55, pages},
+		"flood/pages-http2-haproxy": {1.96, pages},
+		"flood/pages-http2-first":   {5.82, pages},
 
 		"perkey/redis":         {1.53, mean},
 		"perkey/same-rate-p99": {0.71, tail},

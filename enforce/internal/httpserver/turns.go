@@ -11,8 +11,9 @@ import (
 //
 // A pause begins only after refusals. Until then Go would run the readers of all connections before
 // most of their handlers, and 2,000 HTTP/2 connections would start 32,000 handlers at once. Every
-// other goroutine would then wait for seconds. Here a reader holds one of a few turns until Go has
-// polled the network. That takes no time on an idle node, and the longer the more goroutines are runnable.
+// other goroutine would then wait for seconds. Here a reader holds one of a few turns while other
+// goroutines run, and usually until Go has polled the network. That takes no time on an idle node, and
+// the longer the more goroutines are runnable.
 //
 // Yielding the processor would not suffice. While any goroutine is runnable, Go polls the network only
 // every 10 ms, and a page would wait that long for each of its messages from the client or the backend.

@@ -97,6 +97,8 @@ func (b *Bench) floodPages(suffix, protocol string, kind drive.Kind) measure.Cas
 			Metric: measure.Tail, Side: first, Other: first + 1, Goal: 1,
 		},
 		f.percentage(id+"-first-whole", "pages that arrive whole in that time", first, 100),
+		reportOnly(f.percentage(id+"-first-whole-nginx", "the same at nginx that queues it", first+1, 0)),
+		reportOnly(f.percentage(id+"-first-whole-haproxy", "the same at HAProxy", first+2, 0)),
 	}
 	return f.withOnset(c)
 }
