@@ -41,7 +41,7 @@ type floodTrial struct {
 func (b *Bench) newFloodTrial(kind drive.Kind, conns, perSecond int, span time.Duration) *floodTrial {
 	f := &floodTrial{bench: b, perSecond: perSecond, settle: 2 * time.Second, span: span, firstPages: map[string]measure.Reading{}}
 	if b.Scale.Smoke {
-		conns = 10
+		conns = 40 // the node queues a flood with up to 16 requests in flight, and refuses none
 		f.perSecond = 100
 		f.settle = 0
 		f.span = 2 * b.Scale.Batch
