@@ -2,6 +2,7 @@ package httpserver
 
 import (
 	"context"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,15 +14,15 @@ func TestANewConnectionDoesNotWaitBehindRefusedOnes(t *testing.T) {
 		for range cap(queue.refused) { // as if refused connections were ahead, and the processors were busy
 			queue.refused <- struct{}{}
 		}
-		refused := cap(queue.held) + 1
+		refused := len(queue.all) + 1
 		for range refused {
-			go queue.await(true)
+			go queue.await(refusedReader)
 		}
 		synctest.Wait()
 		if !queue.backlogged() {
 			t.Error("the refused connections do not wait")
 		}
-		queue.await(false)
+		queue.await(promptReader)
 		if queue.waiting.Load() != int64(refused) {
 			t.Errorf("%d connections wait after the new one has passed, want %d", queue.waiting.Load(), refused)
 		}
@@ -33,13 +34,44 @@ func TestANewConnectionDoesNotWaitBehindRefusedOnes(t *testing.T) {
 	})
 }
 
+func TestANewConnectionDoesNotWaitBehindThoseThatWereOpenedInAdvance(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	synctest.Test(t, func(t *testing.T) {
+		s := &pauses{begin: time.Now(), turns: newTurns()}
+		defer s.turns.close()
+		open := func() *Pauser {
+			p := &Pauser{of: s}
+			p.beginHTTP2()
+			return p
+		}
+		turn := <-s.turns.free // as if the processor were busy
+		var flood []*Pauser
+		for range 100 {
+			flood = append(flood, open())
+		}
+		time.Sleep(time.Second)
+		for _, p := range flood {
+			go p.awaitTurn()
+		}
+		synctest.Wait()
+		go func() {
+			synctest.Wait()
+			s.turns.free <- turn
+		}()
+		open().awaitTurn()
+		if ahead := len(flood) - int(s.turns.waiting.Load()); ahead > len(flood)/10 {
+			t.Errorf("%d of %d connections were read before the new one", ahead, len(flood))
+		}
+	})
+}
+
 func TestNoConnectionIsResumedEarlyWhileReadersWaitForTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const fill = time.Second
 		s := &pauses{begin: time.Now(), turns: newTurns(), queues: map[LimitID]*resumeQueue{}}
 		p := &Pauser{of: s, wake: make(chan struct{}, 1), last: Refusal{Fill: fill}}
 		p.until.Store(int64(time.Minute))
-		s.turns.waiting.Store(int64(cap(s.turns.held)) + 1)
+		s.turns.waiting.Store(int64(len(s.turns.all)) + 1)
 		defer p.enter()()
 		time.Sleep(5 * fill)
 		if !p.isPaused() {
@@ -65,8 +97,8 @@ func TestWhichReadsWaitForATurn(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			p := &Pauser{of: &pauses{begin: time.Now().Add(-time.Second), turns: newTurns()}}
 			queue := p.of.turns
-			for range cap(queue.held) {
-				queue.held <- struct{}{}
+			for range queue.all {
+				<-queue.free
 			}
 			p.requests.Store(1)
 			tc.prepare(p)
@@ -75,7 +107,7 @@ func TestWhichReadsWaitForATurn(t *testing.T) {
 			if queue.waiting.Load() != tc.waiting {
 				t.Errorf("%s: %d reads wait, want %d", name, queue.waiting.Load(), tc.waiting)
 			}
-			<-queue.held
+			queue.free <- queue.all[0]
 		})
 	}
 }
