@@ -82,4 +82,9 @@ func TestPeersThatBeginToServeTogetherAreAnnouncedTogether(t *testing.T) {
 	if !h.cluster.stated.Skips.Has(1) {
 		t.Error("a peer that no longer serves is not skipped at once")
 	}
+	h.cluster.noteLoss(h.cluster.byName["n1"])
+	h.hear("n1", wire.Serving, 0)
+	if h.cluster.stated.Skips.Has(1) {
+		t.Error("the return of a lost peer is not announced at once")
+	}
 }

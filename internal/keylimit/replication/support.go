@@ -190,16 +190,20 @@ func (c *cluster) updateSupport() {
 }
 
 // mayPostpone reports whether a change of this node's Support can wait for further ones. Each change costs a hello to
-// every peer, so n nodes that start together would send n³. A change that only adds members which have begun to serve
-// can wait, because the part is then used late, but never twice. It waits for as long as keeps such hellos to
-// twice the rate of a large cluster's heartbeats, which is a few milliseconds in a small one.
+// every peer, so n nodes that start together would send n³. A change waits only if it merely adds members that
+// serve for the first time, and then for half a heartbeat of a large cluster at most. Until it arrives, an owner
+// that cannot hear such a member keeps using this node's part. That is far shorter than after the loss of a peer.
 func (c *cluster) mayPostpone(next *wire.Support) bool {
 	if c.now-c.statedAt >= heartbeatPerPeer*int64(len(c.members))/2 {
 		return false
 	}
-	others := *next
-	others.Skips = c.stated.Skips
-	return others == c.stated && c.stated.Skips.Contains(&next.Skips)
+	onlyAdded := c.stated
+	for i, p := range c.roll {
+		if !next.Skips.Has(i) && p.lostAt == 0 {
+			onlyAdded.Skips.Remove(i)
+		}
+	}
+	return *next == onlyAdded
 }
 
 // handleSupport records the Support in a peer's latest hello. While the rosters differ, as they briefly do

@@ -18,14 +18,11 @@ func (s *Set) Has(index int) bool {
 	return index >= 0 && index < 64*setWords && s[index/64]>>(index%64)&1 != 0
 }
 
-// Contains reports whether every member of other is in the set.
-func (s *Set) Contains(other *Set) bool {
-	for i, word := range other {
-		if word&^s[i] != 0 {
-			return false
-		}
+// Remove removes a member.
+func (s *Set) Remove(index int) {
+	if index < 64*setWords {
+		s[index/64] &^= 1 << (index % 64)
 	}
-	return true
 }
 
 // code leaves out the words after the last member, so that an empty set takes one byte.
