@@ -74,15 +74,8 @@ func TestAnIdleNodesRowsAreRelayedOnlyWhileSomeAreLost(t *testing.T) {
 
 func TestAReturningPeerIsAnsweredAtOnceAndAloneUntilItAcknowledges(t *testing.T) {
 	t.Parallel()
-	const away = 3
-	p := newTestNetwork(t, documentWith(6, 1))
-	p.lost = func(from, to int, _ wire.Kind) bool { return from == away || to == away }
-	p.ticks(60)
-	p.lost = func(_, to int, _ wire.Kind) bool { return to == away }
+	p, away := returning(t, 1)
 	b := p.boxes[0]
-	for b.core.Ledger().PeerRow(away) == nil {
-		p.ticks(1)
-	}
 	between := p.now + testTick.Nanoseconds()/2
 	b.core.pass(between, uint64(between/1e6), false)
 	if len(b.sent) != 1 || b.sent[0].to != away {
@@ -109,5 +102,60 @@ func TestAReturningPeerIsAnsweredAtOnceAndAloneUntilItAcknowledges(t *testing.T)
 	p.expectAllLive()
 	if got := rowsToPeer(); got > 3 {
 		t.Errorf("%d rows in %d ticks after it has acknowledged one", got, 2*quietEvery)
+	}
+}
+
+// returning returns a cluster whose last node has just been heard again, and gets no rows.
+func returning(t *testing.T, budgets int) (p *testNetwork, away int) {
+	away = 3
+	p = newTestNetwork(t, documentWith(4, budgets))
+	p.lost = func(from, to int, _ wire.Kind) bool { return from == away || to == away }
+	p.ticks(60)
+	p.lost = func(_, to int, kind wire.Kind) bool {
+		return to == away && (kind == wire.KindRow || kind == wire.KindDelta)
+	}
+	for range 4 * quietEvery {
+		p.ticks(1)
+		if p.boxes[0].core.Ledger().PeerRow(ledger.NodeID(away)) != nil {
+			return p, away
+		}
+	}
+	t.Fatal("the node is not heard")
+	return nil, 0
+}
+
+func TestAReplyThatIsNotAcknowledgedIsRelayed(t *testing.T) {
+	t.Parallel()
+	p, _ := returning(t, 1)
+	b := p.boxes[0]
+	for range 2 * quietEvery { // whichever row was last relayed
+		b.core.rows.NoteReturn(p.now, 3)
+		b.relayed = 0
+		p.ticks(quietEvery + 1)
+		if b.relayed == 0 {
+			t.Fatalf("no row was relayed in %d ticks", quietEvery+1)
+		}
+	}
+}
+
+func TestAReplyThatIsADeltaGoesToAllPeers(t *testing.T) {
+	t.Parallel()
+	p, _ := returning(t, 300)
+	b, between := p.boxes[0], p.now+testTick.Nanoseconds()*9/10
+	p.clear()
+	b.core.pass(between, uint64(between/1e6), false)
+	if got := b.kinds[wire.KindDelta]; got != len(p.boxes)-1 {
+		t.Errorf("%d deltas, want one to each peer, whose next delta may build on it", got)
+	}
+}
+
+func TestAReplyIsDueOnlyOnce(t *testing.T) {
+	t.Parallel()
+	p, _ := returning(t, 1)
+	b := p.boxes[0]
+	b.full = true
+	b.core.publish(p.now, uint64(p.now/1e6), true)
+	if b.core.rows.ReplyIsDue() {
+		t.Error("a reply is still due after an attempt to send it")
 	}
 }

@@ -69,6 +69,7 @@ func (c *Core) pass(now int64, wallMillis uint64, tick bool) (wake int64) {
 func (c *Core) publish(now int64, wallMillis uint64, isReply bool) {
 	led, urgent := c.node.Ledger, c.node.Urgent
 	c.node.Urgent, c.timing.published = false, now
+	returned := c.rows.TakeUnanswered()
 
 	//   5. Save the names of new borrowers and any changed takeover votes to disk. If saving fails,
 	//     step 6 omits the new loans and votes from the row, so the row can still be sent.
@@ -106,7 +107,7 @@ func (c *Core) publish(now int64, wallMillis uint64, isReply bool) {
 
 	// 9. Send the row. It comes last because it cannot be undone.
 	if isReply {
-		c.rows.Reply(now, row)
+		c.rows.Reply(now, row, returned)
 		return
 	}
 	c.rows.Send(now, row, urgent, quiet && !c.hasReports())

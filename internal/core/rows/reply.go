@@ -11,9 +11,13 @@ import (
 // other for lack of CPU time would send more with each return. So it goes at once to that peer alone, which then
 // gets every row until it has acknowledged one.
 
+// replyTicks is the time in which a peer normally acknowledges a reply.
+const replyTicks = 3
+
 // NoteReturn records that a row has arrived from a peer that has just started or returned.
 func (x *Exchange) NoteReturn(now int64, id ledger.NodeID) {
-	if _, ok := x.out.(EachNetwork); !ok {
+	// The next delta may build on the reply, so all peers need a reply that is a delta.
+	if _, ok := x.out.(EachNetwork); !ok || x.sendsDeltas {
 		x.node.Urgent = true
 		return
 	}
@@ -24,10 +28,14 @@ func (x *Exchange) NoteReturn(now int64, id ledger.NodeID) {
 // ReplyIsDue reports whether a peer that has returned has not been sent a row yet.
 func (x *Exchange) ReplyIsDue() bool { return len(x.unanswered) > 0 }
 
-// Reply is like Send, but sends the row only to the peers that have just returned.
-func (x *Exchange) Reply(now int64, row *ledger.Row) {
-	peers := x.unanswered
-	x.unanswered = nil
+// TakeUnanswered returns the peers that have returned since its last call.
+func (x *Exchange) TakeUnanswered() (peers []ledger.NodeID) {
+	peers, x.unanswered = x.unanswered, nil
+	return peers
+}
+
+// Reply is like Send, but sends the row only to the given peers.
+func (x *Exchange) Reply(now int64, row *ledger.Row, peers []ledger.NodeID) {
 	each, ok := x.out.(EachNetwork)
 	packet := x.encode(now, row)
 	if !ok || packet == nil {
@@ -39,6 +47,20 @@ func (x *Exchange) Reply(now int64, row *ledger.Row) {
 		}
 		return nil
 	})
+}
+
+// replyNeedsRelay reports whether a peer has not acknowledged a reply in time, so that the direct link may be
+// broken. All peers get a relayed row, so this applies at most as often as an idle node sends.
+func (x *Exchange) replyNeedsRelay(now int64) bool {
+	if x.ticksSince(now, x.relayed) < quietEvery {
+		return false
+	}
+	for id, at := range x.returnedAt {
+		if x.relayed < at && x.ticksSince(now, at) >= replyTicks && x.needsEveryRow(now, id) {
+			return true
+		}
+	}
+	return false
 }
 
 // needsEveryRow reports whether a peer may still be waiting for this node to confirm its start or return.

@@ -64,10 +64,11 @@ type Exchange struct {
 	activeAt       int64       // when the node last had an update or a loan
 	incarnations   map[ledger.NodeID]incarnation
 	turn           uint64        // the number of calls of Send, by which the peers take turns
+	sendsDeltas    bool          // the last row did not fit in a datagram
 	fields         ledger.Tagged // the extension fields of the last row of Send
 
 	returnedAt map[ledger.NodeID]int64 // the peers that have not acknowledged a row since they returned
-	unanswered []ledger.NodeID         // those of them that have returned since the last row
+	unanswered []ledger.NodeID         // those of them that have returned since a row was last due
 
 	calm   bool  // as of the last tick; see ObserveCalm
 	lateAt int64 // when a calm node last found that rows were missing

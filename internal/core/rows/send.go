@@ -56,7 +56,6 @@ const rowBudget = 850
 func (x *Exchange) Send(now int64, row *ledger.Row, changed, quiet bool) {
 	packet := x.encode(now, row)
 	if packet == nil {
-		x.unanswered = nil
 		return
 	}
 	x.turn++
@@ -70,13 +69,12 @@ func (x *Exchange) Send(now int64, row *ledger.Row, changed, quiet bool) {
 	case x.calm && !changed && !x.fieldsChanged:
 		x.toAll = now
 		each.PublishEach(changed, func(string, bool) []byte { return packet })
-	case !ok || x.changing(now) || x.relaysRow(now, changed || !quiet):
+	case !ok || x.changing(now) || x.replyNeedsRelay(now) || x.relaysRow(now, changed || !quiet):
 		x.toAll, x.fullToAll, x.relayed = now, now, now
 		x.out.Publish(packet, changed)
 	default:
 		x.sendEach(now, each, slices.Clone(packet), changed, changed || !quiet)
 	}
-	x.unanswered = nil
 }
 
 // encode makes row the current one, and returns its packet, or nil if it cannot be encoded. It sends all peers
@@ -91,6 +89,8 @@ func (x *Exchange) encode(now int64, row *ledger.Row) []byte {
 		x.node.CountDrop("row-" + wire.ReasonOf(err).String())
 		return nil
 	}
+	header, _ := wire.Peek(packet)
+	x.sendsDeltas = header.Kind != wire.KindRow
 	x.own = row
 	x.size = len(packet)
 	x.at = now
