@@ -42,8 +42,8 @@
 // # Membership
 //
 // memberlist never heals a partition once both sides have declared each other dead. So every 5 to
-// 10 s a node contacts one random seed, resolving its name again, and one peer that is marked dead.
-// It contacts a missing seed every 1 to 2 s. It also contacts a peer that is marked dead as soon as
+// 10 s a node contacts one address of a random seed, resolving its name again, and one peer that is marked
+// dead. It contacts a missing seed every 1 to 2 s. It also contacts a peer that is marked dead as soon as
 // a row arrives from it; the peer then sees that it was declared dead and refutes that.
 //
 // Membership only decides where to send. Use the rows themselves to determine freshness: a broken

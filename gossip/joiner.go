@@ -19,7 +19,7 @@ const (
 	// firstDelayMax is the maximum random delay before a node first contacts a seed. It spreads the
 	// contacts when all nodes restart at once.
 	firstDelayMax = 250 * time.Millisecond
-	// eagerEvery is the shorter mean interval between contacts to seeds that applies while no peer
+	// eagerEvery is the shorter mean interval between contacts that applies while no peer
 	// is live. It also applies to the first eagerTries contacts in any case, because nodes that all
 	// start at once miss some of each other's announcements.
 	eagerEvery = 1500 * time.Millisecond
@@ -52,7 +52,7 @@ type joiner struct {
 	conflicts    chan nameConflict
 }
 
-// rejoinLoop keeps contacting one random seed and one member marked dead. It does so even when no
+// rejoinLoop keeps contacting one random seed (but see exchangeState) and one member marked dead. It does so even when no
 // peer seems to be missing, because a disconnected group may have no record of the other nodes.
 func (k *joiner) rejoinLoop() {
 	wait := k.random(firstDelayMax)
@@ -70,9 +70,11 @@ func (k *joiner) rejoinLoop() {
 
 // exchangeState makes the given contact of rejoinLoop. The early ones of a node that has joined only complete its
 // list of members, so they go to any peer. A few seeds could not serve them all when many nodes start together.
+// But a seed whose address is no member's, such as a load balancer, may lead to another group each time.
 func (k *joiner) exchangeState(try int) {
 	peers := *k.peers.targets.Load()
-	if try == 1 || try > eagerTries || len(peers) == 0 {
+	hasStrangers := func(seed string) bool { return len(k.seeds.strangers(seed)) > 0 }
+	if try == 1 || try > eagerTries || len(peers) == 0 || slices.ContainsFunc(k.currentSeeds(), hasStrangers) {
 		k.rejoinSeed()
 		return
 	}

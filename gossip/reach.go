@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -186,13 +187,27 @@ func (x *reach) reachSeed(ctx context.Context, seed string) SeedReach {
 		err error
 	}
 	results := make(chan result, 2*len(addrs))
-	for _, a := range addrs {
+	// A join exchanges the whole state, and one that succeeds is enough. So the other addresses wait for the first.
+	firstJoin, endFirstJoin := context.WithTimeout(ctx, contactWait)
+	defer endFirstJoin()
+	var joined atomic.Bool
+	for i, a := range addrs {
 		x.background(&x.pingWG, func() {
 			rtt, err := x.pingAddress(ctx, a)
 			results <- result{false, rtt, err}
 		})
 		x.background(&x.wg, func() {
-			_, err := x.ml.Load().Join([]string{a})
+			if i > 0 {
+				<-firstJoin.Done()
+			}
+			var err error
+			if !joined.Load() {
+				_, err = x.ml.Load().Join([]string{a})
+			}
+			if err == nil {
+				joined.Store(true)
+			}
+			endFirstJoin()
 			results <- result{true, 0, err}
 		})
 	}

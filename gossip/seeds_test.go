@@ -113,3 +113,31 @@ func TestASeedThatIsNotUpIsAWarningOnlyAfterTheFirstSeconds(t *testing.T) {
 		}
 	})
 }
+
+func TestANetworkTestJoinsOneAddressOfANameUnlessThatFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const nodes = 6
+		c := newCluster(t, 10)
+		defer c.stop()
+		c.startByName(nodes)
+		n := c.nodes[0]
+		for _, peer := range c.nodes[1:] {
+			peer.SetState([]byte("state"))
+		}
+		time.Sleep(time.Minute)
+		states := n.metrics.received.WithLabelValues(Sync.String())
+		before := counter(states)
+		if r, err := n.Reach(t.Context()); err != nil || r.Seeds[0].TCP != "" {
+			t.Fatalf("got %+v and %v", r, err)
+		}
+		if got := counter(states) - before; got > 2 { // a regular exchange may happen meanwhile
+			t.Errorf("%v exchanges of state, want one", got)
+		}
+		for i := 1; i < nodes-1; i++ {
+			c.kill(i)
+		}
+		if r, err := n.Reach(t.Context()); err != nil || r.Seeds[0].TCP != "" {
+			t.Errorf("with one address left, got %+v and %v", r, err)
+		}
+	})
+}
