@@ -115,8 +115,9 @@ type Core struct {
 	accounts  *Accounts
 	timing    timing
 
-	leaving bool
-	wakeDue int64
+	leaving   bool
+	concerned bool // a row has arrived that this node must act on before its next tick
+	wakeDue   int64
 }
 
 // New returns the core of a node under epoch e, whose document is doc. The initial

@@ -159,3 +159,39 @@ func TestAReplyIsDueOnlyOnce(t *testing.T) {
 		t.Error("a reply is still due after an attempt to send it")
 	}
 }
+
+func TestARoutineRowIsActedOnBeforeTheNextTickOnlyIfItConcernsTheNode(t *testing.T) {
+	t.Parallel()
+	p := newTestNetwork(t, documentWith(3, 1))
+	p.ticks(40)
+	c := p.boxes[0].core
+	c.Turn(p.now+1, uint64(p.now/1e6), false)
+	p.ticks(quietEvery)
+	if c.concerned {
+		t.Error("the rows of idle peers need a pass")
+	}
+	p.jump(0, 0, 2000)
+	p.ticks(2)
+	if !c.concerned {
+		t.Error("a loan to this node waits for the next tick")
+	}
+}
+
+func TestTheFullRowsOfALargeClusterAreRelayedOnlyWhileSomeAreLost(t *testing.T) {
+	t.Parallel()
+	p := newTestNetwork(t, documentWith(66, 1))
+	p.jump(0, 0, 2000)
+	p.ticks(40)
+	b := p.boxes[0]
+	b.relayed = 0
+	p.clear()
+	p.ticks(fullEvery)
+	if b.relayed != 0 || b.kinds[wire.KindRow] != 65 {
+		t.Errorf("%d rows relayed and %d full ones sent, want none and one to each peer", b.relayed, b.kinds[wire.KindRow])
+	}
+	p.lost = func(from, to int, _ wire.Kind) bool { return from == 0 && to == 1 }
+	p.ticks(2 * fullEvery)
+	if b.relayed == 0 {
+		t.Error("no row is relayed around a broken link")
+	}
+}

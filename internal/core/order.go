@@ -4,7 +4,8 @@ package core
 // position, and order_test.go checks the order from outside.
 
 // Turn does the work that is due, and returns the time by which it must be called again. hasInput
-// means that a packet or a command has arrived since the last call.
+// means that a command or a packet has arrived since the last call. The caller may leave it unset for rows
+// without an urgent change, which then wait for the next tick unless they concern this node.
 func (c *Core) Turn(now int64, wallMillis uint64, hasInput bool) (next int64) {
 	tick := c.timing.takeTick(now)
 	c.node.WallMillis = wallMillis
@@ -13,6 +14,7 @@ func (c *Core) Turn(now int64, wallMillis uint64, hasInput bool) (next int64) {
 	//     new demand.
 	jumped := c.timing.sampleIfDue(now, tick, c.leaving)
 
+	hasInput, c.concerned = hasInput || c.concerned, false
 	if tick || hasInput || jumped || now >= min(c.wakeDue, c.node.Until) {
 		c.wakeDue = c.pass(now, wallMillis, tick)
 	}

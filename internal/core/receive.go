@@ -88,6 +88,7 @@ func (c *Core) merge(now int64, row *ledger.Row, packet []byte) {
 		if back {
 			c.rows.NoteReturn(now, row.Node)
 		}
+		c.concerned = c.concerned || back || c.node.Urgent || c.node.Ledger.Dealing(row.Node)
 		if delta := c.rows.Unblocked(row); delta != nil {
 			c.Receive(now, c.node.Dir.Name(row.Node), delta)
 		}

@@ -27,6 +27,7 @@ func (n *Node) runLoop(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-n.gossip.Arrivals():
+			hasInput = true
 		case call := <-n.calls:
 			call(n.turn())
 			hasInput = true
@@ -34,7 +35,7 @@ func (n *Node) runLoop(ctx context.Context) error {
 		case <-timer.C:
 		}
 		// Routine rows do not wake the loop. They wait for its next turn, which is at most a tick away.
-		hasInput = n.drain(n.gossip.Inbox()) || hasInput
+		hasInput = n.drain() || hasInput
 		timer.Reset(n.runDueWork(&at, hasInput))
 	}
 }
@@ -119,18 +120,18 @@ func (n *Node) announceHang(t loop.Turn) {
 	}
 }
 
-// drain receives up to batchMax messages, and reports whether there was any.
-func (n *Node) drain(inbox <-chan gossip.Message) (received bool) {
+// drain receives up to batchMax messages, and reports whether more may be waiting. An urgent message
+// that it takes has signalled Arrivals, which causes another turn.
+func (n *Node) drain() (more bool) {
 	for range batchMax {
 		select {
-		case m := <-inbox:
+		case m := <-n.gossip.Inbox():
 			n.receive(m)
-			received = true
 		default:
-			return received
+			return false
 		}
 	}
-	n.wakeLoop() // for the rest
+	n.wakeLoop()
 	return true
 }
 

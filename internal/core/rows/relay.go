@@ -7,12 +7,13 @@ import (
 )
 
 // A relayed row arrives where the direct link is broken. But every node receives it several times, which would be
-// a large part of the work of an idle cluster. So an idle node has its rows relayed only while some are getting lost.
+// a large part of the work of an idle or large cluster. So a node that relays only some of its rows does so only while
+// rows are getting lost.
 
-// ObserveLinks notes, at each tick, whether rows are getting lost between an idle node and a peer.
+// ObserveLinks notes, at each tick, whether rows are getting lost between this node and a peer.
 func (x *Exchange) ObserveLinks(now int64) {
 	each, ok := x.out.(EachNetwork)
-	if !ok || !x.idle(now) {
+	if !ok {
 		return
 	}
 	missesRows := func(m ledger.Member) bool { return m.ID != x.node.ID && x.missesRows(now, m.ID) }
@@ -35,7 +36,9 @@ func (x *Exchange) missesRows(now int64, id ledger.NodeID) bool {
 	return !acknowledged || age > half || now-age-sent > half
 }
 
+func (x *Exchange) losesRows(now int64) bool { return now < x.relayUntil }
+
 // relayIsDue reports whether an idle node's next row is relayed.
 func (x *Exchange) relayIsDue(now int64) bool {
-	return now < x.relayUntil && x.ticksSince(now, x.relayed) >= relayEvery
+	return x.losesRows(now) && x.ticksSince(now, x.relayed) >= relayEvery
 }

@@ -60,7 +60,7 @@ type Exchange struct {
 	at             int64       // when the last row was sent
 	toAll, relayed int64       // when a row was last sent to every peer, and when one was last relayed
 	fullToAll      int64       // when a full row was last sent to every peer
-	relayUntil     int64       // until when an idle node has its rows relayed; see ObserveLinks
+	relayUntil     int64       // until when rows count as getting lost; see ObserveLinks
 	activeAt       int64       // when the node last had an update or a loan
 	incarnations   map[ledger.NodeID]incarnation
 	turn           uint64        // the number of calls of Send, by which the peers take turns

@@ -15,18 +15,21 @@ import (
 //   - A calm node has loans, but no request depends on them (calm.go). It sends a row to all peers
 //     every calmEvery ticks, without relay.
 //   - A quiet node has no loans. It sends each row to a fifth of the peers in rotation, and to the
-//     peers on lossy paths. Every fullEvery-th row goes to all peers and is relayed. In a liveness
-//     window of 15 ticks, each peer gets three rows directly and one more by relay.
+//     peers on lossy paths. Every fullEvery-th row goes to all peers. In a liveness window of 15
+//     ticks, each peer thus gets about four rows.
 //   - An idle node has had no loans and no updates for a liveness window. It sends a row to all
-//     peers every quietEvery ticks. Every second one is relayed, but only while rows are getting
-//     lost (relay.go).
+//     peers every quietEvery ticks.
+//
+// Every fullEvery-th row of a quiet node, and every second one of an idle node, is also relayed while rows are
+// getting lost (relay.go).
 //
 // A peer that has just started or returned gets every row until it acknowledges one (reply.go).
 //
 // With copiesFrom or more members, the vector of acknowledged rows dominates a row's size. So each
 // peer gets a copy that has only its own entry of that vector:
 //
-//   - Every fullEvery-th row goes to all peers in full, as does every row during a change of epoch.
+//   - Every fullEvery-th row goes to all peers in full, and is relayed like that of a quiet node. So is
+//     every row during a change of epoch, whether or not any is lost.
 //     Confirming a restart, activating an epoch and checking agreement need full rows.
 //   - Peers that started recently get full rows, which confirm their start.
 //   - An urgent row goes to all peers.
@@ -106,8 +109,18 @@ func (x *Exchange) relaysRow(now int64, active bool) bool {
 	if x.idle(now) {
 		return x.relayIsDue(now)
 	}
-	inTurn := (x.turn+uint64(x.node.Pos+1))%fullEvery == 0
-	return inTurn || !x.sendsCopies() && (active || !x.maySendLess())
+	if !x.sendsCopies() && (active || !x.maySendLess()) {
+		return true
+	}
+	return x.fullRowIsDue(now) && (x.losesRows(now) || !x.maySendLess())
+}
+
+// fullRowIsDue reports whether the current row goes to all peers in full.
+func (x *Exchange) fullRowIsDue(now int64) bool {
+	if x.idle(now) {
+		return x.ticksSince(now, x.toAll) >= quietEvery && x.ticksSince(now, x.fullToAll) >= relayEvery
+	}
+	return (x.turn+uint64(x.node.Pos+1))%fullEvery == 0
 }
 
 func (x *Exchange) sendsCopies() bool { return len(x.epochs.Epoch(x.own.Epoch).Roster) >= copiesFrom }
@@ -116,11 +129,11 @@ func (x *Exchange) sendsCopies() bool { return len(x.epochs.Epoch(x.own.Epoch).R
 func (x *Exchange) sendEach(now int64, each EachNetwork, full []byte, changed, active bool) {
 	copies, idle := x.sendsCopies(), x.idle(now)
 	all := idle && x.ticksSince(now, x.toAll) >= quietEvery
+	if x.fullRowIsDue(now) {
+		x.fullToAll, all, copies = now, true, false
+	}
 	if all {
 		x.toAll = now
-	}
-	if all && x.ticksSince(now, x.fullToAll) >= relayEvery {
-		x.fullToAll, copies = now, false
 	}
 	if copies && x.enc.StartCopies(x.own, x.epochs.Epoch(x.own.Epoch)) != nil {
 		x.out.Publish(full, changed)
@@ -129,8 +142,10 @@ func (x *Exchange) sendEach(now int64, each EachNetwork, full []byte, changed, a
 	needsRow := func(id ledger.NodeID, lossy bool) bool {
 		turn := x.turn + uint64(id)
 		switch {
+		case all:
+			return true
 		case idle:
-			return all || lossy
+			return lossy
 		case active || !x.maySendLess(): // only in a large cluster; see relaysRow
 			return turn%restEvery == 0 || changed || x.node.Ledger.Dealing(id)
 		}
