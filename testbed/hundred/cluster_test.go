@@ -97,6 +97,11 @@ func (c *cluster) install(j job, older string) {
 	for i, line := range printed.Starts() {
 		m := c.machines[i]
 		m.CopyFrom(c.t, workstation)
+		// The flooded node, the origin and the network each do the work of many nodes, and would get an equal
+		// part of the processors. So the other nodes yield to them.
+		if m != c.flooded() {
+			line = "nice -n 15 " + line
+		}
 		m.node = m.Daemon(strings.Replace(line, "2>subak.log", "2>>"+m.logFile, 1))
 		if i%2 == 1 {
 			m.Install(c.t, older)

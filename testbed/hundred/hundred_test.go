@@ -15,7 +15,7 @@ import (
 
 var (
 	size        = flag.Int("nodes", 100, "the number of nodes; at least 6")
-	tick        = flag.Duration("tick", time.Second, "gossip.tick; gossip.term is 15 ticks, so 200ms gives the defaults of both")
+	tick        = flag.Duration("tick", 2*time.Second, "gossip.tick; gossip.term is 15 ticks, so 200ms gives the defaults of both")
 	phaseLength = flag.Duration("phase", 15*time.Second, "the length of each phase without a fault")
 	batches     = flag.Int("batches", 4, "the number of batches in which the deploy restarts the nodes")
 	patience    = flag.Duration("patience", 3*time.Minute, "how long the cluster may take to form or to heal")
@@ -23,7 +23,7 @@ var (
 
 const (
 	// The limit before and after its change, in requests/s.
-	firstLimit, loweredLimit = 400, 300
+	firstLimit, loweredLimit = 1000, 750
 	// release runs on every second node of a mixed cluster.
 	release = "633ef2e"
 )

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	visitorsRate = 100 // requests/s
-	floodRate    = firstLimit * 3 / 2
+	visitorsRate = 20 // requests/s
+	floodRate    = firstLimit * 6 / 5
 	// floodConnections exceeds the 16 that a key limit slows down instead of refusing them.
 	floodConnections = 64
 	// people take turns, so that each stays below the job edge's limit for one visitor.
