@@ -43,7 +43,7 @@
 //
 // memberlist never heals a partition once both sides have declared each other dead. So every 5 to
 // 10 s a node contacts one address of a random seed, resolving its name again, and one peer that is marked
-// dead. It contacts a missing seed every 1 to 2 s. It also contacts a peer that is marked dead as soon as
+// dead. Some nodes contact a missing seed every 1 to 2 s. A node also contacts a peer that is marked dead as soon as
 // a row arrives from it; the peer then sees that it was declared dead and refutes that.
 //
 // Membership only decides where to send. Use the rows themselves to determine freshness: a broken
@@ -53,7 +53,7 @@
 //
 // Every row's frame carries a per-peer counter, because the packets' own sequence numbers may jump.
 // Gaps in the last 128 counters estimate the loss from that peer. Half the fraction of the last 32
-// pings that got no response is a second estimate. A peer becomes "lossy" when either reaches 5 %,
+// pings that got no response is a second estimate. An outage that has ended is part of neither. A peer becomes "lossy" when either reaches 5 %,
 // until both are under 3 %. Changed rows are sent to lossy peers again after 25 ms. These copies
 // are marked and not counted, or they would hide the loss.
 //

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
 // An express packet is a low-latency datagram that shares the gossip port, but bypasses memberlist
@@ -57,9 +59,10 @@ type salt [saltBytes]byte
 // express sends and receives express packets, without allocating.
 type express struct {
 	*sharedState
-	handler atomic.Pointer[func(from string, packet []byte)]
-	began   time.Time
-	checks  chan *pathCheck // new path checks, for checkLoop
+	handler         atomic.Pointer[func(from string, packet []byte)]
+	began           time.Time
+	checks          chan *pathCheck // new path checks, for checkLoop
+	candidateProbes *rate.Limiter
 
 	sendMu sync.Mutex // guards the next four
 	sealer sealKey
@@ -84,6 +87,7 @@ func newExpress(s *sharedState) express {
 	return express{
 		sharedState: s, salt: first, fromPeers: make(chan []byte, maxUnopened), fromOthers: make(chan []byte, maxUnopened),
 		openers: map[salt]*sealKey{}, sessions: map[sessionID]*session{}, began: time.Now(), checks: make(chan *pathCheck, maxPeers),
+		candidateProbes: rate.NewLimiter(candidateProbeRate, candidateProbeBurst),
 	}
 }
 

@@ -46,6 +46,9 @@ const (
 	// The node stops probing the paths to a peer when it has sent no data to that peer for
 	// checkIdle.
 	checkIdle = 10 * time.Second
+	// A node probes at most candidateProbeRate candidate relays a second, after a burst. A node that is cut off or
+	// short of CPU time searches for all its peers at once, and each such probe costs the cluster four packets.
+	candidateProbeRate, candidateProbeBurst = 20, 200
 	// maxProbeEvents is the length of a path check's event queue.
 	maxProbeEvents = 16
 )
@@ -140,7 +143,9 @@ func (e *express) runCheck(c *pathCheck) {
 			}
 			paths, next := s.round(e.now(), c.used.Swap(false))
 			for _, relay := range paths {
-				e.sendProbe(relay, t)
+				if isCandidate := relay != "" && relay != s.relay; !isCandidate || e.candidateProbes.Allow() {
+					e.sendProbe(relay, t)
+				}
 			}
 			round.Reset(next)
 		}

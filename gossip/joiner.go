@@ -295,11 +295,16 @@ func (k *joiner) reconnect(name string) {
 }
 
 // A seed that has just restarted may have no record of any other node, and may be about to
-// bootstrap a new cluster. To prevent that, every node contacts a seed every 1 to 2 s while that
+// bootstrap a new cluster. To prevent that, several nodes contact a seed every 1 to 2 s while that
 // seed is not a live member.
 
-// maxCalls bounds the concurrent contacts to missing seeds.
-const maxCalls = 8
+const (
+	// maxCalls bounds the concurrent contacts to missing seeds.
+	maxCalls = 8
+	// callersPerSeed is how many nodes contact a missing seed in each round. A founder waits for four rounds, and
+	// is then missed once in 500 million starts.
+	callersPerSeed = 5
+)
 
 // seedTable holds the addresses that each seed had when it last resolved.
 type seedTable struct {
@@ -416,18 +421,27 @@ func (k *joiner) callLoop() {
 		for _, seed := range k.currentSeeds() {
 			// Nodes that start at once form disconnected groups around different seeds, so each must learn all seeds.
 			untried := k.isStarting() && !k.seeds.hasResolved(seed)
-			if untried || len(k.seeds.missing(seed, live)) > 0 {
-				k.callMissing(seed, live)
+			if calls := k.shareOfCalls(len(k.seeds.missing(seed, live)), len(live)); calls > 0 {
+				k.callMissing(seed, live, calls)
+			} else if untried {
+				k.callMissing(seed, live, maxCalls)
 			}
 		}
 	}
 }
 
-func (k *joiner) callMissing(seed string, live map[string]bool) {
+// shareOfCalls returns how many missing addresses this node contacts in one round, so that each is contacted by
+// about callersPerSeed of the live nodes. If all did, each node that returns would exchange its state with all others.
+func (k *joiner) shareOfCalls(missing, live int) int {
+	roundUp := int(k.random(time.Duration(live - 1)))
+	return min((missing*callersPerSeed+roundUp)/live, missing, maxCalls)
+}
+
+func (k *joiner) callMissing(seed string, live map[string]bool, calls int) {
 	if _, err := k.resolveSeed(seed); err != nil { // resolve again, since the seed's address may have changed
 		return
 	}
-	for _, a := range sample(k.sharedState, k.seeds.missing(seed, live), maxCalls) {
+	for _, a := range sample(k.sharedState, k.seeds.missing(seed, live), calls) {
 		if k.seeds.beginCall(a) {
 			k.wg.Go(func() {
 				_, err := k.ml.Load().Join([]string{a.String()}) // rejoinLoop reports failures

@@ -10,6 +10,9 @@ const (
 	ppm        = 1_000_000
 	lossyFrom  = 50_000 // 5 %
 	lossyUntil = 30_000 // a peer stays lossy until its loss is below 3 %, so that a borderline link does not flap
+	// So many consecutive rows or pings are lost only in an outage, or while a node is stalled. They are left out of
+	// the estimates once it is over. The link would otherwise count as lossy for minutes, and get several times the rows.
+	outageRows, outagePings = 5, 3
 )
 
 // rowLoss estimates the packet loss on the direct path from one peer, from gaps in the counter that
@@ -33,6 +36,9 @@ func (l *rowLoss) add(counter uint16) {
 			l.seen[back/64] |= 1 << (back % 64)
 		}
 		return
+	}
+	if step > outageRows {
+		step = 1
 	}
 	l.shift(uint(step))
 	l.seen[0] |= 1
@@ -67,6 +73,9 @@ type pingLoss struct {
 }
 
 func (l *pingLoss) add(ok bool) {
+	if streak := l.streak(); ok && streak >= outagePings {
+		l.failed, l.width = l.failed>>streak, l.width-streak
+	}
 	l.failed <<= 1
 	if !ok {
 		l.failed |= 1

@@ -142,7 +142,7 @@ func TestRowLossAgreesWithAList(t *testing.T) {
 		l.add(start)
 		head := 0
 		for range rapid.IntRange(1, 300).Draw(t, "rows") {
-			n := max(head+rapid.IntRange(-30, 40).Draw(t, "step"), 0)
+			n := max(head+rapid.IntRange(-outageRows, outageRows).Draw(t, "step"), 0)
 			arrived[n] = true
 			head = max(head, n)
 			l.add(start + uint16(n))
@@ -164,7 +164,7 @@ func TestLossThresholdHasHysteresis(t *testing.T) {
 	rows := func(lost int) *rowLoss {
 		var l rowLoss
 		for i := range rowWindow {
-			if i == 0 || i == rowWindow-1 || i > lost {
+			if i%2 == 0 || i > 2*lost {
 				l.add(uint16(i))
 			}
 		}
@@ -188,7 +188,7 @@ func TestLossThresholdHasHysteresis(t *testing.T) {
 func TestPingLossCountsHalfAndStreaks(t *testing.T) {
 	var l pingLoss
 	for i := range 32 {
-		l.add(i >= 8 && i < 28) // 8 old failures, 4 new
+		l.add((i >= 16 || i%2 == 1) && i < 28) // 8 old failures, 4 new
 	}
 	if got := l.estimate(); got != 12*ppm/32/2 {
 		t.Errorf("estimate %d", got)
