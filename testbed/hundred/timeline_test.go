@@ -4,7 +4,6 @@ package hundred
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -122,12 +121,19 @@ func (tl *timeline) judge() {
 	tl.phases[len(tl.phases)-1].to = time.Now()
 	tl.t.Logf("%d nodes with a tick of %v; a star marks the phases without a fault\n%s%s", *size, *tick, tl.table(), strings.Join(tl.durations, "\n"))
 	tl.checkBound()
+	var pages visitors.Tally // one phase has too few for a percentage
 	for _, p := range tl.phases {
 		if p.calm {
-			tl.checkService(p)
-		} else if len(p.failures) > 0 {
+			tl.checkFlood(p)
+			pages.Pages += p.pages.Pages
+			pages.Whole += p.pages.Whole
+		}
+		if len(p.failures) > 0 {
 			tl.t.Logf("%s: the first broken page: %v", p.name, p.failures[0])
 		}
+	}
+	if got := pages.WholePercent(); got < wholePagesMin {
+		tl.t.Errorf("outside the faults, %.0f %% of %d pages arrived whole, want %d %%", got, pages.Pages, wholePagesMin)
 	}
 }
 
@@ -191,11 +197,7 @@ func (tl *timeline) checkAllowance(a allowance) {
 
 func (a allowance) covers(b allowance) bool { return a.rate >= b.rate && a.burst >= b.burst }
 
-func (tl *timeline) checkService(p *phase) {
-	if got := p.pages.WholePercent(); got < wholePagesMin {
-		tl.t.Errorf("%s: %.0f %% of the pages arrived whole, want %d %%; the first failures:\n%v",
-			p.name, got, wholePagesMin, errors.Join(p.failures[:min(5, len(p.failures))]...))
-	}
+func (tl *timeline) checkFlood(p *phase) {
 	if got := tl.floodShare(p); p.flooded && got < floodShareMin {
 		tl.t.Errorf("%s: the flood got %.0f %% of the rest of the limit, want %d %%", p.name, got, floodShareMin)
 	}
