@@ -190,8 +190,8 @@ func TestTheFullRowsOfALargeClusterAreRelayedOnlyWhileSomeAreLost(t *testing.T) 
 		t.Errorf("%d rows relayed and %d full ones sent, want none and one to each peer", b.relayed, b.kinds[wire.KindRow])
 	}
 	p.lost = func(from, to int, _ wire.Kind) bool { return from == 0 && to == 1 }
-	p.ticks(2 * fullEvery)
+	p.ticks(fullEvery - 1)
 	if b.relayed == 0 {
-		t.Error("no row is relayed around a broken link")
+		t.Error("no row is relayed around a broken link before the peer is lost")
 	}
 }

@@ -70,7 +70,7 @@ func (c *Core) merge(now int64, row *ledger.Row, packet []byte) {
 	if age := c.node.Ledger.Age(now, row.Node); age < 0 || age > c.node.Live.Nanoseconds() {
 		back = true
 	}
-	before := c.node.Ledger.PeerRow(row.Node)
+	before, wasDealing := c.node.Ledger.PeerRow(row.Node), c.node.Ledger.Dealing(row.Node)
 	switch outcome := c.node.Ledger.Merge(now, row); outcome {
 	case ledger.Applied:
 		c.shares.Set.MarkRow(before, row)
@@ -88,7 +88,8 @@ func (c *Core) merge(now int64, row *ledger.Row, packet []byte) {
 		if back {
 			c.rows.NoteReturn(now, row.Node)
 		}
-		c.concerned = c.concerned || back || c.node.Urgent || c.node.Ledger.Dealing(row.Node)
+		affectsLoans := wasDealing || c.node.Ledger.Dealing(row.Node)
+		c.concerned = c.concerned || affectsLoans || back || c.node.Urgent
 		if delta := c.rows.Unblocked(row); delta != nil {
 			c.Receive(now, c.node.Dir.Name(row.Node), delta)
 		}

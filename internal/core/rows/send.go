@@ -20,16 +20,16 @@ import (
 //   - An idle node has had no loans and no updates for a liveness window. It sends a row to all
 //     peers every quietEvery ticks.
 //
-// Every fullEvery-th row of a quiet node, and every second one of an idle node, is also relayed while rows are
-// getting lost (relay.go).
+// While rows are getting lost, a quiet node has one relayed at once and then every fullEvery ticks, and an idle
+// node every relayEvery ticks (relay.go).
 //
 // A peer that has just started or returned gets every row until it acknowledges one (reply.go).
 //
 // With copiesFrom or more members, the vector of acknowledged rows dominates a row's size. So each
 // peer gets a copy that has only its own entry of that vector:
 //
-//   - Every fullEvery-th row goes to all peers in full, and is relayed like that of a quiet node. So is
-//     every row during a change of epoch, whether or not any is lost.
+//   - Every fullEvery-th row goes to all peers in full, as does every row during a change of epoch.
+//     Outside such a change, rows are relayed like those of a quiet node.
 //     Confirming a restart, activating an epoch and checking agreement need full rows.
 //   - Peers that started recently get full rows, which confirm their start.
 //   - An urgent row goes to all peers.
@@ -112,7 +112,10 @@ func (x *Exchange) relaysRow(now int64, active bool) bool {
 	if !x.sendsCopies() && (active || !x.maySendLess()) {
 		return true
 	}
-	return x.fullRowIsDue(now) && (x.losesRows(now) || !x.maySendLess())
+	if !x.maySendLess() {
+		return x.fullRowIsDue(now)
+	}
+	return x.losesRows(now) && x.ticksSince(now, x.relayed) >= fullEvery
 }
 
 // fullRowIsDue reports whether the current row goes to all peers in full.
