@@ -46,8 +46,10 @@ const (
 	// The node stops probing the paths to a peer when it has sent no data to that peer for
 	// checkIdle.
 	checkIdle = 10 * time.Second
-	// A node probes at most candidateProbeRate candidate relays a second, after a burst. A node that is cut off or
-	// short of CPU time searches for all its peers at once, and each such probe costs the cluster four packets.
+	// After the first freeRounds of each search, a node probes at most candidateProbeRate candidate relays a second,
+	// beyond a burst. A node that is cut off or short of CPU time searches for all its peers at once, and each
+	// such probe costs the cluster four packets.
+	freeRounds                              = 3
 	candidateProbeRate, candidateProbeBurst = 20, 200
 	// maxProbeEvents is the length of a path check's event queue.
 	maxProbeEvents = 16
@@ -143,7 +145,7 @@ func (e *express) runCheck(c *pathCheck) {
 			}
 			paths, next := s.round(e.now(), c.used.Swap(false))
 			for _, relay := range paths {
-				if isCandidate := relay != "" && relay != s.relay; !isCandidate || e.candidateProbes.Allow() {
+				if !s.isLateCandidate(relay) || e.candidateProbes.Allow() {
 					e.sendProbe(relay, t)
 				}
 			}
@@ -196,6 +198,11 @@ type pathSearch struct {
 }
 
 func (s *pathSearch) end() { s.relay, s.done = "", true }
+
+// isLateCandidate reports whether a path of the current round is a candidate relay after the free rounds.
+func (s *pathSearch) isLateCandidate(path string) bool {
+	return path != "" && s.relay == "" && s.rounds > freeRounds
+}
 
 // directPathFails reports whether the peer keeps replying through the relay alone. One such reply proves nothing,
 // because a peer that has just started, or was busy, replies on whichever path it reads first.

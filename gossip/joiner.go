@@ -301,9 +301,9 @@ func (k *joiner) reconnect(name string) {
 const (
 	// maxCalls bounds the concurrent contacts to missing seeds.
 	maxCalls = 8
-	// callersPerSeed is how many nodes contact a missing seed in each round. A founder waits for four rounds, and
-	// is then missed once in 500 million starts.
-	callersPerSeed = 5
+	// callersPerSeed is how many nodes contact a missing address of a name in each round. A founder waits for at
+	// least three rounds, and is then missed once in a billion starts.
+	callersPerSeed = 7
 )
 
 // seedTable holds the addresses that each seed had when it last resolved.
@@ -334,10 +334,11 @@ func (t *seedTable) resolved(seed string, addrs []netip.AddrPort) {
 	})
 }
 
-func (t *seedTable) hasResolved(seed string) bool {
+// count returns the number of addresses to which a seed last resolved.
+func (t *seedTable) count(seed string) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.addrs[seed] != nil
+	return len(t.addrs[seed])
 }
 
 // keepOnly drops the addresses of seeds that a reload has removed.
@@ -419,12 +420,16 @@ func (k *joiner) callLoop() {
 			}
 		}
 		for _, seed := range k.currentSeeds() {
-			// Nodes that start at once form disconnected groups around different seeds, so each must learn all seeds.
-			untried := k.isStarting() && !k.seeds.hasResolved(seed)
-			if calls := k.shareOfCalls(len(k.seeds.missing(seed, live)), len(live)); calls > 0 {
+			calls := min(len(k.seeds.missing(seed, live)), maxCalls)
+			switch addresses := k.seeds.count(seed); {
+			case addresses > callersPerSeed: // a name for many nodes, which all have it as their seed
+				calls = k.shareOfCalls(len(k.seeds.missing(seed, live)), len(live))
+			case addresses == 0 && k.isStarting():
+				// Nodes that start at once form disconnected groups around different seeds, so each must learn all seeds.
+				calls = maxCalls
+			}
+			if calls > 0 {
 				k.callMissing(seed, live, calls)
-			} else if untried {
-				k.callMissing(seed, live, maxCalls)
 			}
 		}
 	}

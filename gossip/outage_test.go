@@ -50,8 +50,8 @@ func TestANodeThatIsCutOffSendsABoundedNumberOfProbes(t *testing.T) {
 		before := probesOf(m.nodes[0].metrics)
 		m.cut(cuts...)
 		time.Sleep(seconds * time.Second)
-		const direct = (nodes - 1) * (fastRounds + 5)
-		if got, most := probesOf(m.nodes[0].metrics)-before, direct+candidateProbeBurst+seconds*candidateProbeRate; got > float64(most) {
+		const free = (nodes - 1) * (fastRounds + 5 + 2*rankedPerRound + 1) // the direct probes, and two rounds of candidates
+		if got, most := probesOf(m.nodes[0].metrics)-before, free+candidateProbeBurst+seconds*candidateProbeRate; got > float64(most) {
 			t.Errorf("%v probes, want at most %d", got, most)
 		}
 	})
