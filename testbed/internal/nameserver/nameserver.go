@@ -32,12 +32,12 @@ func Start(t testing.TB, host Host, resolve Resolve) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { conn.Close() })
+	t.Cleanup(func() { _ = conn.Close() })
 	listener, err := host.Listen("tcp", ":53")
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { listener.Close() })
+	t.Cleanup(func() { _ = listener.Close() })
 	go Serve(conn, resolve)
 	go serveStreams(listener, resolve)
 }

@@ -13,7 +13,7 @@ func UseFirstHost() error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }() // the mount keeps the file
 	file := filepath.Join(dir, "resolv.conf")
 	if err := os.WriteFile(file, []byte("nameserver 10.77.0.1\n"), 0o600); err != nil {
 		return err
