@@ -123,7 +123,7 @@ func (x *Exchange) fullRowIsDue(now int64) bool {
 	if x.idle(now) {
 		return x.ticksSince(now, x.toAll) >= quietEvery && x.ticksSince(now, x.fullToAll) >= relayEvery
 	}
-	return (x.turn+uint64(x.node.Pos+1))%fullEvery == 0
+	return x.ticksSince(now, x.fullToAll) >= fullEvery
 }
 
 func (x *Exchange) sendsCopies() bool { return len(x.epochs.Epoch(x.own.Epoch).Roster) >= copiesFrom }
