@@ -1,6 +1,9 @@
 package gossip
 
 import (
+	"context"
+	"net/netip"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -53,6 +56,64 @@ func TestANodeThatIsCutOffSendsABoundedNumberOfProbes(t *testing.T) {
 		const free = (nodes - 1) * (fastRounds + 5 + 2*rankedPerRound + 1) // the direct probes, and two rounds of candidates
 		if got, most := probesOf(m.nodes[0].metrics)-before, free+candidateProbeBurst+seconds*candidateProbeRate; got > float64(most) {
 			t.Errorf("%v probes, want at most %d", got, most)
+		}
+	})
+}
+
+func TestOnlySomeNodesContactAMissingAddressOfAName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const nodes, rounds = 4 * callersPerSeed, 20
+		c := newCluster(t, 12)
+		defer c.stop()
+		var addresses []netip.Addr
+		for i := range nodes + 1 { // nothing runs at the last
+			addresses = append(addresses, netip.MustParseAddrPort(addrOf(i)).Addr())
+		}
+		var lookups atomic.Int64 // each contact begins with one
+		for i := range nodes {
+			c.start(i, func(cfg *Config) {
+				cfg.Seeds, cfg.RejoinInterval = []string{"peers.test:7946"}, maxRejoin
+				cfg.Lookup = func(context.Context, string) ([]netip.Addr, error) {
+					lookups.Add(1)
+					return addresses, nil
+				}
+			})
+		}
+		c.within(time.Minute, "all see all", c.see(nodes-1))
+		time.Sleep(2 * eagerTries * eagerEvery)
+		lookups.Store(0)
+		time.Sleep(rounds * eagerEvery)
+		if got := lookups.Load() / rounds; got == 0 || got > 2*callersPerSeed {
+			t.Errorf("%d nodes look up the name in each round, want about %d", got, callersPerSeed)
+		}
+	})
+}
+
+func TestTheEarlyContactsGoToASeedThatIsNoMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 13)
+		defer c.stop()
+		const seed = "balancer.test:7946"
+		balancer := netip.MustParseAddrPort(addrOf(9))
+		var lookups atomic.Int64
+		n := c.start(0, func(cfg *Config) {
+			cfg.Seeds = nil
+			cfg.Lookup = func(context.Context, string) ([]netip.Addr, error) {
+				lookups.Add(1)
+				return []netip.Addr{balancer.Addr()}, nil
+			}
+		})
+		c.start(1, nil)
+		c.within(time.Minute, "both are live", c.see(1))
+		time.Sleep(2 * eagerTries * eagerEvery)
+		k := &n.joiner
+		n.SetSeeds([]string{seed})
+		k.seeds.resolved(seed, []netip.AddrPort{balancer})
+		k.seeds.beginCall(balancer)
+		k.seeds.endCall(balancer, true) // it has responded
+		k.exchangeState(2)
+		if lookups.Load() == 0 {
+			t.Error("the contact went to a peer instead of the seed")
 		}
 	})
 }

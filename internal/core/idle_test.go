@@ -195,3 +195,31 @@ func TestTheFullRowsOfALargeClusterAreRelayedOnlyWhileSomeAreLost(t *testing.T) 
 		t.Error("no row is relayed around a broken link before the peer is lost")
 	}
 }
+
+func TestARowThatEndsALoanIsActedOnBeforeTheNextTick(t *testing.T) {
+	t.Parallel()
+	p := newTestNetwork(t, documentWith(2, 1))
+	p.ticks(40)
+	p.jump(0, 0, 1e6)
+	p.ticks(4)
+	borrower, lender := p.boxes[0].core, p.boxes[1].core
+	wall := uint64(p.now / 1e6)
+	// A reading of the meters would replace the test's demand.
+	borrower.timing.sampleDue, borrower.timing.tickDue = p.now+testTick.Nanoseconds(), p.now+testTick.Nanoseconds()
+	borrower.Turn(p.now+1, wall, true)
+	if !borrower.Ledger().Dealing(1) {
+		t.Fatal("nothing is lent: the test setup is ineffective")
+	}
+	p.boxes[0].sent = nil
+	p.jump(1, 0, 1e6)
+	lender.pass(p.now+1, wall, true)
+	p.deliver()
+	if borrower.Ledger().Dealing(1) {
+		t.Fatal("the loan has not ended: the test setup is ineffective")
+	}
+	before := borrower.Budgets()[0].Total[0]
+	borrower.Turn(p.now+2, wall, false)
+	if after := borrower.Budgets()[0].Total[0]; after >= before {
+		t.Errorf("the target is %d after the row, and was %d", after, before)
+	}
+}
