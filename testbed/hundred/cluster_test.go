@@ -35,7 +35,7 @@ const (
 // cluster is a network of machines. Its first host has DNS and the origin.
 type cluster struct {
 	t        *testing.T
-	net      *wan.Net
+	net      *wan.LAN
 	outside  *wan.Host
 	machines []*machine
 }
@@ -57,7 +57,7 @@ func newCluster(t *testing.T) *cluster {
 	for i := range *size {
 		names = append(names, fmt.Sprintf("n%03d", i))
 	}
-	network, err := wan.New(wan.Config{Hosts: names})
+	network, err := wan.NewLAN(names)
 	must(t, err)
 	t.Cleanup(func() { network.Close() })
 	c := &cluster{t: t, net: network, outside: network.Hosts()[0]}
@@ -138,7 +138,7 @@ func (c *cluster) stop(machines []*machine) {
 func (c *cluster) cutPower(machines []*machine) {
 	c.checkNoCrash()
 	lost := c.positions(machines)
-	c.net.Set(func(src, dst int, r *wan.Rule) { r.Block = lost[src] || lost[dst] })
+	must(c.t, c.net.Cut(func(src, dst int) bool { return lost[src] || lost[dst] }))
 	for _, m := range machines {
 		m.withdraw()
 		m.node.Kill()
@@ -148,7 +148,7 @@ func (c *cluster) cutPower(machines []*machine) {
 // separate cuts the links between side and the other machines, and restores all other links.
 func (c *cluster) separate(side []*machine) {
 	inside := c.positions(side)
-	c.net.Set(func(src, dst int, r *wan.Rule) { r.Block = src != 0 && dst != 0 && inside[src] != inside[dst] })
+	must(c.t, c.net.Cut(func(src, dst int) bool { return src != 0 && dst != 0 && inside[src] != inside[dst] }))
 }
 
 // positions returns the machines as a set of positions in the network.

@@ -20,7 +20,7 @@ import (
 
 const (
 	tunPath = "/dev/net/tun"
-	device  = "wan0" // name of the TUN device in every host
+	device  = "wan0" // name of the network device in every host
 	// tunQueue is how many packets a host's kernel buffers for the switch. The default of 500 is
 	// too small for a TCP burst.
 	tunQueue = 5000
@@ -35,14 +35,16 @@ type inside struct {
 	starts  chan func() // functions to run on the thread that starts the host's processes
 }
 
-// newHost creates a host's network namespace, with its TUN device configured and up. routes lists
-// additional addresses that are reached through the switch.
-func newHost(position int, name string, routes []netip.Addr) (*Host, error) {
+// newHost creates a host's network namespace, and calls connect on a thread inside it to give it a device.
+func newHost(position int, name string, connect func(*Host) error) (*Host, error) {
 	h := &Host{Name: name, V4: address4(position), V6: address6(position)}
 	h.inside = inside{space: netns.None(), tun: -1, starts: make(chan func())}
 	built := make(chan error, 1)
 	goOnOwnThread(func() {
-		err := h.build(routes)
+		err := h.build()
+		if err == nil {
+			err = connect(h)
+		}
 		built <- err
 		if err != nil {
 			return
@@ -78,8 +80,8 @@ func goOnOwnThread(f func()) {
 	}()
 }
 
-// build creates the host's namespace and devices. It must run on the host's locked thread.
-func (h *Host) build(routes []netip.Addr) error {
+// build creates the host's namespace. It must run on the host's locked thread.
+func (h *Host) build() error {
 	space, err := netns.New()
 	if err != nil {
 		return fmt.Errorf("make a network namespace: %w", err)
@@ -92,7 +94,12 @@ func (h *Host) build(routes []netip.Addr) error {
 	if err := loopbackUp(); err != nil {
 		return fmt.Errorf("bring up the loopback: %w", err)
 	}
-	if in.tun, err = openTUN(device); err != nil {
+	return nil
+}
+
+// connectToSwitch creates the host's TUN device. routes lists additional addresses that are reached through the switch.
+func (h *Host) connectToSwitch(routes []netip.Addr) (err error) {
+	if h.inside.tun, err = openTUN(device); err != nil {
 		return err
 	}
 	// Best effort: this only saves router solicitations and link-local traffic.

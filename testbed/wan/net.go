@@ -34,9 +34,9 @@ func New(cfg Config) (*Net, error) {
 		routes = append(routes, nat.Public)
 	}
 	for i, name := range cfg.Hosts {
-		h, err := newHost(i, name, routes)
+		h, err := newHost(i, name, func(h *Host) error { return h.connectToSwitch(routes) })
 		if err != nil {
-			return nil, errors.Join(err, n.closeHosts())
+			return nil, errors.Join(err, closeAll(n.hosts))
 		}
 		n.hosts = append(n.hosts, h)
 	}
@@ -46,7 +46,7 @@ func New(cfg Config) (*Net, error) {
 	var err error
 	n.proc, err = startSwitch(cfg, n.hosts)
 	if err != nil {
-		return nil, errors.Join(err, n.closeHosts())
+		return nil, errors.Join(err, closeAll(n.hosts))
 	}
 	return n, nil
 }
@@ -88,13 +88,13 @@ func (n *Net) Stats() Stats {
 // Close stops the switch and frees the hosts. Their processes continue without a network,
 // unless they were started with a Pdeathsig.
 func (n *Net) Close() error {
-	n.closed.Do(func() { n.err = errors.Join(n.proc.close(), n.closeHosts()) })
+	n.closed.Do(func() { n.err = errors.Join(n.proc.close(), closeAll(n.hosts)) })
 	return n.err
 }
 
-func (n *Net) closeHosts() error {
+func closeAll(hosts []*Host) error {
 	var errs []error
-	for _, h := range n.hosts {
+	for _, h := range hosts {
 		errs = append(errs, h.close())
 	}
 	return errors.Join(errs...)

@@ -15,6 +15,8 @@
 // that neither a busy machine nor a busy caller delays packets. New starts the switch, and Close
 // stops it.
 //
+// A [LAN] connects the same kind of hosts without the switch, for tests with more hosts than the switch has time for.
+//
 // fate.go, core.go and nat.go do no I/O; wire.go connects them to the devices.
 //
 // Units: times are time.Duration, lengths are bytes of the IP packet, and probabilities are parts
