@@ -59,10 +59,11 @@ type salt [saltBytes]byte
 // express sends and receives express packets, without allocating.
 type express struct {
 	*sharedState
-	handler         atomic.Pointer[func(from string, packet []byte)]
-	began           time.Time
-	checks          chan *pathCheck // new path checks, for checkLoop
-	candidateProbes *rate.Limiter
+	handler atomic.Pointer[func(from string, packet []byte)]
+	began   time.Time
+	checks  chan *pathCheck // new path checks, for checkLoop
+
+	earlyProbes, lateProbes *rate.Limiter // see earlyRounds
 
 	sendMu sync.Mutex // guards the next four
 	sealer sealKey
@@ -87,7 +88,7 @@ func newExpress(s *sharedState) express {
 	return express{
 		sharedState: s, salt: first, fromPeers: make(chan []byte, maxUnopened), fromOthers: make(chan []byte, maxUnopened),
 		openers: map[salt]*sealKey{}, sessions: map[sessionID]*session{}, began: time.Now(), checks: make(chan *pathCheck, maxPeers),
-		candidateProbes: rate.NewLimiter(candidateProbeRate, candidateProbeBurst),
+		earlyProbes: rate.NewLimiter(candidateProbeRate, earlyProbeBurst), lateProbes: rate.NewLimiter(candidateProbeRate, lateProbeBurst),
 	}
 }
 

@@ -46,11 +46,13 @@ const (
 	// The node stops probing the paths to a peer when it has sent no data to that peer for
 	// checkIdle.
 	checkIdle = 10 * time.Second
-	// After the first freeRounds of each search, a node probes at most candidateProbeRate candidate relays a second,
-	// beyond a burst. A node that is cut off or short of CPU time searches for all its peers at once, and each
-	// such probe costs the cluster four packets.
-	freeRounds                              = 3
-	candidateProbeRate, candidateProbeBurst = 20, 200
+	// A node that is cut off or short of CPU time searches for all its peers at once, and each probe of a candidate
+	// relay costs the cluster four packets. So it sends only candidateProbeRate of them a second, beyond a burst.
+	// The first earlyRounds of all searches have a budget of their own, so that the long searches for dead peers
+	// do not delay a new one. Its burst is enough for over a hundred links that are cut together.
+	earlyRounds                     = 3
+	candidateProbeRate              = 20
+	earlyProbeBurst, lateProbeBurst = 600, 200
 	// maxProbeEvents is the length of a path check's event queue.
 	maxProbeEvents = 16
 )
@@ -128,7 +130,7 @@ func (e *express) runCheck(c *pathCheck) {
 		directRTT: time.Duration(r.rtt.Load()), usedAt: e.now(),
 		rank: func() []string { return e.relaysTo(name) }, random: func(n int) int { return int(e.random(time.Duration(n - 1))) },
 	}
-	round := time.NewTimer(0)
+	round, due := time.NewTimer(0), e.now()
 	defer round.Stop()
 	warned := false
 	for !s.done {
@@ -143,9 +145,10 @@ func (e *express) runCheck(c *pathCheck) {
 				s.end()
 				break
 			}
-			paths, next := s.round(e.now(), c.used.Swap(false))
+			paths, next := s.roundOrWait(e.now(), due, &c.used)
+			due = e.now() + next
 			for _, relay := range paths {
-				if !s.isLateCandidate(relay) || e.candidateProbes.Allow() {
+				if e.mayProbe(s, relay) {
 					e.sendProbe(relay, t)
 				}
 			}
@@ -163,6 +166,17 @@ func (e *express) runCheck(c *pathCheck) {
 	}
 	r.unanswered.Store(0)
 	r.check.Store(nil)
+}
+
+// mayProbe reports whether a path of the search's current round is within the budgets for candidate relays.
+func (e *express) mayProbe(s *pathSearch, path string) bool {
+	switch {
+	case path == "" || path == s.relay:
+		return true
+	case s.rounds <= earlyRounds:
+		return e.earlyProbes.Allow()
+	}
+	return e.lateProbes.Allow()
 }
 
 func (r *route) setRelay(relay string) {
@@ -199,14 +213,18 @@ type pathSearch struct {
 
 func (s *pathSearch) end() { s.relay, s.done = "", true }
 
-// isLateCandidate reports whether a path of the current round is a candidate relay after the free rounds.
-func (s *pathSearch) isLateCandidate(path string) bool {
-	return path != "" && s.relay == "" && s.rounds > freeRounds
-}
-
 // directPathFails reports whether the peer keeps replying through the relay alone. One such reply proves nothing,
 // because a peer that has just started, or was busy, replies on whichever path it reads first.
 func (s *pathSearch) directPathFails() bool { return s.relay != "" && s.onlyRelayed > healedAfter }
+
+// roundOrWait is round for a timer that was set for the time due. If the timer is late, this node is short of CPU
+// time. The missing replies are then probably in its own socket, and more probes would keep it short. So it waits.
+func (s *pathSearch) roundOrWait(now, due time.Duration, used *atomic.Bool) (paths []string, next time.Duration) {
+	if late := now - due; late > directTimeout {
+		return nil, min(late, searchEveryMax)
+	}
+	return s.round(now, used.Swap(false))
+}
 
 // round returns the paths to probe now, with "" for the direct one, and the time until the next round.
 func (s *pathSearch) round(now time.Duration, used bool) (paths []string, next time.Duration) {

@@ -25,8 +25,8 @@ const (
 	// maxBuffered is how many packets from a new sender process (session) are buffered until that
 	// process responds to the anti-replay challenge, which takes one round trip.
 	maxBuffered = 32
-	// An unanswered anti-replay challenge is resent when another packet of the session arrives, at
-	// most once per challengeEvery. It expires after challengeFor.
+	// An unanswered anti-replay challenge is resent when another packet of the session arrives. The pause is at least
+	// challengeEvery and doubles, since a peer that is merely busy responds to each. It expires after challengeFor.
 	challengeEvery = 50 * time.Millisecond
 	challengeFor   = 5 * time.Second
 	// maxSessions bounds the session table, which also holds the sessions of processes that have
@@ -101,6 +101,8 @@ func (e *express) admitLocked(s *session, kind expressKind, sequence uint64, pac
 // bufferLocked buffers a packet from a sender process that has not yet passed the anti-replay
 // challenge, and sends the challenge. If the buffer is full, the oldest packet is dropped.
 func (e *express) bufferLocked(s *session, peer target, p bufferedPacket) {
+	// The path works, so no relay is needed. A replayed packet can only delay the search for one.
+	peer.route.unanswered.Store(0)
 	now := time.Now()
 	if s.pending == nil || now.Sub(s.pending.made) > challengeFor {
 		s.pending = &challenge{made: now}
@@ -111,7 +113,7 @@ func (e *express) bufferLocked(s *session, peer target, p bufferedPacket) {
 		c.buffered = slices.Delete(c.buffered, 0, 1)
 		e.drop(reasonUnproven)
 	}
-	if now.Sub(c.sent) >= challengeEvery {
+	if now.Sub(c.sent) >= max(challengeEvery, c.sent.Sub(c.made)) {
 		c.sent = now
 		e.sendDirect(peer, expressChallenge, c.nonce[:])
 	}

@@ -54,8 +54,78 @@ func TestANodeThatIsCutOffSendsABoundedNumberOfProbes(t *testing.T) {
 		m.cut(cuts...)
 		time.Sleep(seconds * time.Second)
 		const free = (nodes - 1) * (fastRounds + 5 + 2*rankedPerRound + 1) // the direct probes, and two rounds of candidates
-		if got, most := probesOf(m.nodes[0].metrics)-before, free+candidateProbeBurst+seconds*candidateProbeRate; got > float64(most) {
+		if got, most := probesOf(m.nodes[0].metrics)-before, free+lateProbeBurst+seconds*candidateProbeRate; got > float64(most) {
 			t.Errorf("%v probes, want at most %d", got, most)
+		}
+	})
+}
+
+func TestLongSearchesLeaveTheProbesOfNewOnesAndOfPathsInUse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newExpress(nil)
+		allowed := func(s *pathSearch, path string) (n int) {
+			for n < 1000 && e.mayProbe(s, path) {
+				n++
+			}
+			return n
+		}
+		for _, step := range []struct {
+			name   string
+			search pathSearch
+			path   string
+			want   int
+		}{
+			{"a candidate of a long search", pathSearch{rounds: earlyRounds + 1}, "r", lateProbeBurst},
+			{"a candidate of a new search", pathSearch{rounds: earlyRounds}, "r", earlyProbeBurst},
+			{"the direct path", pathSearch{rounds: 1}, "", 1000},
+			{"the relay in use", pathSearch{rounds: 2, relay: "r"}, "r", 1000},
+		} {
+			if got := allowed(&step.search, step.path); got != step.want {
+				t.Errorf("%s: %d probes at once, want %d", step.name, got, step.want)
+			}
+		}
+	})
+}
+
+func TestANodeWhoseTimersAreLateWaitsInsteadOfProbing(t *testing.T) {
+	const due = time.Second
+	for _, test := range []struct {
+		late   time.Duration
+		probes int
+		next   time.Duration
+	}{
+		{time.Millisecond, 1, directTimeout},
+		{300 * time.Millisecond, 0, 300 * time.Millisecond},
+		{time.Minute, 0, searchEveryMax},
+	} {
+		var used atomic.Bool
+		used.Store(true)
+		paths, next := new(pathSearch).roundOrWait(due+test.late, due, &used)
+		if len(paths) != test.probes || next != test.next {
+			t.Errorf("%v late: %d probes and a wait of %v, want %d and %v", test.late, len(paths), next, test.probes, test.next)
+		}
+	}
+}
+
+func TestAPeerThatIsSlowToProveItsSessionGetsFewChallengesAndNoProbes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		defer c.stop()
+		a := c.start(0, nil)
+		c.start(1, nil)
+		c.within(time.Minute, "both are live", c.see(1))
+		peer, _ := findTarget(*a.peers.targets.Load(), nameOf(1))
+		var neverProven session
+		for range 100 {
+			peer.route.unanswered.Add(1)
+			a.express.bufferLocked(&neverProven, peer, bufferedPacket{})
+			time.Sleep(40 * time.Millisecond)
+		}
+		if sent := a.express.number; sent < 5 || sent > 10 {
+			t.Errorf("%d challenges for 100 packets in 4 s, want 5 to 10", sent)
+		}
+		if peer.route.silent() {
+			t.Error("the peer counts as silent, although its packets arrive")
 		}
 	})
 }

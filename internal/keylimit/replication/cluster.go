@@ -213,7 +213,7 @@ func (c *cluster) emit(p *peer, h wire.Header, body []byte) {
 // state has changed.
 func (c *cluster) sendHello(p *peer, h wire.Hello) {
 	statesSupport := p.features&wire.StatesSupport != 0
-	unchanged := h == p.sentHello && (!statesSupport || p.sentVersion == c.version)
+	unchanged := h == p.sentHello && (!statesSupport || p.sentVersion >= c.announced)
 	if c.now < p.helloDue && (unchanged || !p.live) || !p.member && !p.live && c.now-p.liveAt > c.heartbeat()*deadHeartbeats {
 		return
 	}

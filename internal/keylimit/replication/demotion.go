@@ -113,7 +113,7 @@ func (c *cluster) judge() {
 		//mutant:unreliable-owns-nothing set false at 1
 		if demote := decides && (p.unreliable && sawFailure || removed); demote != p.demote {
 			p.demote = demote
-			c.version++
+			p.helloDue = c.now // no other peer's hello changes
 		}
 	}
 }

@@ -73,18 +73,32 @@ func TestPeersThatBeginToServeTogetherAreAnnouncedTogether(t *testing.T) {
 	if h.sent > 5*nodes {
 		t.Errorf("%d packets while %d peers began to serve, want a few for each peer", h.sent, nodes-1)
 	}
-	h.now += h.cluster.heartbeat() / 2
+	h.now += h.cluster.heartbeat()
 	h.Turn(h.now)
-	if skips := h.cluster.stated.Skips; skips != (wire.Set{}) {
-		t.Errorf("half a heartbeat later, the node still skips %v", skips)
+	for _, p := range h.cluster.roll[1:] {
+		if p.sentVersion != h.cluster.version {
+			t.Errorf("a heartbeat later, %s has not been sent the last change", p.name)
+		}
 	}
-	h.hear("n1", wire.Joining, 0)
-	if !h.cluster.stated.Skips.Has(1) {
-		t.Error("a peer that no longer serves is not skipped at once")
+}
+
+func TestTheFirstChangesAfterAQuietTimeAreAnnouncedAtOnce(t *testing.T) {
+	const nodes = 60
+	h := newHearing(nodes)
+	h.StopWaiting(h.now)
+	for range 2 * announceBurst {
+		h.now += h.cluster.heartbeat()
+		for _, name := range h.names[1:] {
+			h.hear(name, wire.Serving, 0)
+		}
+		h.Turn(h.now)
 	}
-	h.cluster.noteLoss(h.cluster.byName["n1"])
-	h.hear("n1", wire.Serving, 0)
-	if h.cluster.stated.Skips.Has(1) {
-		t.Error("the return of a lost peer is not announced at once")
+	for i, want := range []int{nodes - 1, nodes - 1, nodes - 1, 0} {
+		h.sent = 0
+		h.hear(h.names[1+i], wire.Demoted, 0)
+		h.Turn(h.now)
+		if h.sent != want {
+			t.Errorf("change %d: %d packets, want %d", i+1, h.sent, want)
+		}
 	}
 }

@@ -37,6 +37,9 @@ import (
 // quietFor is how long a peer must have been reachable for its next loss to count as a first one.
 const quietFor = int64(time.Minute)
 
+// announceBurst is how many changes in a row a node announces at once; see announceChanges.
+const announceBurst = 3
+
 // Parts says how a cluster divides its conserved limits.
 type Parts struct {
 	// Of has the members' parts, in millionths. No two nodes that count keys at the same time may have
@@ -67,11 +70,13 @@ func Apportion(names []string, weights []int64) map[string]int64 {
 
 // support is this node's knowledge of where the members' parts go.
 type support struct {
-	parts    Parts
-	roll     []*peer      // the members, in the order of the roster
-	stated   wire.Support // what this node's hellos say
-	version  uint64       // changes with stated
-	statedAt int64        // when stated last changed
+	parts   Parts
+	roll    []*peer      // the members, in the order of the roster
+	stated  wire.Support // what this node's hellos say
+	version uint64       // changes with stated
+	// announced is the latest version that peers are sent before their next heartbeat. A later one waits until announceAt.
+	announced  uint64
+	announceAt int64
 	// repeatedAt is when this node last lost a peer that had not been quiet, or 0.
 	repeatedAt int64
 	// These cache partOf and sidePart. They hold the part plus one, or 0.
@@ -176,8 +181,8 @@ func (c *cluster) updateSupport() {
 			own.Stopped.Add(i)
 		}
 	}
-	if own != c.stated && !c.mayPostpone(&own) {
-		c.stated, c.statedAt = own, c.now
+	if own != c.stated {
+		c.stated = own
 		c.version++
 		c.handleSupport(c.self, &own)
 	}
@@ -189,21 +194,18 @@ func (c *cluster) updateSupport() {
 	}
 }
 
-// mayPostpone reports whether a change of this node's Support can wait for further ones. Each change costs a hello to
-// every peer, so n nodes that start together would send n³. A change waits only if it merely adds members that
-// serve for the first time, and then for half a heartbeat of a large cluster at most. Until it arrives, an owner
-// that cannot hear such a member keeps using this node's part. That is far shorter than after the loss of a peer.
-func (c *cluster) mayPostpone(next *wire.Support) bool {
-	if c.now-c.statedAt >= heartbeatPerPeer*int64(len(c.members))/2 {
-		return false
+// announceChanges makes a hello due for every peer if this node's Support or its report of late links has changed.
+//
+// Each such round costs a packet for every peer, and every node has a change when one starts, stops or is demoted.
+// So n nodes that do so together would send n³ packets. Beyond a burst, the rounds therefore keep the distance of a large
+// cluster's heartbeats. That is as safe as the loss of a hello, because each heartbeat has the latest state.
+func (c *cluster) announceChanges() {
+	distance := heartbeatPerPeer * int64(len(c.members))
+	if c.announced == c.version || c.now < c.announceAt {
+		return
 	}
-	onlyAdded := c.stated
-	for i, p := range c.roll {
-		if !next.Skips.Has(i) && p.lostAt == 0 {
-			onlyAdded.Skips.Remove(i)
-		}
-	}
-	return *next == onlyAdded
+	c.announced = c.version
+	c.announceAt = max(c.announceAt, c.now-(announceBurst-1)*distance) + distance
 }
 
 // handleSupport records the Support in a peer's latest hello. While the rosters differ, as they briefly do

@@ -229,6 +229,7 @@ func (c *Core) Turn(now int64) (next int64) {
 	more := c.replicator.send() || len(c.owner.resumed) > 0
 	c.voter.sendTransfers(c.proposer.repeatsProposal)
 	cl.pending = false
+	cl.announceChanges()
 	busy := len(c.requester.active)+len(c.commander.calls)+len(c.proposer.open) > 0
 	for _, p := range cl.peers {
 		if p == cl.self {

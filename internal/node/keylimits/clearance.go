@@ -59,7 +59,7 @@ type clearanceState struct {
 func (k *Keys) ClearanceKeys() *clearance.CurrentKeys { return &k.clearance.current }
 
 // FollowGossipKeys replaces Deps.GossipKey. current returns the node's gossip keys, beginning with the one
-// that its peers have too. A change takes effect within broadcastInterval. Call it before Apply.
+// that its peers have too. A change takes effect within updateInterval. Call it before Apply.
 func (k *Keys) FollowGossipKeys(current func() [][]byte) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

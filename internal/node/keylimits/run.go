@@ -39,6 +39,7 @@ type run struct {
 
 	receivedFrom    map[string]bool // the nodes whose hash secrets have arrived; tracked until this node has chosen a secret
 	nextBroadcastAt int64
+	updatedAt       int64 // when the broadcast loop last re-evaluated the secrets
 }
 
 // scheduleBroadcast triggers an immediate broadcast of the secrets. The caller holds Keys.mu.

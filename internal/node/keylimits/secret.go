@@ -26,9 +26,14 @@ import (
 // that is already in use takes precedence over a proposal, regardless of the nodes' clocks.
 
 const (
-	// broadcastInterval is the time between two broadcasts of the secrets, once the current secret
-	// is settled.
-	broadcastInterval = int64(time.Second)
+	// updateInterval is how often a node notes what it has done under its secrets, which may change them.
+	updateInterval = int64(time.Second)
+	// The time between two broadcasts of an unchanged secret is broadcastPerMember times the number of members,
+	// within these bounds. The upper one keeps a peer from forgetting which secret this node uses (usingFor).
+	broadcastIntervalMin, broadcastIntervalMax = int64(time.Second), int64(3 * time.Second)
+	broadcastPerMember                         = int64(50 * time.Millisecond)
+	// startSpeedup is how many times as often a node broadcasts while it starts, or has not settled on a secret.
+	startSpeedup = 10
 	// proposalTimeout is how long a node waits for the hash secrets of unresponsive members before
 	// it adopts a newly generated secret.
 	proposalTimeout = int64(2 * time.Second)
@@ -263,12 +268,29 @@ func (k *Keys) dueBroadcast(r *run) (members []string, packet []byte) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := k.deps.Now()
-	if now < r.nextBroadcastAt && now-r.began > proposalTimeout && k.secrets.current().settled() {
+	starting := now-r.began <= proposalTimeout || !k.secrets.current().settled()
+	if starting || now >= min(r.nextBroadcastAt, r.updatedAt+updateInterval) {
+		k.updateSecretsLocked(r)
+		r.updatedAt = now
+	}
+	if now < r.nextBroadcastAt {
 		return nil, nil
 	}
-	k.updateSecretsLocked(r)
-	r.nextBroadcastAt = now + broadcastInterval
+	r.nextBroadcastAt = now + broadcastInterval(len(k.setting.Members), len(k.secrets.list), starting) - int64(tickEvery)/2
 	return k.setting.Members, k.secretsMessageLocked().bytes()
+}
+
+// broadcastInterval returns the time until a broadcast is repeated. A change is sent at once, so a repetition
+// only makes up for a lost packet, unless the nodes have to find out which of several secrets the majority uses.
+func broadcastInterval(members, secrets int, starting bool) int64 {
+	interval := min(max(broadcastPerMember*int64(members), broadcastIntervalMin), broadcastIntervalMax)
+	switch {
+	case starting:
+		return interval / startSpeedup
+	case secrets > 1:
+		return broadcastIntervalMin
+	}
+	return interval
 }
 
 func (k *Keys) receiveSecrets(from string, packet []byte) {

@@ -108,7 +108,7 @@ func (s secretsKind) Progress() (p durable.Progress) {
 
 func (secretsKind) StopWaiting() {}
 
-// HandOver returns immediately, because every change is broadcast at once and then every second.
+// HandOver returns immediately, because every change is broadcast at once and then repeated.
 func (secretsKind) HandOver(context.Context) error { return nil }
 
 // Export yields one chunk with all secrets, since every node has them all.
