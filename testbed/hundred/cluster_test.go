@@ -52,9 +52,9 @@ type machine struct {
 	ready   atomic.Bool // a load balancer would send it visitors
 }
 
-func newCluster(t *testing.T) *cluster {
+func newCluster(t *testing.T, nodes int) *cluster {
 	names := []string{"outside"}
-	for i := range *size {
+	for i := range nodes {
 		names = append(names, fmt.Sprintf("n%03d", i))
 	}
 	network, err := wan.NewLAN(names)
@@ -98,9 +98,10 @@ func (c *cluster) install(j job, older string) {
 		m := c.machines[i]
 		m.CopyFrom(c.t, workstation)
 		// The flooded node, the origin and the network each do the work of many nodes, and would get an equal
-		// part of the processors. So the other nodes yield to them.
+		// part of the processors. So the other nodes yield to them. With one thread each, as under
+		// a container's CPU limit, they do not spin while they look for work.
 		if m != c.flooded() {
-			line = "nice -n 15 " + line
+			line = "env GOMAXPROCS=1 nice -n 15 " + line
 		}
 		m.node = m.Daemon(strings.Replace(line, "2>subak.log", "2>>"+m.logFile, 1))
 		if i%2 == 1 {
@@ -177,9 +178,9 @@ func (c *cluster) awaitWhole() {
 			return err
 		case !s.Ready:
 			return fmt.Errorf("it is not ready: %s", s.Reason)
-		case live < *size:
+		case live < len(c.machines):
 			return fmt.Errorf("it has %d live members", live)
-		case s.Keys != nil && (s.Keys.State != "serving" || s.Keys.Live < *size):
+		case s.Keys != nil && (s.Keys.State != "serving" || s.Keys.Live < len(c.machines)):
 			return fmt.Errorf("its key counter is %s, with %d live members", s.Keys.State, s.Keys.Live)
 		}
 		m.ready.Store(true)
@@ -219,7 +220,7 @@ func (c *cluster) expectLost(machines []*machine) {
 	s, err := c.flooded().status()
 	must(c.t, err)
 	live := liveMembers(s)
-	c.t.Logf("%s has %d live members, and %d are within its reach", s.Node, len(live), *size-len(machines))
+	c.t.Logf("%s has %d live members, and %d are within its reach", s.Node, len(live), len(c.machines)-len(machines))
 	if i := slices.IndexFunc(machines, func(m *machine) bool { return slices.Contains(live, m.Name) }); i >= 0 {
 		c.t.Errorf("%s is still among them", machines[i].Name)
 	}

@@ -3,6 +3,7 @@
 package hundred
 
 import (
+	"cmp"
 	"flag"
 	"slices"
 	"testing"
@@ -14,34 +15,48 @@ import (
 )
 
 var (
-	size        = flag.Int("nodes", 100, "the number of nodes; at least 6")
+	size        = flag.Int("nodes", 0, "the number of nodes, at least 6; by default, as many as two cores can take through each test")
 	tick        = flag.Duration("tick", 2*time.Second, "gossip.tick; gossip.term is 15 ticks, so 200ms gives the defaults of both")
-	phaseLength = flag.Duration("phase", 15*time.Second, "the length of each phase without a fault")
+	phaseLength = flag.Duration("phase", 30*time.Second, "the length of each phase without a fault")
 	batches     = flag.Int("batches", 4, "the number of batches in which the deploy restarts the nodes")
 	patience    = flag.Duration("patience", 3*time.Minute, "how long the cluster may take to form or to heal")
 )
 
-const (
-	// The limit before and after its change, in requests/s.
-	firstLimit, loweredLimit = 1000, 750
-	// release runs on every second node of a mixed cluster.
-	release = "633ef2e"
-)
+// release runs on every second node of a mixed cluster.
+const release = "633ef2e"
 
 func term() time.Duration { return 15 * *tick }
 
 // settling is the time after a change of the network from which a conserved limit holds again
 // (docs/reference/keys-file.md).
-func settling() time.Duration {
-	return 5*time.Second + time.Duration(max(0, *size-40))*70*time.Millisecond
+func (s *scenario) settling() time.Duration {
+	return 5*time.Second + time.Duration(max(0, s.job.nodes-40))*70*time.Millisecond
 }
 
 func TestMain(m *testing.M) { fleet.Main(m, wan.Isolate, nameserver.UseFirstHost) }
 
-func TestBudget(t *testing.T)      { play(t, budgetJob(), fleet.Binary()) }
-func TestEdge(t *testing.T)        { play(t, edgeJob(), fleet.Binary()) }
-func TestMixedBudget(t *testing.T) { play(t, budgetJob(), fleet.Released(t, release)) }
-func TestMixedEdge(t *testing.T)   { play(t, edgeJob(), fleet.Released(t, release)) }
+// fewerNodes is the size for the tests in which a hundred nodes would saturate two cores. The heartbeats of key limits
+// do not slow down with the tick, and the older release needs more CPU time. Rows take another path from 64 nodes on.
+const fewerNodes = 66
+
+func TestBudget(t *testing.T) { play(t, budgetJob(cmp.Or(*size, 100)), fleet.Binary()) }
+func TestEdge(t *testing.T)   { play(t, edgeJob(cmp.Or(*size, fewerNodes)), fleet.Binary()) }
+
+func TestMixedBudget(t *testing.T) {
+	play(t, budgetJob(cmp.Or(*size, fewerNodes)), fleet.Released(t, release))
+}
+func TestMixedEdge(t *testing.T) {
+	play(t, edgeJob(cmp.Or(*size, fewerNodes)), fleet.Released(t, release))
+}
+
+func TestEdgeWithoutFaults(t *testing.T) {
+	s := newScenario(t, edgeJob(cmp.Or(*size, 100)), fleet.Binary())
+	defer s.timeline.judge()
+	s.form()
+	s.startTraffic()
+	s.lowerLimit()
+	s.calm("with the lower limit", steady)
+}
 
 // scenario takes one cluster through all phases.
 type scenario struct {
@@ -53,26 +68,29 @@ type scenario struct {
 	limit    int // in force, in requests/s
 }
 
-// play runs the scenario. The binary older writes the files, and runs on every second node until the deploy.
-// The deploy comes last, so a mixed cluster meets all faults, and the changed limit must survive it.
-func play(t *testing.T, j job, older string) {
-	if *size < 6 || *batches < 3 {
+// newScenario prepares the machines. The binary older writes the files, and runs on every second node until the deploy.
+func newScenario(t *testing.T, j job, older string) *scenario {
+	if j.nodes < 6 || *batches < 3 {
 		t.Fatal("the faults and the deploy must leave a majority, which needs at least 6 nodes and 3 batches")
 	}
-	c := newCluster(t)
+	c := newCluster(t, j.nodes)
 	o := newOrigin(t, c)
 	c.install(j, older)
-	s := &scenario{t: t, job: j, cluster: c, limit: firstLimit, timeline: newTimeline(t, o)}
+	s := &scenario{t: t, job: j, cluster: c, limit: j.limit, timeline: newTimeline(t, o)}
+	t.Logf("%d nodes with a tick of %v", j.nodes, *tick)
 	s.traffic = newTraffic(t, j, c, s.timeline)
+	return s
+}
+
+// play runs all phases. The deploy comes last, so a mixed cluster meets all faults, and the changed limit must survive it.
+func play(t *testing.T, j job, older string) {
+	s := newScenario(t, j, older)
 	defer s.timeline.judge() // also if the cluster does not heal
+	c := s.cluster
 
 	s.form()
 	c.expectVersions(older)
-	s.traffic.startVisitors()
-	s.calm("pages", steady)
-	s.traffic.startFlood(c.flooded())
-	s.timeline.flooded = true
-	s.calm("pages and a flood", floodStarts)
+	s.startTraffic()
 	s.cutPower()
 	s.calm("after the power cut", steady)
 	s.partition()
@@ -101,7 +119,7 @@ func (s *scenario) changeNetwork(name string, change, await func()) {
 	s.begin(name+", first seconds", networkSettles)
 	change()
 	settled := make(chan struct{})
-	time.AfterFunc(settling(), func() {
+	time.AfterFunc(s.settling(), func() {
 		s.begin(name, steady)
 		close(settled)
 	})
@@ -117,9 +135,17 @@ func (s *scenario) form() {
 	s.traffic.logIn()
 }
 
+func (s *scenario) startTraffic() {
+	s.traffic.startVisitors()
+	s.calm("pages", steady)
+	s.traffic.startFlood(s.cluster.flooded())
+	s.timeline.flooded = true
+	s.calm("pages and a flood", floodStarts)
+}
+
 // suffer waits until the loans of the lost nodes have expired, and checks that the fault has had an effect.
 func (s *scenario) suffer(lost []*machine) {
-	time.Sleep(max(term(), settling()) + *phaseLength/3)
+	time.Sleep(max(term(), s.settling()) + *phaseLength/3)
 	s.cluster.expectLost(lost)
 }
 
@@ -135,7 +161,7 @@ func (s *scenario) heal(name string, change func()) {
 // blocked sends could delay the others.
 func (s *scenario) cutPower() {
 	c := s.cluster
-	lost := c.machines[1 : 1+max(2, *size/10)]
+	lost := c.machines[1 : 1+max(2, s.job.nodes/10)]
 	s.changeNetwork("power cut", func() { c.cutPower(lost) }, func() { s.suffer(lost) })
 	s.heal("power returns", func() {
 		c.separate(nil)
@@ -147,7 +173,7 @@ func (s *scenario) cutPower() {
 // part of the bound.
 func (s *scenario) partition() {
 	c := s.cluster
-	minority := c.machines[*size-*size/3:]
+	minority := c.machines[s.job.nodes-s.job.nodes/3:]
 	var stopFlood func()
 	s.changeNetwork("partition", func() {
 		c.separate(minority)
@@ -162,16 +188,17 @@ func (s *scenario) partition() {
 // lowerLimit runs the command at a node without a flood. In a mixed cluster, that node runs the older release.
 func (s *scenario) lowerLimit() {
 	p := s.begin("lowering the limit", steady)
-	s.cluster.machines[1].MustRun(s.t, s.job.setLimit(loweredLimit)...)
+	lowered := s.limit * 3 / 4
+	s.cluster.machines[1].MustRun(s.t, s.job.setLimit(lowered)...)
 	s.timeline.took("lowering the limit", p.from)
-	s.limit = loweredLimit
+	s.limit = lowered
 }
 
 // deploy follows docs/operate/upgrade.md, but with a batch of nodes in each step.
 func (s *scenario) deploy() {
 	p := s.begin("deploy", floodStarts) // the flooded node restarts
 	c := s.cluster
-	for batch := range slices.Chunk(c.machines, (*size+*batches-1) / *batches) {
+	for batch := range slices.Chunk(c.machines, (s.job.nodes+*batches-1) / *batches) {
 		began := time.Now()
 		c.stop(batch)
 		for _, m := range batch {

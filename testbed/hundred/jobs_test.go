@@ -21,7 +21,12 @@ const (
 
 // job is a use of subak init, with its promises.
 type job struct {
-	initFlags []string
+	nodes int
+	// limit is that of the flooded domain before its change, in requests/s.
+	limit int
+	// visitorsRate is that of all visitors together, in requests/s.
+	visitorsRate float64
+	initFlags    []string
 	// files replace those that subak init has written.
 	files map[string]string
 	// otherDomains have limits of their own, and get some of the visitors.
@@ -35,27 +40,35 @@ type job struct {
 }
 
 // budgetJob has two classes, because with one, even a central limiter would refuse visitors and the flood alike.
-func budgetJob() job {
+func budgetJob(nodes int) job {
+	const limit = 1000
 	return job{
-		initFlags: []string{"--limit", perSecond(firstLimit), "--classes", "visitors=70%,bots=30%"},
+		nodes:        nodes,
+		limit:        limit,
+		visitorsRate: 8, // a page moves loans between many nodes, which costs the cluster about a second of CPU time
+		initFlags:    []string{"--limit", perSecond(limit), "--classes", "visitors=70%,bots=30%"},
 		setLimit: func(limit int) []string {
 			return []string{"subak", "limit", "api", perSecond(limit), "--pin", "--yes", "--wait"}
 		},
 		// Each node's bucket may be smaller than one request (docs/reference/guarantees.md).
-		bound: func(limit int, _ condition) allowance { return allowance{rate: limit, burst: limit + *size} },
+		bound: func(limit int, _ condition) allowance { return allowance{rate: limit, burst: limit + nodes} },
 	}
 }
 
 // edgeJob has many domains, so that each fault hits the owners of some.
-func edgeJob() job {
+func edgeJob(nodes int) job {
+	const limit = 300 // the nodes' heartbeats take half of two cores, which leaves little for a flood
 	var others []string
 	var list strings.Builder
-	fmt.Fprintf(&list, "domain,limit\n%s,%s\n", floodedDomain, perSecond(firstLimit))
-	for i := range *size {
+	fmt.Fprintf(&list, "domain,limit\n%s,%s\n", floodedDomain, perSecond(limit))
+	for i := range nodes {
 		others = append(others, fmt.Sprintf("site%d.example", i))
-		fmt.Fprintf(&list, "%s,%s\n", others[i], perSecond(firstLimit))
+		fmt.Fprintf(&list, "%s,%s\n", others[i], perSecond(limit))
 	}
 	return job{
+		nodes:        nodes,
+		limit:        limit,
+		visitorsRate: 20,
 		initFlags:    []string{"--job", "edge"},
 		files:        map[string]string{"domains.csv": list.String()},
 		otherDomains: others,
@@ -63,20 +76,20 @@ func edgeJob() job {
 		setLimit: func(limit int) []string {
 			return []string{"subak", "key", "set", "site", floodedDomain, perSecond(limit)}
 		},
-		bound: conservedBound,
+		bound: func(limit int, during condition) allowance { return conservedBound(nodes, limit, during) },
 	}
 }
 
 // conservedBound follows docs/reference/keys-file.md. On a busy machine, round trips exceed node.key_wait, so
 // the nodes count as distant.
-func conservedBound(limit int, during condition) allowance {
+func conservedBound(nodes, limit int, during condition) allowance {
 	switch during {
 	case floodStarts: // two more bursts
-		return allowance{rate: limit, burst: 3*limit + *size}
+		return allowance{rate: limit, burst: 3*limit + nodes}
 	case networkSettles: // a flood may start, and the other side may admit the whole rate and one burst too
-		return allowance{rate: 2 * limit, burst: 4*limit + *size}
+		return allowance{rate: 2 * limit, burst: 4*limit + nodes}
 	default:
-		return allowance{rate: limit, burst: limit + *size}
+		return allowance{rate: limit, burst: limit + nodes}
 	}
 }
 

@@ -119,7 +119,7 @@ func (tl *timeline) judge() {
 	tl.mu.Lock()
 	defer tl.mu.Unlock()
 	tl.phases[len(tl.phases)-1].to = time.Now()
-	tl.t.Logf("%d nodes with a tick of %v; a star marks the phases without a fault\n%s%s", *size, *tick, tl.table(), strings.Join(tl.durations, "\n"))
+	tl.t.Logf("a star marks the phases without a fault\n%s%s", tl.table(), strings.Join(tl.durations, "\n"))
 	tl.checkBound()
 	var pages visitors.Tally // one phase has too few for a percentage
 	for _, p := range tl.phases {

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	visitorsRate = 20 // requests/s
-	floodRate    = firstLimit * 6 / 5
+	// floodPercent is the rate of a flood, as a percentage of the first limit.
+	floodPercent = 120
 	// floodConnections exceeds the 16 that a key limit slows down instead of refusing them.
 	floodConnections = 64
 	// people take turns, so that each stays below the job edge's limit for one visitor.
@@ -68,7 +68,7 @@ func (tr *traffic) logIn() {
 		return
 	}
 	for i, person := range tr.people {
-		m := tr.cluster.machines[i%*size]
+		m := tr.cluster.machines[i%tr.job.nodes]
 		web := person.connect(only(m))
 		header, err := person.get(tr.t.Context(), web, loginPath)
 		web.CloseIdleConnections()
@@ -85,7 +85,7 @@ func (tr *traffic) startVisitors() {
 	var sending sync.WaitGroup
 	tr.t.Cleanup(sending.Wait)
 	ctx, began := tr.t.Context(), time.Now()
-	visits := visitors.Traffic{Pages: visitors.Typical(), Rate: visitorsRate, Nodes: []int{1}}.Visits(1, 2*time.Hour)
+	visits := visitors.Traffic{Pages: visitors.Typical(), Rate: tr.job.visitorsRate, Nodes: []int{1}}.Visits(1, 2*time.Hour)
 	sending.Go(func() {
 		for i, v := range visits {
 			if rig.Sleep(ctx, time.Until(began.Add(v.At))) != nil {
@@ -138,7 +138,7 @@ func (tr *traffic) startFlood(m *machine) (stop func()) {
 	ctx, cancel := context.WithCancel(tr.t.Context())
 	bot := client{address: net.IPv4(127, 2, 0, 1), domain: floodedDomain, header: http.Header{}}
 	web := bot.connect(only(m))
-	stopPace := fleet.Pace(tr.t, floodRate, floodConnections, func(int) {
+	stopPace := fleet.Pace(tr.t, float64(tr.job.limit)*floodPercent/100, floodConnections, func(int) {
 		if m.running.Load() {
 			_, _ = bot.get(ctx, web, floodPath) // the origin counts what passes
 		}

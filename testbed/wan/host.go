@@ -108,7 +108,7 @@ func (h *Host) connectToSwitch(routes []netip.Addr) (err error) {
 	return h.address(routes)
 }
 
-// address configures the TUN device's MTU, addresses and routes.
+// address configures the device's MTU, addresses and routes.
 func (h *Host) address(routes []netip.Addr) error {
 	nl := h.inside.netlink
 	link, err := nl.LinkByName(device)
