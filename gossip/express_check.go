@@ -53,6 +53,8 @@ const (
 	earlyRounds                     = 3
 	candidateProbeRate              = 20
 	earlyProbeBurst, lateProbeBurst = 600, 200
+	// waitsMax is how often one round may be postponed; see roundOrWait.
+	waitsMax = 3
 	// maxProbeEvents is the length of a path check's event queue.
 	maxProbeEvents = 16
 )
@@ -201,6 +203,7 @@ type pathSearch struct {
 
 	usedAt   time.Duration
 	rounds   int      // rounds so far in the current search
+	waits    int      // postponements of the next round
 	ranked   []string // the candidate relays of the current search
 	next     int      // index into ranked
 	likely   string   // a relay that has worked lately, in one direction at least
@@ -218,11 +221,23 @@ func (s *pathSearch) end() { s.relay, s.done = "", true }
 func (s *pathSearch) directPathFails() bool { return s.relay != "" && s.onlyRelayed > healedAfter }
 
 // roundOrWait is round for a timer that was set for the time due. If the timer is late, this node is short of CPU
-// time. The missing replies are then probably in its own socket, and more probes would keep it short. So it waits.
+// time. The missing replies are then probably in its own socket, and more probes would keep it short. So it waits,
+// but only waitsMax times in a row, because every timer of a throttled container may be late. The time without
+// probes counts neither against the relay in use nor against the direct path.
 func (s *pathSearch) roundOrWait(now, due time.Duration, used *atomic.Bool) (paths []string, next time.Duration) {
 	if late := now - due; late > directTimeout {
-		return nil, min(late, searchEveryMax)
+		var wait time.Duration
+		if s.waits < waitsMax {
+			wait = min(late, searchEveryMax)
+		}
+		s.relayDue += late + wait
+		s.directAt += late + wait
+		if wait > 0 {
+			s.waits++
+			return nil, wait
+		}
 	}
+	s.waits = 0
 	return s.round(now, used.Swap(false))
 }
 

@@ -3,6 +3,7 @@ package gossip
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -103,6 +104,37 @@ func TestANodeWhoseTimersAreLateWaitsInsteadOfProbing(t *testing.T) {
 		paths, next := new(pathSearch).roundOrWait(due+test.late, due, &used)
 		if len(paths) != test.probes || next != test.next {
 			t.Errorf("%v late: %d probes and a wait of %v, want %d and %v", test.late, len(paths), next, test.probes, test.next)
+		}
+	}
+}
+
+func TestASearchWhoseTimersAreAllLateStillFindsTheRightPath(t *testing.T) {
+	const late = 150 * time.Millisecond
+	for _, test := range []struct {
+		name    string
+		working []string // the paths on which probes get a reply
+		relay   string
+		done    bool
+	}{
+		{"a working relay stays", []string{"r"}, "r", false},
+		{"a dead relay is replaced", []string{"other"}, "other", false},
+		{"the direct path is taken again", []string{"", "r"}, "", true},
+	} {
+		s := &pathSearch{relay: "r", relayDue: relayTimeout, rounds: 2, rank: func() []string { return []string{"other"} }, random: func(int) int { return 0 }}
+		var used atomic.Bool
+		for due := time.Duration(0); due < 10*time.Second && !s.done; {
+			now := due + late
+			used.Store(true)
+			paths, next := s.roundOrWait(now, due, &used)
+			for _, path := range paths {
+				if slices.Contains(test.working, path) && !s.done {
+					s.observe(now, probeEvent{relay: path, reply: true})
+				}
+			}
+			due = now + next
+		}
+		if s.relay != test.relay || s.done != test.done {
+			t.Errorf("%s: the relay is %q, and done is %v", test.name, s.relay, s.done)
 		}
 	}
 }

@@ -73,7 +73,7 @@ type support struct {
 	parts   Parts
 	roll    []*peer      // the members, in the order of the roster
 	stated  wire.Support // what this node's hellos say
-	version uint64       // changes with stated
+	version uint64       // changes with stated, and with the report of late links
 	// announced is the latest version that peers are sent before their next heartbeat. A later one waits until announceAt.
 	announced  uint64
 	announceAt int64

@@ -25,7 +25,7 @@ func TestALargeClusterRepeatsAnUnchangedSecretLessOften(t *testing.T) {
 	for _, test := range []struct {
 		members               int
 		atTheStart, inAMinute int64 // broadcasts
-	}{{3, 20, 60}, {40, 10, 30}, {300, 7, 20}} {
+	}{{3, 20, 60}, {24, 20, 50}, {300, 10, 30}} {
 		inWorld(t, func(w *world) {
 			w.members = nil
 			for i := range test.members {

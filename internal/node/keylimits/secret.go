@@ -29,8 +29,8 @@ const (
 	// updateInterval is how often a node notes what it has done under its secrets, which may change them.
 	updateInterval = int64(time.Second)
 	// The time between two broadcasts of an unchanged secret is broadcastPerMember times the number of members,
-	// within these bounds. The upper one keeps a peer from forgetting which secret this node uses (usingFor).
-	broadcastIntervalMin, broadcastIntervalMax = int64(time.Second), int64(3 * time.Second)
+	// within these bounds. With the upper one, a peer that misses a broadcast still knows which secret this node uses (usingFor).
+	broadcastIntervalMin, broadcastIntervalMax = int64(time.Second), int64(2 * time.Second)
 	broadcastPerMember                         = int64(50 * time.Millisecond)
 	// startSpeedup is how many times as often a node broadcasts while it starts, or has not settled on a secret.
 	startSpeedup = 10
@@ -280,8 +280,8 @@ func (k *Keys) dueBroadcast(r *run) (members []string, packet []byte) {
 	return k.setting.Members, k.secretsMessageLocked().bytes()
 }
 
-// broadcastInterval returns the time until a broadcast is repeated. A change is sent at once, so a repetition
-// only makes up for a lost packet, unless the nodes have to find out which of several secrets the majority uses.
+// broadcastInterval returns the time until a broadcast is repeated. A change of the secrets is sent at once. A repetition
+// makes up for a lost packet and renews the expiry times, and among several secrets it shows which the majority uses.
 func broadcastInterval(members, secrets int, starting bool) int64 {
 	interval := min(max(broadcastPerMember*int64(members), broadcastIntervalMin), broadcastIntervalMax)
 	switch {
