@@ -38,7 +38,8 @@ const (
 	stepEvery = 500 * time.Millisecond
 	// quickStep replaces stepEvery for discoveryTime after the start and after each stage of the
 	// shutdown, when the peers need to know of changes at once.
-	quickStep = 100 * time.Millisecond
+	quickStep           = 100 * time.Millisecond
+	stepDistancePerPeer = 5 * time.Millisecond
 )
 
 // ErrNobodyStays is the result of a handover when all other nodes are down, or are leaving too.
@@ -181,7 +182,7 @@ func (d *Driver) Run(ctx context.Context) error {
 	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	for {
+	for steppedAt := time.Now(); ; {
 		select {
 		case <-ctx.Done():
 			return nil
@@ -189,13 +190,26 @@ func (d *Driver) Run(ctx context.Context) error {
 			d.receive(in)
 			continue
 		case <-d.wake:
+			if wait := d.stepDistance() - time.Since(steppedAt); wait > 0 {
+				timer.Reset(wait)
+				continue
+			}
 		case <-timer.C:
 		}
-		timer.Reset(d.untilNextStep())
+		steppedAt = time.Now()
+		timer.Reset(max(d.untilNextStep(), d.stepDistance()))
 		if d.step() {
 			signal(dirty)
 		}
 	}
+}
+
+// stepDistance returns the shortest time between two steps of Run. A step may send a report to every peer, and the
+// first report of each peer asks for a step. Without this pause, n nodes that begin to report together would send n³.
+func (d *Driver) stepDistance() time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return min(time.Duration(d.lastLive)*stepDistancePerPeer, stepEvery/2)
 }
 
 func (d *Driver) untilNextStep() time.Duration {
@@ -258,16 +272,17 @@ func (d *Driver) step() (active bool) {
 				signal(d.saveSoon[i])
 			}
 		}
+		hasNewPeer := len(view.Live) > d.lastLive
+		d.lastLive = len(view.Live)
 		if !t.shouldReport(now) {
 			return
 		}
 		// Send up to half a step early, since timers are not exact.
-		if r := t.report(now); d.reportAt.Sub(now) < stepEvery/2 || r.differs(d.lastReport) || len(view.Live) > d.lastLive {
+		if r := t.report(now); d.reportAt.Sub(now) < stepEvery/2 || r.differs(d.lastReport) || hasNewPeer {
 			d.reportAt = now.Add(reportEvery(len(view.Live)))
 			d.lastReport = r
 			packet = encode(reportMessage, r)
 		}
-		d.lastLive = len(view.Live)
 	})
 	for _, i := range overdue {
 		d.kinds[i].StopWaiting()

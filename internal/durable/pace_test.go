@@ -2,6 +2,8 @@ package durable
 
 import (
 	"context"
+	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -47,4 +49,37 @@ func TestOnlySavesThatAreAlwaysSlowBecomeRare(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTheFirstReportsOfManyPeersAreAnsweredTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var peers []string
+		for i := range 100 {
+			peers = append(peers, fmt.Sprint("n", i))
+		}
+		var toLastPeer atomic.Int64
+		d := New(Config{Node: "a", Log: discard, View: func() View { return View{Live: peers} }, Send: func(peer string, _ []byte) {
+			if peer == peers[len(peers)-1] {
+				toLastPeer.Add(1)
+			}
+		}})
+		d.Load(&slowKind{})
+		go d.Run(t.Context())
+		time.Sleep(time.Minute)
+		first := encode(reportMessage, report{Started: 1, Active: true})
+		for _, peer := range peers[1:] {
+			d.Receive(peer, first)
+			time.Sleep(10 * time.Millisecond)
+		}
+		if got := toLastPeer.Load(); got < 3 || got > 5 {
+			t.Errorf("%d reports to one peer within a second, want about 4", got)
+		}
+		time.Sleep(stepEvery + 300*time.Millisecond)
+		toLastPeer.Store(0)
+		d.Receive(peers[0], first)
+		time.Sleep(stepEvery / 2)
+		if toLastPeer.Load() == 0 {
+			t.Error("the first report of a further peer was not answered within half a step")
+		}
+	})
 }
