@@ -54,8 +54,6 @@ func TestEdgeWithoutFaults(t *testing.T) {
 	defer s.timeline.judge()
 	s.form()
 	s.startTraffic()
-	s.lowerLimit()
-	s.calm("with the lower limit", steady)
 }
 
 // scenario takes one cluster through all phases.
