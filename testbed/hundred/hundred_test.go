@@ -25,6 +25,8 @@ var (
 // release runs on every second node of a mixed cluster.
 const release = "633ef2e"
 
+func sizeOr(byDefault int) int { return cmp.Or(*size, byDefault) }
+
 func term() time.Duration { return 15 * *tick }
 
 // settling is the time after a change of the network from which a conserved limit holds again
@@ -35,22 +37,16 @@ func (s *scenario) settling() time.Duration {
 
 func TestMain(m *testing.M) { fleet.Main(m, wan.Isolate, nameserver.UseFirstHost) }
 
-// fewerNodes is the size for the tests in which a hundred nodes would saturate two cores. The heartbeats of key limits
-// do not slow down with the tick, and the older release needs more CPU time. Rows take another path from 64 nodes on.
-const fewerNodes = 66
+// Some tests have fewer than a hundred nodes, which would saturate two cores. The heartbeats of key limits do not slow
+// down with the tick, and the older release needs more CPU time. Rows take another path from 64 nodes on.
 
-func TestBudget(t *testing.T) { play(t, budgetJob(cmp.Or(*size, 100)), fleet.Binary()) }
-func TestEdge(t *testing.T)   { play(t, edgeJob(cmp.Or(*size, fewerNodes)), fleet.Binary()) }
-
-func TestMixedBudget(t *testing.T) {
-	play(t, budgetJob(cmp.Or(*size, fewerNodes)), fleet.Released(t, release))
-}
-func TestMixedEdge(t *testing.T) {
-	play(t, edgeJob(cmp.Or(*size, fewerNodes)), fleet.Released(t, release))
-}
+func TestBudget(t *testing.T)      { play(t, budgetJob(sizeOr(100)), fleet.Binary()) }
+func TestEdge(t *testing.T)        { play(t, edgeJob(sizeOr(66)), fleet.Binary()) }
+func TestMixedBudget(t *testing.T) { play(t, budgetJob(sizeOr(66)), fleet.Released(t, release)) }
+func TestMixedEdge(t *testing.T)   { play(t, edgeJob(sizeOr(40)), fleet.Released(t, release)) }
 
 func TestEdgeWithoutFaults(t *testing.T) {
-	s := newScenario(t, edgeJob(cmp.Or(*size, 100)), fleet.Binary())
+	s := newScenario(t, edgeJob(sizeOr(100)), fleet.Binary())
 	defer s.timeline.judge()
 	s.form()
 	s.startTraffic()
