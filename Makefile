@@ -79,7 +79,7 @@ ci: ## the checks for every change; installs what they need, and prints the time
 
 # Two lanes of suites that only compute. All other suites run one after the other, and those that need an idle machine
 # run before the lanes start.
-ALONE  = suite/promises suite/idle
+ALONE  = suite/promises suite/idle suite/hundred
 LANE_1 = suite/campaigns,suite/mutants,suite/explore,suite/explore-voting,suite/hour
 LANE_2 = suite/macos,suite/slow-pure,suite/seeded,suite/adapt-claims,suite/tables
 

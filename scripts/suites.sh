@@ -207,7 +207,7 @@ suite_sick() { ## callers at healthy nodes fare no worse beside a sick node than
     tagged -parallel 3
 }
 
-suite_hundred() { ## 100 nodes under pages and a flood, through a power cut, a partition and a deploy; as root; RUN=TestEdge for one, FLAGS='-nodes 20 -tick 200ms'
+suite_hundred() { ## up to 100 nodes under pages and a flood, through a power cut, a partition and a deploy; as root, on an idle machine; RUN=TestBudget for one, FLAGS='-nodes 20 -tick 200ms'
     scripts/released.sh 633ef2e >/dev/null # the tests' network namespace cannot download its modules
     tagged
 }
