@@ -10,7 +10,7 @@ load:
   - {class: uncleared, nodes: [sin], rate: 60%, even: true}
 phases:
   - {name: start, length: 8s}   # the flood drains its peers' buckets, and they refill until about 7 s
-  - {name: stable, length: 15s}
+  - {name: stable, length: 12s}
 faults:
   - {kind: doctor, in: stable, at: 1s}
 claims:
