@@ -2,6 +2,7 @@ package envoy_test
 
 import (
 	"context"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -126,7 +127,7 @@ func TestEnvoyTakesNoSlotAndCountsEveryCallWithoutTheHeader(t *testing.T) {
 }
 
 func TestEnvoysCookiesQueriesAndAddressesAreMatched(t *testing.T) {
-	m := policy.Match{Query: map[string]string{"do": "edit"}, Cookies: map[string]string{"tier": "gold"}, ExceptNetworks: []string{"10.0.0.0/8"}}
+	m := policy.Match{Query: map[string]string{"do": "edit"}, Cookies: map[string]string{"tier": "gold"}, ExceptNetworks: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}
 	blocked, divided := keylimittest.Limit(1), keylimittest.Limit(10)
 	blocked.Match, blocked.Default = m, policy.Allowed{Blocked: true}
 	divided.Burst = 10

@@ -20,6 +20,7 @@ import (
 	"github.com/subak-io/subak/enforce/shed"
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/base/capacity"
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/edge/clearance"
 	"github.com/subak-io/subak/internal/gateway/forecast"
 	"github.com/subak-io/subak/internal/gateway/objects"
@@ -227,6 +228,13 @@ type Match struct {
 	WithoutHeaders []string          // headers that must all be missing or empty, in a request from a trusted peer
 	Cookies, Query map[string]string // name to pattern; a request of which only some values match is also charged as if none did
 	ExceptNetwork  []netip.Prefix    // the client address must be in none of these prefixes
+}
+
+func (m Match) spec() matchspec.Match {
+	return matchspec.Match{
+		Methods: m.Methods, Path: m.Path, Host: m.Host, Query: m.Query, Headers: m.Headers, WithoutHeaders: m.WithoutHeaders, Cookies: m.Cookies,
+		Networks: m.Network, ExceptNetworks: m.ExceptNetwork, Cleared: m.Cleared, Model: m.Model,
+	}
 }
 
 // name identifies a match across configurations.

@@ -64,7 +64,7 @@ func TestNoSpellingOfARequestGetsAnExceptionThatItsOtherReadingsLack(t *testing.
 			[]request{{"/?action=view&action=edit"}, {"/?ACTION=view"}, {"/?action=view&action[]=edit"}, {"/?a=b;action=view"}},
 		},
 		"a network": {
-			policy.Match{Networks: []string{"192.0.2.0/24"}},
+			policy.Match{Networks: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}},
 			[]request{{"/", trusted}},
 			[]request{{"/", stranger}, {"/", "From: unknown"}, {"/", stranger, "X-Forwarded-For: 192.0.2.1"}},
 		},

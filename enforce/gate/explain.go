@@ -94,7 +94,7 @@ func (s *ruleSet) explain(f *match.Request) (rules []dryrun.Rule, unmatched bool
 	for i := range s.cfg.Rules {
 		rule := dryrun.Rule{Index: i, Applies: slices.Contains(found, i)}
 		if !rule.Applies {
-			rule.Unmet = new(match.Pattern(s.cfg.Rules[i].Match)).Unmet(f, (*match.Rule).Selects)
+			rule.Unmet = match.Unmet(new(s.cfg.Rules[i].Match.spec()), f, (*match.Rule).Selects)
 		}
 		rules = append(rules, rule)
 	}

@@ -3,7 +3,6 @@ package gate
 import (
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 
 	"github.com/subak-io/subak/enforce/internal/cause"
@@ -11,7 +10,6 @@ import (
 	"github.com/subak-io/subak/internal/base/fault"
 	"github.com/subak-io/subak/internal/base/forwarding"
 	"github.com/subak-io/subak/internal/base/observe"
-	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // front is embedded in Gate, under a name that is not exported.
@@ -62,20 +60,9 @@ func (m Match) describe() string {
 		}
 		return patterns
 	}
-	texts := func(networks []netip.Prefix) (all []string) {
-		for _, network := range networks {
-			all = append(all, network.String())
-		}
-		return all
-	}
-	conditions := policy.Match{
-		Methods: m.Methods, Host: m.Host, Path: m.Path, Headers: hidden(m.Headers), Cookies: hidden(m.Cookies), Query: hidden(m.Query),
-		WithoutHeaders: m.WithoutHeaders, Networks: texts(m.Network), ExceptNetworks: texts(m.ExceptNetwork), Cleared: m.Cleared,
-	}
-	if m.Model != "" {
-		return conditions.String() + ", model " + m.Model
-	}
-	return conditions.String()
+	spec := m.spec()
+	spec.Headers, spec.Cookies, spec.Query = hidden(m.Headers), hidden(m.Cookies), hidden(m.Query)
+	return spec.String()
 }
 
 // ruleCounters counts the requests that each rule matches.

@@ -135,7 +135,7 @@ func (s *ruleSet) compileRules() error {
 			errs = append(errs, fmt.Errorf("rules[%d]: %w", i, err))
 		}
 		s.readsMethods = s.readsMethods || len(r.Match.Methods) > 0
-		patterns[i] = match.Compile(match.Pattern(r.Match))
+		patterns[i] = match.Compile(r.Match.spec())
 		s.charges = append(s.charges, charges)
 	}
 	if s.cfg.OnUnknown == UnknownDefault {

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
@@ -94,17 +95,17 @@ func (k frontendChecker) match(path string, m *Match, use matchUse) {
 		invalid(path+".host", "host", fmt.Sprintf("%q is not a host name", m.Host), "write the name only, without scheme and port, such as *.example.com")
 	}
 	k.headers(path+".header", m.Header)
-	k.withoutHeader(path+".without_header", m.policy())
+	k.withoutHeader(path+".without_header", m.Spec().WithCanonicalHeaders())
 	k.namedPatterns(path+".cookie", m.Cookie, httpguts.ValidHeaderFieldName, `write NAME: PATTERN, such as {session: "*"}`)
 	k.namedPatterns(path+".query", m.Query, func(name string) bool { return name != "" && !strings.ContainsAny(name, "?&=") }, "write NAME: PATTERN, such as {action: edit}")
 	k.masked(path+".network", m.Network)
 	k.masked(path+".except_network", m.ExceptNetwork)
-	if len(m.Network) > 0 && allWithin(m.Network, m.ExceptNetwork) {
+	if new(m.Spec()).ExceptsAllItsNetworks() {
 		k.Fault(path+".except_network", "contains all of network, so no request matches", "list only a part of network, or remove one of the two")
 	}
 }
 
-func (k frontendChecker) withoutHeader(path string, m policy.Match) {
+func (k frontendChecker) withoutHeader(path string, m matchspec.Match) {
 	for _, name := range m.WithoutHeaders {
 		switch _, required := m.Headers[name]; {
 		case !httpguts.ValidHeaderFieldName(name) || len(name) > maxTextBytes:

@@ -2,6 +2,8 @@ package config
 
 import (
 	"fmt"
+
+	"github.com/subak-io/subak/internal/config/respell"
 )
 
 // MatchUse and the following constants let the tests that need a listener's decisions, and so cannot be in this
@@ -40,7 +42,7 @@ func FollowFix(written string, use MatchUse) (printed string, meanings [][]strin
 			decode(written, &fresh)
 			fixed := fresh.without(s.field, s.entry)
 			decode(text, &fixed)
-			matches = append(matches, fixed.conditions().String())
+			matches = append(matches, respell.Conditions(fixed.Spec()).String())
 		}
 		meanings = append(meanings, matches)
 	}

@@ -279,7 +279,7 @@ func TestTheSummarySaysWhatALimitDoesNotReach(t *testing.T) {
 
 func TestAMatchInWordsHasItsModelBesideItsOtherConditions(t *testing.T) {
 	for want, m := range map[string]config.Match{"path /a": {Path: "/a"}, "model o3": {Model: "o3"}, "path /a, model o3": {Path: "/a", Model: "o3"}} {
-		if got := m.Words(); got != want {
+		if got := m.Spec().String(); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

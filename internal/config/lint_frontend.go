@@ -2,11 +2,10 @@ package config
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/subak-io/subak/enforce/cost"
-	"github.com/subak-io/subak/internal/base/glob"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 func (d *linter) listeners() {
@@ -104,7 +103,8 @@ func (d *linter) rules(path string, l *Listener) {
 		if len(l.Backends) == 0 {
 			d.unused(at, r, "on a listener without backends, which only answers checks", "egress")
 		}
-		if j := slices.IndexFunc(l.Rules[:min(i, maxComparedRules)], func(o ClassRule) bool { return o.Match.covers(&r.Match) }); j >= 0 {
+		own := r.Match.Spec()
+		if j := slices.IndexFunc(l.Rules[:min(i, maxComparedRules)], func(o ClassRule) bool { return o.covers(&own) }); j >= 0 {
 			d.warnf(at, "never decides: rules[%d] comes first and matches all its requests; put the narrower rule first", j)
 		} else {
 			d.partlyHidden(path, l, i)
@@ -120,20 +120,6 @@ func (d *linter) rules(path string, l *Listener) {
 			d.warnf(at, "has no budget, and there are no key limits, so nothing limits its requests")
 		}
 	}
-}
-
-// patternCovers reports whether pattern p matches every string that pattern q matches. Matching q
-// as text suffices, because only a star in p can match a star in q.
-func patternCovers(p, q string) bool {
-	if q == "" {
-		q = "*"
-	}
-	g := glob.New(p)
-	return g.Matches(q)
-}
-
-func allPatternsCover(p, q map[string]string) bool {
-	return every(slices.Collect(maps.Keys(p)), func(key string) bool { _, ok := q[key]; return ok && patternCovers(p[key], q[key]) })
 }
 
 func every[T any](list []T, holds func(T) bool) bool {
@@ -156,7 +142,7 @@ func (d *linter) envoys() {
 			}
 			d.descriptorSpellings(fmt.Sprintf("%s.domains[%d]", path, j), domain.Rules)
 			for k, r := range domain.Rules {
-				if first := slices.IndexFunc(domain.Rules[:min(k, maxComparedRules)], func(o DescriptorRule) bool { return allPatternsCover(o.Match, r.Match) }); first >= 0 {
+				if first := slices.IndexFunc(domain.Rules[:min(k, maxComparedRules)], func(o DescriptorRule) bool { return matchspec.AllPatternsCover(o.Match, r.Match) }); first >= 0 {
 					d.warnf(fmt.Sprintf("%s.domains[%d].rules[%d]", path, j, k), "never decides: rules[%d] comes first and matches all its descriptors; put the narrower rule first", first)
 				}
 			}

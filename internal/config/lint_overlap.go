@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/config/respell"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
@@ -21,7 +22,7 @@ type scopedLimit struct {
 	path    string
 	written *KeyLimit
 	// matches has at least one entry, and its headers are in canonical form.
-	matches Matches
+	matches []matchspec.Match
 }
 
 // scopedLimits returns the key limits in the order of the file.
@@ -31,22 +32,16 @@ func (d *linter) scopedLimits() []scopedLimit {
 	}
 	for i := range d.c.KeyLimits {
 		l := &d.c.KeyLimits[i]
-		s := scopedLimit{Limit: l.policy(), path: fmt.Sprintf("key_limits[%d]", i), written: l, matches: l.Match.canonical()}
+		s := scopedLimit{Limit: l.policy(), path: fmt.Sprintf("key_limits[%d]", i), written: l}
+		for k := range l.Match {
+			s.matches = append(s.matches, l.Match[k].Spec().WithCanonicalHeaders())
+		}
 		if len(s.matches) == 0 {
-			s.matches = Matches{{}}
+			s.matches = []matchspec.Match{{}}
 		}
 		d.scoped = append(d.scoped, s)
 	}
 	return d.scoped
-}
-
-func (m Matches) canonical() Matches {
-	all := slices.Clone(m)
-	for i := range all {
-		p := all[i].policy()
-		all[i].Header, all[i].WithoutHeader, all[i].Except = p.Headers, p.WithoutHeaders, all[i].Except.canonical()
-	}
-	return all
 }
 
 // enforced reports whether the limit refuses requests, and counts each of them.
@@ -90,19 +85,23 @@ func (l *scopedLimit) countsAllOf(narrow *scopedLimit) bool {
 		return false
 	}
 	bitsV4 := func(l *scopedLimit) int { return cmp.Or(l.IPv4Prefix, policy.MaxIPv4Prefix) }
-	if reads(&l.Limit, policy.Client) && bitsV4(l) > bitsV4(narrow) || l.PerHost() && len(l.Keys) > 0 {
+	splitsNetworks := reads(&l.Limit, policy.Client) && bitsV4(l) > bitsV4(narrow)
+	hasAmountsByHost := l.PerHost() && len(l.Keys) > 0
+	if splitsNetworks || hasAmountsByHost {
 		return false
 	}
-	return every(narrow.matches, func(n Match) bool {
-		return slices.ContainsFunc(l.matches, func(m Match) bool { return m.covers(&n) && !m.exceptsAny(&n, func(*Match) bool { return true }) })
+	return every(narrow.matches, func(n matchspec.Match) bool {
+		return slices.ContainsFunc(l.matches, func(m matchspec.Match) bool {
+			return m.Covers(&n) && !exceptsAny(&m, &n, func(*matchspec.Match) bool { return true })
+		})
 	})
 }
 
 // exceptsAny reports whether one of the selected exceptions of m may apply to a request that matches o.
-func (m *Match) exceptsAny(o *Match, selected func(*Match) bool) bool {
-	return slices.ContainsFunc(m.Except, func(e Match) bool {
-		both, overlap := e.intersect(o)
-		return overlap && selected(&e) && !slices.ContainsFunc(o.Except, func(own Match) bool { return own.covers(&both) })
+func exceptsAny(m, o *matchspec.Match, selected func(*matchspec.Match) bool) bool {
+	return slices.ContainsFunc(m.Except, func(e matchspec.Match) bool {
+		both, overlap := e.Intersect(o)
+		return overlap && selected(&e) && !slices.ContainsFunc(o.Except, func(own matchspec.Match) bool { return own.Covers(&both) })
 	})
 }
 
@@ -130,8 +129,8 @@ func (l *scopedLimit) below(narrow *policy.Limit) (allowed string, lower policy.
 
 // exceptionFix says how to take the requests of l out of wide.
 func exceptionFix(l, wide *scopedLimit) string {
-	if every(wide.matches, func(m Match) bool {
-		return slices.ContainsFunc(l.matches, func(own Match) bool { return own.covers(&m) })
+	if every(wide.matches, func(m matchspec.Match) bool {
+		return slices.ContainsFunc(l.matches, func(own matchspec.Match) bool { return own.Covers(&m) })
 	}) {
 		return fmt.Sprintf("raise the amount of %s, or remove one of the two", wide.Name)
 	}
@@ -140,11 +139,11 @@ func exceptionFix(l, wide *scopedLimit) string {
 		if len(m.Except) > 0 { // an exception can have none
 			return fmt.Sprintf("list the requests of %s under except in the match of %s", l.Name, wide.Name)
 		}
-		exceptions = append(exceptions, m.conditions().String())
+		exceptions = append(exceptions, respell.Conditions(m).String())
 	}
 	text := exceptions[0]
 	switch {
-	case slices.ContainsFunc(l.matches, func(m Match) bool { return m.mayHaveSecret() }):
+	case slices.ContainsFunc(l.matches, mayHaveSecret):
 		text = "THE MATCH OF " + l.Name
 	case len(exceptions) > 1:
 		text = "[" + strings.Join(exceptions, ", ") + "]"
@@ -154,22 +153,15 @@ func exceptionFix(l, wide *scopedLimit) string {
 		return fmt.Sprintf("in each match of %s, add except: %s", wide.Name, text)
 	case len(m.Except) > 0:
 		return fmt.Sprintf("in the match of %s, add to the list under except: %s", wide.Name, text)
-	case m.empty():
+	case m.IsEmpty():
 		return fmt.Sprintf("in %s, add match: {except: %s}", wide.Name, text)
 	}
 	return fmt.Sprintf("in the match of %s, add except: %s", wide.Name, text)
 }
 
-func (m *Match) conditions() respell.Conditions {
-	return respell.Conditions{
-		Method: m.Method, Host: m.Host, Path: m.Path, Query: m.Query, Header: m.Header, WithoutHeader: m.WithoutHeader, Cookie: m.Cookie,
-		Network: m.Network, ExceptNetwork: m.ExceptNetwork, Cleared: m.Cleared, Model: m.Model, Descriptor: m.Descriptor,
-	}
-}
-
 // mayHaveSecret reports whether a pattern of m must stay out of the log, to which warnings go.
-func (m *Match) mayHaveSecret() bool {
-	return slices.ContainsFunc([]map[string]string{m.Header, m.Cookie, m.Query}, func(patterns map[string]string) bool {
+func mayHaveSecret(m matchspec.Match) bool {
+	return slices.ContainsFunc([]map[string]string{m.Headers, m.Cookies, m.Query}, func(patterns map[string]string) bool {
 		return !every(slices.Collect(maps.Values(patterns)), func(pattern string) bool { return pattern == "*" })
 	})
 }
@@ -185,12 +177,12 @@ func (d *linter) sharedEmptyKey(l *scopedLimit) {
 	}
 	key := l.Per[0]
 	for i, m := range l.matches {
-		excepted := slices.ContainsFunc(m.Except, func(e Match) bool { return e.lacks(key) })
-		if m.has(key) || excepted {
+		excepted := slices.ContainsFunc(m.Except, func(e matchspec.Match) bool { return forbids(&e, key) })
+		if requires(&m, key) || excepted {
 			continue
 		}
 		for _, other := range d.scopedLimits() {
-			if other.Name != l.Name && slices.ContainsFunc(other.matches, func(o Match) bool { return o.onlyWithout(key) && m.overlaps(&o) }) {
+			if other.Name != l.Name && slices.ContainsFunc(other.matches, func(o matchspec.Match) bool { return isOnlyForThoseWithout(&o, key) && m.Overlaps(&o) }) {
 				d.warnf(entryPath(d.Report, l.path+".match", i), "also applies to the requests without the %v, for which %s is written, and they all share one count here; add %s: %s to this limit's match",
 					key, other.Name, key.From, respell.Mapping(map[string]string{key.Name: "*"}))
 				return
@@ -199,24 +191,19 @@ func (d *linter) sharedEmptyKey(l *scopedLimit) {
 	}
 }
 
-func (m *Match) overlaps(o *Match) bool {
-	_, overlap := m.intersect(o)
-	return overlap
-}
-
-// has reports whether m requires a header, cookie or parameter.
-func (m *Match) has(s policy.Source) bool {
-	_, required := map[policy.From]map[string]string{policy.Header: m.Header, policy.Cookie: m.Cookie, policy.Query: m.Query}[s.From][s.Name]
+// requires reports whether m requires a header, cookie or parameter.
+func requires(m *matchspec.Match, s policy.Source) bool {
+	_, required := map[policy.From]map[string]string{policy.Header: m.Headers, policy.Cookie: m.Cookies, policy.Query: m.Query}[s.From][s.Name]
 	return required
 }
 
-func (m *Match) lacks(s policy.Source) bool {
-	return s.From == policy.Header && slices.Contains(m.WithoutHeader, http.CanonicalHeaderKey(s.Name))
+func forbids(m *matchspec.Match, s policy.Source) bool {
+	return s.From == policy.Header && slices.Contains(m.WithoutHeaders, http.CanonicalHeaderKey(s.Name))
 }
 
-// onlyWithout reports whether m is for the requests that lack a header, cookie or parameter.
-func (m *Match) onlyWithout(s policy.Source) bool {
-	return m.lacks(s) || slices.ContainsFunc(m.Except, func(e Match) bool { return e.has(s) })
+// isOnlyForThoseWithout reports whether m is for the requests that lack a header, cookie or parameter.
+func isOnlyForThoseWithout(m *matchspec.Match, s policy.Source) bool {
+	return forbids(m, s) || slices.ContainsFunc(m.Except, func(e matchspec.Match) bool { return requires(&e, s) })
 }
 
 // beyondBudget warns about a key limit that allows one key more than the budget that all requests pay.

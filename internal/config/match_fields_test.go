@@ -5,15 +5,13 @@ import (
 
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/base/fieldtest"
-	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/base/matchspec"
+	"github.com/subak-io/subak/internal/config/respell"
 )
 
-// Only key limits can have a descriptor or an exception, and only rules a model.
-func TestEveryFieldOfAMatchIsConvertedAndCompared(t *testing.T) {
+// Only key limits can have a descriptor or an exception.
+func TestEveryFieldOfAMatchIsConverted(t *testing.T) {
 	fieldtest.ExpectUsed(t, "gate", func(m Match) gate.Match { return m.gate() }, "Descriptor", "Except")
-	fieldtest.ExpectUsed(t, "policy", func(m Match) policy.Match { return m.policy() }, "Model")
-	fieldtest.ExpectUsed(t, "empty", func(m Match) bool { return m.empty() })
-	fieldtest.ExpectUsed(t, "covers", func(m Match) bool { return m.covers(&Match{}) }, "Except")
-	fieldtest.ExpectUsed(t, "usesRequestLine", func(m Match) bool { return m.usesRequestLine() },
-		"Header", "WithoutHeader", "Cookie", "Cleared", "Model", "Descriptor", "Except")
+	fieldtest.ExpectUsed(t, "Spec", func(m Match) matchspec.Match { return m.Spec() })
+	fieldtest.ExpectUsed(t, "YAML", func(m Match) string { return respell.Conditions(m.Spec()).String() }, "Except")
 }

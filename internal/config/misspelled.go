@@ -78,7 +78,7 @@ func (m *Match) fit(s misspelling) misspelling {
 		for i := range fix.Write {
 			c := &fix.Write[i]
 			if len(rest.Method) > 0 {
-				c.Method = nil
+				c.Methods = nil
 			}
 			if rest.Host != "" {
 				c.Host = ""
@@ -87,10 +87,10 @@ func (m *Match) fit(s misspelling) misspelling {
 				c.Path = ""
 			}
 			if len(rest.Network) > 0 {
-				c.Network = nil
+				c.Networks = nil
 			}
-			if len(c.WithoutHeader) > 0 {
-				c.WithoutHeader = slices.Concat(rest.WithoutHeader, c.WithoutHeader)
+			if len(c.WithoutHeaders) > 0 {
+				c.WithoutHeaders = slices.Concat(rest.WithoutHeader, c.WithoutHeaders)
 			}
 			if !s.hasOthers && len(c.Fields()) == 0 { // most matches need a condition
 				c.Path = "/*"

@@ -1,6 +1,11 @@
 package config
 
-import "net/netip"
+import (
+	"net/netip"
+
+	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/matchspec"
+)
 
 // Matches is the value of a match field that may also be a list, of which a request must meet one.
 type Matches []Match
@@ -48,3 +53,33 @@ type Match struct {
 	// only if every reading of a request meets it. Only a key limit's own match can use it. Default none.
 	Except Matches `yaml:"except,omitempty"`
 }
+
+// Spec returns the conditions as they are written.
+func (m *Match) Spec() matchspec.Match {
+	spec := matchspec.Match{
+		Methods: m.Method, Path: m.Path, Host: m.Host, Query: m.Query, Headers: m.Header, WithoutHeaders: m.WithoutHeader, Cookies: m.Cookie,
+		Networks: m.Network, ExceptNetworks: m.ExceptNetwork, Cleared: m.Cleared, Model: m.Model, Descriptor: m.Descriptor,
+	}
+	for i := range m.Except {
+		spec.Except = append(spec.Except, m.Except[i].Spec())
+	}
+	return spec
+}
+
+// gate converts the match of a listener's rule.
+func (m *Match) gate() gate.Match {
+	return gate.Match{
+		Methods: m.Method, Path: m.Path, Host: m.Host, Query: m.Query, Headers: m.Header, WithoutHeaders: m.WithoutHeader, Cookies: m.Cookie,
+		Network: m.Network, ExceptNetwork: m.ExceptNetwork, Cleared: m.Cleared, Model: m.Model,
+	}
+}
+
+// policy converts the matches of a key limit or class.
+func (m Matches) policy() (all []matchspec.Match) {
+	for i := range m {
+		all = append(all, m[i].Spec().Normalized())
+	}
+	return all
+}
+
+func (m *Match) empty() bool { return m.Spec().IsEmpty() }

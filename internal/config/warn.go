@@ -147,7 +147,7 @@ func (c *Config) warnListener(l *Listener, warnf func(string, ...any)) {
 			break
 		}
 	}
-	if l.Check.Enabled && !l.Quota.Enabled && l.TrustedHops == 0 && slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return r.Match.usesRequestLine() }) {
+	if l.Check.Enabled && !l.Quota.Enabled && l.TrustedHops == 0 && slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return r.Match.Spec().ReadsRequestLine() }) {
 		warnf("listener %s: with trusted_hops 0 rules see the check request itself, not the method, path, host and address that a proxy asks about: set trusted_hops: 1", l.Name)
 	}
 	if l.TrustedHops > 0 && exposed {

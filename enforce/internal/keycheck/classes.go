@@ -40,7 +40,7 @@ func compileClasses(classes []policy.Class) *classifier {
 	for index, class := range classes {
 		for i := range class.Matches {
 			m := &class.Matches[i]
-			rules = append(rules, compileRule(m))
+			rules = append(rules, match.Compile(*m))
 			c.classes = append(c.classes, index)
 			for _, name := range m.HeaderNames() {
 				c.headers = append(c.headers, http.CanonicalHeaderKey(name))

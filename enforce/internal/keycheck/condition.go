@@ -29,17 +29,8 @@ type entryGlob struct {
 	want glob.Pattern
 }
 
-func compileRule(m *policy.Match) match.Rule { return match.Compile(patternOf(m)) }
-
-func patternOf(m *policy.Match) match.Pattern {
-	return match.Pattern{
-		Methods: m.Methods, Path: m.Path, Host: m.Host, Headers: m.Headers, WithoutHeaders: m.WithoutHeaders, Cookies: m.Cookies, Query: m.Query,
-		Network: policy.Prefixes(m.Networks), ExceptNetwork: policy.Prefixes(m.ExceptNetworks), Cleared: m.Cleared,
-	}
-}
-
 func compileCondition(m *policy.Match) condition {
-	c := condition{rule: compileRule(m), host: hostname.Pattern(m.Host), onlyEnvoy: len(m.Descriptor) > 0, readsCookie: len(m.Cookies) > 0}
+	c := condition{rule: match.Compile(*m), host: hostname.Pattern(m.Host), onlyEnvoy: len(m.Descriptor) > 0, readsCookie: len(m.Cookies) > 0}
 	for name, want := range m.Headers {
 		header := policy.Source{From: policy.Header, Name: name}
 		if header.IsHost() {

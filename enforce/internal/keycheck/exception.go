@@ -18,7 +18,7 @@ type exception struct {
 }
 
 func compileException(m *policy.Match) exception {
-	e := exception{rule: compileRule(m)}
+	e := exception{rule: match.Compile(*m)}
 	for _, name := range m.HeaderNames() {
 		e.headers = append(e.headers, http.CanonicalHeaderKey(name))
 	}

@@ -60,7 +60,7 @@ func (c *condition) explainMiss(m *policy.Match, field string, f *match.Request)
 }
 
 func unmet(m *policy.Match, f *match.Request, holds func(*match.Rule, *match.Request) bool) []dryrun.Unmet {
-	all := new(patternOf(m)).Unmet(f, holds)
+	all := match.Unmet(m, f, holds)
 	if len(m.Descriptor) > 0 {
 		all = append(all, dryrun.Unmet{Condition: "descriptor", Remark: "only Envoy sends descriptors"})
 	}

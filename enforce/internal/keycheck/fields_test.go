@@ -10,7 +10,6 @@ import (
 
 // A condition that is not compiled would match every request.
 func TestEveryFieldOfAMatchIsCompiled(t *testing.T) {
-	fieldtest.ExpectUsed(t, "match.Compile", match.Compile)
-	fieldtest.ExpectUsed(t, "compileRule", func(m policy.Match) match.Rule { return compileRule(&m) }, "Descriptor", "Except")
+	fieldtest.ExpectUsed(t, "match.Compile", match.Compile, "Descriptor", "Except")
 	fieldtest.ExpectUsed(t, "compileCondition", func(m policy.Match) condition { return compileCondition(&m) })
 }

@@ -24,13 +24,13 @@ func drawHostPattern(t *rapid.T) string {
 
 func drawRule(t *rapid.T) Rule {
 	r := Compile(Pattern{
-		Host:    drawHostPattern(t),
-		Path:    oneOf(t, "path pattern", "", "", "/login", "/api/*", "/API/x", "*.json"),
-		Methods: oneOf(t, "methods", nil, nil, []string{"POST"}),
-		Headers: oneOf(t, "headers", nil, nil, map[string]string{"X-Plan": "pro"}, map[string]string{"host": drawHostPattern(t)}),
-		Network: oneOf(t, "network", nil, nil, []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}),
-		Query:   oneOf(t, "query", nil, nil, map[string]string{"do": "edit"}),
-		Model:   oneOf(t, "model", "", "", "", "gpt*"),
+		Host:     drawHostPattern(t),
+		Path:     oneOf(t, "path pattern", "", "", "/login", "/api/*", "/API/x", "*.json"),
+		Methods:  oneOf(t, "methods", nil, nil, []string{"POST"}),
+		Headers:  oneOf(t, "headers", nil, nil, map[string]string{"X-Plan": "pro"}, map[string]string{"host": drawHostPattern(t)}),
+		Networks: oneOf(t, "network", nil, nil, []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}),
+		Query:    oneOf(t, "query", nil, nil, map[string]string{"do": "edit"}),
+		Model:    oneOf(t, "model", "", "", "", "gpt*"),
 	})
 	r.Void, r.Cheap = oneOf(t, "void", false, false, false, true), rapid.Bool().Draw(t, "cheap")
 	return r

@@ -20,6 +20,7 @@ import (
 	"github.com/subak-io/subak/internal/base/forwarding"
 	"github.com/subak-io/subak/internal/base/glob"
 	"github.com/subak-io/subak/internal/base/hostname"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 // Request has the properties by which a request is classified.
@@ -137,20 +138,8 @@ func (f *Request) ReadCheck(r *http.Request, t *Trust) (ok bool) {
 	return true
 }
 
-// Pattern is a gate.Match, which explains the fields.
-type Pattern struct {
-	Methods []string
-	Path    string
-	Host    string
-	Headers map[string]string
-	Network []netip.Prefix
-	Model   string
-	Cleared *bool
-
-	WithoutHeaders []string
-	Cookies, Query map[string]string
-	ExceptNetwork  []netip.Prefix
-}
+// Pattern has the conditions of a rule. This package ignores its descriptor and its exceptions.
+type Pattern = matchspec.Match
 
 // Rule is a compiled Pattern.
 type Rule struct {
@@ -185,7 +174,7 @@ func Compile(m Pattern) Rule {
 	host := hostname.Pattern(m.Host)
 	r := Rule{
 		methods: m.Methods, path: newPathPattern(m.Path),
-		host: glob.New(host), network: m.Network, cleared: m.Cleared, except: m.ExceptNetwork,
+		host: glob.New(host), network: m.Networks, cleared: m.Cleared, except: m.ExceptNetworks,
 	}
 	r.indexed = host
 	if m.Model != "" {

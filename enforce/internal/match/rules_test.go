@@ -42,8 +42,8 @@ func TestEachConditionHoldsAsFarAsAllBackendsAgree(t *testing.T) {
 			"GET /": excepted, "GET /|X-Key: \x01 \u00a0\ufeff": excepted, "GET /|X_Key: a": always,
 			"GET /|X-Key: a|X-Key: ": covered, "GET /|X-Key: a": unrelated,
 		}},
-		{Pattern{Network: networks("10.0.0.0/8")}, map[string]strength{"GET /": excepted, "GET /" + outsider: unrelated}},
-		{Pattern{ExceptNetwork: networks("10.0.0.0/8")}, map[string]strength{
+		{Pattern{Networks: networks("10.0.0.0/8")}, map[string]strength{"GET /": excepted, "GET /" + outsider: unrelated}},
+		{Pattern{ExceptNetworks: networks("10.0.0.0/8")}, map[string]strength{
 			"GET /" + outsider: excepted, "GET /|:peer: unknown": selected, "GET /": unrelated,
 		}},
 		{Pattern{Cleared: new(false)}, map[string]strength{"GET /": excepted}},

@@ -1,14 +1,13 @@
 package match
 
 import (
-	"fmt"
 	"maps"
 	"net/http"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/dryrun"
 )
 
@@ -27,8 +26,8 @@ func (r *Rule) AlwaysSelects(f *Request) bool {
 
 // Unmet returns the conditions of p that the request does not meet. It compiles each as a rule of its own, and
 // gives it to holds, which is one of the tests that decide real requests. It is too slow for those.
-func (p *Pattern) Unmet(f *Request, holds func(*Rule, *Request) bool) (unmet []dryrun.Unmet) {
-	for _, c := range p.conditions(f) {
+func Unmet(p *Pattern, f *Request, holds func(*Rule, *Request) bool) (unmet []dryrun.Unmet) {
+	for _, c := range conditionsOf(p, f) {
 		rule := Compile(c.alone)
 		if holds(&rule, f) {
 			continue
@@ -51,7 +50,7 @@ type condition struct {
 	alone Pattern
 }
 
-func (p *Pattern) conditions(f *Request) (all []condition) {
+func conditionsOf(p *Pattern, f *Request) (all []condition) {
 	add := func(field, want string, alone Pattern, got ...string) {
 		if want != "" {
 			all = append(all, condition{dryrun.Unmet{Condition: field, Want: want, Got: slices.DeleteFunc(got, isEmpty)}, alone})
@@ -75,8 +74,8 @@ func (p *Pattern) conditions(f *Request) (all []condition) {
 		all = append(all, condition{dryrun.Unmet{Condition: "without_header", Name: name, Got: f.headerValues(name)}, Pattern{WithoutHeaders: []string{name}}})
 	}
 	addEach("cookie", p.Cookies, func(m map[string]string) Pattern { return Pattern{Cookies: m} }, f.cookies)
-	add("network", networksText(p.Network), Pattern{Network: p.Network}, f.Client.String())
-	add("except_network", networksText(p.ExceptNetwork), Pattern{ExceptNetwork: p.ExceptNetwork}, f.Client.String())
+	add("network", matchspec.Join(p.Networks, " or "), Pattern{Networks: p.Networks}, f.Client.String())
+	add("except_network", matchspec.Join(p.ExceptNetworks, " or "), Pattern{ExceptNetworks: p.ExceptNetworks}, f.Client.String())
 	if p.Cleared != nil {
 		add("cleared", strconv.FormatBool(*p.Cleared), Pattern{Cleared: p.Cleared}, strconv.FormatBool(f.Clearance != 0))
 	}
@@ -85,14 +84,6 @@ func (p *Pattern) conditions(f *Request) (all []condition) {
 }
 
 func isEmpty(text string) bool { return text == "" }
-
-func networksText(networks []netip.Prefix) string {
-	var texts []string
-	for _, network := range networks {
-		texts = append(texts, fmt.Sprint(network))
-	}
-	return strings.Join(texts, " or ")
-}
 
 func (f *Request) headerValues(name string) []string {
 	if name = http.CanonicalHeaderKey(name); name == "Host" {

@@ -11,7 +11,7 @@ func TestUnmetNamesEachFailedConditionWithWhatWasSent(t *testing.T) {
 	pattern := Pattern{
 		Methods: []string{"PUT", "POST"}, Host: "shop.example", Path: "/api", Query: map[string]string{"do": "edit"},
 		Headers: map[string]string{"x-plan": "pro", "host": "shop.*"}, WithoutHeaders: []string{"x-key"}, Cookies: map[string]string{"tier": "gold"},
-		Network: networks("10.0.0.0/8"), ExceptNetwork: networks("192.0.2.0/24"), Cleared: new(false),
+		Networks: networks("10.0.0.0/8"), ExceptNetworks: networks("192.0.2.0/24"), Cleared: new(false),
 	}
 	const good = "|X-Plan: pro|Cookie: a=1; tier=gold"
 	const untrusted, ambiguous = "headers count here only from trusted_peers", "only some servers would read the request as matching"
@@ -32,7 +32,7 @@ func TestUnmetNamesEachFailedConditionWithWhatWasSent(t *testing.T) {
 		},
 	} {
 		var got []string
-		for _, u := range pattern.Unmet(read(text), (*Rule).AlwaysSelects) {
+		for _, u := range Unmet(&pattern, read(text), (*Rule).AlwaysSelects) {
 			got = append(got, strings.Join(strings.Fields(fmt.Sprintln(u.Condition, u.Name, u.Got, u.Remark)), " "))
 		}
 		if !slices.Equal(got, want) {
@@ -42,7 +42,7 @@ func TestUnmetNamesEachFailedConditionWithWhatWasSent(t *testing.T) {
 }
 
 func TestAnEmptyPatternHasNoConditionThatCouldFail(t *testing.T) {
-	if got := (&Pattern{}).Unmet(read("GET /a"), func(*Rule, *Request) bool { return false }); got != nil {
+	if got := Unmet(&Pattern{}, read("GET /a"), func(*Rule, *Request) bool { return false }); got != nil {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -9,6 +9,6 @@ import (
 
 // A proxy that neither tests a condition nor asks the node would apply the rule to every request.
 func TestEveryFieldOfAMatchIsLeftToTheNodeOrKnownToTheSnippets(t *testing.T) {
-	known := []string{"Method", "Path", "Host", "Header", "Network", "Model", "Descriptor", "Except"}
+	known := []string{"Method", "Path", "Host", "Header", "Network", "Model"}
 	fieldtest.ExpectUsed(t, "needsNode", func(m config.Match) bool { return needsNode(&m) }, known...)
 }

@@ -134,7 +134,10 @@ func (w *writer) ignored(what string) {
 
 // needsNode reports whether a match has a condition that only the node can test.
 func needsNode(m *config.Match) bool {
-	return len(m.Query)+len(m.Cookie)+len(m.WithoutHeader)+len(m.ExceptNetwork) > 0 || m.Cleared != nil
+	rest := m.Spec()
+	// The proxy tests these itself. A model is valid only at a listener with backends.
+	rest.Methods, rest.Host, rest.Path, rest.Headers, rest.Networks, rest.Model = nil, "", "", nil, nil, ""
+	return !rest.IsEmpty()
 }
 
 func (w *writer) addRoute(p *plan, r config.ClassRule) {

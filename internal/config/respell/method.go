@@ -23,7 +23,7 @@ func Methods(entries []string) *Mistake {
 	if len(entries) == 1 && traefikCall().MatchString(entries[0]) {
 		return settled(r.mistake(r.traefik(entries[0])), false)
 	}
-	return r.mistake([]Conditions{{Method: r.methods(entries)}})
+	return r.mistake([]Conditions{{Methods: r.methods(entries)}})
 }
 
 // methods returns nil for all methods.

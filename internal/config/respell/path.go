@@ -103,7 +103,7 @@ func (r *reader) path(text string) []Conditions {
 	}
 	if m := withMethod().FindStringSubmatch(text); m != nil {
 		r.note("begins with a method, which has a field of its own")
-		return r.both([]Conditions{{Method: r.methods([]string{m[1]})}}, r.path(m[2]))
+		return r.both([]Conditions{{Methods: r.methods([]string{m[1]})}}, r.path(m[2]))
 	}
 	if m := withHost().FindStringSubmatch(text); m != nil && !scriptName().MatchString(m[1]) {
 		r.note("begins with a host, which has a field of its own")
@@ -244,7 +244,7 @@ func (r *reader) finishPath(text string, how extent) []Conditions {
 	case !slash, text == "/" && r.literal:
 		return []Conditions{{Path: text}}
 	case text == "/": // a method shows that the home page is meant, and not the prefix
-		return []Conditions{{Method: []string{"GET", "HEAD", "POST"}, Path: text}}
+		return []Conditions{{Methods: []string{"GET", "HEAD", "POST"}, Path: text}}
 	case r.literal && !strings.HasSuffix(bare, "*"):
 		return []Conditions{{Path: bare}, {Path: text}}
 	}

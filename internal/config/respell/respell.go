@@ -17,6 +17,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 // MaxAlternatives is the most matches that a fix has, which is as many as a key limit can have.
@@ -40,14 +42,8 @@ type Fix struct {
 	Write []Conditions
 }
 
-// Conditions are some of the fields of a match.
-type Conditions struct {
-	Method, WithoutHeader             []string
-	Host, Path, Model                 string
-	Query, Header, Cookie, Descriptor map[string]string
-	Network, ExceptNetwork            []netip.Prefix
-	Cleared                           *bool
-}
+// Conditions are some of the fields of a match, which print as YAML.
+type Conditions matchspec.Match
 
 // Fields returns each condition in YAML that is valid both on a line of its own and within braces.
 func (c *Conditions) Fields() (fields []string) {
@@ -67,15 +63,15 @@ func (c *Conditions) Fields() (fields []string) {
 		}
 	}
 	network := func(p netip.Prefix) string { return strconv.Quote(p.String()) }
-	list("method", each(c.Method, word))
+	list("method", each(c.Methods, word))
 	pattern("host", c.Host)
 	pattern("path", c.Path)
 	patterns("query", c.Query)
-	patterns("header", c.Header)
-	list("without_header", each(c.WithoutHeader, word))
-	patterns("cookie", c.Cookie)
-	list("network", each(c.Network, network))
-	list("except_network", each(c.ExceptNetwork, network))
+	patterns("header", c.Headers)
+	list("without_header", each(c.WithoutHeaders, word))
+	patterns("cookie", c.Cookies)
+	list("network", each(c.Networks, network))
+	list("except_network", each(c.ExceptNetworks, network))
 	if c.Cleared != nil {
 		fields = append(fields, "cleared: "+strconv.FormatBool(*c.Cleared))
 	}
@@ -119,7 +115,7 @@ func word(text string) string {
 // and returns the conditions of both. ok is false if both have the same condition, which a match
 // can have only once.
 func (c Conditions) and(o Conditions) (both Conditions, ok bool) {
-	ok = (c.Method == nil || o.Method == nil) && (c.Network == nil || o.Network == nil) &&
+	ok = (c.Methods == nil || o.Methods == nil) && (c.Networks == nil || o.Networks == nil) &&
 		(c.Host == "" || o.Host == "") && (c.Path == "" || o.Path == "")
 	merge := func(a, b map[string]string) map[string]string {
 		merged := map[string]string{}
@@ -129,8 +125,8 @@ func (c Conditions) and(o Conditions) (both Conditions, ok bool) {
 		return merged
 	}
 	both = Conditions{
-		Method: slices.Concat(c.Method, o.Method), Network: slices.Concat(c.Network, o.Network),
-		Host: cmp.Or(c.Host, o.Host), Path: cmp.Or(c.Path, o.Path), Query: merge(c.Query, o.Query), Header: merge(c.Header, o.Header),
+		Methods: slices.Concat(c.Methods, o.Methods), Networks: slices.Concat(c.Networks, o.Networks),
+		Host: cmp.Or(c.Host, o.Host), Path: cmp.Or(c.Path, o.Path), Query: merge(c.Query, o.Query), Headers: merge(c.Headers, o.Headers),
 	}
 	return both, ok
 }

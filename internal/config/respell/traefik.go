@@ -85,12 +85,12 @@ func (t *traefikRule) matcher(name string, arguments []string) []Conditions {
 	case strings.HasPrefix(name, "Host"):
 		return eachOf(arguments, t.host)
 	case name == "Method":
-		return []Conditions{{Method: t.methods(arguments)}}
+		return []Conditions{{Methods: t.methods(arguments)}}
 	case name == "ClientIP":
-		return []Conditions{{Network: each(arguments, t.network)}}
+		return []Conditions{{Networks: each(arguments, t.network)}}
 	case strings.HasPrefix(name, "Header") && two:
 		return each(t.values(name, arguments[1]), func(p string) Conditions {
-			return Conditions{Header: map[string]string{http.CanonicalHeaderKey(arguments[0]): p}}
+			return Conditions{Headers: map[string]string{http.CanonicalHeaderKey(arguments[0]): p}}
 		})
 	case strings.HasPrefix(name, "Query") && two:
 		return each(t.values(name, arguments[1]), func(p string) Conditions { return Conditions{Query: map[string]string{arguments[0]: p}} })

@@ -79,7 +79,7 @@ func WithoutHeader(names []string) *Mistake {
 	if !slices.Equal(meant, names) {
 		r.note(IsVariable)
 	}
-	return r.mistake([]Conditions{{WithoutHeader: meant}})
+	return r.mistake([]Conditions{{WithoutHeaders: meant}})
 }
 
 // Header translates the condition on one header.
@@ -89,11 +89,11 @@ func Header(written, text string) *Mistake {
 	if name != written {
 		r.note(IsVariable)
 	}
-	entry := func(p string) Conditions { return Conditions{Header: map[string]string{name: p}} }
+	entry := func(p string) Conditions { return Conditions{Headers: map[string]string{name: p}} }
 	at, canonical := anchors{true, true}, http.CanonicalHeaderKey(name)
 	if text == "" && canonical != "Host" {
 		return &Mistake{What: "is empty, which matches every value of the header, but no request without it", Fixes: []Fix{
-			{Meaning: "for requests without the header", Write: []Conditions{{WithoutHeader: []string{name}}}},
+			{Meaning: "for requests without the header", Write: []Conditions{{WithoutHeaders: []string{name}}}},
 			{Meaning: "for requests with it", Write: []Conditions{entry("*")}},
 		}}
 	}
@@ -134,7 +134,7 @@ func (r *reader) network(text string) *Mistake {
 		return nil
 	}
 	r.note("is compared as text, and so matches no address of that network")
-	return r.mistake([]Conditions{{Network: []netip.Prefix{network.Masked()}}})
+	return r.mistake([]Conditions{{Networks: []netip.Prefix{network.Masked()}}})
 }
 
 // Query translates the condition on one query parameter.
@@ -144,7 +144,7 @@ func Query(name, text string) *Mistake {
 
 // Cookie translates the condition on one cookie.
 func Cookie(name, text string) *Mistake {
-	return named(name, CookieName(name), text, func(entry map[string]string) Conditions { return Conditions{Cookie: entry} })
+	return named(name, CookieName(name), text, func(entry map[string]string) Conditions { return Conditions{Cookies: entry} })
 }
 
 func named(written, name, text string, conditions func(map[string]string) Conditions) *Mistake {

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/keylimit/count"
 )
 
@@ -51,7 +52,7 @@ func (l *Limit) DescribeClasses() string {
 	for _, c := range l.Classes {
 		text := c.Name + " " + strconv.FormatFloat(float64(c.Reserve)*100/Whole, 'f', -1, 64) + "%"
 		if len(c.Matches) > 0 {
-			text += " (" + describeMatches(c.Matches) + ")"
+			text += " (" + matchspec.DescribeAny(c.Matches) + ")"
 		}
 		words = append(words, text)
 	}

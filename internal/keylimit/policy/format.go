@@ -1,14 +1,12 @@
 package policy
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/base/money"
 )
 
@@ -115,46 +113,5 @@ func (l *Limit) DescribeMatch() string {
 	if l.OnlyCallers() {
 		return "calls that name it"
 	}
-	return describeMatches(l.Matches())
-}
-
-func describeMatches(all []Match) string {
-	var words []string
-	for _, m := range all {
-		words = append(words, m.String())
-	}
-	return strings.Join(words, "; or ")
-}
-
-// String lists the conditions, or is "all requests".
-func (m Match) String() string {
-	var words []string
-	add := func(what, value string) {
-		if value != "" {
-			words = append(words, what+" "+value)
-		}
-	}
-	addEach := func(what string, patterns map[string]string) {
-		for _, name := range slices.Sorted(maps.Keys(patterns)) {
-			add(what, name+": "+patterns[name])
-		}
-	}
-	add("method", strings.Join(m.Methods, " or "))
-	add("host", m.Host)
-	add("path", m.Path)
-	addEach("query", m.Query)
-	addEach("header", m.Headers)
-	add("without header", strings.Join(m.WithoutHeaders, " and "))
-	addEach("cookie", m.Cookies)
-	add("network", strings.Join(m.Networks, " or "))
-	add("except network", strings.Join(m.ExceptNetworks, " and "))
-	addEach("descriptor", m.Descriptor)
-	if m.Cleared != nil {
-		add("cleared", strconv.FormatBool(*m.Cleared))
-	}
-	text := cmp.Or(strings.Join(words, ", "), "all requests")
-	if len(m.Except) > 0 {
-		text += " except (" + describeMatches(m.Except) + ")"
-	}
-	return text
+	return matchspec.DescribeAny(l.Matches())
 }

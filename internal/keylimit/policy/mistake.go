@@ -10,6 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/base/clientaddr"
 	"github.com/subak-io/subak/internal/base/glob"
 	"github.com/subak-io/subak/internal/base/hostname"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 // Parts splits a key that an operator wrote into its parts. It returns nil if there are too few.
@@ -97,7 +98,7 @@ func (l *Limit) excludes(s Source, part string) string {
 	part, _ = one.Canonical(part) // cannot fail: the caller has already canonicalized the entire key
 	var conditions []string
 	for _, m := range l.Matches() {
-		what := m.excludes(s, part)
+		what := excludingCondition(&m, s, part)
 		if what == "" {
 			return ""
 		}
@@ -106,25 +107,25 @@ func (l *Limit) excludes(s Source, part string) string {
 	return strings.Join(conditions, " or ")
 }
 
-func (m Match) excludes(s Source, part string) string {
+func excludingCondition(m *Match, s Source, part string) string {
 	switch {
 	case s.From == Client && m.ReadsClient():
 		client, err := netip.ParsePrefix(part)
 		if a, bad := netip.ParseAddr(part); bad == nil {
 			client, err = netip.PrefixFrom(a, a.BitLen()), nil
 		}
-		for _, network := range Prefixes(m.ExceptNetworks) {
+		for _, network := range m.ExceptNetworks {
 			if err == nil && network.Bits() <= client.Bits() && network.Contains(client.Addr()) {
 				return "clients outside the network " + network.String()
 			}
 		}
-		if err == nil && len(m.Networks) > 0 && !slices.ContainsFunc(Prefixes(m.Networks), func(network netip.Prefix) bool {
+		if err == nil && len(m.Networks) > 0 && !slices.ContainsFunc(m.Networks, func(network netip.Prefix) bool {
 			// An IPv6 network with embedded IPv4 addresses, such as that of NAT64, has IPv4
 			// clients.
 			translated := network.Addr().Is6() && clientaddr.Unwrap(network.Addr()).Is4()
 			return network.Overlaps(client) || translated && client.Addr().Is4()
 		}) {
-			return "the network " + strings.Join(m.Networks, " or ")
+			return "the network " + matchspec.Join(m.Networks, " or ")
 		}
 	case s.From == Host && m.Host != "" && part != Unlisted && !strings.HasPrefix(part, "*"):
 		if pattern := glob.New(hostname.Pattern(m.Host)); !pattern.Matches(part) {

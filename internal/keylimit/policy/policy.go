@@ -8,12 +8,11 @@
 package policy
 
 import (
-	"maps"
-	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 // Limit is one entry of key_limits.
@@ -98,50 +97,8 @@ const Priced = "$"
 // Separator separates the parts of a multi-part key in text.
 const Separator = ","
 
-// Match selects the requests that a limit applies to. The zero value matches all requests. The
-// fields have the same meaning as in a listener's rule.
-type Match struct {
-	Methods  []string          `json:"methods,omitempty"`
-	Host     string            `json:"host,omitempty"`
-	Path     string            `json:"path,omitempty"`
-	Headers  map[string]string `json:"headers,omitempty"`
-	Networks []string          `json:"networks,omitempty"`
-	// WithoutHeaders lists headers that must all be absent or empty.
-	WithoutHeaders []string `json:"without_headers,omitempty"`
-	// Descriptor has entries that an Envoy descriptor must have.
-	Descriptor map[string]string `json:"descriptor,omitempty"`
-	// Cleared, if set, says whether the request must have a valid clearance or must lack one.
-	Cleared *bool `json:"cleared,omitempty"`
-	// Cookies and Query map names to patterns of the decoded values.
-	Cookies map[string]string `json:"cookies,omitempty"`
-	Query   map[string]string `json:"query,omitempty"`
-	// ExceptNetworks lists networks whose clients do not match.
-	ExceptNetworks []string `json:"except_networks,omitempty"`
-	// Except lists requests that do not match, if every reading of the request meets one entry. Only a
-	// limit's own match has exceptions, and an exception has none.
-	Except []Match `json:"except,omitempty"`
-}
-
-// HeaderNames returns the headers that the match reads, in any order.
-func (m Match) HeaderNames() []string {
-	names := slices.AppendSeq(slices.Clone(m.WithoutHeaders), maps.Keys(m.Headers))
-	if len(m.Cookies) > 0 {
-		names = append(names, "Cookie")
-	}
-	return names
-}
-
-// ReadsClient reports whether the match has a condition on the client's address.
-func (m Match) ReadsClient() bool { return len(m.Networks)+len(m.ExceptNetworks) > 0 }
-
-// Prefixes parses the networks of a match that has been validated.
-func Prefixes(networks []string) (parsed []netip.Prefix) {
-	for _, text := range networks {
-		network, _ := netip.ParsePrefix(text)
-		parsed = append(parsed, network)
-	}
-	return parsed
-}
+// Match selects the requests that a limit applies to.
+type Match = matchspec.Match
 
 // Source is a part of a request that a key or a plan is read from.
 type Source struct {

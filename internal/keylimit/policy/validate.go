@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 	"time"
 
@@ -90,10 +89,8 @@ func (l *Limit) validate() error {
 		return err
 	}
 	for _, m := range l.AllMatches() {
-		for _, network := range slices.Concat(m.Networks, m.ExceptNetworks) {
-			if _, err := netip.ParsePrefix(network); err != nil {
-				return err
-			}
+		if !m.HasValidNetworks() {
+			return errors.New("a network of its match is invalid")
 		}
 	}
 	for _, allowed := range l.All() {

@@ -1,6 +1,7 @@
 package epoch
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -137,7 +138,7 @@ func TestAWiderMatchCanRefuseMoreAndANarrowerOneCannot(t *testing.T) {
 	patterns := func(pattern string) map[string]string { return map[string]string{"name": pattern} }
 	for name, x := range map[string]struct{ wide, narrow match }{
 		"any method":           {match{}, match{Methods: []string{"GET"}}},
-		"networks":             {match{Networks: []string{"10.0.0.0/8", "::/0"}}, match{Networks: []string{"10.0.0.0/8"}}},
+		"networks":             {match{Networks: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix("::/0")}}, match{Networks: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}},
 		"any host":             {match{}, match{Host: "a.example"}},
 		"hosts":                {match{Host: "*.example"}, match{Host: "a.example"}},
 		"any path":             {match{}, match{Path: "/a"}},
@@ -148,7 +149,7 @@ func TestAWiderMatchCanRefuseMoreAndANarrowerOneCannot(t *testing.T) {
 		"any header":           {match{Query: patterns("")}, match{Query: patterns(""), Headers: patterns("")}},
 		"an empty value":       {match{Query: patterns("")}, match{Query: patterns(""), Path: "/a"}},
 		"missing headers":      {match{}, match{WithoutHeaders: []string{"X-Key"}}},
-		"excepted networks":    {match{}, match{ExceptNetworks: []string{"10.0.0.0/8"}}},
+		"excepted networks":    {match{}, match{ExceptNetworks: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}},
 		"the clearance":        {match{}, match{Cleared: new(true)}},
 		"beside the clearance": {match{Cleared: new(true)}, match{Cleared: new(true), Path: "/a"}},
 	} {

@@ -2,6 +2,7 @@ package epoch
 
 import (
 	"encoding/json"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -42,7 +43,7 @@ func TestKeyLimitsThatCannotBeCountedAreRefused(t *testing.T) {
 		},
 		"plans by nothing": func(_ *Document, l *policy.Limit) { l.Plans = map[string]policy.Allowed{"p": {}} },
 		"a negative burst": func(_ *Document, l *policy.Limit) { l.Burst = -1 },
-		"no network":       func(_ *Document, l *policy.Limit) { l.Match.Networks = []string{"here"} },
+		"no network":       func(_ *Document, l *policy.Limit) { l.Match.Networks = []netip.Prefix{{}} },
 		"a missing budget": func(_ *Document, l *policy.Limit) { l.CostOf = "gone" },
 	} {
 		d := keyed()

@@ -3,6 +3,7 @@ package epoch
 import (
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"reflect"
 	"slices"
 	"strings"
@@ -68,6 +69,10 @@ func TestTheStoredFormOfAmendedSettingsIsStable(t *testing.T) {
 
 // eachField calls visit with a function that changes one field of v, for every field that can be reached.
 func eachField(v reflect.Value, path string, visit func(path string, change func())) {
+	if v.Type() == reflect.TypeFor[netip.Prefix]() {
+		visit(path, func() { v.Set(reflect.ValueOf(netip.MustParsePrefix("10.0.0.0/8"))) })
+		return
+	}
 	switch v.Kind() {
 	case reflect.Struct:
 		for i := range v.NumField() {
@@ -94,6 +99,9 @@ func eachField(v reflect.Value, path string, visit func(path string, change func
 	case reflect.Bool:
 		visit(path, func() { v.SetBool(!v.Bool()) })
 	case reflect.String:
+		if strings.HasSuffix(path, ".Model") { // only a listener's rule has one
+			return
+		}
 		visit(path, func() { v.SetString(v.String() + PoolFirst) }) // the only text that is a valid mode
 	default:
 		visit(path, func() {
