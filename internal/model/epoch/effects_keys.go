@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/base/calendar"
-	"github.com/subak-io/subak/internal/base/glob"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 	"github.com/subak-io/subak/internal/model/api"
 )
@@ -112,23 +111,8 @@ func coversAll(wide, narrow []policy.Match) bool {
 }
 
 func covers(wide, narrow policy.Match) bool {
-	patterns := func(wide, narrow map[string]string) bool {
-		for name, pattern := range wide {
-			if own, ok := narrow[name]; !ok || !coversPattern(pattern, own) {
-				return false
-			}
-		}
-		return true
+	if wide.Path != "" && narrow.Path == "" { // an Envoy descriptor without a path does not even match the pattern *
+		return false
 	}
-	return selectsLess(wide.Methods, narrow.Methods) && selectsLess(wide.Networks, narrow.Networks) &&
-		(wide.Host == "" || coversPattern(wide.Host, narrow.Host)) && (wide.Path == "" || coversPattern(wide.Path, narrow.Path)) &&
-		patterns(wide.Headers, narrow.Headers) && patterns(wide.Cookies, narrow.Cookies) && patterns(wide.Query, narrow.Query) && patterns(wide.Descriptor, narrow.Descriptor) &&
-		isSubset(wide.WithoutHeaders, narrow.WithoutHeaders) && isSubset(wide.ExceptNetworks, narrow.ExceptNetworks) &&
-		(wide.Cleared == nil || reflect.DeepEqual(wide.Cleared, narrow.Cleared)) && coversAll(narrow.Except, wide.Except)
-}
-
-// coversPattern takes the narrow pattern for a text. Each * in it then lies within what a * of the wide one matches.
-func coversPattern(wide, narrow string) bool {
-	pattern := glob.New(wide)
-	return narrow != "" && pattern.Matches(narrow) || wide == narrow
+	return wide.Covers(&narrow) && coversAll(narrow.Except, wide.Except)
 }
