@@ -398,8 +398,11 @@ func (c Config) Validate() error {
 		}
 	}
 	c.validateBackendSets(bad)
-	if s := c.Steering; s != nil && (s.Table == nil || s.Table.Len() != len(c.Backends) || len(c.Backends) > route.MaxBackends) {
-		bad("steering", "want a table with one route for each backend, and at most %d", route.MaxBackends)
+	if s := c.Steering; s != nil {
+		routesEachBackend := s.Table != nil && s.Table.Len() == len(c.Backends)
+		if !routesEachBackend || len(c.Backends) > route.MaxBackends {
+			bad("steering", "want a table with one route for each backend, and at most %d", route.MaxBackends)
+		}
 	}
 	if c.Isolate && c.Teams == nil {
 		bad("auth.isolate", "needs the keys of the teams")

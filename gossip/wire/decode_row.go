@@ -244,10 +244,11 @@ func heardOf(seq, inc, code uint64) (h ledger.Heard, ok bool) {
 		return h, true
 	}
 	h.Inc = inc
-	if code >= heardRow {
-		h.Seq = unzigzag(seq, code-heardRow)
+	if code < heardRow { // the entry acknowledges an incarnation, but none of its rows
+		return h, h.Inc != 0
 	}
-	return h, h.Inc != 0 && h.Seq <= MaxValue && (code < heardRow || h.Seq != 0)
+	h.Seq = unzigzag(seq, code-heardRow)
+	return h, h.Inc != 0 && h.Seq != 0 && h.Seq <= MaxValue
 }
 
 func (d *Decoder) unknownVector(node ledger.NodeID, digest uint64) error {

@@ -25,12 +25,22 @@ type changeSeqs struct{ ceiling, demand, loans, caps uint64 }
 // tick. A peer that has missed more rows than that requests the current row from the publisher.
 const historyMax = 64
 
+// continuesWith reports whether r is a later row of the same series as the last one, or that very row again.
+func (h *history) continuesWith(r *ledger.Row) bool {
+	last := h.last
+	if last == nil {
+		return false
+	}
+	sameSeries := last.Node == r.Node && last.Inc == r.Inc && last.Epoch == r.Epoch && len(last.Sections) == len(r.Sections)
+	isRepeated := r.Seq == h.seq && last == r
+	return sameSeries && (r.Seq > h.seq || isRepeated)
+}
+
 // note records this node's next row. A row of another incarnation or epoch, or one that is out of
 // order, resets the history.
 func (h *history) note(r *ledger.Row) {
 	switch {
-	case h.last == nil || h.last.Node != r.Node || h.last.Inc != r.Inc || h.last.Epoch != r.Epoch ||
-		len(h.last.Sections) != len(r.Sections) || r.Seq < h.seq || r.Seq == h.seq && h.last != r:
+	case !h.continuesWith(r):
 		h.restart(r)
 		return
 	case r.Seq == h.seq:
@@ -169,7 +179,10 @@ func (e *Encoder) oldestBase(r *ledger.Row, n *refTable, self int, write func() 
 func (e *Encoder) Repair(ep *ledger.Epoch, inc, have uint64) ([]byte, error) {
 	h := &e.history
 	r := h.last
-	if r == nil || ep == nil || r.Epoch != ep.ID || inc == r.Inc && have >= r.Seq {
+	if r == nil || ep == nil || r.Epoch != ep.ID {
+		return nil, nil
+	}
+	if isUpToDate := inc == r.Inc && have >= r.Seq; isUpToDate {
 		return nil, nil
 	}
 	if inc != r.Inc || have < h.first {

@@ -164,7 +164,9 @@ func (r *reader) varint(limit uint64, field string) uint64 {
 	switch {
 	case n == 0:
 		r.fail(ReasonTruncated, field)
-	case n < 0 || v > limit || n > 1 && r.b[r.i+n-1] == 0:
+	case n < 0 || v > limit: // a negative n means more than 64 bits
+		r.fail(ReasonRange, field)
+	case n > 1 && r.b[r.i+n-1] == 0: // a shorter form exists
 		r.fail(ReasonRange, field)
 	default:
 		r.i += n

@@ -97,7 +97,12 @@ func (l *limit) matchesDescriptor(d *Descriptor, all []Descriptor) bool {
 	}
 	malformed := l.readsPath && d.request.Problem != ""
 	for i := range l.conditions {
-		if c := &l.conditions[i]; c.matchesEntries(d) && (malformed || c.coversDescribed(d, all)) && c.absentFromCall(all) && !c.exceptsDescriptor(d, all) {
+		c := &l.conditions[i]
+		if !c.matchesEntries(d) {
+			continue
+		}
+		matchesRequestLine := malformed || c.coversDescribed(d, all)
+		if matchesRequestLine && c.absentFromCall(all) && !c.exceptsDescriptor(d, all) {
 			return true
 		}
 	}

@@ -40,6 +40,12 @@ func addressOf(r *http.Request, host string) (a Address, problem string) {
 	return a, problem
 }
 
+// isHTTPURL reports whether u is an absolute request target. Such a target has no user (RFC 9110, section 4.2.4).
+func isHTTPURL(u *url.URL) bool {
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	return isHTTP && u.Host != "" && u.User == nil
+}
+
 // set parses a request's target, which is a path or a URL, and its host.
 func (a *Address) set(target, host string) (problem string) {
 	var ok bool
@@ -52,7 +58,7 @@ func (a *Address) set(target, host string) (problem string) {
 	path, _, _ := strings.Cut(target, "?")
 	if path == "" || path[0] != '/' {
 		u, err := url.Parse(path)
-		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil {
+		if err != nil || !isHTTPURL(u) {
 			return "the request target is neither a path nor an HTTP URL"
 		}
 		if host != "" { // an Envoy descriptor need not have the host

@@ -30,7 +30,7 @@ func (t *Trust) fromRight(lines []string, peer netip.Addr) netip.Addr {
 				entry, more = line, false
 			}
 			a, ok := clientaddr.Parse(strings.TrimSpace(entry))
-			if !ok || !t.Auto && hops == 0 || t.Auto && !within(t.Peers, peer) {
+			if !ok || !t.trustsHop(peer, hops) {
 				return peer
 			}
 			peer = a
@@ -38,6 +38,15 @@ func (t *Trust) fromRight(lines []string, peer netip.Addr) netip.Addr {
 		}
 	}
 	return peer
+}
+
+// trustsHop reports whether the hop at the address peer is a trusted proxy, so that the entry which it has added
+// counts. hopsLeft is how many of the configured Hops have not been skipped yet.
+func (t *Trust) trustsHop(peer netip.Addr, hopsLeft int) bool {
+	if t.Auto {
+		return within(t.Peers, peer)
+	}
+	return hopsLeft != 0
 }
 
 // readClientHeader replaces a client that is a trusted peer by the address that this peer states in

@@ -28,7 +28,7 @@ func (r *Rule) Covers(f *Request) bool {
 // CoversDescribed is Covers without the conditions on headers, which an Envoy descriptor has as entries.
 func (r *Rule) CoversDescribed(f *Request) bool {
 	return r.coversMethod(f) && r.host.Matches(f.Hostname) && r.matchesClearance(f) &&
-		(len(r.network) == 0 || within(r.network, f.Client)) && r.coversPath(f) && r.certainty(f) != never
+		r.matchesNetwork(f) && r.coversPath(f) && r.certainty(f) != never
 }
 
 func (r *Rule) coversPath(f *Request) bool {

@@ -354,7 +354,13 @@ func (r *Rule) certainty(f *Request) certainty {
 
 // matchesUnambiguous tests the conditions other than the path and those of certainty.
 func (r *Rule) matchesUnambiguous(f *Request) bool {
-	return r.matchesPresent(f) && (len(r.absent) == 0 || f.vouched && r.lacksHeaders(f))
+	if !r.matchesPresent(f) {
+		return false
+	}
+	if len(r.absent) == 0 {
+		return true
+	}
+	return f.vouched && r.lacksHeaders(f) // like a header's value, its absence counts only from a trusted peer
 }
 
 // matchesPresent is matchesUnambiguous without the headers that must be missing.
@@ -362,7 +368,10 @@ func (r *Rule) matchesPresent(f *Request) bool {
 	if len(r.methods) > 0 && !slices.Contains(r.methods, f.Method) {
 		return false
 	}
-	if !r.host.Matches(f.Hostname) || !r.matchesClearance(f) || r.model != nil && !r.matchesModel(f) {
+	if !r.host.Matches(f.Hostname) || !r.matchesClearance(f) {
+		return false
+	}
+	if r.model != nil && !r.matchesModel(f) {
 		return false
 	}
 	for i := range r.headers {
@@ -370,6 +379,10 @@ func (r *Rule) matchesPresent(f *Request) bool {
 			return false
 		}
 	}
+	return r.matchesNetwork(f)
+}
+
+func (r *Rule) matchesNetwork(f *Request) bool {
 	return len(r.network) == 0 || within(r.network, f.Client)
 }
 

@@ -20,7 +20,10 @@ func (rs *Rules) TurnsOnModel(f *Request) (turns bool) {
 	// after it.
 	for i := range rs.byHost.Find(f.Hostname).All {
 		r := &rs.list[i]
-		turns = turns || unmatched && r.Void && r.model != nil && r.Covers(f)
+		mayHaveHiddenOthers := unmatched && r.Void
+		if !turns && mayHaveHiddenOthers && r.model != nil {
+			turns = r.Covers(f)
+		}
 	}
 	f.anyModel = false
 	return turns

@@ -64,7 +64,9 @@ func plain(c byte) bool {
 }
 
 func unreserved(c byte) bool {
-	return 'a' <= c|0x20 && c|0x20 <= 'z' || '0' <= c && c <= '9' || c == '-' || c == '.' || c == '_' || c == '~'
+	isLetter := 'a' <= c|0x20 && c|0x20 <= 'z'
+	isDigit := '0' <= c && c <= '9'
+	return isLetter || isDigit || c == '-' || c == '.' || c == '_' || c == '~'
 }
 
 func unhex(c byte) byte {
@@ -126,8 +128,13 @@ func isNormal(p string) bool {
 		if !plain(c) {
 			return false
 		}
-		if c == '/' && i+1 < len(p) && (p[i+1] == '/' || p[i+1] == '.') {
-			return false // this also sends /.well-known to the slow path, which accepts it
+		if c != '/' || i+1 == len(p) {
+			continue
+		}
+		// An origin may remove an empty segment or a dot segment. This also sends /.well-known to the slow path,
+		// which accepts it.
+		if next := p[i+1]; next == '/' || next == '.' {
+			return false
 		}
 	}
 	return true
@@ -198,8 +205,10 @@ func reading(raw string, how quirks) (text, problem string) {
 		segment = decode(segment, how)
 		for name := range strings.SplitSeq(segment, "/") {
 			directory = true
+			isDotSegment := name == "." || name == ".."
+			isPartOfSegment := cut || name != segment // as in "..;x" or "a%2F..", which other origins read as one name
 			switch {
-			case (name == "." || name == "..") && (cut || name != segment):
+			case isDotSegment && isPartOfSegment:
 				return "", "the path hides a dot segment"
 			case how&trimsParents != 0 && isPaddedParent(name):
 				names = names[:max(len(names)-1, 0)]

@@ -110,7 +110,13 @@ func otherReplicas(t loop.Turn, own announcement) (r replicas) {
 func allPresent(t loop.Turn) bool {
 	led := t.Core.Ledger()
 	for i, m := range t.Core.Epoch().Roster {
-		if i != t.Core.Position() && (!led.Live(t.Now, m.ID) || led.PeerRow(m.ID).Recovering || led.PeerRow(m.ID).Epoch != t.Core.Epoch().ID) {
+		if i == t.Core.Position() {
+			continue
+		}
+		if !led.Live(t.Now, m.ID) {
+			return false
+		}
+		if row := led.PeerRow(m.ID); row.Recovering || row.Epoch != t.Core.Epoch().ID {
 			return false
 		}
 	}
