@@ -5,7 +5,7 @@ import "encoding/binary"
 // Tag identifies an optional extension field of a row. The numbers are part of the wire format.
 type Tag uint8
 
-// The tags in use.
+// All tags in use. A new one goes at the end, and into the table of TestEveryTagKeepsItsNumber.
 const (
 	TagTakeover Tag = 1 + iota
 	TagSteering
@@ -20,14 +20,21 @@ const (
 	TagBackends
 	TagBuckets
 	tagSupport
-	// 14 says which program a node runs.
+	TagSource
+	tagEscape // not a field of its own; see Tagged
 
-	tagCount = 16
+	tagsEnd
 )
+
+// shortTags is the number of tags that fit into the head of a field.
+const shortTags = 16
 
 // Tagged holds the optional extension fields (parts) of a row in wire format: for each, the varint
 // 16*length + tag, then its bytes. Every encoding of a row carries all of them. The feature that
 // owns a tag validates the bytes, and unknown tags are ignored.
+//
+// A tag of 15 or more is escaped: the head has the tag 15, and the field's first byte is the real tag.
+// Releases that do not know the escape skip such a field like any other unknown one.
 type Tagged []byte
 
 // With returns t with part appended as the extension field for tag. An empty part adds nothing.
@@ -36,7 +43,15 @@ func (t Tagged) With(tag Tag, part []byte) Tagged {
 	if len(part) == 0 {
 		return t
 	}
-	return append(binary.AppendUvarint(t, uint64(len(part))*tagCount+uint64(tag%tagCount)), part...)
+	if tag < tagEscape {
+		return append(t.withHead(tag, len(part)), part...)
+	}
+	t = append(t.withHead(tagEscape, 1+len(part)), byte(tag))
+	return append(t, part...)
+}
+
+func (t Tagged) withHead(tag Tag, length int) Tagged {
+	return binary.AppendUvarint(t, uint64(length)*shortTags+uint64(tag))
 }
 
 // Part returns the bytes of the first extension field with the given tag, or nil. A truncated field
@@ -44,12 +59,17 @@ func (t Tagged) With(tag Tag, part []byte) Tagged {
 func (t Tagged) Part(tag Tag) []byte {
 	for len(t) > 0 {
 		head, n := binary.Uvarint(t)
-		if n <= 0 || head/tagCount > uint64(len(t)-n) {
+		if n <= 0 || head/shortTags > uint64(len(t)-n) {
 			return nil
 		}
-		end := n + int(head/tagCount)
-		if Tag(head%tagCount) == tag && end > n {
-			return t[n:end:end]
+		end := n + int(head/shortTags)
+		own, part := Tag(head%shortTags), t[n:end:end]
+		if own == tagEscape && len(part) > 0 {
+			// Only an escaped tag can stand here, so that every release reads the same fields for the others.
+			own, part = max(Tag(part[0]), tagEscape), part[1:]
+		}
+		if own == tag && len(part) > 0 {
+			return part
 		}
 		t = t[end:]
 	}

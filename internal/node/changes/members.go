@@ -10,11 +10,8 @@ import (
 )
 
 // Each node announces in its gossip rows what its release can read and, once the cluster has recorded a program,
-// what it runs.
-
-// tagSource is the row's extension field for an optional [announcement], followed by one byte of flags. v0.8.0
-// sends no flags, and ignores a field that has nothing else. The tag is defined here because package ledger is public.
-const tagSource ledger.Tag = 14
+// what it runs. The extension field ledger.TagSource has an optional [announcement], followed by one byte of flags.
+// v0.8.0 sends no flags, and ignores a field that has nothing else.
 
 // The flags.
 const (
@@ -37,7 +34,7 @@ func parseSourceField(row *ledger.Row) (a announcement, flags byte) {
 	if row == nil {
 		return a, 0
 	}
-	part := row.Tagged.Part(tagSource)
+	part := row.Tagged.Part(ledger.TagSource)
 	if len(part) >= announcementBytes {
 		a, part = announcement{binary.BigEndian.Uint32(part), binary.BigEndian.Uint32(part[4:])}, part[announcementBytes:]
 	}

@@ -183,7 +183,7 @@ func (r *Rollout) Announce(c *core.Core) {
 	if r == nil {
 		return
 	}
-	c.Attach(tagSource, func(now int64, dst []byte) []byte {
+	c.Attach(ledger.TagSource, func(now int64, dst []byte) []byte {
 		own := r.plan.own
 		if r.plan.present != c.Unpinned() { // the row's epoch may come from a reload that has replaced the code
 			own.code = 0

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sim/simtest"
@@ -209,7 +210,7 @@ func TestTheOtherReplicasAreJudgedByTheirLastRows(t *testing.T) {
 	} {
 		c := started(t, "api=100", older)
 		announce := func(node int, code uint32, flags byte) {
-			c.Hosts[node].Core.Attach(tagSource, func(_ int64, dst []byte) []byte { return append(announcement{own.source, code}.append(dst), flags) })
+			c.Hosts[node].Core.Attach(ledger.TagSource, func(_ int64, dst []byte) []byte { return append(announcement{own.source, code}.append(dst), flags) })
 		}
 		announce(1, x.code, x.flags)
 		announce(2, same, notNew)
