@@ -29,10 +29,10 @@ func TestARestoreKeepsOnlyWhatTheNodeStores(t *testing.T) {
 	n, _, _ := trio(t)
 	replicated, foreign := n.key("b", "a", hourly(9)), n.key("b", "c", hourly(9))
 	voted := foreign.beside(1, strict(hourly(9)))
-	expired, marker := replicated.shard(4, 1), replicated.shard(2^(1<<31|1), 0)
+	expired := replicated.shard(4, 1)
 	expired.TTL = 0
 	for _, s := range []replication.Saved{
-		{Copy: replicated.shard(2, 3)}, {Copy: expired}, {Copy: marker}, {Copy: foreign.shard(2, 4)},
+		{Copy: replicated.shard(2, 3)}, {Copy: expired}, {Copy: foreign.shard(2, 4)},
 		{Copy: voted.shard(2, 5), Strict: true}, {Copy: count.Copy{TTL: time.Hour}, Strict: true},
 	} {
 		equal(t, "had space", n.Restore(n.now, s), true)
@@ -43,6 +43,24 @@ func TestARestoreKeepsOnlyWhatTheNodeStores(t *testing.T) {
 	equal(t, "the counts are needed for", time.Duration(n.Horizon()-n.now), 2*time.Hour)
 	n.setTableSize(0)
 	equal(t, "a full table had space", n.Restore(n.now, replication.Saved{Copy: replicated.shard(6, 1)}), false)
+}
+
+func TestASnapshotFromAMinorityDoesNotChargeALaterMinorityForTheUseSince(t *testing.T) {
+	n := quintet(t)
+	k := n.key("a", "b", hourly(110))
+	n.request(k, 10)
+	for _, name := range []string{"c", "d", "e"} {
+		n.peer(name).die()
+	}
+	equal(t, "admitted by two of five", n.burst(k), 40)
+	snapshot := n.disk()
+	n.peer("c").reconnect()
+	n.run(2 * time.Second)
+	n.peer("c").die()
+	for _, s := range snapshot {
+		n.Restore(n.now, s)
+	}
+	equal(t, "admitted of the remaining 60 in a later partition", n.burst(k), 24)
 }
 
 func TestAnOldSnapshotDoesNotUndoTheResetOfABucket(t *testing.T) {

@@ -6,20 +6,40 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// Each row extends the schedule. A caller must learn of that before the rate that it enforces ends.
-func TestAnExtendedScheduleIsReportedAFewTimesInEachHorizon(t *testing.T) {
+// Each row extends the schedule. A caller enforces the schedule that it read at the last report.
+func TestACallerLearnsOfAnExtendedScheduleBeforeItsRateEndsAndWithoutManyReports(t *testing.T) {
+	const horizon, lease, rows = 1000, 3000, 10_000
+	var b Book
+	var enforced Step
+	reports := 0
+	for now := range int64(rows) {
+		b.SetOwnSteps(now, []Step{{now + lease, 5}, {model.Forever, 0}}, horizon)
+		if b.TakeChanged() {
+			enforced = Step{now + lease, 5}
+			reports++
+		}
+		if enforced.Until < now+horizon {
+			t.Fatalf("at %d, the caller's rate ends at %d, within the horizon", now, enforced.Until)
+		}
+	}
+	if reports > rows/100 {
+		t.Errorf("%d of %d rows were reported", reports, rows)
+	}
+}
+
+// The caller would otherwise enforce more than the votes allow, or lose its rate although they allow it.
+func TestAChangeThatTheCallerCannotWaitForIsReportedAtOnce(t *testing.T) {
 	const horizon = 400
 	for name, c := range map[string]struct {
 		now  int64
 		next Step
 		want bool
 	}{
-		"the same":                          {900, Step{1000, 5}, false},
-		"slightly longer":                   {0, Step{1100, 5}, false},
-		"longer by a quarter of a horizon":  {0, Step{1101, 5}, true},
-		"slightly longer, and about to end": {601, Step{1001, 5}, true},
-		"shorter":                           {0, Step{999, 5}, true},
-		"another rate":                      {0, Step{1000, 6}, true},
+		"the same, and about to end": {999, Step{1000, 5}, false},
+		"longer, and about to end":   {999, Step{1001, 5}, true},
+		"shorter":                    {0, Step{999, 5}, true},
+		"a lower rate":               {0, Step{1000, 4}, true},
+		"a higher rate":              {0, Step{1000, 6}, true},
 	} {
 		var b Book
 		b.SetOwnSteps(0, []Step{{1000, 5}, {model.Forever, 0}}, horizon)
