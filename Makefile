@@ -125,36 +125,8 @@ fmt: ## format the Go sources, and give each step that an if hides its own line
 bin/sim: $(shell git ls-files '*.go' go.mod go.sum 2>/dev/null)
 	@$(GO) build -ldflags '-s -w' -o $@ ./chaos/sim
 
-# Each campaign has a command, which takes the first seed and the number of seeds. It also has three
-# numbers of seeds: the default, that of TIER=full and that of TIER=ci.
-CAMPAIGNS = ledger timed fetching takeover takeover-timed mixed keys conserved nodes sick
-SIM_RUN.ledger         = bin/sim --first $1 --seeds $2
-SIM_RUN.timed          = $(SIM_RUN.ledger) --adversary timed
-SIM_RUN.fetching       = $(SIM_RUN.ledger) --adversary fetching
-SIM_RUN.takeover       = $(SIM_RUN.ledger) --takeover
-SIM_RUN.takeover-timed = $(SIM_RUN.timed) --takeover --faults 12
-SIM_RUN.mixed          = $(SIM_RUN.ledger) --adversary mixed
-SIM_RUN.keys           = SUBAK_TIER=full scripts/check.sh sim-keys $(GO) test -count 1 -timeout 0 -v -run NoFault ./chaos/keylimits -first $(if $(TIER),101,$1) -seeds $2
-SIM_RUN.conserved      = scripts/check.sh sim-conserved $(GO) test -count 1 -timeout 0 -v -run NoNetwork ./chaos/keylimits -first $(if $(TIER),101,$1) -conserved-seeds $2
-SIM_RUN.nodes          = $(GO) test -c -o bin/nodes.test ./chaos/nodes; scripts/sim-nodes.sh bin/nodes.test $1 $2 $(or $(JOBS),$$(nproc))
-SIM_RUN.sick           = $(SIM_RUN.nodes) -test.run SickNodeIsNoWorse
-SIM_SEEDS.ledger         = 20000 36000 8000
-SIM_SEEDS.timed          = 200 140 30
-SIM_SEEDS.fetching       = 1000 120 20
-SIM_SEEDS.takeover       = 20000 10000 2500
-SIM_SEEDS.takeover-timed = 200 40 10
-SIM_SEEDS.mixed          = 20000 3000 750
-SIM_SEEDS.keys           = 20000 2000 500
-SIM_SEEDS.conserved      = 5000 500 40
-SIM_SEEDS.nodes          = 500 100 25
-SIM_SEEDS.sick           = 500 200 15
-SIM_CHOSEN = $(if $(filter all,$(CAMPAIGN)),$(CAMPAIGNS),$(or $(CAMPAIGN),ledger))
-SIM_COLUMN = $(if $(TIER),$(if $(filter full,$(TIER)),2,$(if $(filter ci,$(TIER)),3,$(error TIER must be ci or full))),1)
-SIM_COUNT  = $(or $(if $(TIER),,$(SEEDS)),$(word $(SIM_COLUMN),$(SIM_SEEDS.$1)))
-
-sim: $(if $(filter-out keys conserved nodes sick,$(SIM_CHOSEN)),bin/sim) ## run a simulated fault campaign: CAMPAIGN=ledger SEEDS=n FROM=seed; see docs/internals/campaign.md
-	$(if $(filter-out $(CAMPAIGNS),$(SIM_CHOSEN)),$(error CAMPAIGN must be all, or any of: $(CAMPAIGNS)))
-	@$(foreach c,$(SIM_CHOSEN),$(call SIM_RUN.$c,$(or $(if $(TIER),,$(FROM)),1),$(call SIM_COUNT,$c)) $(ARGS);)
+sim: ## run a simulated fault campaign: CAMPAIGN=ledger SEEDS=n FROM=seed; see docs/internals/campaign.md
+	@scripts/sim.sh $(ARGS)
 
 figures: ## measure reaction time, utilization and recovery of simulated nodes in 22 cities
 	@$(GO) run ./chaos/figures
