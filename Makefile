@@ -96,18 +96,21 @@ $(GOLANGCI): internal/tools/go.mod
 
 HIDDEN_STEPS = $(GO) run $(filter-out %_test.go,$(wildcard internal/tools/hiddensteps/*.go))
 
-TOOLS = ./faults/... ./hiddensteps ./steps ./testnames ./typecheck
+MIXED_CONDITIONS = $(GO) run $(filter-out %_test.go,$(wildcard internal/tools/conditions/*.go))
+
+TOOLS = ./conditions ./faults/... ./hiddensteps ./steps ./testnames ./typecheck
 
 # The tag baseline replaces shipped files, so its suite lints it separately.
 LINT_TAGS = $$(scripts/suite.sh --tags | grep -vx baseline | paste -sd , -)
 
 # Two pure packages may start goroutines: the workers of the explorer and of the scorecard share no ledger or cluster.
-lint: $(GOLANGCI) ## check formatting, vet, hidden steps, import direction, clocks in pure packages and links in the docs
+lint: $(GOLANGCI) ## check formatting, vet, hidden steps, mixed conditions, import direction, clocks in pure packages and links in the docs
 	@scripts/layers.sh
 	@scripts/lint-paths.sh
 	@scripts/citations.sh
 	@cd internal/tools && ../../scripts/check.sh lint-tools $(GO) test $(TOOLS)
 	@git ls-files '*.go' | $(HIDDEN_STEPS) || { echo "lint: FAILED, make fmt moves these statements"; exit 1; }
+	@git ls-files '*.go' | $(MIXED_CONDITIONS) || { echo "lint: FAILED, see How to write in CONTRIBUTING.md"; exit 1; }
 	@pure=$$($(GO) list ./... | sed 's|.*subak/||' | grep -xEf scripts/pure.txt | sed 's|^|:(glob)|; s|$$|/*.go|'); \
 	    ! git grep -nE '^\s*go [a-zA-Z]|\.Go\(|sim\.Parallel\(' -- $$pure \
 	    ':!allocator/ledger/explore_test.go' ':!chaos/scorecard/main.go' \
