@@ -163,7 +163,9 @@ func (e *Epoch) validateBudget(i int) error {
 	if len(b.Base) != len(e.Roster) {
 		return fmt.Errorf("budget %s has %d bases for %d members", b.Name, len(b.Base), len(e.Roster))
 	}
-	if b.SoftPPM < 0 || b.SoftPPM > allocator.Whole || b.SoftPPM > 0 && !b.Takeover {
+	outOfRange := b.SoftPPM < 0 || b.SoftPPM > allocator.Whole
+	lacksTakeover := b.SoftPPM > 0 && !b.Takeover
+	if outOfRange || lacksTakeover {
 		return fmt.Errorf("budget %s: a soft part of %d ppm needs takeover and must be 0 to %d", b.Name, b.SoftPPM, allocator.Whole)
 	}
 	left := MaxRate

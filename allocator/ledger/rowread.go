@@ -103,7 +103,10 @@ func (r *Row) wellFormed(n int) bool {
 }
 
 func (h Heard) wellFormed() bool {
-	return h.Inc <= MaxIncarnation && h.Seq <= MaxSeq && (h.Inc != 0 || h.Seq == 0)
+	if h.Inc == 0 {
+		return h.Seq == 0 // a sequence number needs an incarnation
+	}
+	return h.Inc <= MaxIncarnation && h.Seq <= MaxSeq
 }
 
 // isFor returns false if r is a per-peer copy of a row that was made for a node other than self.
@@ -111,7 +114,10 @@ func (h Heard) wellFormed() bool {
 // loan from its publisher. The correct copy, which has the same sequence number, would then be
 // rejected as stale.
 func (r *Row) isFor(self NodeID) bool {
-	return r.Only == nil || r.Heard == nil && r.Only.Of == self && r.Only.wellFormed()
+	if r.Only == nil {
+		return true // not a per-peer copy
+	}
+	return r.Heard == nil && r.Only.Of == self && r.Only.wellFormed()
 }
 
 // fits checks the row's sections against its epoch. n is the number of known node names.

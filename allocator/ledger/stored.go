@@ -262,7 +262,10 @@ func (l *Ledger) resume(now int64, s *Stored, quick bool) {
 		l.books.Resume() // New has adopted the epoch as an unproved node
 	}
 	l.voter.Start(now, votes)
-	l.listed = !l.epoch.Auto && (l.chain.IsActive() || s.Pending != nil || s.HardPPM != nil)
+	// During a change, the state has a summary of the pending epochs only if the node was steady, and
+	// hard parts only if all those epochs listed their nodes.
+	pendingKnown := s.Pending != nil || s.HardPPM != nil
+	l.listed = !l.epoch.Auto && (l.chain.IsActive() || pendingKnown)
 	//mutant:quick-hard-part/slow set true at 1
 	if quick && s.HardPPM != nil {
 		l.resumeHardParts(s)

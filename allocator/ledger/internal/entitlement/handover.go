@@ -41,7 +41,11 @@ func (t *Tenure) HandedOver() bool { return t.handedOver }
 
 // HandsOverSoon reports whether this node has handed over or can do so within a term.
 func (t *Tenure) HandsOverSoon(now int64) bool {
-	return t.leaving && t.chain.HasSameVotes() && (t.handedOver || t.mayHandOver(now)) && t.handOverFrom <= now+int64(t.cfg.Term)
+	if !t.leaving || !t.chain.HasSameVotes() {
+		return false
+	}
+	dueWithinTerm := t.handOverFrom <= now+int64(t.cfg.Term)
+	return (t.handedOver || t.mayHandOver(now)) && dueWithinTerm
 }
 
 // Returning reports whether other nodes may have taken over this node's entire base (its own part

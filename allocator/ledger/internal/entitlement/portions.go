@@ -139,7 +139,11 @@ func (t *Tenure) EachPortion(now int64, b *loanbook.Book, visit func(from, to in
 	r := t.rosters[0]
 	spec := r.takeoverOf(b)
 	_, others := t.divide(now, r.epoch, spec)
-	uses := func(k int, base allocator.Rate) bool {
+	// A peer shows that it uses a portion by offering a ceiling above its own base.
+	usesPortion := func(k int, base allocator.Rate) bool {
+		if !t.remains(now, k) || !t.peers.Live(now, k) {
+			return false
+		}
 		ceiling, _ := t.peers.Row(k).OfferOf(b)
 		return ceiling > base
 	}
@@ -149,7 +153,7 @@ func (t *Tenure) EachPortion(now int64, b *loanbook.Book, visit func(from, to in
 			continue
 		}
 		for j, to := range r.epoch.Roster {
-			if j == r.self || t.remains(now, to) && t.peers.Live(now, to) && uses(to, spec.Base[j]) {
+			if j == r.self || usesPortion(to, spec.Base[j]) {
 				visit(from, to, model.Fraction(free, spec.Base[j], others))
 			}
 		}

@@ -15,7 +15,10 @@ func (c *Chain) MayActivate(now int64) bool {
 	}
 	w := c.WaitClosure()
 	for k, in := range w {
-		if in && k != c.cfg.Self && (!c.HasAcked(now, k) || c.MayHideRestart(k, w)) {
+		if !in || k == c.cfg.Self {
+			continue
+		}
+		if !c.HasAcked(now, k) || c.MayHideRestart(k, w) {
 			return false
 		}
 	}
@@ -127,8 +130,12 @@ func (c *Chain) HasAcked(now int64, k int) bool {
 	r, f := c.peers.Row(k), c.peers.FullRow(k)
 	//mutant:exact-epoch set !#1.Less(#2) at 3
 	//mutant:exact-epoch/hash set #1.Version == #2.Version at 3
-	return r != nil && r.Inc >= c.peers.Floor(k) && r.Epoch == c.cur.ID && r.Acked &&
-		f != nil && (f.Seq == r.Seq || f.Epoch == c.cur.ID && f.Acked)
+	newestAcks := r != nil && r.Inc >= c.peers.Floor(k) && r.Epoch == c.cur.ID && r.Acked
+	if !newestAcks || f == nil {
+		return false
+	}
+	fullIsNewest := f.Seq == r.Seq
+	return fullIsNewest || f.Epoch == c.cur.ID && f.Acked
 }
 
 // ForcedOut reports whether the operator has declared every known incarnation of k dead (rule
@@ -194,7 +201,12 @@ func (c *Chain) MayHideRestart(k int, w model.Set) bool {
 		return false
 	}
 	for x, in := range w {
-		if row := c.peers.FullRow(x); in && x != k && x != c.cfg.Self && (row == nil || row.HeardOf(k).Inc != r.Inc) {
+		if !in || x == k || x == c.cfg.Self {
+			continue
+		}
+		row := c.peers.FullRow(x)
+		recorded := row != nil && row.HeardOf(k).Inc == r.Inc
+		if !recorded {
 			return true
 		}
 	}
@@ -221,7 +233,12 @@ func (c *Chain) rivalMayHideRestart(w model.Set) bool {
 			continue
 		}
 		for k := range w {
-			if row := c.peers.FullRow(x); k != x && counted(k) && (row == nil || row.HeardOf(k).Inc != c.knownIncarnation(k)) {
+			if k == x || !counted(k) {
+				continue
+			}
+			row := c.peers.FullRow(x)
+			recorded := row != nil && row.HeardOf(k).Inc == c.knownIncarnation(k)
+			if !recorded {
 				return true
 			}
 		}

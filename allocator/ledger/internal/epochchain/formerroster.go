@@ -26,7 +26,8 @@ func (c *Chain) FormerRosterKnows(witnesses model.Set, recovering bool) bool {
 	}
 	know := 0
 	for k, in := range c.cur.Former {
-		if in && (k == c.cfg.Self && !recovering || witnesses.Has(k)) {
+		selfWithState := k == c.cfg.Self && !recovering
+		if in && (selfWithState || witnesses.Has(k)) {
 			know++
 		}
 	}

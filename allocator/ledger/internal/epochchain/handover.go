@@ -17,8 +17,9 @@ func (c *Chain) HasSameVotes() bool { return slices.ContainsFunc(c.cur.Budgets, 
 
 // AllBudgetsKeepTakeover is like HasSameVotes, for every budget of those epochs.
 func (c *Chain) AllBudgetsKeepTakeover() bool {
-	return c.HasSameVotes() && (c.steady == nil || len(c.steady.Dropped) == 0) &&
-		!slices.ContainsFunc(c.cur.Budgets, func(b model.Budget) bool { return !c.keepsTakeover(b) })
+	dropsBudget := c.steady != nil && len(c.steady.Dropped) > 0
+	lacksTakeover := func(b model.Budget) bool { return !c.keepsTakeover(b) }
+	return c.HasSameVotes() && !dropsBudget && !slices.ContainsFunc(c.cur.Budgets, lacksTakeover)
 }
 
 func (c *Chain) keepsTakeover(b model.Budget) bool {
@@ -42,6 +43,7 @@ func (c *Chain) AcceptsHandoversUnder(e *model.Epoch) bool {
 		return true
 	}
 	sameBudget := func(a, b model.Budget) bool { return a.Name == b.Name && a.Takeover == b.Takeover }
-	return (e.ID == c.active || e.Parent == c.active) && e.SameMembers(c.cur) &&
+	activeOrItsChild := e.ID == c.active || e.Parent == c.active
+	return activeOrItsChild && e.SameMembers(c.cur) &&
 		slices.EqualFunc(e.Budgets, c.cur.Budgets, sameBudget) && c.HasSameVotes()
 }

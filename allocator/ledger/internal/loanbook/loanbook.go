@@ -133,7 +133,13 @@ func (b *Book) SetOwnSteps(now int64, own []Step, horizon int64) {
 		return
 	}
 	first, reported := own[0], b.ownReported
-	if first != reported && (first.Rate != reported.Rate || first.Until < reported.Until || first.Until-reported.Until > horizon/4 || reported.Until < now+horizon) {
+	if first == reported {
+		return
+	}
+	onlyExtended := first.Rate == reported.Rate && first.Until >= reported.Until
+	extendedFar := first.Until-reported.Until > horizon/4
+	reportedEndsSoon := reported.Until < now+horizon
+	if !onlyExtended || extendedFar || reportedEndsSoon {
 		b.ownReported, b.changed = first, true
 	}
 }

@@ -31,8 +31,9 @@ func (l *Incarnation) TryProve(now int64) (witnesses model.Set, proved bool) {
 func (l *Incarnation) currentWitnesses() (w model.Set) {
 	e := l.chain.Epoch()
 	for k := range l.peers.Len() {
-		//mutant:witness-quorum/outsider set true at 2
-		if k != l.cfg.Self && (e.Members.Has(k) || e.Former.Has(k)) && l.isWitness(k) {
+		//mutant:witness-quorum/outsider set true
+		inEitherRoster := e.Members.Has(k) || e.Former.Has(k)
+		if k != l.cfg.Self && inEitherRoster && l.isWitness(k) {
 			w.Add(k)
 		}
 	}

@@ -65,7 +65,11 @@ func (l *Incarnation) LentUnknown() bool { return l.quarantine && !l.shortQuaran
 // every borrower in the state file has dropped them (rule "short-quarantine"). It reports whether
 // this call ended it.
 func (l *Incarnation) TryEndQuarantine(now int64) bool {
-	if !l.quarantine || now < l.QuarantineEnd() && (!l.shortQuarantine || !l.formerLoansDropped()) {
+	if !l.quarantine {
+		return false
+	}
+	loansEnded := now >= l.QuarantineEnd() || l.shortQuarantine && l.formerLoansDropped()
+	if !loansEnded {
 		return false
 	}
 	l.quarantine, l.shortQuarantine = false, false

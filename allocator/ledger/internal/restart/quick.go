@@ -14,7 +14,8 @@ package restart
 func (l *Incarnation) continues() bool {
 	c := l.chain
 	//mutant:quick-restart set true at 1
-	return l.quick && !l.recovering && !c.Epoch().Auto && (c.IsActive() || c.Steady() != nil)
+	quickWithStaticList := l.quick && !l.recovering && !c.Epoch().Auto
+	return quickWithStaticList && (c.IsActive() || c.Steady() != nil)
 }
 
 // Quick reports whether this incarnation began with a quick restart from complete state.
@@ -28,6 +29,10 @@ func (l *Incarnation) needsNoWitness(now int64) bool {
 // Continuable reports whether a quick restart may resume the persisted ceilings. withheld says whether
 // this incarnation has yet to resume them itself.
 func (l *Incarnation) Continuable(withheld bool) bool {
-	//mutant:quick-restart/unproved set true at 2
-	return !l.superseded && (l.proved && !withheld || l.continues())
+	if l.superseded {
+		return false
+	}
+	usesCeilings := l.proved && !withheld
+	//mutant:quick-restart/unproved set true
+	return usesCeilings || l.continues()
 }

@@ -44,8 +44,11 @@ func (v *Voter) desiredVote(now int64, k int) ballot.Vote {
 // and also on nodes that the adopted config epoch removes, until that epoch is active. The capacity
 // of a dead node can thus be taken over while its forced removal is still pending.
 func (v *Voter) votesOn(k int) bool {
+	if k == v.cfg.Self {
+		return false
+	}
 	e := v.chain.Epoch()
-	return k != v.cfg.Self && (e.Members.Has(k) || e.Former.Has(k) && !v.chain.IsActive())
+	return e.Members.Has(k) || e.Former.Has(k) && !v.chain.IsActive()
 }
 
 // present reports whether k and this node have recently received each other's rows.
@@ -60,7 +63,11 @@ func (v *Voter) present(now int64, k int) bool {
 // RecordVotes adds to the persisted state the takeover votes that this node would publish at now.
 // It reports whether a save is needed or useful.
 func (v *Voter) RecordVotes(now int64) (save bool) {
-	return v.Voting() && !v.disk.SavesFailing() && (v.record(now) || v.unsaved || v.tenure.Unsaved())
+	if !v.Voting() || v.disk.SavesFailing() {
+		return false
+	}
+	mustSave := v.record(now)
+	return mustSave || v.unsaved || v.tenure.Unsaved()
 }
 
 // record adds to the persisted state the takeover votes that this node would publish at now. It
@@ -117,10 +124,7 @@ func (v *Voter) Cast(now int64) (flags byte, list []ballot.Exception) {
 
 func (v *Voter) flagsAt(now int64) (flags byte) {
 	t := v.tenure
-	demands := func(b *loanbook.Book) bool {
-		return b.HasTakeover() && slices.ContainsFunc(b.Demand, func(d allocator.Rate) bool { return d > 0 })
-	}
-	if v.chain.Position() >= 0 && (t.Until() < now+t.Horizon() || now < v.renewOftenUntil || slices.ContainsFunc(v.books.All(), demands)) {
+	if v.chain.Position() >= 0 && v.needsPromptVotes(now) {
 		flags |= ballot.Busy
 	}
 	if t.Leaving() {
@@ -130,6 +134,17 @@ func (v *Voter) flagsAt(now int64) (flags byte) {
 		flags |= ballot.HandedOver | ballot.Final
 	}
 	return flags
+}
+
+// needsPromptVotes reports whether idle peers must keep renewing their votes at the full rate: this
+// node's majority is about to expire, it has delegated capacity to proxies (see RenewOften), or a
+// budget with takeover has demand.
+func (v *Voter) needsPromptVotes(now int64) bool {
+	demands := func(b *loanbook.Book) bool {
+		return b.HasTakeover() && slices.ContainsFunc(b.Demand, func(d allocator.Rate) bool { return d > 0 })
+	}
+	expiresSoon := v.tenure.Until() < now+v.tenure.Horizon()
+	return expiresSoon || now < v.renewOftenUntil || slices.ContainsFunc(v.books.All(), demands)
 }
 
 // RenewOften asks peers to renew their takeover votes at every tick, by setting ballot.Busy in this
