@@ -51,7 +51,11 @@ func (p *Problem) Validate() error {
 }
 
 func (p *Problem) open(i, j int) bool {
-	return p.Backends[j].up() && finite(p.Delay[i][j]) && (p.Link == nil || sanitize(p.Link[i][j]) > 0)
+	if !p.Backends[j].up() || !finite(p.Delay[i][j]) {
+		return false
+	}
+	unlimitedLinks := p.Link == nil
+	return unlimitedLinks || sanitize(p.Link[i][j]) > 0
 }
 
 // route returns the same values as Backend.curve, for the usable route from source i to backend j.

@@ -107,7 +107,8 @@ func (c *cluster) read(v View) (changed bool) {
 		s.bid = s.Rate
 		s.Limit = sanitize(reported.Limit)
 		s.Silent = reported.Silent && !own
-		moves := routes > 0 && !s.Silent && (own || reported.Delay != nil)
+		delaysKnown := own || reported.Delay != nil
+		moves := routes > 0 && !s.Silent && delaysKnown
 		changed = changed || moves != s.followsPrices
 		s.followsPrices = moves
 		if moves {
