@@ -29,7 +29,8 @@ func splitHostPort(s string, defaultPort int) (host string, port uint16, err err
 	if err != nil {
 		bare := strings.TrimSuffix(strings.TrimPrefix(s, "["), "]")
 		_, ipErr := netip.ParseAddr(bare)
-		if defaultPort < 0 || bare == "" || ipErr != nil && strings.Contains(bare, ":") {
+		strayColon := ipErr != nil && strings.Contains(bare, ":") // only an IPv6 address may contain one
+		if defaultPort < 0 || bare == "" || strayColon {
 			return "", 0, fmt.Errorf("address %q: want host:port", s)
 		}
 		return bare, uint16(defaultPort), nil
@@ -123,7 +124,11 @@ func pickAddress(ips []netip.Addr, bound netip.Addr) netip.Addr {
 	best := ips[0]
 	for _, ip := range ips[1:] {
 		same, bestSame := ip.Is4() == bound.Is4(), best.Is4() == bound.Is4()
-		if same && !bestSame || same == bestSame && ip.Less(best) {
+		better := ip.Less(best)
+		if same != bestSame { // only one of the two has the preferred family
+			better = same
+		}
+		if better {
 			best = ip
 		}
 	}

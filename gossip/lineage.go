@@ -34,7 +34,10 @@ func relate(a, b uint64) relation {
 
 // carries reports whether frames of kind k are accepted from a node with this relation.
 func (r relation) carries(k kind) bool {
-	return r == sameLineage || r == provisional && (k == kindUnicast || k == kindLeave || k == kindReach)
+	if r == provisional { // no rows and no state, until both nodes have a fingerprint
+		return k == kindUnicast || k == kindLeave || k == kindReach
+	}
+	return r == sameLineage
 }
 
 func (t *peerTable) greetable(name string) *memberlist.Node {
@@ -61,9 +64,11 @@ func (t *peerTable) greeted(name string, fingerprint uint64, now time.Time) (rec
 	case p.member && p.refused == "" && p.fingerprint != fingerprint && announces(p.node, fingerprint):
 		p.fingerprint = fingerprint // a delayed row had set an outdated fingerprint
 		t.publishLocked()
-	case (!p.member || p.refused != "" || p.fingerprint != fingerprint) && now.Sub(p.reconnectedAt) >= reconnectEvery:
-		p.reconnectedAt = now
-		return true
+	case !p.member || p.refused != "" || p.fingerprint != fingerprint: // the entry is outdated
+		if now.Sub(p.reconnectedAt) >= reconnectEvery {
+			p.reconnectedAt = now
+			return true
+		}
 	}
 	return false
 }

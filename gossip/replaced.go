@@ -127,7 +127,11 @@ func (t *peerTable) replace(n *memberlist.Node, now time.Time) (changed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.byName[n.Name]
-	if p == nil || p.member && p.successor == nil && p.node.Address() == n.Address() { // memberlist has already accepted n
+	if p == nil {
+		return false
+	}
+	acceptedByMemberlist := p.member && p.successor == nil && p.node.Address() == n.Address()
+	if acceptedByMemberlist {
 		return false
 	}
 	if changed = p.successor == nil || p.successor.Address() != n.Address(); changed {

@@ -79,8 +79,7 @@ func (c *directConn) ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error) 
 }
 
 func (c *directConn) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error) {
-	ip := to.Addr()
-	if !ip.IsValid() || ip.Zone() != "" || c.family == syscall.AF_INET && !ip.Is4() { // leave IPv6 zones and invalid addresses to package net
+	if !c.canSendDirectly(to.Addr()) {
 		return c.socket.WriteToUDPAddrPort(b, to)
 	}
 	c.mu.Lock()
@@ -93,6 +92,15 @@ func (c *directConn) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error
 		return 0, &net.OpError{Op: "write", Net: "udp", Source: c.socket.LocalAddr(), Addr: net.UDPAddrFromAddrPort(to), Err: os.NewSyscallError("sendto", c.out.errno)}
 	}
 	return int(c.out.n), nil
+}
+
+// canSendDirectly reports whether ip is a plain address that this socket can reach. Invalid
+// addresses, IPv6 zones, and IPv6 addresses on an IPv4 socket are left to package net.
+func (c *directConn) canSendDirectly(ip netip.Addr) bool {
+	if !ip.IsValid() || ip.Zone() != "" {
+		return false
+	}
+	return c.family != syscall.AF_INET || ip.Is4()
 }
 
 // sockaddr is a sockaddr_in or a sockaddr_in6.
