@@ -66,7 +66,9 @@ func (c *Core) rateObstacle(now int64) Obstacle {
 		return Aside
 	case now >= c.node.Until || e.Auto && c.members.Status(now).Fenced:
 		return Fenced
-	case c.node.Pos < 0 || pending && e.Auto && !slices.Contains(e.ParentRoster, c.node.ID):
+	case c.node.Pos < 0:
+		return Outside
+	case pending && e.Auto && !slices.Contains(e.ParentRoster, c.node.ID): // the change that adds this node is pending
 		return Outside
 	case led.MemoryOld():
 		return StateOutdated

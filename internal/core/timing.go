@@ -58,7 +58,8 @@ func (t *timing) sampleIfDue(now int64, tick, leaving bool) (jumped bool) {
 		t.catchUp(now)
 	}
 	// A node that is idle or defers its readings samples at the tick, to save a wake-up.
-	due := t.sampler.Wakeup.Triggered() || now >= t.sampleDue || tick && (deferring || t.sampleGap(now) > sampleEvery)
+	samplesAtTick := tick && (deferring || t.sampleGap(now) > sampleEvery)
+	due := t.sampler.Wakeup.Triggered() || now >= t.sampleDue || samplesAtTick
 	if !due {
 		return false
 	}

@@ -88,8 +88,10 @@ func (b *Tracker) Facts(now int64, wall time.Time) (chunks [][]byte) {
 			} else if reported && b.peers.byNode[c.Node].live(now) {
 				c.Units = v.spent
 			}
+			// A claim from another lineage loses that lineage's ID if it passes through an older release.
+			lineageUnknown := c.foreign() && c.Lineage == 0
 			switch {
-			case c.correction() || c.foreign() && c.Lineage == 0 && c.Units > 0:
+			case c.correction(), lineageUnknown && c.Units > 0:
 				facts = append(facts, c)
 			case c.Units > 0:
 				facts = append(facts, c.withLineageID(b.source(t, c.Lineage)))

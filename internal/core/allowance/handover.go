@@ -72,14 +72,23 @@ func (b *Tracker) everyOpen(done func(*table) bool) bool {
 }
 
 func (m *membership) handingOver(t *table) bool {
-	return len(t.Claims) > 0 && (m.leaving && !t.left || m.withdrawing && m.peers.members[m.self] && !t.shared)
+	if len(t.Claims) == 0 {
+		return false
+	}
+	// A stopping node needs a majority of the others to have its claim. A member that requests its
+	// removal needs all members to have its table (rule "tables-before-removal").
+	awaitsMajority := m.leaving && !t.left
+	awaitsAll := m.withdrawing && m.peers.members[m.self] && !t.shared
+	return awaitsMajority || awaitsAll
 }
 
 // noteHandover updates the table's handover progress. Call it after all changes that a step makes
 // to the table.
 func (m *membership) noteHandover(t *table) {
 	member, own := m.peers.members[m.self], t.claimOf(m.self)
-	t.initialized = t.initialized || member && t.Amount > 0 && !m.unconfirmed(t)
+	if !t.initialized {
+		t.initialized = member && t.Amount > 0 && !m.unconfirmed(t)
+	}
 	t.shared = t.shared || m.withdrawing && t.agreed.all
 	if m.leaving && (2*t.agreed.others > m.peers.others(m.self) || m.peers.others(m.self) == 0) {
 		t.left, t.leftAs = true, own

@@ -76,7 +76,8 @@ func (m *membership) awaitsPeers(t *table) bool {
 	if !m.peers.members[m.self] && !m.leaving {
 		return false // peers may never respond to a non-member, which gets the tables from sync messages instead
 	}
-	return !t.Complete && m.peers.members[m.self] || m.unconfirmed(t) || t.correcting || m.handingOver(t)
+	catchingUp := !t.Complete && m.peers.members[m.self] // this member may have lost entries of t
+	return catchingUp || m.unconfirmed(t) || t.correcting || m.handingOver(t)
 }
 
 func (m *membership) needsSending(t *table) bool { return t.due || t.short || m.awaitsPeers(t) }
@@ -115,7 +116,10 @@ func (b *Tracker) writeTable(t *table) {
 		p = t.Claims[i].append(p)
 		p[count]++
 	}
-	for n := 0; t.differs && n < min(claimsPer, len(t.Claims)) && (n == 0 || len(p) < partBytes); n++ {
+	for n := 0; t.differs && n < min(claimsPer, len(t.Claims)); n++ {
+		if n > 0 && len(p) >= partBytes { // the first claim is exempt from the size limit
+			break
+		}
 		t.nextClaim = (t.nextClaim + 1) % len(t.Claims)
 		// Claims of other lineages normally travel in sync messages, because a row cannot carry a
 		// claim's lineage. Put them in the row only if some member runs a release without sync

@@ -99,7 +99,11 @@ func (b *Tracker) plan(t *table, now int64, wall time.Time) {
 	}
 	within := t.claimOf(b.self).Units - spent + max(t.free(), 0)
 	t.short = need > within
-	t.emptySince = sinceWhen(t.emptySince, now, t.Amount == t.adoptedAmount && within < t.cost && (t.short || t.emptySince != 0))
+	// The allowance counts as exhausted from when the node needs more than is left, for as long as
+	// the rest does not cover one request.
+	shortOrWasEmpty := t.short || t.emptySince != 0
+	exhausted := t.Amount == t.adoptedAmount && within < t.cost && shortOrWasEmpty
+	t.emptySince = sinceWhen(t.emptySince, now, exhausted)
 	t.unconfirmedSince = sinceWhen(t.unconfirmedSince, now, b.unconfirmed(t))
 	t.purse.SetFinal(t.final(now))
 	if spent != t.shown && now-t.shownAt >= int64(time.Second) {

@@ -41,7 +41,8 @@ func (b *Tracker) sendSyncs(now int64, full bool) {
 		if !p.live(now) {
 			continue
 		}
-		p.due = p.due || full || p.differsSince != 0 && now-max(p.differsSince, p.sentAt) >= differsFor
+		stillDiffers := p.differsSince != 0 && now-max(p.differsSince, p.sentAt) >= differsFor
+		p.due = p.due || full || stillDiffers
 		if p.older || p.due && now < p.backoffUntil {
 			missed = true
 		} else if p.due && b.cfg.Send != nil {

@@ -146,8 +146,11 @@ func (b *Tracker) confirm(t *table) {
 func (b *Tracker) claim(t *table, units int64, wall time.Time) {
 	own := t.claimOf(b.self)
 	old := own.Version != 0 && own.Version < t.floor()
-	if old && !t.agreed.majority || !old && units == own.Units {
+	if old && !t.agreed.majority {
 		return // the old claim may already be part of a compacted sum that has not arrived, so a new one could count twice
+	}
+	if !old && units == own.Units {
+		return // nothing has changed
 	}
 	version := max(own.Version+1, t.floor())
 	if !t.claimed {

@@ -46,7 +46,9 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	// If the cluster's configuration has no periods and costs yet, or lacks a mode, adding this node's
 	// counts as a change, because other nodes may be using different values from their own files.
 	sizes := c.Document().Sizes
-	if (sizes == nil && len(doc.Sizes) > 0 || same && doc.Sizes.AddsModeTo(sizes)) && c.maySize(now) {
+	addsSizes := sizes == nil && len(doc.Sizes) > 0
+	addsMode := same && doc.Sizes.AddsModeTo(sizes)
+	if (addsSizes || addsMode) && c.maySize(now) {
 		p.Differences = append(p.Differences, firstSizes)
 		same = false
 	}
@@ -56,7 +58,8 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 		p.Differences = append(p.Differences, droppedAccepted)
 		same = false
 	}
-	if same && len(dead) == 0 && (c.onTrial() == nil || !ch.Replace) {
+	replacesTrial := ch.Replace && c.onTrial() != nil // a change, even if its content is the same
+	if same && len(dead) == 0 && !replacesTrial {
 		if !c.hasContent(top, doc, content) { // the newest epoch is on trial at another node
 			p.Parent = c.node.Epoch.ID
 		}
@@ -64,8 +67,12 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 		return p, ErrNothingToChange
 	}
 	present := content == c.lineage.cur.WantedContent || content == top.WantedContent
-	if ch.Document != nil && !ch.Revert && !present && (top.HadContent(content) || c.lineage.cur.HadContent(content) || c.hadFile(&ch, doc, content)) {
-		return p, ErrOlder
+	if ch.Document != nil && !ch.Revert && !present {
+		// Without Revert, a configuration that was in force earlier is taken for an outdated file.
+		appliedEarlier := top.HadContent(content) || c.lineage.cur.HadContent(content) || c.hadFile(&ch, doc, content)
+		if appliedEarlier {
+			return p, ErrOlder
+		}
 	}
 	doc.Journal = c.Document().Journal
 	if ch.Author != nil {

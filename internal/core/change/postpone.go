@@ -115,7 +115,11 @@ func (c postponer) absent(now int64, dead map[string]uint64) (names []string) {
 func (c postponer) missing(now int64, doc *epoch.Document) []string {
 	return slices.DeleteFunc(doc.NodeNames(), func(name string) bool {
 		id, known := c.node.Dir.Lookup(name)
-		return known && c.runs(now, id) && (c.node.Epoch.Position(id) >= 0 || !c.unconfirmed(id))
+		if !known || !c.runs(now, id) {
+			return false
+		}
+		isMember := c.node.Epoch.Position(id) >= 0
+		return isMember || !c.unconfirmed(id)
 	})
 }
 

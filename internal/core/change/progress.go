@@ -193,8 +193,12 @@ func tooOldFor(limits []policy.Limit) (release string) {
 // takeover or automatic membership, no node acknowledges r until all members have adopted it.
 func (c *Tracker) awaitsAdoption(r *epoch.Record) bool {
 	e, parent := r.Epoch, c.lineage.Epoch(r.Epoch.Parent)
-	turnsOn := parent != nil && (e.Auto && !parent.Auto || e.HasTakeover() && !parent.HasTakeover())
-	return turnsOn && slices.ContainsFunc(e.Roster, func(m ledger.Member) bool {
+	if parent == nil {
+		return false
+	}
+	turnsOnAuto := e.Auto && !parent.Auto
+	turnsOnTakeover := e.HasTakeover() && !parent.HasTakeover()
+	return (turnsOnAuto || turnsOnTakeover) && slices.ContainsFunc(e.Roster, func(m ledger.Member) bool {
 		row := c.node.Ledger.PeerRow(m.ID)
 		return m.ID != c.node.ID && (row == nil || row.Epoch != e.ID)
 	})
@@ -209,11 +213,17 @@ func (c *Tracker) waiting(now int64) []string {
 	var names []string
 	for _, n := range c.Progress(now).Nodes {
 		id := c.node.Dir.Intern(n.Node)
-		if c.node.Ledger.LostWitness(id) || !n.Acked && !(n.Forced && c.node.Ledger.ForceWait(now, id) == 0) {
+		if c.node.Ledger.LostWitness(id) || !c.countsAsAcked(now, id, n) {
 			names = append(names, n.Node+" ("+n.Why+n.IfOlder+")")
 		}
 	}
 	return names
+}
+
+// countsAsAcked reports whether node id has acknowledged the pending change, or was declared dead so
+// long ago that its loans have expired (rule "force-waits").
+func (c *Tracker) countsAsAcked(now int64, id ledger.NodeID, n NodeProgress) bool {
+	return n.Acked || n.Forced && c.node.Ledger.ForceWait(now, id) == 0
 }
 
 // rounded formats nanoseconds for a message.

@@ -5,9 +5,13 @@ import "slices"
 // CanDefer reports whether the last reading found no request, and further such readings would only
 // lower the estimates of the traffic. [Meter.ReadEmpty] can then take their place afterwards.
 func (m *Meter) CanDefer() bool {
-	return m.Idle() || !m.FollowsLevel() && !m.stalls.skipped && !slices.ContainsFunc(m.classes, func(c *class) bool {
+	if m.Idle() {
+		return true
+	}
+	isActive := func(c *class) bool {
 		return c.arrived != 0 || c.debtRate != 0 || c.repeat != nil || c.claiming || c.queue != queued{} || !c.bursts.settled()
-	})
+	}
+	return !m.FollowsLevel() && !m.stalls.skipped && !slices.ContainsFunc(m.classes, isActive)
 }
 
 // ReadEmpty is Read for a past time, until which the limiter was not used. CanDefer must have been true.

@@ -63,8 +63,11 @@ func (m *Manager) changeRoster(now int64) {
 		m.node.Urgent = true // the member that makes the change needs recent gossip from all others
 	}
 	turn := m.taskFrom + int64(m.node.Tick)*int64(turnTicks*m.rank(now))
-	if !m.mayDeclare() || now < turn || len(dead) == 0 && now < turn+gatherTicks*int64(m.node.Tick) {
+	if !m.mayDeclare() || now < turn {
 		return
+	}
+	if len(dead) == 0 && now < turn+gatherTicks*int64(m.node.Tick) {
+		return // nodes that start or stop together should share one epoch
 	}
 	var err error
 	switch {

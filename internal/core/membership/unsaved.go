@@ -173,7 +173,11 @@ func (m *Manager) UnsavedPeers(now int64) (names []string) {
 	for id := range ledger.NodeID(m.node.Dir.Len()) {
 		n, _ := m.stateOf(now, id)
 		failing := n.has(unsaved) || m.unsaved[id].ignored
-		if failing && id != m.node.ID && (e.Position(id) >= 0 || slices.Contains(e.ParentRoster, id)) {
+		if !failing || id == m.node.ID {
+			continue
+		}
+		inEitherRoster := e.Position(id) >= 0 || slices.Contains(e.ParentRoster, id)
+		if inEitherRoster {
 			names = append(names, m.node.Dir.Name(id))
 		}
 	}

@@ -72,7 +72,9 @@ func (x *Exchange) awaitBase(now int64, packet []byte, e *wire.LostBaseError) {
 	if e.Node < 0 || e.Node == x.node.ID {
 		return
 	}
-	if h, ok := x.early[e.Node]; !ok || e.Inc > h.inc || e.Inc == h.inc && e.Seq > h.seq {
+	h, buffered := x.early[e.Node]
+	newer := e.Inc > h.inc || e.Inc == h.inc && e.Seq > h.seq // only a node's newest delta is kept
+	if !buffered || newer {
 		x.early[e.Node] = earlyDelta{e.Inc, e.Base, e.Seq, slices.Clone(packet)}
 	}
 	if at, ok := x.rowRequestedAt[e.Node]; ok && now-at < repairGap {
@@ -85,7 +87,11 @@ func (x *Exchange) awaitBase(now int64, packet []byte, e *wire.LostBaseError) {
 // Unblocked returns the buffered delta packet that can be decoded now that row has arrived, or nil.
 func (x *Exchange) Unblocked(row *ledger.Row) []byte {
 	h, ok := x.early[row.Node]
-	if !ok || row.Inc < h.inc || row.Inc == h.inc && row.Seq < h.base {
+	if !ok {
+		return nil
+	}
+	olderThanBase := row.Inc < h.inc || row.Inc == h.inc && row.Seq < h.base
+	if olderThanBase { // the row that the delta builds on may still arrive
 		return nil
 	}
 	delete(x.early, row.Node)

@@ -190,5 +190,8 @@ func sameSection(a, b *ledger.Section) bool {
 // same is slices.Equal, with a shortcut for slices that share their memory. That is common, because
 // decoding a delta reuses the unchanged slices of the previous gossip row.
 func same[T comparable](a, b []T) bool {
-	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0] || slices.Equal(a, b))
+	if len(a) != len(b) {
+		return false
+	}
+	return len(a) == 0 || &a[0] == &b[0] || slices.Equal(a, b)
 }

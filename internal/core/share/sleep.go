@@ -58,7 +58,9 @@ func (s *Sampler) unused(now int64, b *Budget) bool {
 		return false
 	case len(b.steps) != 1 || b.steps[0] != ledger.Step{Until: math.MaxInt64, Rate: s.node.Base(b.Index)}:
 		return false
-	case !account.Quiet() || account.Settling() || s.sizing.byRate && account.Buckets != nil:
+	case !account.Quiet() || account.Settling():
+		return false
+	case s.sizing.byRate && account.Buckets != nil: // the node is changing to buckets that follow its rate
 		return false
 	}
 	return !b.Limiter.Carving() && b.ShedTo() == 0 && !b.Paused()

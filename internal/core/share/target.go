@@ -31,7 +31,7 @@ func (p *Planner) Settle(now int64) {
 		b := p.set.awake[n]
 		i := b.Index
 		// The first budget is always settled: its view shows whether the live nodes changed.
-		if p.node.Ledger.News(i) || i == 0 || p.set.aged && !b.atRest(now, p.node.Ledger) {
+		if p.node.Ledger.News(i) || i == 0 || p.needsRefresh(now, b) {
 			p.set.Mark(i)
 		}
 		if p.set.isStale(i) {
@@ -41,6 +41,11 @@ func (p *Planner) Settle(now int64) {
 			p.set.noteLive(b.View.Live)
 		}
 	}
+}
+
+// needsRefresh reports whether the periodic refresh of all schedules is due, and cannot skip b.
+func (p *Planner) needsRefresh(now int64, b *Budget) bool {
+	return p.set.aged && !b.atRest(now, p.node.Ledger)
 }
 
 func (p *Planner) settleOne(now int64, b *Budget) {

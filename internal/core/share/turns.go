@@ -78,9 +78,16 @@ type incarnation struct {
 }
 
 func (q *queue) add(l incarnation, ticket uint64) {
-	if q.length++; q.length == 1 || ticket < q.ticket || ticket == q.ticket && l.pos < q.head.pos {
+	q.length++
+	if q.length == 1 || goesBefore(ticket, l.pos, q.ticket, q.head.pos) {
 		q.head, q.ticket = l, ticket
 	}
+}
+
+// goesBefore reports whether the node with the first ticket and roster position gets its turn before
+// the other node. The lower ticket goes first, and the position breaks a tie.
+func goesBefore(ticket uint64, pos int, otherTicket uint64, otherPos int) bool {
+	return ticket < otherTicket || ticket == otherTicket && pos < otherPos
 }
 
 // firstRequest tracks the initial tokens of a new budget whose nodes take turns. The tokens are
@@ -165,7 +172,8 @@ func (ts *Turns) readPeerTickets(now int64) {
 			}
 			if ticket != 0 {
 				b.peerQueue.add(incarnation{pos, row.Inc}, ticket)
-				if own := b.turn.ticket; own == 0 || ticket < own || ticket == own && pos < ts.node.Pos {
+				// A node without a ticket would queue behind all peers.
+				if own := b.turn.ticket; own == 0 || goesBefore(ticket, pos, own, ts.node.Pos) {
 					b.peerQueue.ahead++
 				}
 			}
@@ -215,7 +223,8 @@ func (b *Budget) endTicket(now int64, may bool) {
 	// after a timeout. The timeout is needed because the bucket never fills while its rate is
 	// delegated to proxies.
 	done := b.Limiter.Quota(now, 0).Tokens >= b.LargestCost() || t.since != 0 && now-t.since > 2*b.Pace().Turn.Nanoseconds()
-	t.wants = may && !done && (t.wants || requested != t.requested)
+	hasDemand := t.wants || requested != t.requested // from earlier, or from a request since the last sample
+	t.wants = may && !done && hasDemand
 	if t.ticket != 0 && (!t.wants || admitted != t.admitted) {
 		t.last = t.ticket
 		t.ticket = 0

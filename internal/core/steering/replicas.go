@@ -51,9 +51,9 @@ func (p *pool) findReplicas(now int64) (replicas route.Set) {
 
 func (m *meter) isStrained(now int64) bool {
 	silence := time.Duration(now - m.stuckSince).Seconds()
-	return m.overloaded > 0 || m.lowered || m.errors > manyErrors ||
-		m.reported.active(now) && m.utilization >= strainedUtilization ||
-		silence > strainedSilence.Seconds()+10*m.responses.minimum()
+	reportsHighLoad := m.reported.active(now) && m.utilization >= strainedUtilization
+	unresponsive := silence > strainedSilence.Seconds()+10*m.responses.minimum()
+	return m.overloaded > 0 || m.lowered || m.errors > manyErrors || reportsHighLoad || unresponsive
 }
 
 // levelLatencies gives all replicas (the healthy backends at about the same distance) the lowest

@@ -29,7 +29,9 @@ func (p *presence) resume(burst float64, wasSilent bool) {
 }
 
 func (x *tenant) stopped() bool {
-	return (x.missed >= silentRequests || x.moving > 0 && x.missed >= silentRequests/2) && x.silence > pauseMargin*x.pause
+	// A tenant that is already moving between nodes needs only half the evidence.
+	tooManyMissed := x.missed >= silentRequests || x.moving > 0 && x.missed >= silentRequests/2
+	return tooManyMissed && x.silence > pauseMargin*x.pause // longer than a pause between its batches
 }
 
 // move is a tenant's demand at the nodes that it has left, divided by its demand at the other
