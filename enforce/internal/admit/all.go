@@ -33,7 +33,8 @@ func DecideAll(now int64, ts []Ticket) bool {
 		// reasons. Counting an earlier ticket of the same limiter may have changed them. And
 		// computing Retry-After has ranked the tenant as for a new request, although this one may
 		// be an early retry.
-		if (t.sharesLimiter(ts[:i]) || !ok && t.mark.Repeat()) && t.valid() {
+		mayBeStale := t.sharesLimiter(ts[:i]) || !ok && t.mark.Repeat()
+		if mayBeStale && t.valid() {
 			t.findMark(now)
 			t.refreshTenant(t.mark.Repeat())
 		}
@@ -57,8 +58,11 @@ func (t *Ticket) Probe(now int64, earlier []Ticket) {
 	t.probing = true
 	t.Check(now, earlier)
 	t.probing = false
-	byShare := t.why == cause.NoShare || t.why == cause.TooLarge ||
-		(t.why == cause.Class || t.why == cause.Budget) && !t.Limiter.HoldsPeriod() && t.Request.Cost*bucket.Unit > t.Limiter.buckets.At(now).Size(t.Request.Class)
+	byShare := t.why == cause.NoShare || t.why == cause.TooLarge
+	if t.why == cause.Class || t.why == cause.Budget {
+		// A lack of tokens is due to the share if even a full bucket of one burst is too small.
+		byShare = !t.Limiter.HoldsPeriod() && t.Request.Cost*bucket.Unit > t.Limiter.buckets.At(now).Size(t.Request.Class)
+	}
 	if t.why = t.Limiter.attributeToOrigin(now, t.why); byShare && t.why != cause.Paused {
 		t.why = cause.None
 	}
@@ -127,7 +131,11 @@ func (t *Ticket) sharesLimiter(earlier []Ticket) bool {
 // sum cannot exceed a bucket's size.
 func (t *Ticket) spentBy(earlier []Ticket, k int) (sum int64) {
 	for i := range earlier {
-		if e := &earlier[i]; e.Limiter == t.Limiter && e.pays() && (k == bucket.Budget || k == int(e.from)) {
+		e := &earlier[i]
+		if e.Limiter != t.Limiter || !e.pays() {
+			continue
+		}
+		if k == bucket.Budget || k == int(e.from) {
 			sum += e.Request.Cost * bucket.Unit
 		}
 	}

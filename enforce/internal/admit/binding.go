@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce/internal/binding"
 	"github.com/subak-io/subak/enforce/internal/bucket"
 	"github.com/subak-io/subak/enforce/internal/cause"
@@ -44,11 +45,17 @@ func (t *Ticket) Left(now int64) binding.Limit {
 func (t *Ticket) tightest(v bucket.View) binding.Limit {
 	q := t.tenant.Spendable(v, v.Bucket(t.Request.Class))
 	l, rate := t.tenant.Tightest(v)
-	if !l.Exists() || q.Tokens < l.Remaining && (q.Rate < rate || 2*q.Tokens < q.Cap) {
+	if !l.Exists() || classIsTighter(q, l.Remaining, rate) {
 		l = v.Limit(t.Request.Class, q)
 	}
 	l.Tighten(v.Allowance(0))
 	return l
+}
+
+// classIsTighter reports whether a tenant will exhaust its class's bucket q before its own limit,
+// which has the given remaining units and rate.
+func classIsTighter(q bucket.Quota, remaining int64, rate allocator.Rate) bool {
+	return q.Tokens < remaining && (q.Rate < rate || 2*q.Tokens < q.Cap)
 }
 
 // refusing describes the limit that the ticket's cause names.

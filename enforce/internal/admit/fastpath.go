@@ -62,7 +62,7 @@ func (l *Limiter) Decide(now int64, class int, cost int64) Verdict {
 // DecideRequest decides on any request. p, if not nil, caches the location of the tenant's bucket.
 func (l *Limiter) DecideRequest(now int64, r *Request, p *keyed.Place) Verdict {
 	switch table := l.Tenants(r.Class); {
-	case table == nil && (r.Client == 0 || l.repeats == nil || !l.Has(r.Class)):
+	case table == nil && !l.tracksRetries(r): // only the class and the cost matter
 		return l.Decide(now, r.Class, r.Cost)
 	case table == nil:
 		c, m := l.buckets.Stripe(r.Class), l.repeats.Find(now, l.repeatKey(r))
@@ -87,6 +87,11 @@ func (l *Limiter) DecideRequest(now int64, r *Request, p *keyed.Place) Verdict {
 		return Verdict{OK: true, From: int8(r.Class)}
 	}
 	return l.byTicket(now, r)
+}
+
+// tracksRetries reports whether early retries of r can be recognized, which needs a client identity.
+func (l *Limiter) tracksRetries(r *Request) bool {
+	return r.Client != 0 && l.repeats != nil && l.Has(r.Class)
 }
 
 func (l *Limiter) byTicket(now int64, r *Request) Verdict {

@@ -71,10 +71,15 @@ func (w *deficit) claimed(now int64) int64 {
 // avoids needless writes, so that a flood of refusals causes little contention.
 func (w *deficit) record(now, micro int64) {
 	left, short := w.shortUntil.Load()-now, w.short.Load()
-	if left <= 0 || micro < short || left < shortFor-shortFor/16 && micro <= claimRequests*short {
-		w.short.Store(micro)
-		w.shortUntil.Store(now + shortFor)
+	switch {
+	case left <= 0: // the stored cost has expired
+	case micro < short: // a smaller call takes precedence
+	case left < shortFor-shortFor/16 && micro <= claimRequests*short: // a similar call renews a record that has begun to age
+	default:
+		return
 	}
+	w.short.Store(micro)
+	w.shortUntil.Store(now + shortFor)
 }
 
 func sizeFor(micro int64) int64 { return micro + micro/headroomParts }
@@ -294,7 +299,11 @@ func (t *Ticket) sharedWait(v bucket.View, n *need) time.Duration {
 // A call waits much longer if its tenant is behind or within its share. So does one of unsure size, because
 // the calls before it are likely to return most of their tokens within seconds, which no Retry-After could foresee.
 func (t *Ticket) FetchWait(now int64) time.Duration {
-	if !t.Limiter.HoldsPeriod() || !t.valid() || !t.why.Shortage() && t.why != cause.NoShare {
+	if !t.Limiter.HoldsPeriod() || !t.valid() {
+		return 0
+	}
+	lacksTokens := t.why.Shortage() || t.why == cause.NoShare
+	if !lacksTokens {
 		return 0
 	}
 	if left, paused := t.Limiter.origin.Pause(now); paused && left > callWaitMax {
@@ -305,8 +314,11 @@ func (t *Ticket) FetchWait(now int64) time.Duration {
 	if t.Unsure || n.behind || n.withinShare {
 		return max(min(n.Period, turnWaitMax), callWaitMax)
 	}
-	soon := t.shortfall(t.Limiter.buckets.At(now), &n) <= n.All*int64(callWaitMax/time.Second)
-	if !n.Dry || soon && (!n.Lasting || t.tenant.FarBehind()) {
+	earnedSoon := t.shortfall(t.Limiter.buckets.At(now), &n) <= n.All*int64(callWaitMax/time.Second)
+	if !n.Dry { // peers may have tokens
+		return callWaitMax
+	}
+	if earnedSoon && (!n.Lasting || t.tenant.FarBehind()) {
 		return callWaitMax
 	}
 	return 0

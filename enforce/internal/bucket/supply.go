@@ -53,7 +53,12 @@ func (v View) AppendAllowanceSupplies(to []queue.Supply, why cause.Cause) []queu
 	}
 	for _, w := range v.g.allowance.load() {
 		p, until := w.purse(v.now)
-		if l := p.limit(time.Duration(until - v.now)); l.Exists() && l.Quota > 0 && (p.final.Load() || p.whole.Load().Sure) {
+		l := p.limit(time.Duration(until - v.now))
+		if !l.Exists() || l.Quota <= 0 {
+			continue
+		}
+		// The remainder is certain if the purse gets no more refills, or the cluster's total is known.
+		if p.final.Load() || p.whole.Load().Sure {
 			to = append(to, queue.Supply{Units: l.Remaining, First: l.Reset, Step: l.Quota, Every: l.Window, Cause: uint8(why)})
 		}
 	}

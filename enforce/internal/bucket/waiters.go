@@ -53,7 +53,8 @@ func (g *Group) SetCold(cold bool) {
 // Open reports whether any request may wait. orBehind includes the tenants that have received far
 // less than their fair share.
 func (w *Waiters) Open(orBehind bool) bool {
-	return w.all.Load() > 0 || w.cold.Load() || (orBehind && w.behind.Load() > 0)
+	openToAll := w.all.Load() > 0 || w.cold.Load()
+	return openToAll || orBehind && w.behind.Load() > 0
 }
 
 // FetchWaitMax is how long a request may wait for fetched tokens.
