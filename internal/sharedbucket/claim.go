@@ -146,7 +146,21 @@ func (a *Account) fetchForClaim(now int64) {
 
 // precedes reports whether the named node's claim goes before the latest request of peer d. since is 0 for no claim.
 func precedes(since uint64, name string, d *peerState) bool {
-	return since != 0 && (d.lent.since == 0 || since < d.lent.since || since == d.lent.since && name < d.name)
+	return isOlderClaim(since, name, d.lent.since, d.name)
+}
+
+// isOlderClaim reports whether the first node's claim goes before the other node's. A time of 0
+// means that the node has no claim. The names break a tie.
+func isOlderClaim(since uint64, name string, otherSince uint64, otherName string) bool {
+	switch {
+	case since == 0:
+		return false
+	case otherSince == 0:
+		return true
+	case since == otherSince:
+		return name < otherName
+	}
+	return since < otherSince
 }
 
 // leftByOlderClaims returns how much of its own capacity the node may lend to a peer.

@@ -40,9 +40,7 @@ func (a *Account) lentCapacity(now int64) (sum int64) {
 // wait. Only the node with the oldest call may borrow more capacity. Otherwise several nodes could
 // each hold a part of the capacity and deadlock waiting for the rest.
 func (a *Account) hasOldestClaim(now int64, since uint64, name string) bool {
-	before := func(other uint64, otherName string) bool {
-		return other != 0 && (since == 0 || other < since || other == since && otherName < name)
-	}
+	before := func(other uint64, otherName string) bool { return isOlderClaim(other, otherName, since, name) }
 	return !before(a.since, a.Self) &&
 		!slices.ContainsFunc(a.peerStates, func(d *peerState) bool { return now < d.lent.until && before(d.lent.since, d.name) })
 }
@@ -133,17 +131,28 @@ func (a *Account) grantLimits(now int64, class int, request *Message, oldest boo
 	switch {
 	case request.Urgency == NoShortage:
 		return 0, 0
-	case goal == 0 && brief && request.Since == 0 && (a.usedAt == 0 || now-a.usedAt > int64(a.Period)):
+	case goal == 0 && brief && request.Since == 0 && a.isIdle(now):
 		return amountMax, 0
-	case goal == 0, oldest && a.since != 0 && (w.Short == 0 || !a.small(w.Short)):
+	case goal == 0: // this node lacks nothing
 		return amountMax, a.keep()
-	case brief && a.small(request.Goal) && (a.shortage.sustained() || 4*request.Goal <= goal):
+	case oldest && a.since != 0 && !a.isSmallShortage(w.Short): // the peer's call has waited longer than this node's
+		return amountMax, a.keep()
+	case brief && a.small(request.Goal):
 		// Grant enough for two of the peer's small calls. They take precedence over a sustained
 		// overload at this node, and over a much larger local call that has to wait anyway.
-		return 2 * request.Goal, c.earmark
+		if a.shortage.sustained() || 4*request.Goal <= goal {
+			return 2 * request.Goal, c.earmark
+		}
 	}
 	return 0, 0
 }
+
+// isIdle reports whether this node has had no requests for a period, and so need not keep any tokens.
+func (a *Account) isIdle(now int64) bool { return a.usedAt == 0 || now-a.usedAt > int64(a.Period) }
+
+// isSmallShortage reports whether short, the tokens that a just-refused call needs, is from a small
+// call. short is 0 if no call was refused.
+func (a *Account) isSmallShortage(short int64) bool { return short != 0 && a.small(short) }
 
 // overflowBuffer briefly stores tokens that fit in no local bucket: refunds, and tokens whose
 // bucket capacity has moved to another node.

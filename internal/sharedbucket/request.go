@@ -213,7 +213,11 @@ func (a *Account) newRequest(class int) Message {
 	if c.Short > 0 {
 		n.Goal = min(c.Short, amountMax)
 	}
-	if a.small(n.Goal) && a.smallShortage.sustained() || !a.small(n.Goal) && a.shortage.sustained() {
+	relevant := a.shortage
+	if a.small(n.Goal) { // small calls have their own record, and may be served while large ones are not
+		relevant = a.smallShortage
+	}
+	if relevant.sustained() {
 		n.Urgency = Sustained
 	}
 	return n
