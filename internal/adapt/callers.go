@@ -54,7 +54,9 @@ func (c *callers) someSpared(unproven bool) bool {
 	spared := func(served, throttled int64) bool {
 		rest := all.served - served + all.throttled - throttled
 		due := Scale(served+throttled, ratio(all.throttled-throttled, rest))
-		return due >= sparedThrottles*callerUnit && 10*throttled < due || unproven && throttled == 0 && due >= callerUnit
+		clearlySpared := due >= sparedThrottles*callerUnit && 10*throttled < due
+		possiblySpared := throttled == 0 && due >= callerUnit
+		return clearlySpared || unproven && possiblySpared
 	}
 	for _, side := range c[1:] {
 		if spared(side.served, side.throttled) || spared(all.served-side.served, all.throttled-side.throttled) {

@@ -54,7 +54,8 @@ func (f *Follower) closedFor(now int64) time.Duration {
 		all.merge(&s.to.callers)
 		doubtful = doubtful || !s.refused && s.to.counts[served] != s.before.counts[served]
 	}
-	if all.someSpared(true) || doubtful && (c.refusals < stepResponses || time.Duration(now-c.began) < shortestStep) {
+	stepIncomplete := c.refusals < stepResponses || time.Duration(now-c.began) < shortestStep
+	if all.someSpared(true) || doubtful && stepIncomplete {
 		return 0
 	}
 	return time.Duration(c.until - now)

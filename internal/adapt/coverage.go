@@ -96,7 +96,11 @@ func (c *coverage) covers(s *statement) bool {
 	if !s.spent() {
 		c.spentRun = 0
 	}
-	c.ranOut = c.ranOut || c.spentRun >= spentResponses && (s.alike || !s.served)
+	// The quota has run out once a run of responses shows it exhausted. A served request does not
+	// settle that while the requests differ in caller or route.
+	if c.spentRun >= spentResponses && (s.alike || !s.served) {
+		c.ranOut = true
+	}
 	if c.contradicted(now) || c.sawRefusal && time.Duration(now-c.refusedAt) < minIgnore {
 		return false
 	}
@@ -130,9 +134,10 @@ func (c *coverage) contradicts(s *statement) bool {
 	old := &c.reference
 	elapsed := time.Duration(s.answered - old.sent)
 	stale := time.Duration(s.answered-old.answered) > compareFor
-	// The limit has changed, so the headers now describe another of the origin's policies. The two
-	// reports cannot be compared.
-	if s.Limit != old.Limit && (s.Fixed || s.Limit == 0 || old.Limit == 0) {
+	// If the limit has changed, the headers now describe another of the origin's policies. The two
+	// reports can then be compared only if both are buckets of known size (see riseSince).
+	scalable := !s.Fixed && s.Limit != 0 && old.Limit != 0
+	if s.Limit != old.Limit && !scalable {
 		if stale {
 			c.restart(s)
 		}
@@ -184,10 +189,11 @@ func (s *statement) riseSince(old *reference) (rise, slack int64) {
 		return mulDiv(s.Remaining, old.Limit, s.Limit) - old.Remaining, 2 + old.Limit/10
 	}
 	rise = s.Remaining - old.Remaining
+	lowOrUnknown := s.Limit == 0 || s.Remaining <= s.Limit/2 // at most half of the limit is left, or none is stated
 	switch {
 	case s.tokens: // allow for refunds of estimated costs, and for rounding
 		return rise, 2 + max(old.Limit, old.Remaining)/10
-	case rise == 0 && s.alike && (s.Limit == 0 || s.Remaining <= s.Limit/2):
+	case rise == 0 && s.alike && lowOrUnknown:
 		return 0, 0 // some origins report a constant low value to request less traffic
 	}
 	charged := max(0, s.began.served-old.after.served)

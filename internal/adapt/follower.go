@@ -133,7 +133,8 @@ func (f *Follower) Tick(now int64, set Settings) State {
 		sums := f.sums(now)
 		sums.closed, sums.closedFor = f.closed, closedFor
 		sums.separateQuotas = separate
-		if e := &f.decision.estimator; urgent || e.Due(&sums, wait) || set.hurry && sums.counts[served] >= hurryResponses {
+		hurried := set.hurry && sums.counts[served] >= hurryResponses // a queue seems to be forming
+		if urgent || f.decision.estimator.Due(&sums, wait) || hurried {
 			f.decision.take(&sums, set, f.self.to.incarnation)
 			f.decided = now
 			f.open(now)

@@ -105,7 +105,8 @@ func (f *Follower) SeparateQuotas() bool {
 // Those two describe a server, which delays all models alike.
 func (e *Estimator) followsQuota() bool {
 	reason := Reason(e.reason)
-	return e.pause > 0 || e.cut > 0 && reason != Queueing && reason != Loaded
+	describesServer := reason == Queueing || reason == Loaded
+	return e.pause > 0 || e.cut > 0 && !describesServer
 }
 
 // quotaRules returns the proposals from refusals and from rate limit headers.

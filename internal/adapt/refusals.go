@@ -91,7 +91,11 @@ func (r *Refusals) Refused(now int64, s *Scope) (partial bool) {
 			a.fade(now)
 		}
 		a.refuse(now, value)
-		partial = partial || len(a.refusedAt) == 1 && r.varies(i) || a.sparesOthers()
+		if !partial {
+			// The requests differ in this attribute, but only one of its values gets 429s.
+			singledOut := len(a.refusedAt) == 1 && r.varies(i)
+			partial = singledOut || a.sparesOthers()
+		}
 	}
 	return partial
 }

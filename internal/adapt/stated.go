@@ -28,7 +28,10 @@ func (e *Estimator) headerRule(s *step) proposal {
 	if 2*s.counts[paced] > s.responses() && s.counts[paced] > 0 {
 		rate, ok = Scale(mulDiv(s.mean(pace, paced), max(e.cost, One), 1000), One-paceMargin), true
 	}
-	if !ok || s.partial || e.cut == 0 && rate >= s.sent {
+	if !ok || s.partial { // the headers state no rate, or one that does not apply to all traffic
+		return proposal{}
+	}
+	if e.cut == 0 && rate >= s.sent { // the limit is not lowered, and the traffic fits the stated rate
 		return proposal{}
 	}
 	return proposal{rate, Stated}

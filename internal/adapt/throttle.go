@@ -107,7 +107,9 @@ func (e *Estimator) acceptedBefore(requests int64) int64 {
 // previous step's rate (before) was low too.
 func (e *Estimator) average(accepted, requests, before int64) {
 	far := Scale(e.accepted, max(25*percent, 2*One/max(isqrt(requests), 1)))
-	if e.accepted == 0 || accepted > e.accepted+2*far || max(accepted, before) < e.accepted-min(far, e.accepted/2) && e.throttled > 25*percent {
+	muchHigher := accepted > e.accepted+2*far
+	muchLower := max(accepted, before) < e.accepted-min(far, e.accepted/2) && e.throttled > 25*percent
+	if e.accepted == 0 || muchHigher || muchLower {
 		e.accepted = accepted
 		return
 	}

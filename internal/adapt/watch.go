@@ -47,7 +47,7 @@ func (w *throttleWatch) Tick(now, admitted int64) (fraction, since int64) {
 		w.admitted = admitted
 	}
 	// At a low rate, the interval is extended until it has enough samples.
-	if age := time.Duration(now - w.from); age >= watchLasts || age >= watchStep && (w.throttled.Load() == 0 || w.throttled.Load() >= watchThrottles) {
+	if age := time.Duration(now - w.from); age >= watchLasts || age >= watchStep && w.isConclusive() {
 		n, units := w.throttled.Swap(0), w.units.Swap(0)
 		if p := ratio(units, max(units, admitted-w.admitted)); n >= watchThrottles && p > watchAbove {
 			if w.p == 0 {
@@ -61,4 +61,9 @@ func (w *throttleWatch) Tick(now, admitted int64) (fraction, since int64) {
 		w.p, w.since = 0, 0
 	}
 	return w.p, w.since
+}
+
+// isConclusive reports whether the current interval has no throttled request, or enough for an alarm.
+func (w *throttleWatch) isConclusive() bool {
+	return w.throttled.Load() == 0 || w.throttled.Load() >= watchThrottles
 }
