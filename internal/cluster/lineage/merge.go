@@ -86,7 +86,8 @@ func (a *Agent) standAside(now int64) {
 		// Once this process has stopped admitting requests, it stays that way as long as any peer
 		// serves in a different lineage (a separately bootstrapped cluster).
 		if n.Serves && n.Lineage != own.lineage {
-			aside = aside || a.rival.aside || lost && (rank{n.Since, n.Lineage}).beats(own)
+			yields := lost && (rank{n.Since, n.Lineage}).beats(own)
+			aside = aside || a.rival.aside || yields
 		}
 	}
 	a.rival.aside = aside && c.Document().Auto != nil && a.cfg.Mode != Regroup

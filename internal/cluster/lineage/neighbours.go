@@ -117,7 +117,8 @@ func (ns *neighbours) best(pledge uint64) (best *neighbour) {
 		if n.Lineage != 0 && pledge != 0 && n.Invites == pledge {
 			inviting = n
 		}
-		if n.Lineage != 0 && n.Since != 0 && n.Welcome && (best == nil || rank{n.Since, n.Lineage}.beats(rank{best.Since, best.Lineage})) {
+		joinable := n.Lineage != 0 && n.Since != 0 && n.Welcome // it has a majority, and accepts this process
+		if joinable && (best == nil || rank{n.Since, n.Lineage}.beats(rank{best.Since, best.Lineage})) {
 			best = n
 		}
 	}
@@ -176,7 +177,9 @@ func (a *Agent) Receive(now int64, from string, packet []byte) bool {
 	case g.State == nil:
 		a.send(from, &message{Requester: g.Requester, RequestedAt: g.RequestedAt, State: a.stateFor(now, from, g.Want)})
 	case g.Requester != ns.requester || g.RequestedAt > now || g.RequestedAt < now-int64(a.cfg.Term):
-	case before == nil && len(ns.byName) < neighboursMax || before != nil && before.RequestedAt <= g.RequestedAt:
+	case before == nil && len(ns.byName) >= neighboursMax: // no room for another peer
+	case before != nil && before.RequestedAt > g.RequestedAt: // the response to a later request has already arrived
+	default:
 		a.group.collect(from, g.State)
 		g.State.Part = nil
 		ns.byName[from] = &neighbour{*g.State, from, g.RequestedAt}

@@ -101,7 +101,10 @@ func (a *Agent) regroup(now int64) {
 	} else if g.pledged == nil {
 		g.pledged = map[string]*collected{}
 	}
-	if leader := a.neighbours.byName[g.leader]; g.pledge == 0 && (g.calling || leader != nil && leader.Calling && leader.Mode == a.cfg.Mode) {
+	// A process stops and pledges when the group's leader calls for it, which may be this process.
+	leader := a.neighbours.byName[g.leader]
+	peerCalls := leader != nil && leader.Calling && leader.Mode == a.cfg.Mode
+	if g.pledge == 0 && (g.calling || peerCalls) {
 		//mutant:stop-first/runs-on drop
 		a.stop(now)
 		g.pledge, g.own = max(a.cfg.Random(), 1), a.retained.snapshot.encode()

@@ -69,9 +69,11 @@ func (a *Agent) Status(now int64) Status {
 	if n := a.neighbours.byName[s.Leader]; n != nil && n.Obstacle != nil {
 		s.Obstacle = *n.Obstacle
 	}
-	unhindered := s.Obstacle.Kind == NoObstacle || s.Obstacle.Kind == Waiting || s.Obstacle.Kind == NoWitness && a.witness.err == nil
+	awaitsWitness := s.Obstacle.Kind == NoWitness && a.witness.err == nil // no response yet, but no error either
+	unhindered := s.Obstacle.Kind == NoObstacle || s.Obstacle.Kind == Waiting || awaitsWitness
+	inGroup := s.Leader != "" || s.Pledged
 	justRegrouped := s.Regroups > 0 && now-s.RegroupedAt < inviteTerms*int64(a.cfg.Term)
-	s.Regrouping = (s.Leader != "" || s.Pledged) && unhindered || justRegrouped
+	s.Regrouping = inGroup && unhindered || justRegrouped
 	if w := &a.witness; w.err != nil {
 		s.WitnessErr, s.WitnessFor = w.err, time.Duration(now-w.failingFrom)
 	}

@@ -105,7 +105,9 @@ func (a *Agent) OnRead(now int64, s WitnessState, err error) {
 	if w.withPods {
 		w.observation = &observation{s.Version, record, s.Pods, w.requestedAt, now}
 	}
-	if w.saving == nil || !a.saves(now) || !w.withPods && w.recorded != a.lineage() {
+	// The record of another lineage may be replaced only after a read that also listed the pods.
+	needsPods := !w.withPods && w.recorded != a.lineage()
+	if w.saving == nil || !a.saves(now) || needsPods {
 		w.finishRequest(now, nil)
 		w.saving = nil
 		return
@@ -221,8 +223,11 @@ func (a *Agent) keepRecord(now int64) {
 		return
 	}
 	hash := a.process.Core().Epoch().ID.Hash
-	if w.busy || now < w.next || hash == w.savedOf && now-w.requestedAt < saveTurns*int64(a.Interval()) {
+	if w.busy || now < w.next {
 		return
+	}
+	if hash == w.savedOf && now-w.requestedAt < saveTurns*int64(a.Interval()) {
+		return // only a new epoch is saved before the next routine save is due
 	}
 	if record := a.Record(now); !bytes.Equal(record, w.saved) || now-w.requestedAt > saveAgain {
 		w.saving, w.savedOf = record, hash

@@ -230,8 +230,11 @@ func (r *witnessState) continuedBy(since time.Time) bool {
 // mayHaveTotals reports whether k is the monthly bill or the tenants' usage, and this node has such
 // totals or is configured to count them.
 func (k kind) mayHaveTotals() bool {
+	if k.Name != durable.Bill && k.Name != durable.Usage {
+		return false
+	}
 	totals, ok := k.Facts.(interface{ InUse() bool })
-	return (k.Name == durable.Bill || k.Name == durable.Usage) && ok && totals.InUse()
+	return ok && totals.InUse()
 }
 
 // gaps returns the gaps (periods of possible data loss) that remain after a cluster that has lost
@@ -242,6 +245,8 @@ func (r *witnessState) gaps(now, since time.Time, kinds []kind, secret string) (
 		g := durable.Gap{ID: fmt.Sprintf("%s-%08x", k.Name, uint32(max(s.Version, r.manifest.Version))), Kind: k.Name, To: since, Expires: until[k.Name]}
 		//mutant:witness-final set true
 		final := len(s.Running) == 0 && !r.behind()
+		// Trimming drops only data that running nodes also hold, so it matters only if some node made no final save.
+		mayBeTrimmed := !final && s.Trimmed && k.Copies > 0
 		switch lacking := slices.ContainsFunc(s.lacks, func(l Lack) bool { return l.Kind == k.Name }); {
 		case g.Expires.IsZero() && (final || !k.mayHaveTotals()):
 			continue
@@ -256,7 +261,7 @@ func (r *witnessState) gaps(now, since time.Time, kinds []kind, secret string) (
 			g.Cause = fmt.Sprintf("%s cannot be read: %v", secret, r.damage)
 		case s.Version == 0:
 			g.Cause = secret + " is empty"
-		case lacking || !final && s.Trimmed && k.Copies > 0:
+		case lacking || mayBeTrimmed:
 			g.Cause = "not all of them fit into " + secret
 		// Do not report a lost hash secret as a loss of its own. It matters only to the counts and
 		// overrides that use it, which are reported separately.

@@ -113,8 +113,13 @@ func (k *Checkpointer) gatherAll(ctx context.Context, p *participants, r *witnes
 	}
 	for i, c := range kept {
 		x, unknown := k.kind(c.Kind) // a kind may be unknown after a rollback
-		if unknown == nil && (x.Copies == 0 || !doubtful || c.Data == nil) {
-			continue
+		if unknown == nil {
+			// The fresh chunks have all the data if every node stores it, if no node can have been
+			// missed, or if pruning has left nothing of c.
+			superseded := x.Copies == 0 || !doubtful || c.Data == nil
+			if superseded {
+				continue
+			}
 		}
 		s.until[c.Kind] = latestUntil(time.Time{}, s.until, old.until)[c.Kind]
 		if i < len(old.needed) {

@@ -86,8 +86,10 @@ func (s *saver) addKind(ctx context.Context, k kind) error {
 		if until := s.latest.until(k.Name); !until.IsZero() {
 			s.trailer.Until[k.Name] = until
 		}
+		// A pass that read only the keys' owners is also incomplete if a node failed, joined or left.
+		nodesChanged := len(s.absent) > 0 || !slices.Equal(before.nodes(), s.latest.nodes())
 		//mutant:save-again set false
-		again := before.reassigned(s.latest, k.Name) || scope.Owned && (len(s.absent) > 0 || !slices.Equal(before.nodes(), s.latest.nodes()))
+		again := before.reassigned(s.latest, k.Name) || scope.Owned && nodesChanged
 		if again && pass < maxPasses {
 			continue
 		}

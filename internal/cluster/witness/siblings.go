@@ -122,7 +122,8 @@ func (p *pod) service() (marks []string) {
 		}
 		marks = append(marks, image)
 		for _, v := range c.Env {
-			if v.Value != "" && (v.Name == "CACHE_KEY_PREFIX" || v.Name == "SUBAK_CLUSTER_NAME" || v.Name == "SUBAK_PEERS") {
+			identifiesInstallation := v.Name == "CACHE_KEY_PREFIX" || v.Name == "SUBAK_CLUSTER_NAME" || v.Name == "SUBAK_PEERS"
+			if identifiesInstallation && v.Value != "" {
 				marks = append(marks, v.Name+"="+v.Value)
 			}
 		}
