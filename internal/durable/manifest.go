@@ -195,14 +195,16 @@ func (d *Driver) saveManifest(force bool) error {
 		m = t.manifest(now, d.cfg.Cluster)
 		m.Version = max(now.UnixMilli(), t.started, t.version+1)
 		refresh = d.saved.failed || slices.ContainsFunc(t.kinds, func(k *trackedKind) bool {
-			return k.writes() || k.Copies > 0 && k.progress.Stored && now.Before(k.progress.Until)
+			hasPartialCopy := k.Copies > 0 && k.progress.Stored && now.Before(k.progress.Until) // unexpired files that not all nodes have
+			return k.writes() || hasPartialCopy
 		})
 	})
 	if m == nil {
 		return nil
 	}
 	fingerprint := m.fingerprint()
-	if !force && fingerprint == d.saved.fingerprint && (!refresh || now.Sub(d.saved.at) < manifestEvery) {
+	refreshDue := refresh && now.Sub(d.saved.at) >= manifestEvery
+	if !force && fingerprint == d.saved.fingerprint && !refreshDue {
 		return nil
 	}
 	err := writeManifest(d.writes, d.cfg.Dir, m)

@@ -260,7 +260,8 @@ func (t *tracker) judge(now time.Time, k *trackedKind, view View) {
 	}
 	// At a start, the peers may have what this node has lost, or may vouch for the absent nodes.
 	starting := !view.Alone && now.Sub(t.began) < max(discoveryTime, 3*reportEvery(len(view.Live)))
-	wait := starting && (k.damage != nil || !t.accounted(k) && !k.onlyAt(t.self))
+	othersUnaccounted := !t.accounted(k) && !k.onlyAt(t.self)
+	wait := starting && (k.damage != nil || othersUnaccounted)
 	k.unlisted = t.unlisted(now, k, view.Live)
 	listed := len(k.list)
 	if lost, fatal := k.holders.step(now, t.silence, wait); len(lost) > 0 {
@@ -351,7 +352,9 @@ func (t *tracker) leave(now time.Time) {
 		}
 		k.whole = time.Time{}
 		listed := slices.ContainsFunc(k.list, func(x holder) bool { return x.Node == t.self })
-		if listed && k.progress.Waiting == "" && (k.Copies == 0 || len(k.list) <= k.Copies && k.progress.Copied) {
+		// This node gets every fact if all nodes store each one, or if there are no more holders than copies.
+		getsEveryFact := k.Copies == 0 || len(k.list) <= k.Copies && k.progress.Copied
+		if listed && k.progress.Waiting == "" && getsEveryFact {
 			k.whole = now.Add(-cmp.Or(k.CopyDelay, recopyTime+2*k.SaveEvery))
 		}
 	}
@@ -389,9 +392,11 @@ func (t *tracker) manifest(now time.Time, cluster string) *manifest {
 func (t *tracker) unsaved(now time.Time, k *trackedKind) time.Time {
 	p := k.progress
 	// The first progress of a process may not show yet what it is about to count.
-	counts := p.Billed || now.Before(p.Until) || now.Sub(t.began) < discoveryTime && now.Before(k.until)
+	mayCountSoon := now.Sub(t.began) < discoveryTime && now.Before(k.until)
+	counts := p.Billed || now.Before(p.Until) || mayCountSoon
+	crashLosesFacts := k.CopyDelay != 0 && counts && t.stage != closed
 	switch {
-	case !p.SaveFails && (k.CopyDelay == 0 || !counts || t.stage == closed):
+	case !p.SaveFails && !crashLosesFacts:
 		return time.Time{}
 	case k.CopyDelay > 0 && k.savedAt.Before(k.movedAt):
 		return earlier(k.savedAt, time.UnixMilli(t.since))

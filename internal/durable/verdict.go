@@ -110,7 +110,10 @@ func (t *tracker) stillLost(g Gap) (lost []holder, gone int) {
 	for _, c := range g.Missing {
 		var back *observation
 		for name, p := range t.peers {
-			if s := p.observation(name, g.Kind); s != nil && (g.Crash || name != t.self) && p.at.After(g.To) && s.continues(c) {
+			if name == t.self && !g.Crash { // this node's own files can close only the gap of a crash
+				continue
+			}
+			if s := p.observation(name, g.Kind); s != nil && p.at.After(g.To) && s.continues(c) {
 				back = s
 			}
 		}
@@ -133,7 +136,10 @@ func (t *tracker) missing(now time.Time, live []string) (doubts []Gap, wait bool
 		return !seen || p.Gaps != t.gaps.digest()
 	})
 	starting := now.Sub(t.began) < discoveryTime
-	return doubts, starting && lacksGaps || len(doubts) > 0 && (starting || now.Before(t.stalledUntil))
+	justResumed := now.Before(t.stalledUntil)
+	awaitsPeerGaps := starting && lacksGaps
+	doubtsMayClear := len(doubts) > 0 && (starting || justResumed)
+	return doubts, awaitsPeerGaps || doubtsMayClear
 }
 
 // doubts returns the gaps that would result if the nodes whose reports are overdue never returned.

@@ -51,7 +51,8 @@ func (t *tracker) accounted(k *trackedKind) bool {
 // completeAt returns the time as of which this node's lists are complete, or zero if they are not.
 func (t *tracker) completeAt(k *trackedKind) (oldest time.Time) {
 	// A node that had handed over knows nothing but what its successors know.
-	if !t.accounted(k) || k.returned && len(k.awaited) > 0 || len(k.list)+len(k.writers) == 0 {
+	awaitsSuccessors := k.returned && len(k.awaited) > 0
+	if !t.accounted(k) || awaitsSuccessors || len(k.list)+len(k.writers) == 0 {
 		return time.Time{}
 	}
 	oldest = Forever
@@ -94,7 +95,9 @@ func (t *tracker) observeHistory(now time.Time, k *trackedKind, s *observation) 
 		k.reported, k.awaited = nil, nil
 	}
 	// A new node must first have had the time to receive a report from each node that the peer lists.
-	if k.origin == 0 && s.complete.Sub(t.began) > reportEvery(0) || s.origin < k.origin && t.accounted(k) {
+	adoptsFirstOrigin := k.origin == 0 && s.complete.Sub(t.began) > reportEvery(0)
+	joinsOlderHistory := s.origin < k.origin && t.accounted(k) // when two histories meet, the lower origin continues
+	if adoptsFirstOrigin || joinsOlderHistory {
 		k.origin = s.origin
 	}
 }
@@ -169,14 +172,18 @@ func (t *tracker) stepHistory(now time.Time, k *trackedKind) {
 	final := false
 	k.reported = slices.DeleteFunc(k.reported, func(id string) bool {
 		g := t.gaps.find(id)
-		final = final || g != nil && !g.Closed() && !g.Open(now)
+		if g != nil && !g.Closed() && !g.Open(now) { // the gap has expired or was accepted, and the facts never came back
+			final = true
+		}
 		return g == nil || !g.Open(now)
 	})
 	peerHasOrigin := false
 	for _, p := range t.peers {
 		peerHasOrigin = peerHasOrigin || p.Kinds[k.Name].Origin != 0
 	}
-	if final || k.origin == 0 && !peerHasOrigin && len(k.list)+len(k.writers) > 0 {
+	// A history begins after a final loss, or when there is state but no node has an origin for it yet.
+	needsFirstOrigin := k.origin == 0 && !peerHasOrigin && len(k.list)+len(k.writers) > 0
+	if final || needsFirstOrigin {
 		k.startHistory(now)
 	}
 	if t.accounted(k) {

@@ -62,8 +62,9 @@ func (s *storage) put(p *encodedPart, always bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.monthLocked(p.Month)
+	atLimit := len(r.parts) >= maxPartsPerMonth || s.monthBytes > 0 && r.bytes >= s.monthBytes
 	switch have := r.parts[p.ID]; {
-	case have == nil && !always && (len(r.parts) >= maxPartsPerMonth || s.monthBytes > 0 && r.bytes >= s.monthBytes):
+	case have == nil && !always && atLimit:
 		r.full = true
 		return false
 	case have == nil || have.Version < p.Version:
