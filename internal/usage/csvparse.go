@@ -97,8 +97,13 @@ func (s *csvParser) read(line int, row []string) error {
 	}
 	c, tenant := Class{cell("budget"), cell("class")}, strings.ToLower(cell("tenant"))
 	id, known := epoch.ParseID(tenant)
-	if known = known || tenant == "other"; !known && (c.Budget == "" || c.Name == "" || tenant == "") || tenant == "tenant" {
-		return nil // a sum row, a remark, or a repeated header
+	known = known || tenant == "other"
+	incomplete := c.Budget == "" || c.Name == "" || tenant == ""
+	switch {
+	case !known && incomplete: // a sum row or a remark
+		return nil
+	case tenant == "tenant": // a repeated header
+		return nil
 	}
 	var counts [4]int64
 	for i, column := range []string{"requests", "used", "refusals", "refused"} {

@@ -75,7 +75,7 @@ func (f *files) load() (b *Totals, exist bool, err error) {
 	}
 	export, sealed := found[exportPath], found[sealPath] != nil
 	b = f.readRecord(found[recordPath], sealed)
-	if b != nil && (sealed || export == nil || digest(export) == f.export) {
+	if b != nil && f.recordIsCurrent(export, sealed) {
 		f.fromRecord = true
 		return b, true, nil
 	}
@@ -83,11 +83,19 @@ func (f *files) load() (b *Totals, exist bool, err error) {
 	if b == nil {
 		b = unbounded(f.month)
 		f.recordLost = export != nil && sealed
-		if _, err := os.Lstat(f.path(baselinePath)); export == nil && (sealed || f.torn != nil || err == nil) {
+		_, baselineErr := os.Lstat(f.path(baselinePath))
+		hadCounts := sealed || f.torn != nil || baselineErr == nil // each of these shows that a record once existed
+		if export == nil && hadCounts {
 			f.notifyf(true, "neither %s nor %s is left, so this node counts %s from 0", f.path(recordPath), f.path(exportPath), f.month)
 		}
 	}
 	return f.migrate(b, export, found[damagedPath]), len(found) > 0, nil
+}
+
+// recordIsCurrent reports whether the record that was just read has all the counts in export, the
+// CSV. An old release counts only in the CSV, and deletes the seal.
+func (f *files) recordIsCurrent(export []byte, sealed bool) bool {
+	return sealed || export == nil || digest(export) == f.export
 }
 
 func (f *files) readRecord(data []byte, sealed bool) *Totals {

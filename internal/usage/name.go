@@ -22,7 +22,10 @@ func encode(name, inner string) string {
 	var b strings.Builder
 	for i := 0; i < len(name); {
 		r, size := utf8.DecodeRuneInString(name[i:])
-		plain := unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune("._:/", r) || i > 0 && (strings.ContainsRune(inner, r) || unicode.IsMark(r))
+		plain := unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune("._:/", r)
+		if !plain && i > 0 { // these may follow another character, but not begin the name
+			plain = strings.ContainsRune(inner, r) || unicode.IsMark(r)
+		}
 		invisible := unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector) || name[i:] == " " || strings.HasPrefix(name[i:], "  ")
 		if plain && !invisible {
 			b.WriteRune(r)

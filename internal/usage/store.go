@@ -267,5 +267,9 @@ func (s *Store) AcceptsMonth(name string, now time.Time) bool {
 	first, err := time.Parse(monthLayout, name)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return err == nil && first.Before(now.Add(24*time.Hour)) && (s.cfg.Dir != "" || name >= s.monthAtLocked(now))
+	if err != nil || !first.Before(now.Add(24*time.Hour)) {
+		return false
+	}
+	hasFiles := s.cfg.Dir != ""
+	return hasFiles || name >= s.monthAtLocked(now)
 }
