@@ -257,7 +257,9 @@ func (w *world) receive(r *request) {
 	ok := false
 	quota := adapt.Quota{}
 	retry := time.Duration(0)
-	if (o.Refuses == nil || !o.Refuses(r.tenant, w.origin)) && (o.Backlog == 0 || len(w.waiting) < o.Backlog) {
+	refusedOutright := o.Refuses != nil && o.Refuses(r.tenant, w.origin)
+	queueFull := o.Backlog != 0 && len(w.waiting) >= o.Backlog
+	if !refusedOutright && !queueFull {
 		ok, quota, retry = w.limiterOf(o, r.tenant).take(o, w.now, r.cost)
 	}
 	r.refused, r.said.RetryAfter = !ok, retry
@@ -295,7 +297,7 @@ func (w *world) limiterOf(o *Origin, tenant int) *limiter {
 }
 
 func (w *world) work() {
-	for o := w.originAt(w.now); len(w.waiting) > 0 && !o.Frozen && (o.Workers == 0 || w.working < o.Workers); w.waiting = w.waiting[1:] {
+	for o := w.originAt(w.now); len(w.waiting) > 0 && w.hasFreeWorker(o); w.waiting = w.waiting[1:] {
 		r := w.waiting[0]
 		w.working++
 		w.at(w.now+o.draw(w.origin), func() {
@@ -304,6 +306,11 @@ func (w *world) work() {
 			w.work()
 		})
 	}
+}
+
+// hasFreeWorker reports whether the origin can start another request. Zero workers means no limit.
+func (w *world) hasFreeWorker(o *Origin) bool {
+	return !o.Frozen && (o.Workers == 0 || w.working < o.Workers)
 }
 
 func (w *world) count(r *request) {
