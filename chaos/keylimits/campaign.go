@@ -97,7 +97,10 @@ func Run(seed uint64) Outcome {
 func (r *run) upTo(d time.Duration) time.Duration { return time.Duration(r.Rand.Int64N(int64(d) + 1)) }
 
 func (r *run) packetDelay(from, to *Node) time.Duration {
-	if r.side[from.Index] != r.side[to.Index] || r.oneWay[[2]int{from.Index, to.Index}] || r.loss > 0 && r.Rand.Float64() < r.loss {
+	if r.side[from.Index] != r.side[to.Index] || r.oneWay[[2]int{from.Index, to.Index}] { // the link is cut
+		return -1
+	}
+	if r.loss > 0 && r.Rand.Float64() < r.loss { // the packet is lost at random
 		return -1
 	}
 	return r.delay + r.upTo(r.jitter)
@@ -130,7 +133,7 @@ func (r *run) load() {
 		req.Cost = 1 + r.Rand.Int64N(8)/7
 		incarnation, answers := n.Core, 0
 		r.After(4*healFor, func() { // overlapping pauses can delay a response for most of the fault phase
-			if answers > 1 || answers == 0 && incarnation != nil && n.Core == incarnation {
+			if wrongResponseCount(n, incarnation, answers) {
 				r.Err = cmp.Or(r.Err, fmt.Errorf("a request at %v to %s had %d responses", asked, n.Name, answers))
 			}
 		})
@@ -148,6 +151,13 @@ func (r *run) load() {
 			}
 		})
 	}
+}
+
+// wrongResponseCount reports whether a call to the given incarnation of n has not had exactly one
+// response. It may have none if the node was down, or if that incarnation has ended since.
+func wrongResponseCount(n *Node, incarnation *replication.Core, responses int) bool {
+	stillRuns := incarnation != nil && n.Core == incarnation
+	return responses > 1 || responses == 0 && stillRuns
 }
 
 // checkAdmission records an admission and checks the key's total against its limit. An admission

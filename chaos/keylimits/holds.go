@@ -40,7 +40,7 @@ func (r *run) submit(command wire.Command, succeeded func(*wire.Result)) {
 	asked := r.Now
 	answers := 0
 	r.atEnd = append(r.atEnd, func() {
-		if answers > 1 || answers == 0 && incarnation != nil && n.Core == incarnation {
+		if wrongResponseCount(n, incarnation, answers) {
 			r.Err = cmp.Or(r.Err, fmt.Errorf("a command at %v to %s had %d responses", asked, n.Name, answers))
 		}
 	})
