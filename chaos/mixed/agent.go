@@ -60,7 +60,8 @@ func (p *process) turnAgent() {
 	w := p.w
 	env := lineage.Environment{WallMillis: p.WallMillis(), Addr: p.Name, Founder: p.bootstrap && w.plan.auto, Leaving: p.stopping != nil}
 	for _, q := range slices.Concat(w.running, w.undetectedCrashes) {
-		if q != p && q.machine != p.machine && (q.process == q || q.process == nil) && p.link(q).met {
+		replaced := q.process != nil && q.process != q // q has crashed, and its machine runs a new process
+		if q != p && q.machine != p.machine && !replaced && p.link(q).met {
 			peer := lineage.Peer{Name: q.Name, Addr: q.Name, HasAgent: q.agent != nil}
 			if q.lineage != nil {
 				peer.Lineage = q.lineage.root
@@ -133,7 +134,9 @@ func (p *process) founded(t *lineageState) {
 	}
 	t.rival = w.plan.auto && w.plan.policy != witness
 	for _, q := range w.running {
-		if q != p && q.share(api) > 0 && (!t.rival || w.inTouchFrom(p, q) <= since) {
+		otherEnforces := q != p && q.share(api) > 0
+		// Even a lineage that may have a rival must not be founded if gossip had time to connect p with q.
+		if otherEnforces && (!t.rival || w.inTouchFrom(p, q) <= since) {
 			w.Fail("one cluster", "%s founds %v, while %s enforces in %v", p.Name, t, q.Name, q.lineage)
 		}
 	}

@@ -88,13 +88,15 @@ func (p *process) call() {
 	if w.Now < p.callAt || p.stopping != nil {
 		return
 	}
-	eager := !w.plan.oneSeed || p.machine != w.founder && (w.founder.process == nil || !p.link(w.founder.process).met)
+	mayMissSeed := !w.plan.oneSeed || p.missesFounder()
 	alone := true
 	for _, q := range w.running {
 		if q == p {
 			continue
 		}
-		if l := p.link(q); !l.met && (l.lost || w.isSeed(q.machine)) && w.reaches(p, q) {
+		l := p.link(q)
+		knowsAddress := l.lost || w.isSeed(q.machine) // q is a former peer or a seed
+		if !l.met && knowsAddress && w.reaches(p, q) {
 			p.meet(q)
 		}
 		alone = alone && !p.link(q).met
@@ -105,10 +107,19 @@ func (p *process) call() {
 		}
 	}
 	mean := callEvery
-	if p.calls++; alone || eager && !p.released || p.calls < eagerCalls {
+	p.calls++
+	justStarted := p.calls < eagerCalls
+	seeksSeed := mayMissSeed && !p.released // the released version does not call more often for a missing seed
+	if alone || justStarted || seeksSeed {
 		mean = eagerEvery
 	}
 	p.callAt = w.Now + mean*2/3 + p.Rand.Int64N(mean*2/3)
+}
+
+// missesFounder reports whether the founder is another machine, with which p has no connection.
+func (p *process) missesFounder() bool {
+	founder := p.w.founder
+	return p.machine != founder && (founder.process == nil || !p.link(founder.process).met)
 }
 
 func (w *world) isSeed(m *machine) bool { return !w.plan.oneSeed || m == w.founder }

@@ -27,7 +27,9 @@ func (w *world) open() {
 // settings.
 func (w *world) firstStart(repeats bool) {
 	for _, m := range w.replicas {
-		m.start(flags{bootstrap: w.plan.policy == refuse && (!w.plan.auto || m == w.founder) || w.keepsFlags(m), repeats: repeats})
+		// Only the policy refuse needs --bootstrap: on every node of a fixed roster, or else on the founder.
+		needsBootstrap := w.plan.policy == refuse && (!w.plan.auto || m == w.founder)
+		m.start(flags{bootstrap: needsBootstrap || w.keepsFlags(m), repeats: repeats})
 	}
 }
 

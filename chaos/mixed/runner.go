@@ -107,7 +107,9 @@ func (Runner) Summary(totals []int64) string {
 	for x := range features {
 		rarest := x
 		for y := range features {
-			if x != y && canMeet(x, y) && (rarest == x || runs[x][y] < runs[x][rarest]) {
+			isPartner := x != y && canMeet(x, y)
+			isFirst := rarest == x
+			if isPartner && (isFirst || runs[x][y] < runs[x][rarest]) {
 				rarest = y
 			}
 		}
