@@ -30,7 +30,7 @@ func walk(tree fs.FS, visit func(path, text string) error, suffixes ...string) e
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && path != "." && (path == "bin" || d.Name() == "node_modules" || d.Name()[0] == '.'):
+		case d.IsDir() && path != "." && holdsNoSources(path, d.Name()):
 			return fs.SkipDir
 		case !d.Type().IsRegular() || !slices.ContainsFunc(suffixes, func(s string) bool { return strings.HasSuffix(path, s) }):
 			return nil
@@ -41,6 +41,11 @@ func walk(tree fs.FS, visit func(path, text string) error, suffixes ...string) e
 		}
 		return visit(path, string(text))
 	})
+}
+
+// holdsNoSources reports whether a directory is hidden, or holds build output or third-party packages.
+func holdsNoSources(path, name string) bool {
+	return path == "bin" || name == "node_modules" || name[0] == '.'
 }
 
 // patchTree returns the patched text of every file that has markers, by path. Each
