@@ -254,7 +254,11 @@ func (g *generator) episode(long bool) {
 	}
 	g.free = g.members
 	var undos [][]Step
-	for n := pick(g.Rand, 1, 1, 1, 2, 2, 3); g.free != 0 && (n > 0 || n == 0 && long && len(undos) < 2); n-- {
+	wantsFault := func(left int) bool {
+		needsExtra := long && len(undos) < 2 // a long episode gets one more attempt at overlapping faults
+		return left > 0 || left == 0 && needsExtra
+	}
+	for n := pick(g.Rand, 1, 1, 1, 2, 2, 3); g.free != 0 && wantsFault(n); n-- {
 		if undo := pick(g.Rand, g.faults...)(); undo != nil {
 			undos = append(undos, undo)
 			g.wait(g.duration())
