@@ -70,10 +70,11 @@ func (c *checker) explainsLoss(l Loss) bool {
 			continue
 		}
 		next := c.faults.episodes[i+1:]
-		if !appeared.Before(e.begin) && (len(next) == 0 || appeared.Before(next[0].begin)) ||
-			(Span{e.begin, e.end.Add(detectLag)}).overlaps(Span{l.Covers.Done, l.Covers.Done}) ||
-			slices.ContainsFunc(c.Restores, func(r Restore) bool { return r.Restored.overlaps(Span{e.begin, appeared}) }) ||
-			e.until(l.Seen).refounded && c.oldDiskReports(e, appeared) {
+		appearedBeforeNext := !appeared.Before(e.begin) && (len(next) == 0 || appeared.Before(next[0].begin))
+		datedToEpisode := Span{e.begin, e.end.Add(detectLag)}.overlaps(Span{l.Covers.Done, l.Covers.Done})
+		reportedByRestore := slices.ContainsFunc(c.Restores, func(r Restore) bool { return r.Restored.overlaps(Span{e.begin, appeared}) })
+		reportedByOldDisk := e.until(l.Seen).refounded && c.oldDiskReports(e, appeared)
+		if appearedBeforeNext || datedToEpisode || reportedByRestore || reportedByOldDisk {
 			return true
 		}
 	}
@@ -122,7 +123,8 @@ func (c *checker) mayHaveLost(d *damage, kind string) bool {
 func (c *checker) lostFirstBill(d *damage, begin time.Time) bool {
 	served := false
 	for _, r := range c.Requests {
-		if r.Limit != Dollars && r.Limit != Batch || r.Outcome == Refused || r.Sent.After(d.at) {
+		isBilled := r.Limit == Dollars || r.Limit == Batch
+		if !isBilled || r.Outcome == Refused || r.Sent.After(d.at) {
 			continue
 		}
 		if r.Done.Add(billLag).Before(begin) {
@@ -136,7 +138,12 @@ func (c *checker) lostFirstBill(d *damage, begin time.Time) bool {
 // mayHaveRegrouped reports whether some nodes may have continued without a majority. Strict limits
 // may then have been exceeded, which the nodes report as a loss of counts.
 func (c *checker) mayHaveRegrouped(d *damage) bool {
+	if d.touched == 0 || c.Mode == Refuse {
+		return false
+	}
 	// One partition shrinks an automatic roster, and a second one may divide the rest.
 	divided := c.Auto && d.cut && d.separations > 1 && d.separated == d.members
-	return d.touched != 0 && (c.Mode == Regroup && d.separated != 0 || c.Mode != Refuse && (2*d.mostAway >= d.members.Len() && !d.scaled || divided))
+	minorityMayRegroup := c.Mode == Regroup && d.separated != 0
+	halfWereAway := 2*d.mostAway >= d.members.Len() && !d.scaled
+	return minorityMayRegroup || halfWereAway || divided
 }

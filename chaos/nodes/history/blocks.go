@@ -62,9 +62,15 @@ func (c *checker) overrideFate(o Override, r Request) fate {
 	k := durability{copies: everyNode, spread: 2 * time.Second}
 	if e := c.faults.during(r.Span); e != nil {
 		d := e.until(r.Done)
-		hadIt := e.replicated(k, o.Span) && !d.emptied.Has(r.Node) || o.Confirmed.Has(r.Node) && !d.ended.Has(r.Node)
-		fetched := e.replicated(k, o.Span) && d.touched.Len() == 1 && d.separated == 0 && d.members.Len() > 1
-		if d.unready.Has(r.Node) || !hadIt && !fetched && (!d.orderly() || d.members&^o.Confirmed != 0 && !e.replicated(k, o.Span)) {
+		replicated := e.replicated(k, o.Span)
+		keptOnDisk := replicated && !d.emptied.Has(r.Node)
+		keptInMemory := o.Confirmed.Has(r.Node) && !d.ended.Has(r.Node)
+		// A node also gets the override from its peers, if no other node had a fault, or if all had the
+		// override and only stopped gracefully, one at a time.
+		fetched := replicated && d.touched.Len() == 1 && d.separated == 0 && d.members.Len() > 1
+		handedOver := d.orderly() && (replicated || d.members&^o.Confirmed == 0)
+		mustHaveIt := keptOnDisk || keptInMemory || fetched || handedOver
+		if d.unready.Has(r.Node) || !mustHaveIt {
 			return lostSilently
 		}
 	} else if !o.Confirmed.Has(r.Node) && r.Sent.Sub(o.Done) < k.spread {

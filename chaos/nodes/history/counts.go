@@ -173,8 +173,11 @@ func (k *counter) reach(q Request, answer Span, node int) fate {
 	if k.limit == Allowance && k.oldDiskSince(made.Sent, answer.Done) {
 		return lostSilently
 	}
-	if !k.kind.quorum && (k.faults.stalled(answer) || k.faults.stalled(made) && answer.Sent.Sub(made.Done) < 10*time.Second) {
-		return lostSilently
+	if !k.kind.quorum { // without a vote, a stall can hide the count from the node that responds
+		copyMayBeLate := k.faults.stalled(made) && answer.Sent.Sub(made.Done) < 10*time.Second
+		if copyMayBeLate || k.faults.stalled(answer) {
+			return lostSilently
+		}
 	}
 	e := k.faults.during(answer)
 	if e == nil {
@@ -188,14 +191,20 @@ func (k *counter) reach(q Request, answer Span, node int) fate {
 	if k.kind.quorum {
 		// Without a majority, the node must refuse requests. Only in the modes regroup and witness
 		// may it continue with the counts that it can still reach.
-		ownCopy := (replicated || q.Node == node && q.Sent.After(e.begin)) && !d.ended.Has(node)
+		servedInEpisode := q.Node == node && q.Sent.After(e.begin)
+		ownCopy := (replicated || servedInEpisode) && !d.ended.Has(node)
 		rival := k.Mode == Regroup && d.touched != 0
-		if k.Mode == Refuse && !d.refounded || d.orderly() || ownCopy || !rival && d.touched.Len() < k.faults.copies(k.kind, d, replicated) {
+		reachesCopy := !rival && d.touched.Len() < k.faults.copies(k.kind, d, replicated)
+		needsMajority := k.Mode == Refuse && !d.refounded
+		if needsMajority || d.orderly() || ownCopy || reachesCopy {
 			return kept
 		}
 		return lostLoudly
 	}
-	if d.separated.Has(node) || d.unready.Has(node) || d.touched.Len() > 1 && !d.orderly() || d.separated != 0 && !replicated {
+	nodeOutOfTouch := d.separated.Has(node) || d.unready.Has(node)
+	allCopiesMayBeAway := d.touched.Len() > 1 && !d.orderly()
+	onlyCopyMayBeCutOff := d.separated != 0 && !replicated
+	if nodeOutOfTouch || allCopiesMayBeAway || onlyCopyMayBeCutOff {
 		return lostSilently
 	}
 	if d.crashed != 0 && !replicated && !d.erasedBefore(made) {

@@ -27,7 +27,9 @@ func (h *History) Explain(v Violation) string {
 		add(s.Sent, "== a process stalled for %v", s.Done.Sub(s.Sent))
 	}
 	shown := func(s Span, l Limit, key string) bool {
-		return (l == v.Limit || l == Poll && v.Limit == Batch) && (key == v.Key || v.Key == "") && !s.Sent.After(v.At)
+		concernsLimit := l == v.Limit || l == Poll && v.Limit == Batch // a batch is charged when it is polled
+		concernsKey := key == v.Key || v.Key == ""
+		return concernsLimit && concernsKey && !s.Sent.After(v.At)
 	}
 	for _, r := range h.Requests {
 		if shown(r.Span, r.Limit, r.Key) {

@@ -315,7 +315,9 @@ func (f *faults) fateIn(e *episode, d *damage, k durability, made Span) fate {
 	if d.destroyed != 0 {
 		k.save += k.relay
 	}
-	saved := k.save == 0 && (d.full == 0 || replicated) || replicated && made.Done.Add(k.save).Before(e.begin) && e.calmSince.Add(k.save).Before(e.begin)
+	savedAtOnce := k.save == 0 && (d.full == 0 || replicated) // a full disk can have missed only a new fact
+	savedWhileCalm := replicated && made.Done.Add(k.save).Before(e.begin) && e.calmSince.Add(k.save).Before(e.begin)
+	saved := savedAtOnce || savedWhileCalm
 	if !saved || k.moves && d.left != 0 { // a crashed node may have received its copy too recently to save it
 		erased |= d.crashed
 	}
@@ -384,7 +386,8 @@ func (f *faults) mayBeNewCluster(node int, s Span) bool {
 		return false
 	}
 	d := e.until(s.Done)
-	return d.emptied.Has(node) && !d.orderly() && (d.separated.Has(node) || d.ended|d.separated == d.members)
+	mayReachNoState := d.separated.Has(node) || d.ended|d.separated == d.members
+	return d.emptied.Has(node) && !d.orderly() && mayReachNoState
 }
 
 // mayBeInOtherCluster reports whether the node that served r may have formed its own cluster after
@@ -395,7 +398,8 @@ func (f *faults) mayBeInOtherCluster(r charge, b figure) bool {
 		return false
 	}
 	d := e.until(r.Done)
-	return d.left.Has(r.node) && !d.orderly() && (d.separated.Has(r.node) || (d.ended | d.separated).Has(b.node))
+	outOfTouch := d.separated.Has(r.node) || (d.ended | d.separated).Has(b.node)
+	return d.left.Has(r.node) && !d.orderly() && outOfTouch
 }
 
 // witnessLag is the documented time within which the witness records that a cluster has begun to

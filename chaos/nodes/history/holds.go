@@ -76,7 +76,9 @@ func (c *checker) holdCharges(f figure) (charges []charge) {
 			x.Done = h.Settling.Done
 		}
 		settled := h.Result == Admitted && x.within(f.month) && x.Done.Add(copyLag).Before(f.Sent)
-		if settled && c.faults.fate(f.kind, h.Settling, f.Done) == kept && (f.exact || c.faults.calm(f.Span)) {
+		settlementSurvives := settled && c.faults.fate(f.kind, h.Settling, f.Done) == kept
+		// During faults, a figure that does not claim to be exact may still show the estimate.
+		if settlementSurvives && (f.exact || c.faults.calm(f.Span)) {
 			x.most = HoldCost
 		}
 		charges = append(charges, x)

@@ -53,7 +53,8 @@ func (c *checker) truthOf(f figure, charges []charge) (t truth) {
 		if fate == kept {
 			t.surviving += x.least
 		}
-		if fate != kept && c.untraceable(x.Span, f.Done) || c.faults.mayBeInOtherCluster(x, f) || c.faults.mayBeNewCluster(f.node, f.Span) {
+		lostWithoutTrace := fate != kept && c.untraceable(x.Span, f.Done)
+		if lostWithoutTrace || c.faults.mayBeInOtherCluster(x, f) || c.faults.mayBeNewCluster(f.node, f.Span) {
 			continue
 		}
 		t.told += x.least
@@ -110,7 +111,8 @@ func (c *checker) firstHarm(t time.Time) (first time.Time, bounded bool) {
 	for _, e := range c.faults.episodes {
 		d := e.until(t)
 		regrouped := c.mayHaveRegrouped(d)
-		if e.begin.After(t) || d.crashed|d.destroyed|d.full == 0 && !d.cut && !d.harmedDisk && !regrouped {
+		harmful := d.crashed|d.destroyed|d.full != 0 || d.cut || d.harmedDisk || regrouped
+		if e.begin.After(t) || !harmful {
 			continue
 		}
 		if first.IsZero() {
@@ -129,7 +131,9 @@ func (c *checker) untraceable(made Span, now time.Time) bool {
 		if e.begin.After(now) || !e.end.After(made.Sent) {
 			continue
 		}
-		if d := e.until(now); d.refounded || d.emptied == d.members && d.damaged == 0 && !c.faults.witnessKnows(d) {
+		d := e.until(now)
+		noDiskShowsState := d.emptied == d.members && d.damaged == 0 // a corrupted disk still shows that it had state
+		if d.refounded || noDiskShowsState && !c.faults.witnessKnows(d) {
 			return true
 		}
 	}

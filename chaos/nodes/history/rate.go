@@ -33,5 +33,6 @@ func (c *checker) checkRate() {
 // mayHaveRivals reports whether two independent clusters (lineages) may have run at the same time.
 // Restoring an old disk can revive an earlier lineage.
 func (c *checker) mayHaveRivals(d *damage) bool {
-	return c.Mode == Regroup && !d.orderly() || d.oldDisk || d.refounded
+	sidesMayRegroup := c.Mode == Regroup && !d.orderly()
+	return sidesMayRegroup || d.oldDisk || d.refounded
 }
