@@ -111,7 +111,8 @@ func (ad *adversary) run(steps int) {
 		ad.params.opening(ad)
 	}
 	for ad.w.step < int64(steps) && ad.w.failed == nil {
-		if ad.w.Takeover && !ad.params.ghosts && (ad.w.step == 0 || ad.rng.IntN(150) == 0) {
+		hasAbsences := ad.w.Takeover && !ad.params.ghosts
+		if hasAbsences && (ad.w.step == 0 || ad.rng.IntN(150) == 0) { // at the start, and then every 150 steps on average
 			absence(ad)
 		}
 		ad.w.step++

@@ -31,7 +31,11 @@ func (w *world) mayHang(p *process) bool {
 	borrows := false
 	for u := range w.budgets {
 		pl := &p.planes[u]
-		if n := len(pl.steps); n > 0 && pl.steps[n-1].Rate > 0 || w.Takeover && (p.committed[u] > 0 || p.l.Parts(now, 0) != ledger.Parts{}) {
+		if n := len(pl.steps); n > 0 && pl.steps[n-1].Rate > 0 { // this rate outlasts all loans, so it is not borrowed
+			return false
+		}
+		// With takeover, p must neither use nor lend a base, and must have no part of one.
+		if w.Takeover && (p.committed[u] > 0 || p.l.Parts(now, 0) != ledger.Parts{}) {
 			return false
 		}
 		borrows = borrows || pl.rate > 0

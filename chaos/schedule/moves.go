@@ -80,7 +80,8 @@ func (ad *adversary) halfWouldLackState(n uint8) bool {
 	left := 0
 	for _, m := range ad.w.greatest.Roster {
 		p := ad.w.procs[m.ID]
-		if m.ID != ledger.NodeID(n) && (ad.w.disks[m.ID] != nil || p != nil && !p.l.Standing().Recovering) {
+		hasState := ad.w.disks[m.ID] != nil || p != nil && !p.l.Standing().Recovering // on its disk, or in its process
+		if m.ID != ledger.NodeID(n) && hasState {
 			left++
 		}
 	}

@@ -168,7 +168,10 @@ func (w *world) limit() {
 		byMajority := 2*bits.OnesCount64(x.adopters) > len(x.epoch.Roster)
 		scaled := x.epoch.Scales && x.adopters != 0
 		for b := range x.epoch.Budgets {
-			if u := budgetOf(x.epoch, b); w.limits[u] == 0 && byMajority || w.limits[u] > 0 && scaled {
+			u := budgetOf(x.epoch, b)
+			addsBudget := w.limits[u] == 0 && byMajority
+			scalesBudget := w.limits[u] > 0 && scaled
+			if addsBudget || scalesBudget {
 				w.bounds[u] = max(w.bounds[u], sumOf(x.epoch.Budgets[b].Base))
 			}
 		}
