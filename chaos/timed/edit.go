@@ -54,7 +54,8 @@ func (w *world) edit(h *host, seed int64) {
 
 func (w *world) change(h *host, r *sim.Rand) core.Change {
 	ch := core.Change{Replace: r.Chance(30), Revert: true}
-	if (w.drawn.Mode == chaos.ForcedRemoval && r.Chance(60) || r.Chance(10)) && w.allHaveState() {
+	removesNodes := w.drawn.Mode == chaos.ForcedRemoval && r.Chance(60) || r.Chance(10) // often in that mode, rarely in any other
+	if removesNodes && w.allHaveState() {
 		ch.Forget = w.gone(h, r)
 	}
 	if len(ch.Forget) > 0 && r.Chance(70) {
@@ -163,7 +164,11 @@ func (w *world) changeBudgets(d *epoch.Document, r *sim.Rand) {
 func (w *world) oneEpochInForce() bool {
 	for _, h := range w.hosts {
 		id := w.hosts[0].Core.Epoch().ID
-		if !h.Up || h.Core.Epoch().ID != id || h.Core.Position() >= 0 && h.Ledger.Active() != id {
+		if !h.Up || h.Core.Epoch().ID != id {
+			return false
+		}
+		isMember := h.Core.Position() >= 0
+		if isMember && h.Ledger.Active() != id {
 			return false
 		}
 	}

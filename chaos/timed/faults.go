@@ -127,7 +127,8 @@ func (w *world) finish(i int) {
 	h, was := w.hosts[max(f.Who, 0)], w.state[i]
 	// A graceful stop ends after one second, so kill the process now. If the node has crashed and
 	// restarted in the meantime, kill the new process only if the cluster can tolerate that.
-	if f.Kind == Leave && was == armed && h.Up && (h.leaving || w.mayDie(h, false)) {
+	graceEnds := f.Kind == Leave && was == armed && h.Up
+	if graceEnds && (h.leaving || w.mayDie(h, false)) {
 		w.dropFaults(h)
 		h.kill()
 		w.state[i] = inForce
@@ -237,7 +238,9 @@ func (w *world) crash(h *host, f Fault) bool {
 func (w *world) dropFaults(h *host) {
 	w.active = slices.DeleteFunc(w.active, func(i int) bool {
 		f := w.schedule[i]
-		gone := int(f.Who) == h.ID && (f.Kind == Pause || f.Kind == Stall || f.Kind == Freeze || f.Kind == DieInPublish && w.state[i] == armed)
+		suspendsProcess := f.Kind == Pause || f.Kind == Stall || f.Kind == Freeze
+		isPendingCrash := f.Kind == DieInPublish && w.state[i] == armed
+		gone := int(f.Who) == h.ID && (suspendsProcess || isPendingCrash)
 		if gone {
 			w.state[i] = over
 		}
@@ -249,7 +252,8 @@ func (w *world) dropFaults(h *host) {
 // every roster, enough other nodes must keep their state to form the majority that confirms h's
 // restart.
 func (w *world) mayDie(h *host, losesDisk bool) bool {
-	if !losesDisk && h.Disk != nil && !h.Disk.Recovering || !h.hasState() {
+	restartsWithState := !losesDisk && h.Disk != nil && !h.Disk.Recovering
+	if restartsWithState || !h.hasState() { // the crash destroys no state
 		return true
 	}
 	quorum := 0 // use the largest quorum of any roster, because the parent epoch's roster also counts until a change is activated
@@ -274,7 +278,8 @@ func (w *world) mayDie(h *host, losesDisk bool) bool {
 func (w *world) restart(h *host) {
 	for _, i := range w.active {
 		f := w.schedule[i]
-		if int(f.Who) == h.ID && w.state[i] == inForce && (f.Kind == Crash || f.Kind == Leave || f.Kind == DieInPublish) {
+		keepsNodeDown := f.Kind == Crash || f.Kind == Leave || f.Kind == DieInPublish
+		if int(f.Who) == h.ID && w.state[i] == inForce && keepsNodeDown {
 			return
 		}
 	}

@@ -51,5 +51,7 @@ func (f *Fault) cuts(from, to int, now int64) bool {
 		return who == from
 	}
 	down := f.Kind == Link || (now-f.At)/f.Arg%2 == 0
-	return down && (who == from && with == to || who == to && with == from)
+	outbound := who == from && with == to
+	inbound := who == to && with == from
+	return down && (outbound || inbound)
 }
