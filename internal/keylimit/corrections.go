@@ -145,7 +145,8 @@ func (l *Limits) ResumeCorrections(saved []Correction) (valid bool) {
 	for _, s := range saved {
 		h, ok := decodeHold(s.Charges)
 		strict, _ := splitStrict(h.parts)
-		if !ok || h.Empty() || len(strict) > 0 && len(h.parts) > 1 || s.Cost < 0 || s.Cost > count.MaxLimit {
+		strictIsNotAlone := len(strict) > 0 && len(h.parts) > 1 // a correction of a strict count concerns no other count
+		if !ok || h.Empty() || strictIsNotAlone || s.Cost < 0 || s.Cost > count.MaxLimit {
 			valid = false
 		} else if c := l.prepare(s, h.parts); l.backlog.add(c) {
 			l.backlog.endAttempt(c, false)

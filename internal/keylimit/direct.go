@@ -34,7 +34,11 @@ const slotKind, banKind, sumKind, statusKind, failureKind = 1 << 62, 1 << 61, 1 
 // Direct reports whether the key's owner decides every request under this limit. Only then can a key
 // be banned, or blocked by [Counter.Block].
 func (e *Entry) Direct() bool {
-	return !e.Strict && (e.Concurrent > 0 || e.Ban > 0 || len(e.CountStatus) > 0 || len(e.Per) == 0)
+	if e.Strict { // a quorum of voters decides, and not the owner alone
+		return false
+	}
+	holdsOrBans := e.Concurrent > 0 || e.Ban > 0 || len(e.CountStatus) > 0
+	return holdsOrBans || e.OnlyCallers()
 }
 
 // appendDirect is appendCharges for a direct limit. It adds the charge for a slot.
@@ -220,7 +224,9 @@ func (c *Counter) run(ctx context.Context, commands []*command, maxWait time.Dur
 
 // complete is the command's Done.
 func (m *command) complete(result *wire.Result) {
-	if result != nil && result.OK && (m.wait != nil || m.Op == wire.Settle) {
+	// Once the caller has stopped waiting, only a settlement still takes effect; see run.
+	takesEffect := m.wait != nil || m.Op == wire.Settle
+	if result != nil && result.OK && takesEffect {
 		m.counter.addCommandLocked(&m.Command)
 	}
 	if m.wait != nil {
@@ -296,7 +302,15 @@ func (c *Counter) decideDirect(ctx context.Context, charges []Charge) bool {
 	}
 	c.dropUnpaidReservations(charges, true) // before the check, which would count them as holds
 	commands := c.appendCommands(make([]*command, 0, 1), op, charges, func(ch *Charge) bool {
-		return ch.direct != nil && (!ch.Rule.Strict || ch.paid && !ch.wantsReservation() || op == wire.Check)
+		if ch.direct == nil {
+			return false
+		}
+		if !ch.Rule.Strict || op == wire.Check {
+			return true
+		}
+		// A token request has paid for a strict charge, so its command only opens the hold. That of a
+		// reservation has been sent already.
+		return ch.paid && !ch.wantsReservation()
 	})
 	for _, m := range commands {
 		if !slices.ContainsFunc(m.charges, (*Charge).bansOnFailures) {
@@ -351,7 +365,11 @@ func (c *Counter) inspectDirect(ctx context.Context, charges []Charge) bool {
 func (c *Counter) refundDirect(ctx context.Context, charges []Charge, maxWait time.Duration) {
 	c.refundMonthly(charges)
 	commands := c.commandsFor(wire.Settle, charges, func(ch *Charge) bool {
-		return ch.direct != nil && ch.paid && !ch.wantsReservation() && (!ch.Rule.Strict || ch.held())
+		if ch.direct == nil || !ch.paid || ch.wantsReservation() {
+			return false
+		}
+		// A token request has paid for a strict charge, so a command can only have opened a hold for it.
+		return !ch.Rule.Strict || ch.held()
 	})
 	for _, m := range commands {
 		for _, ch := range m.charges {

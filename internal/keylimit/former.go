@@ -210,5 +210,8 @@ func (e *Entry) overrideUnderAll(key Key) (Override, bool) {
 // isLater reports whether a takes precedence over b. If the timestamps are equal, an override wins over
 // a removal, as it does with a single secret.
 func isLater(a Override, aStamp int64, b Override, bStamp int64) bool {
-	return aStamp > bStamp || aStamp == bStamp && a.Allowed != nil && b.Allowed == nil
+	if aStamp != bStamp {
+		return aStamp > bStamp
+	}
+	return a.Allowed != nil && b.Allowed == nil
 }

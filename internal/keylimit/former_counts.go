@@ -284,7 +284,12 @@ func (c *Counter) readFormerCounts(ctx context.Context, charges []Charge, exact 
 	var readers []*Charge
 	now := c.now()
 	for i := range charges {
-		if ch := &charges[i]; ch.former != nil && (exact || ch.direct != nil || ch.Rule.Strict || ch.Rule.Sum || !ch.former.of.usage.get(now, ch)) {
+		ch := &charges[i]
+		if ch.former == nil {
+			continue
+		}
+		needsFreshRead := exact || ch.direct != nil || ch.Rule.Strict || ch.Rule.Sum
+		if needsFreshRead || !ch.former.of.usage.get(now, ch) {
 			reads, readers = ch.appendReads(reads), append(readers, ch)
 		}
 	}
@@ -339,10 +344,14 @@ func (u *usageCache) get(now int64, ch *Charge) (found bool) {
 	slot.mu.Lock()
 	defer slot.mu.Unlock()
 	age := now - slot.readAt
-	if found = slot.id == ch.ID && age < usageTTL && (slot.used == 0 || age < int64(slot.renews)); found {
-		ch.former.usage = slot.usage
+	if slot.id != ch.ID || age >= usageTTL {
+		return false
 	}
-	return found
+	if slot.used != 0 && age >= int64(slot.renews) { // some of the cached units have expired since the read
+		return false
+	}
+	ch.former.usage = slot.usage
+	return true
 }
 
 func (u *usageCache) put(now int64, ch *Charge) {

@@ -185,12 +185,18 @@ func (l *Limits) WithUses(uses []StatedUse) *Limits {
 	byName := map[string][]StatedUse{}
 	for _, use := range slices.SortedStableFunc(slices.Values(uses), func(a, b StatedUse) int { return cmp.Compare(a.Idle, b.Idle) }) {
 		have := byName[use.Name]
+		noRoomForName := have == nil && len(byName) == 3*MaxStatedNames
+		if all.Has(use.Name) || use.Allowed.Validate() != nil || noRoomForName {
+			continue
+		}
+		usedByKey := use.KeyIdle >= 0
 		switch i := slices.IndexFunc(have, func(other StatedUse) bool { return use.same(&other) }); {
-		case all.Has(use.Name) || use.Allowed.Validate() != nil || have == nil && len(byName) == 3*MaxStatedNames:
-		case i < 0 && (len(have) < maxStatements || use.KeyIdle >= 0):
+		case i < 0 && (len(have) < maxStatements || usedByKey):
 			byName[use.Name] = append(have, use)
-		case i >= 0 && use.KeyIdle >= 0 && (have[i].KeyIdle < 0 || use.KeyIdle < have[i].KeyIdle):
-			have[i].KeyIdle = use.KeyIdle
+		case i >= 0 && usedByKey: // several nodes report this statement, so keep the key's latest call
+			if have[i].KeyIdle < 0 || use.KeyIdle < have[i].KeyIdle {
+				have[i].KeyIdle = use.KeyIdle
+			}
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
