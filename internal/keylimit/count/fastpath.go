@@ -15,7 +15,10 @@ func (c *Counts) TakeFast(now int64, id uint64, r *Rule, n int64) *table.Shard {
 	}
 	l := &shards[0]
 	used, end := l.Used()+n, l.End()
-	if !l.Is(table.Writable) || IsRefund(l) || end <= now || used > r.Capacity() || r.WindowLeft > 0 && !r.near(end, now+int64(r.WindowLeft)) {
+	if !l.Is(table.Writable) || IsRefund(l) || end <= now || used > r.Capacity() {
+		return nil
+	}
+	if r.WindowLeft > 0 && !r.near(end, now+int64(r.WindowLeft)) { // the shard belongs to another calendar window
 		return nil
 	}
 	l.SetUsed(used)

@@ -91,7 +91,11 @@ func (c *Counts) UndoDuplicates(now int64, owns func(id uint64) bool) {
 	queued := c.duplicates
 	c.duplicates = nil // undoing an effect queues its receipt again
 	queued = slices.DeleteFunc(queued, func(d duplicate) bool {
-		return now-d.found > duplicateWait || now-d.found >= duplicateDelay && owns(d.receipt) && c.undoDuplicate(now, d.receipt)
+		age := now - d.found
+		if age > duplicateWait { // give up waiting for its shards, or for the ownership of its slot
+			return true
+		}
+		return age >= duplicateDelay && owns(d.receipt) && c.undoDuplicate(now, d.receipt)
 	})
 	c.duplicates = append(queued, c.duplicates...)
 }
@@ -148,7 +152,7 @@ func (k *Key) RefundAndName(tag uint32, n int64) (in uint32, units int64) {
 	var buffer [8]table.Shard
 	before := append(buffer[:0], k.shards...)
 	// Refund stops at a count of 0, which a duplicate that is yet to be undone could make it reach early.
-	if l := withTag(k.shards, tag); len(k.counts.duplicates) > 0 && k.refundsAcrossShards() && (tag == AnyShard || l != nil && l.End() > k.now) {
+	if len(k.counts.duplicates) > 0 && k.refundsAcrossShards() && k.refersToCurrentWindow(tag) {
 		k.RefundCurrent(tag, n)
 	} else {
 		k.Refund(tag, n)
@@ -167,4 +171,11 @@ func (k *Key) RefundAndName(tag uint32, n int64) (in uint32, units int64) {
 		}
 	}
 	return AnyShard, 0
+}
+
+// refersToCurrentWindow reports whether a refund's tag names no particular shard, or one that has not
+// expired.
+func (k *Key) refersToCurrentWindow(tag uint32) bool {
+	l := withTag(k.shards, tag)
+	return tag == AnyShard || l != nil && l.End() > k.now
 }

@@ -97,7 +97,9 @@ func (k *Key) refundLatest(n int64) {
 	for range len(k.shards) {
 		var last *table.Shard
 		for i := range k.shards {
-			if l := &k.shards[i]; l.Tag != AnyShard && !IsRefund(l) && l.End() > k.ended && k.net(l) > 0 && (last == nil || l.End() >= last.End()) {
+			l := &k.shards[i]
+			hasUnitsToRefund := l.Tag != AnyShard && !IsRefund(l) && l.End() > k.ended && k.net(l) > 0
+			if hasUnitsToRefund && (last == nil || l.End() >= last.End()) {
 				last = l
 			}
 		}

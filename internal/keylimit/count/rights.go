@@ -85,10 +85,22 @@ func (k *Key) writable(t TakeOptions, suits func(end int64) bool) *table.Shard {
 			n++
 		}
 	}
-	if n == maxShards || t.Exclusive && (n >= maxShardsStrict || n >= maxShardsExclusive && !k.rule.Strict) {
+	if n >= k.reuseThreshold(t) { // take over a shard without its write right, to bound the number of shards
 		return others[k.counts.random()%uint64(n)]
 	}
 	return nil
+}
+
+// reuseThreshold returns the number of shards without a write right at which this node increments one
+// of them, instead of creating another.
+func (k *Key) reuseThreshold(t TakeOptions) int {
+	switch {
+	case !t.Exclusive:
+		return maxShards
+	case k.rule.Strict:
+		return maxShardsStrict
+	}
+	return maxShardsExclusive
 }
 
 // GiveUpRights releases this node's exclusive rights to increment the counter shards of one key,

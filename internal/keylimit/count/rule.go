@@ -71,9 +71,19 @@ const (
 
 // Valid reports whether the fields are within their bounds.
 func (r *Rule) Valid() bool {
-	return r.Kind < Kinds && r.Limit >= 1 && r.Limit <= MaxLimit && r.Period > 0 && r.Period <= MaxPeriod &&
-		r.WindowLeft >= 0 && r.WindowLeft <= MaxPeriod && r.Burst >= 0 && r.Burst <= MaxLimit &&
-		(r.Kind != Bucket || r.Burst >= 1 && !r.Strict) && (!r.Sum || r.Kind == Window && !r.Strict)
+	switch {
+	case r.Kind >= Kinds:
+		return false
+	case r.Limit < 1 || r.Limit > MaxLimit || r.Burst < 0 || r.Burst > MaxLimit:
+		return false
+	case r.Period <= 0 || r.Period > MaxPeriod || r.WindowLeft < 0 || r.WindowLeft > MaxPeriod:
+		return false
+	case r.Kind == Bucket && (r.Burst < 1 || r.Strict): // a bucket needs a burst, and cannot be strict
+		return false
+	case r.Sum && (r.Kind != Window || r.Strict): // a sum is a fixed window, and cannot be strict
+		return false
+	}
+	return true
 }
 
 // Counted returns the rule that is actually used to count r. A strict token bucket becomes a

@@ -18,7 +18,10 @@ const KeptLevel = table.MaxLevel - 1
 
 // MarksSpent reports whether the shard belongs to a spent quota, or is the tombstone of such a shard.
 func (c Copy) MarksSpent() bool {
-	return c.Level == table.MaxLevel && c.Persistent && c.TTL > 0 && !isBucket(c.Tag) && (!isRecord(c.ID) || c.Used == tombstone)
+	if isRecord(c.ID) && c.Used != tombstone { // another kind of record, such as a hold or a ban
+		return false
+	}
+	return c.Level == table.MaxLevel && c.Persistent && c.TTL > 0 && !isBucket(c.Tag)
 }
 
 func marksSpent(now int64, l *table.Shard) bool {
