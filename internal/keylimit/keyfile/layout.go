@@ -30,7 +30,10 @@ var (
 )
 
 func isAmount(cell string) bool {
-	if cell != "" && (isDigit(cell[0]) || cell[0] == '$' || cell[0] == '[') {
+	if cell == "" {
+		return false
+	}
+	if isDigit(cell[0]) || cell[0] == '$' || cell[0] == '[' { // a number, a sum of money or a list
 		return strings.ContainsAny(cell, "/pP ") && amountStart.MatchString(cell)
 	}
 	return strings.EqualFold(cell, "unlimited") || strings.EqualFold(cell, "blocked")
@@ -193,7 +196,12 @@ func looksLikeHost(cell string) bool {
 // looksLikeData reports whether a row without a valid amount is a bad line, rather than a title.
 func looksLikeData(cells []string) bool {
 	at := firstText(cells)
-	return looksLikeKey(cells[at]) || !strings.Contains(cells[at], " ") && at+1 < len(cells) && isNumber(cells[at+1])
+	if looksLikeKey(cells[at]) {
+		return true
+	}
+	// One word and then a number is probably a key and an amount that lacks its period.
+	isOneWord := !strings.Contains(cells[at], " ")
+	return isOneWord && at+1 < len(cells) && isNumber(cells[at+1])
 }
 
 func cellAt(cells []string, index int) string {
@@ -222,7 +230,10 @@ func (lay *layout) appendAmounts(to []byte, cells []string) []byte {
 		to = append(to, withDecimalPoint(cell)...)
 		if c.period != "" && isNumber(cell) {
 			// An unquoted comma in 1,000 splits the number. Restore it, so that it is not read as 1.
-			if rest := cellAt(cells, c.index+1); isNumber(rest) && (len(cells) > len(lay.header) || len(rest) == 3 && rest[0] == '0' && isDigit(rest[1])) {
+			rest := cellAt(cells, c.index+1)
+			hasExtraCell := len(cells) > len(lay.header)
+			isDigitGroup := len(rest) == 3 && rest[0] == '0' && isDigit(rest[1]) // such as 000, which is no number of its own
+			if isNumber(rest) && (hasExtraCell || isDigitGroup) {
 				to = append(append(to, ','), rest...)
 			}
 			to = append(to, c.period...)
