@@ -168,7 +168,9 @@ func (n *Node) Turn(now Time, peers []string, alone bool) {
 			n.pull = pull{}
 		}
 	}
-	if n.pull.peer == "" && len(peers) > 0 && (now.Monotonic >= n.nextSummaryAt || !n.caughtUp || !n.gotSummary) {
+	catchingUp := !n.caughtUp || !n.gotSummary
+	summaryDue := catchingUp || now.Monotonic >= n.nextSummaryAt // a node that may lack records does not wait for the interval
+	if n.pull.peer == "" && len(peers) > 0 && summaryDue {
 		n.summaryRequests, n.nextSummaryAt = n.summaryRequests+1, now.Monotonic+summaryInterval
 		n.send(peers[(n.cfg.FirstPushNumber+uint64(n.summaryRequests))%uint64(len(peers))], &packet{kind: kindSummaryRequest})
 	}

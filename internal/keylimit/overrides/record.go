@@ -67,8 +67,17 @@ func (r *Record) pastRetention(now int64) bool {
 // Valid reports whether the fields are within their bounds.
 func (r *Record) Valid() bool {
 	fits := func(s string, limit int) bool { return len(s) <= limit && utf8.ValidString(s) }
-	return r.Kind < kinds && r.Stamp > 0 && r.Stamp < maxTime && r.Ends >= 0 && r.Ends < maxTime && (r.Ends > 0 || !r.Removed) &&
-		fits(r.Limit, maxNameBytes) && fits(r.Unit, maxNameBytes) && fits(r.Address, MaxAddressBytes) && fits(r.Note, MaxNoteBytes) && r.Allowed.Validate() == nil
+	switch {
+	case r.Kind >= kinds:
+		return false
+	case r.Stamp <= 0 || r.Stamp >= maxTime || r.Ends < 0 || r.Ends >= maxTime:
+		return false
+	case r.Removed && r.Ends == 0: // the retention of a tombstone counts from Ends
+		return false
+	case !fits(r.Limit, maxNameBytes) || !fits(r.Unit, maxNameBytes) || !fits(r.Address, MaxAddressBytes) || !fits(r.Note, MaxNoteBytes):
+		return false
+	}
+	return r.Allowed.Validate() == nil
 }
 
 // storedRecord is a record in a Set.

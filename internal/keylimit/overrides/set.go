@@ -155,7 +155,11 @@ func RemovalOf(now int64, r *Record) Record {
 func (s *Set) Merge(now int64, r *Record) bool {
 	b, h := bucketOf(r.Key), newStoredRecord(r)
 	i, exists := s.search(r.Key, r.Kind)
-	if exists && !h.supersedes(s.records[b][i]) || !exists && (r.pastRetention(now) || s.retained >= maxMerged) {
+	if exists && !h.supersedes(s.records[b][i]) {
+		return false
+	}
+	// Add no record that is due for deletion, and none to a full set. A replacement needs no room.
+	if !exists && (r.pastRetention(now) || s.retained >= maxMerged) {
 		return false
 	}
 	if exists {
