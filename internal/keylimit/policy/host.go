@@ -59,8 +59,11 @@ func (s Source) IsHost() bool {
 // canonicalHost is CanonicalHost for a part of the limit's key.
 func (l *Limit) canonicalHost(part string) (string, error) {
 	host, err := CanonicalHost(part)
-	if err == nil && !l.PerHost() && (host == Unlisted || host[0] == '*') {
+	if err != nil || l.PerHost() {
+		return host, err
+	}
+	if host == Unlisted || host[0] == '*' { // both stand for many hosts
 		return "", errors.New("a wildcard needs a limit whose key is the host alone")
 	}
-	return host, err
+	return host, nil
 }

@@ -35,12 +35,24 @@ func (l *Limit) parseClient(text string) (netip.Addr, error) {
 	}
 	p, err := netip.ParsePrefix(text)
 	switch {
-	case err == nil && (p.IsSingleIP() || p.Addr().Is6() && p.Bits() == l.ClientBits() || p.Addr().Is4() && p.Bits() == cmp.Or(l.IPv4Prefix, MaxIPv4Prefix)):
+	case err == nil && l.isOneClient(p):
 		return p.Addr(), nil
 	case l.IPv4Prefix != 0:
 		return netip.Addr{}, fmt.Errorf("a client is an IPv4 network of %d bits or an IPv6 network of %d bits, or one address in it", l.IPv4Prefix, l.ClientBits())
 	}
 	return netip.Addr{}, fmt.Errorf("a client is one address, such as 192.0.2.1, or an IPv6 network such as 2001:db8::/%d", l.ClientBits())
+}
+
+// isOneClient reports whether a network is a single address, or has the size that the limit counts as
+// one client.
+func (l *Limit) isOneClient(p netip.Prefix) bool {
+	switch {
+	case p.IsSingleIP():
+		return true
+	case p.Addr().Is6():
+		return p.Bits() == l.ClientBits()
+	}
+	return p.Addr().Is4() && p.Bits() == cmp.Or(l.IPv4Prefix, MaxIPv4Prefix)
 }
 
 // Canonical converts a key that an operator wrote to the form that frontends extract from requests.

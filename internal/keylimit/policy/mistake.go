@@ -35,7 +35,9 @@ func (l *Limit) LikelyMistake(key string) string {
 	}
 	for i, part := range l.Parts(key) {
 		s := l.Sources()[i]
-		if strings.Contains(part, Separator) && !strings.EqualFold(s.Name, "User-Agent") && (s.From != Path || len(l.Sources()) > 1) {
+		isPathAlone := s.From == Path && len(l.Sources()) == 1
+		mayHaveCommas := isPathAlone || strings.EqualFold(s.Name, "User-Agent")
+		if strings.Contains(part, Separator) && !mayHaveCommas {
 			return fmt.Sprintf("it has more commas than a key of %s, which is made of %s; fix: name one key, with one value for each part", l.Name, l.DescribeKey())
 		}
 		if what := s.mistake(part); what != "" {
@@ -54,11 +56,12 @@ func (s Source) mistake(part string) string {
 	const valueAlone = "; fix: write the value alone"
 	words := strings.Fields(part)
 	isAuthorization := strings.EqualFold(s.Name, "Authorization")
+	isSchemeAlone := len(words) == 1 && isScheme(part)
 	switch {
 	case part == "" || s.From == Client || s.From == Host:
-	case s.Name != "" && (hasPrefixFold(part, s.Name+":") && s.From == Header || hasPrefixFold(strings.TrimLeft(part, "?&"), s.Name+"=")):
+	case s.beginsWithName(part):
 		return fmt.Sprintf("it begins with the name of the %s%s", s.From, valueAlone)
-	case isAuthorization && (len(words) > 2 || len(words) == 1 && isScheme(part)):
+	case isAuthorization && (len(words) > 2 || isSchemeAlone):
 		return "it is not one word, or a scheme such as Bearer and one word; fix: write the token alone"
 	case !isAuthorization && len(words) > 1 && isScheme(words[0]):
 		return fmt.Sprintf("it begins with a scheme such as Bearer, but the limit reads the %v and not Authorization%s", s, valueAlone)
@@ -74,6 +77,16 @@ func (s Source) mistake(part string) string {
 		return "a * stands only for itself in a key; fix: name one key, or write a key limit with match"
 	}
 	return ""
+}
+
+// beginsWithName reports whether a value begins with its source's name, as in "X-Api-Key: abc" or
+// "?key=abc".
+func (s Source) beginsWithName(part string) bool {
+	if s.Name == "" {
+		return false
+	}
+	isHeaderLine := s.From == Header && hasPrefixFold(part, s.Name+":")
+	return isHeaderLine || hasPrefixFold(strings.TrimLeft(part, "?&"), s.Name+"=")
 }
 
 func isHost(text string) bool {

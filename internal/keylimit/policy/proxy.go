@@ -104,7 +104,12 @@ func (p *ProxyPlan) reads(s Source) {
 }
 
 func longestWord(pattern string) (longest string) {
-	for word := range strings.FieldsFuncSeq(strings.ToLower(pattern), func(r rune) bool { return (r < 'a' || r > 'z') && (r < '0' || r > '9') }) {
+	separatesWords := func(r rune) bool {
+		isLetter := 'a' <= r && r <= 'z'
+		isDigit := '0' <= r && r <= '9'
+		return !isLetter && !isDigit
+	}
+	for word := range strings.FieldsFuncSeq(strings.ToLower(pattern), separatesWords) {
 		if len(word) > len(longest) {
 			longest = word
 		}

@@ -60,10 +60,12 @@ func Validate(limits []Limit) error {
 }
 
 func (l *Limit) validate() error {
+	lacksPlanSource := len(l.Plans) > 0 && !l.PlanBy.valid() && !l.OnlyCallers() // a limit for callers reads no plan from requests
+	holdsOrBans := l.Concurrent > 0 || l.Ban > 0 || len(l.CountStatus) > 0
 	switch {
 	case len(l.Per) > MaxParts || slices.ContainsFunc(l.Per, func(s Source) bool { return !s.valid() }):
 		return errors.New("the source of its keys is unknown")
-	case len(l.Plans) > MaxPlans || len(l.Plans) > 0 && !l.PlanBy.valid() && !l.OnlyCallers():
+	case len(l.Plans) > MaxPlans || lacksPlanSource:
 		return errors.New("its plans are too many, or their source is unknown")
 	case l.IPv6Prefix != 0 && (l.IPv6Prefix < MinIPv6Prefix || l.IPv6Prefix > MaxIPv6Prefix):
 		return fmt.Errorf("an IPv6 prefix of %d bits is out of range", l.IPv6Prefix)
@@ -79,7 +81,7 @@ func (l *Limit) validate() error {
 		return errors.New("a counted status is out of range")
 	case len(l.CountStatus) > 0 && l.CostOf != "" && !l.OnlyCallers():
 		return errors.New("it has count_status and takes its costs from a budget")
-	case l.Strict && (l.Concurrent > 0 || l.Ban > 0 || len(l.CountStatus) > 0):
+	case l.Strict && holdsOrBans:
 		return errors.New("it is strict, and has concurrent, count_status or ban")
 	case l.Conserved && (l.Strict || !l.IsBucket()):
 		return errors.New("it is conserved, but strict or no token bucket")
@@ -146,7 +148,10 @@ func (a Allowed) Validate() error {
 	for i, x := range a.Amounts {
 		byCalendar := x.Period == 0 && (x.Calendar == calendar.Day || x.Calendar == calendar.Month)
 		byPeriod := x.Calendar == "" && x.Period > 0 && x.Period <= MaxPeriod && x.Period%time.Second == 0
-		if x.Units < 1 || x.Units > MaxUnits || !byCalendar && !byPeriod || i > 0 && a.Amounts[i-1].Compare(x) >= 0 {
+		inRange := x.Units >= 1 && x.Units <= MaxUnits
+		hasPeriod := byCalendar || byPeriod
+		inOrder := i == 0 || a.Amounts[i-1].Compare(x) < 0
+		if !inRange || !hasPeriod || !inOrder {
 			return fmt.Errorf("the amount %v is out of range or out of order", x)
 		}
 	}
