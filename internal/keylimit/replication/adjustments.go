@@ -78,7 +78,9 @@ func (c *cluster) adjustAt(to *peer, a *wire.Adjustment) {
 	}
 	a.Code(c.begin(wire.KindAdjustment))
 	c.enqueueWithFallback(to, a)
-	if to != c.self && (a.Units > 0 || a.Units < 0 && a.Current) { // another refund may have no effect, so it has no opposite
+	// A refund that is not known to be in this month may have no effect, so no opposite could undo it.
+	hasOpposite := a.Units > 0 || a.Units < 0 && a.Current
+	if to != c.self && hasOpposite {
 		c.unconfirmed = append(c.unconfirmed, sentAdjustment{to, to.restarts, to.link.Mark(), *a})
 	}
 }

@@ -117,7 +117,7 @@ func SumMonth(shards []MonthShard) map[uint64]int64 {
 	used := map[uint64]int64{}
 	strict := map[uint64]bool{}
 	for _, s := range shards {
-		if known := merged[name{s.ID, s.Tag}]; s.Net && !known.Net || s.Net == known.Net && s.Used >= known.Used {
+		if s.supersedes(merged[name{s.ID, s.Tag}]) {
 			merged[name{s.ID, s.Tag}] = s
 		}
 		if s.Of != 0 {
@@ -141,6 +141,15 @@ func SumMonth(shards []MonthShard) map[uint64]int64 {
 		used[id] = max(0, units)
 	}
 	return used
+}
+
+// supersedes reports whether s replaces another copy of the same shard. An owner's net amount wins over
+// a copy that includes unspent tokens. Otherwise the higher amount wins.
+func (s MonthShard) supersedes(other MonthShard) bool {
+	if s.Net != other.Net {
+		return s.Net
+	}
+	return s.Used >= other.Used
 }
 
 // AddToMonth stores a new shard that ReadMonth returns for the ID, and that no limit counts.

@@ -192,6 +192,15 @@ func (c *cluster) enqueueBulk(p *peer) {
 	c.pending = true
 }
 
+// responds reports whether the peer is live, and acknowledges packets in time.
+func (p *peer) responds() bool { return p.live && !p.silent }
+
+// needsResend reports whether an item that was sent to a peer in the given session should be sent again:
+// the link may have lost it, or the peer is silent and the item's key is now routed to another node.
+func needsResend(sentTo *peer, session uint64, routedTo *peer) bool {
+	return sentTo.session != session || sentTo.silent && routedTo != sentTo
+}
+
 // takesBulk reports whether a bulk transfer to the peer may continue now.
 func (p *peer) takesBulk() bool { return p.link.HasBulkCapacity() && !p.congested() }
 
@@ -212,9 +221,13 @@ func (c *cluster) emit(p *peer, h wire.Header, body []byte) {
 // sendHello sends a hello (a heartbeat with this node's state) to a peer, if one is due or the
 // state has changed.
 func (c *cluster) sendHello(p *peer, h wire.Hello) {
+	if c.hasGivenUpOn(p) {
+		return
+	}
 	statesSupport := p.features&wire.StatesSupport != 0
 	unchanged := h == p.sentHello && (!statesSupport || p.sentVersion >= c.announced)
-	if c.now < p.helloDue && (unchanged || !p.live) || !p.member && !p.live && c.now-p.liveAt > c.heartbeat()*deadHeartbeats {
+	hasNews := p.live && !unchanged // a live peer is sent a change at once
+	if !hasNews && c.now < p.helloDue {
 		return
 	}
 	p.sentHello, p.helloDue = h, c.now+c.heartbeat()
@@ -227,6 +240,12 @@ func (c *cluster) sendHello(p *peer, h wire.Hello) {
 	c.writeReliability(p)
 	h.Code(c.begin(wire.KindHello))
 	c.emit(p, p.link.Header(c.now, 0), c.items.Take())
+}
+
+// hasGivenUpOn reports whether a peer is not a member, and has stopped responding for so long that it
+// gets no more hellos.
+func (c *cluster) hasGivenUpOn(p *peer) bool {
+	return !p.member && !p.live && c.now-p.liveAt > c.heartbeat()*deadHeartbeats
 }
 
 // handleHello records a peer's hello, and reports whether its content or the peer's liveness
@@ -290,7 +309,11 @@ func (c *cluster) checkPeers() {
 		case p == c.self:
 		case !p.live:
 			evict := !p.member && c.now-p.liveAt > evictPeerAfter
-			if (evict || c.leaving || p.hasHello && p.hello.State == wire.Guest) && p.link.AllExpired(c.now, c.heartbeat()) {
+			// Adjustments stay on the link to a dead peer, which may only be paused. They are routed anew if
+			// this node cannot wait any longer, or if the peer had no slots left.
+			hadNoSlots := p.hasHello && p.hello.State == wire.Guest
+			stopsWaiting := evict || c.leaving || hadNoSlots
+			if stopsWaiting && p.link.AllExpired(c.now, c.heartbeat()) {
 				p.link.MoveFallbacks(c.self.link)
 			}
 			if evict {

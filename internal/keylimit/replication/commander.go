@@ -145,7 +145,9 @@ func (c *cluster) takesCommands(p *peer) bool {
 // token requests. Executing it elsewhere would not have that effect.
 func (cm *commander) needsOldOwner(m *wire.Command) bool {
 	to, _ := cm.route(m.Key)
-	return (m.Op == wire.Reset || m.Op == wire.Refund) && m.Key == wire.NoBan(m.Key) && to != nil && !cm.takesCommands(to)
+	lowersCount := m.Op == wire.Reset || m.Op == wire.Refund
+	involvesBan := m.Key != wire.NoBan(m.Key)
+	return lowersCount && !involvesBan && to != nil && !cm.takesCommands(to)
 }
 
 // executor is like route, but skips nodes of releases without commands. The other nodes then agree
@@ -289,7 +291,11 @@ func (c *cluster) sendResult(to *pendingRequest, result *wire.Result) {
 
 func (cm *commander) handleResult(result *wire.Result) {
 	a := cm.attempts[result.Number]
-	if a == nil || len(result.Parts) != len(a.call.Parts) && a.call.Op != wire.Settle && a.call.Op != wire.Renew && a.call.Op != wire.Book {
+	if a == nil {
+		return
+	}
+	expectsParts := a.call.Op != wire.Settle && a.call.Op != wire.Renew && a.call.Op != wire.Book
+	if expectsParts && len(result.Parts) != len(a.call.Parts) { // malformed: each part of the command needs a result
 		return
 	}
 	delete(cm.attempts, result.Number)

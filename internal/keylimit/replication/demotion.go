@@ -110,8 +110,9 @@ func (c *cluster) judge() {
 		removed := wasRemoved(p) && outnumbersRemoved
 		// The other members' reports may be about the peer's previous process.
 		sawFailure := c.hasFailed(p) || p.reliability.Late.Has(position)
+		deservesDemotion := removed || p.unreliable && sawFailure
 		//mutant:unreliable-owns-nothing set false at 1
-		if demote := decides && (p.unreliable && sawFailure || removed); demote != p.demote {
+		if demote := decides && deservesDemotion; demote != p.demote {
 			p.demote = demote
 			p.helloDue = c.now // no other peer's hello changes
 		}

@@ -96,8 +96,13 @@ func (cm *commander) resolveEarly() {
 	kept := o.early
 	o.early = nil // a settlement can become an early refund
 	kept = slices.DeleteFunc(kept, func(e *earlyCorrection) bool {
-		if e.delivered || e.sending || e.settlement != nil && cm.retryEarly(e) {
-			return e.delivered
+		switch {
+		case e.delivered:
+			return true
+		case e.sending:
+			return false
+		case e.settlement != nil && cm.retryEarly(e):
+			return e.delivered // already set if the retry has completed at once
 		}
 		if !o.stable() && o.now-e.at < maxEarlyAge {
 			return false
@@ -121,7 +126,8 @@ func (cm *commander) resolveEarly() {
 func (cm *commander) retryEarly(e *earlyCorrection) bool {
 	to, _ := cm.executor(e.settlement.Key)
 	known, _ := cm.owner.counts.KnowsHold(e.ID, e.Ticket)
-	if to == nil || to == cm.self && !known || cm.now-e.at >= maxEarlyAge {
+	awaitsHold := to == cm.self && !known // this node would execute it, but the hold's copy has not arrived
+	if to == nil || awaitsHold || cm.now-e.at >= maxEarlyAge {
 		return false
 	}
 	call := &Call{Command: *e.settlement, Done: func(result *wire.Result) {
@@ -137,7 +143,10 @@ func (cm *commander) retryEarly(e *earlyCorrection) bool {
 
 // mayBeLost is false only if this node gets the count's copies, and none has had units that it lacked.
 func (o *owner) mayBeLost(e *earlyCorrection) bool {
-	return e.settlement != nil && wasKept(e.settlement) || !o.placementOf(e.ID).has(o.self) || o.raisedAt[invoicedID(&e.Part)] >= e.at
+	keptByOtherNode := e.settlement != nil && wasKept(e.settlement)
+	getsCopies := o.placementOf(e.ID).has(o.self)
+	lackedUnits := o.raisedAt[invoicedID(&e.Part)] >= e.at // a copy has raised the count since the correction arrived
+	return keptByOtherNode || !getsCopies || lackedUnits
 }
 
 // markMonth takes the time at which the part's rule was valid.

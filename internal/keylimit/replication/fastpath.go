@@ -83,8 +83,11 @@ func (c *Core) TakeFast(now int64, r *Request, v *Verdict) bool {
 }
 
 func (c *Core) takeFastAtOwner(now int64, r *Request, v *Verdict) bool {
-	leases := c.owner.leases // those of a month are not in its count
-	if c.cluster.minority() || r.Rule.WindowLeft > 0 && len(leases) > 0 && leases[r.ID] != nil {
+	if c.cluster.minority() { // only a fraction of the key's units may be used
+		return false
+	}
+	// The leased tokens of a month are not in its count, so the shard alone would show too many units.
+	if leases := c.owner.leases; r.Rule.WindowLeft > 0 && len(leases) > 0 && leases[r.ID] != nil {
 		return false
 	}
 	l := c.counts.TakeFast(now, r.ID, &r.Rule, r.Cost)

@@ -41,8 +41,10 @@ func (r *replicator) shouldDelayCopies() bool {
 // flooded reports whether a key is new to this node, and there is no capacity for its token
 // request: the cache of remote keys is nearly full, or the link to the key's owner is congested.
 func (rq *requester) flooded(id uint64, owner *peer) bool {
+	cacheNearlyFull := len(rq.keys) >= maxRemoteKeysHard-maxRemoteKeys/4
+	lacksCapacity := cacheNearlyFull || owner != nil && owner.congested()
 	//mutant:flood-counts-locally set false
-	return (len(rq.keys) >= maxRemoteKeysHard-maxRemoteKeys/4 || owner != nil && owner.congested()) && rq.keys[id] == nil
+	return lacksCapacity && rq.keys[id] == nil
 }
 
 // takeInFlood decides a request for a new key without contacting the key's owner, during a flood of

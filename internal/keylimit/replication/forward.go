@@ -71,11 +71,12 @@ func (o *owner) relaying() bool { return len(o.relays) > 0 }
 func (o *owner) watchRelays() {
 	var failed []uint64
 	for number, r := range o.relays {
+		requesterWaits := o.now-r.arrived < maxWait && r.from.session == r.session
 		switch to, _ := o.routeFor(r.ID, &r.Rule); {
 		case o.now-r.arrived > 2*requestTimeout:
 			delete(o.relays, number)
 		case r.repeated || r.Debt > 0: // a repeated debt could not be refunded
-		case o.now-r.arrived < maxWait && r.from.session == r.session && (r.to.session != r.toSession || r.to.silent && to != r.to):
+		case requesterWaits && needsResend(r.to, r.toSession, to):
 			failed = append(failed, number)
 		}
 	}

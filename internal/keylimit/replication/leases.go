@@ -55,8 +55,10 @@ func indexOf(lessees []lessee, p *peer) int {
 // to ignore, or nil.
 func (o *owner) leasedOut(id uint64, r *count.Rule, but *peer) bool {
 	l := o.leases[id]
-	lent := l != nil && slices.ContainsFunc(l.lessees, func(d lessee) bool { return d.peer != but }) ||
-		o.mayHaveInheritedLeases(l, id) && slices.ContainsFunc(o.peers, func(p *peer) bool { return p != but && o.mayHold(p, id, r) })
+	lent := l != nil && slices.ContainsFunc(l.lessees, func(d lessee) bool { return d.peer != but })
+	if !lent && o.mayHaveInheritedLeases(l, id) { // a previous owner's lessees are unknown, so any eligible node may be one
+		lent = slices.ContainsFunc(o.peers, func(p *peer) bool { return p != but && o.mayHold(p, id, r) })
+	}
 	//mutant:recall-first set false
 	return lent
 }
@@ -64,14 +66,24 @@ func (o *owner) leasedOut(id uint64, r *count.Rule, but *peer) bool {
 // mayHaveInheritedLeases reports whether a previous owner of the key may have leased tokens that
 // this node has not recalled yet.
 func (o *owner) mayHaveInheritedLeases(l *lease, id uint64) bool {
-	//mutant:recall-first/inherited set false
-	return o.inherits(id) && (l != nil && !l.inherited || l == nil && len(o.leases) < maxLeases)
+	//mutant:recall-first/inherited set true
+	if !o.inherits(id) {
+		return false
+	}
+	if l == nil {
+		return len(o.leases) < maxLeases // a recall needs room for a lease record
+	}
+	return !l.inherited
 }
 
 // mayHold reports whether a node could hold tokens from a previous owner, and would respond to a
 // recall.
 func (o *owner) mayHold(p *peer, id uint64, r *count.Rule) bool {
-	return p.live && !p.silent && (p == o.self || p != o.placementOf(id)[0]) && leasable(r, o.far(p))
+	if !p.responds() {
+		return false
+	}
+	isRegularOwner := p != o.self && p == o.placementOf(id)[0] // this node only stands in for p, which counts the key itself
+	return !isRegularOwner && leasable(r, o.far(p))
 }
 
 // spare returns the number of extra tokens to lease to a requesting node, beyond what its waiting

@@ -315,7 +315,12 @@ func (l *Link) Reply(now int64, to *wire.Header) wire.Header {
 
 // Receive processes the header of a received packet.
 func (l *Link) Receive(now int64, h *wire.Header) (a LinkArrival) {
-	if h.To != l.self || h.Echo > now || h.From != l.peerIncarnation && (h.Echo <= l.echoed || now-h.Echo > maxEchoAge) {
+	if h.To != l.self || h.Echo > now { // addressed to another incarnation, or echoes a time that lies ahead
+		return LinkArrival{Unverified: true}
+	}
+	// Another incarnation of the peer needs a new and recent echo, or it could be an earlier one whose
+	// packet was delayed.
+	if h.From != l.peerIncarnation && (h.Echo <= l.echoed || now-h.Echo > maxEchoAge) {
 		return LinkArrival{Unverified: true}
 	}
 	if a.Restarted = h.From != l.peerIncarnation; a.Restarted {

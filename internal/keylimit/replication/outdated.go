@@ -14,7 +14,7 @@ import (
 // absent returns the number of members that do not respond.
 func (c *cluster) absent() (n int) {
 	for _, p := range c.peers {
-		if p.member && p != c.self && (!p.live || p.silent) {
+		if p.member && p != c.self && !p.responds() {
 			n++
 		}
 	}

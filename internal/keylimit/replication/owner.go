@@ -133,9 +133,13 @@ func (o *owner) handleRequest(from *peer, a *wire.TokenRequest) {
 	if a.Debt > 0 {
 		o.charge(&k, a.Debt, a.Forwarded, 0)
 	}
-	if a.Need > 0 && (l != nil && len(l.waiting) > 0 || k.Remaining < a.Need && o.leasedOut(a.ID, &a.Rule, nil)) {
-		o.recall(request)
-		return
+	if a.Need > 0 {
+		recallInProgress := l != nil && len(l.waiting) > 0
+		// Leased tokens must be back before a refusal, or a key below its limit could be refused.
+		if recallInProgress || k.Remaining < a.Need && o.leasedOut(a.ID, &a.Rule, nil) {
+			o.recall(request)
+			return
+		}
 	}
 	o.grant(&k, &request)
 }

@@ -89,7 +89,11 @@ func (pr *proposer) isQuorum(t tally) bool {
 func (pr *proposer) quorumAvailable(rule *count.Rule) bool {
 	var t tally
 	for _, p := range pr.peers {
-		if p.member && (p == pr.self || p.live && !p.silent && p.hello.Roster == pr.roster) {
+		if !p.member {
+			continue
+		}
+		wouldVote := p == pr.self || p.responds() && p.hello.Roster == pr.roster // a vote under another roster has no weight
+		if wouldVote {
 			t.add(pr.voteOf(p, rule))
 		}
 	}
@@ -323,9 +327,16 @@ func (pr *proposer) backsOff(d *strictKey) bool {
 		if p == pr.self {
 			return pr.voter.wantsTransfer()
 		}
-		return p.member && p.live && !p.silent && (p.hello.Roster != pr.roster || p.hello.WantsTransfer)
+		if !p.member || !p.responds() {
+			return false
+		}
+		return p.hello.WantsTransfer || p.hello.Roster != pr.roster // a change of its roster will make it catch up
 	}
-	return pr.now < d.resume || d.resume != 0 && pr.now-d.queue[0].arrived < catchUpWait && slices.ContainsFunc(pr.peers, catchesUp)
+	if pr.now < d.resume {
+		return true
+	}
+	lastRoundFailed := d.resume != 0
+	return lastRoundFailed && pr.now-d.queue[0].arrived < catchUpWait && slices.ContainsFunc(pr.peers, catchesUp)
 }
 
 func (pr *proposer) refund(id uint64, rule *count.Rule, tag uint32, n int64) {
@@ -371,7 +382,7 @@ func (pr *proposer) tick() {
 	}
 	pr.watchRefreshes()
 	pr.open = slices.DeleteFunc(pr.open, func(d *strictKey) bool {
-		if d.number != 0 && (pr.now >= d.ends || d.roster != pr.roster || pr.lostDispute(d)) {
+		if d.number != 0 && pr.shouldAbort(d) {
 			pr.fail(d)
 		}
 		pr.process(d)
@@ -384,4 +395,10 @@ func (pr *proposer) tick() {
 	// Only clear the dirty flags. Strict counts need no separate replication, because voting rounds
 	// have already sent the changes.
 	pr.counts.Changes(pr.now, pr.counts.Len()+1, func(count.Copy) {})
+}
+
+// shouldAbort reports whether the round in progress should wait for no more votes: it has timed out, its
+// roster has been replaced, or it is disputed and only unresponsive members have yet to vote.
+func (pr *proposer) shouldAbort(d *strictKey) bool {
+	return pr.now >= d.ends || d.roster != pr.roster || pr.lostDispute(d)
 }

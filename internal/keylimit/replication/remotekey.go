@@ -38,8 +38,12 @@ func leaseDuration(r *count.Rule, far bool) int64 {
 // leasable reports whether tokens of a limit may be leased to a node. far is set if that node's
 // round trip to the key's owner is too long for requests to wait.
 func leasable(r *count.Rule, far bool) bool {
-	return !r.Sum && (far || r.Capacity() > smallLimit || r.Period < time.Minute)
+	return !r.Sum && (far || !isSmallLimit(r))
 }
+
+// isSmallLimit reports whether a limit admits so few requests that a near node can send each of them to
+// the owner; see smallLimit.
+func isSmallLimit(r *count.Rule) bool { return r.Capacity() <= smallLimit && r.Period >= time.Minute }
 
 // worthLeasing reports whether a busy key whose requests have the given cost should lease tokens
 // from a near owner.

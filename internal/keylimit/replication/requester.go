@@ -276,7 +276,7 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 	if in.Overloaded && !rq.announces(from) { // an earlier release has only this one state
 		rq.mergeClassState(&wire.ClassState{ID: rk.id, Flooded: time.Duration(stateStep)})
 	}
-	keeps := rk.class != nil && slices.ContainsFunc(rk.waiters, func(w *Waiter) bool { return w.intent.Behind > 0 })
+	neededByQueue := rk.class != nil && slices.ContainsFunc(rk.waiters, func(w *Waiter) bool { return w.intent.Behind > 0 })
 	rk.request.to, rk.request.debt = nil, 0
 	rk.remaining = in.Remaining
 	rk.optimistic = rk.debt
@@ -294,8 +294,9 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 	}
 	// Tokens that arrive late would be spent in a different period than the one that the owner
 	// counted them in. Only a fixed window that is not strict tolerates that.
+	toleratesLateTokens := rk.rule.Kind == count.Window && !rk.rule.Strict
 	//mutant:tokens-expire set false
-	if in.Tokens > 0 && now >= usable && (rk.rule.Strict || rk.rule.Kind != count.Window) {
+	if in.Tokens > 0 && now >= usable && !toleratesLateTokens {
 		rk.request.validFor, rk.final = min(2*time.Duration(now-rk.request.sent), time.Duration(requestTimeout)), false
 		rq.returnTokens(rk)
 		rk.advanceCalendar(now)
@@ -306,7 +307,11 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 		rq.serve(rk, in.Cause)
 	}
 	rk.final, rk.refunded = rk.final && !rk.refunded, false // do not cache a refusal if a refund was sent after the token request
-	if now >= rk.until || !keeps && (short || rk.class != nil || rk.uncounted && rk.reported == 0) {
+	// Leftover tokens go back if the key is nearly exhausted, if they belong to a class (which never leases),
+	// or if a monthly count includes them, since that must show only what was spent.
+	countedInMonth := rk.uncounted && rk.reported == 0 // the response had no lease, so all its tokens were counted
+	returnsLeftovers := short || rk.class != nil || countedInMonth
+	if now >= rk.until || returnsLeftovers && !neededByQueue {
 		rq.returnTokens(rk)
 	}
 	if len(rk.waiters) > 0 || rk.debt > 0 && !rk.floods(now) {
@@ -480,16 +485,27 @@ func (rq *requester) evict(rk *remoteKey) {
 func (rq *requester) worthKeeping(rk *remoteKey) bool {
 	owner, _ := rq.route(rk.id)
 	far := rq.far(owner)
-	//mutant:optimistic-fraction/cache set false at 3
-	return rq.now-rk.usedAt < leaseDuration(&rk.rule, far) || rq.expectsLate(rk) ||
-		far && rq.now < max(rk.resetAt, rk.retryAt) && rk.rule.HalfSpent(rk.remaining) && rq.cached.len() < maxRemoteKeys/2 ||
-		rq.now < rk.creditUntil && rq.cached.len() < maxRemoteKeys/2
+	usedRecently := rq.now-rk.usedAt < leaseDuration(&rk.rule, far)
+	if usedRecently || rq.expectsLate(rk) {
+		return true
+	}
+	if rq.cached.len() >= maxRemoteKeys/2 { // idle keys must leave room for those in use
+		return false
+	}
+	//mutant:optimistic-fraction/cache set false
+	farAndHalfSpent := far && rq.now < max(rk.resetAt, rk.retryAt) && rk.rule.HalfSpent(rk.remaining)
+	hasCredit := rq.now < rk.creditUntil
+	return farAndHalfSpent || hasCredit
 }
 
 // expectsLate reports whether a paused owner may still respond to an abandoned token request.
 func (rq *requester) expectsLate(rk *remoteKey) bool {
+	if rk.resentNumber == 0 { // no request was abandoned
+		return false
+	}
 	age := rq.now - rk.request.sent
-	return rk.resentNumber != 0 && (age < requestTimeout || age < maxOwnerPause && rq.cached.len() < maxRemoteKeys/2)
+	cacheHasRoom := rq.cached.len() < maxRemoteKeys/2
+	return age < requestTimeout || cacheHasRoom && age < maxOwnerPause
 }
 
 // watch times out client requests that have waited too long, and resends the key's token request if
@@ -521,7 +537,8 @@ func (rq *requester) shouldRetry(request *inflightRequest, id uint64, to *peer) 
 	// peer does not prove that the path works, since it may have been sent before a network
 	// failure.
 	due := request.sent + busyTick
-	if request.session == request.to.session && rq.now-request.sent < requestTimeout && (!request.to.silent || to == request.to) {
+	expectsResponse := rq.now-request.sent < requestTimeout && !needsResend(request.to, request.session, to)
+	if expectsResponse {
 		if owners := rq.placementOf(id); request.to == owners[0] && request.to.link.Overdue(rq.now, silenceTimeout/2) {
 			rq.confirmPath(owners[1], due) // check the path to the replica early, so that a failover need not wait for it
 		}
@@ -538,7 +555,10 @@ func (rq *requester) shouldRetry(request *inflightRequest, id uint64, to *peer) 
 // node that receives the request charges the key, whether or not its response arrives. A node that
 // can send but not receive would otherwise charge the key at one peer after another.
 func (rq *requester) confirmPath(p *peer, since int64) bool {
-	if p == nil || p == rq.self || !p.silent && p.link.ReceivedSince(since) {
+	if p == nil || p == rq.self { // there is no path to confirm
+		return true
+	}
+	if !p.silent && p.link.ReceivedSince(since) {
 		return true
 	}
 	if p.link.Backlog() == 0 {

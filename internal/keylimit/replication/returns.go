@@ -88,8 +88,10 @@ func (rq *requester) returnTokensTo(rk *remoteKey, to *peer, substitute bool) {
 // still tracked, because its invoice must allow for their loss.
 func (rq *requester) sendReturn(to *peer, b *wire.TokenReturn) *peer {
 	to = rq.sendReturnOnce(to, b)
+	needsTracking := !b.Rule.Strict || b.Rule.Monthly()
+	sentToPeer := to != nil && to != rq.self
 	//mutant:return-again set false
-	if b.Tokens > 0 && (!b.Rule.Strict || b.Rule.Monthly()) && to != nil && to != rq.self && len(rq.returning) < maxRemoteKeys {
+	if b.Tokens > 0 && needsTracking && sentToPeer && len(rq.returning) < maxRemoteKeys {
 		rq.returning = append(rq.returning, pendingReturn{to, to.session, to.link.Mark(), *b})
 	}
 	return to
@@ -102,8 +104,9 @@ func (rq *requester) sendReturn(to *peer, b *wire.TokenReturn) *peer {
 // recipient's packets have just been lost or delayed, so the return may have arrived even if it is
 // not acknowledged. A retry could then refund twice, which would erase another request's charge.
 func (rq *requester) sendReturnOnce(to *peer, b *wire.TokenReturn) *peer {
-	anyOwner := b.Tokens > 0 && !b.Rule.Strict
-	if to == nil || !to.live || to.silent && anyOwner {
+	isGone := to == nil || !to.live
+	anyOwnerCanRefund := b.Tokens > 0 && !b.Rule.Strict // so the return need not wait for a silent node
+	if isGone || to.silent && anyOwnerCanRefund {
 		var substitute bool
 		to, substitute = rq.route(b.ID)
 		b.Forwarded = b.Forwarded || substitute && b.Tokens > 0 // the substitute may not have noticed the failure yet
@@ -154,7 +157,7 @@ func (rq *requester) sendAfterRefunds() {
 func (rq *requester) watchReturns() {
 	lost := rq.takeReturns(func(r *pendingReturn) bool {
 		to, _ := rq.route(r.ID)
-		return to != nil && (r.session != r.to.session || r.to.silent && to != r.to)
+		return to != nil && needsResend(r.to, r.session, to)
 	})
 	for i := range lost {
 		rq.sendReturn(nil, &lost[i])
@@ -196,11 +199,17 @@ func (rq *requester) handleRecall(from *peer, id uint64) {
 	if rk != nil && rk.uncounted { // the node that recalls must have the spent tokens before it decides
 		rq.reportSpent(rk, from, true)
 	}
-	if rk != nil && rk.tokens > 0 && (rk.source == from || nodes.has(from) && !rk.rule.Strict) {
+	if rk != nil && rk.tokens > 0 && rk.mayReturnTo(from, nodes) {
 		rq.returnTokensTo(rk, from, rk.source != from)
 	} else {
 		rq.sendReturn(from, &wire.TokenReturn{ID: id, All: true})
 	}
+}
+
+// mayReturnTo reports whether a node may get the key's unspent tokens. The node that granted them always
+// may. Unless the limit is strict, so may the key's owner and its replica, which are given in nodes.
+func (rk *remoteKey) mayReturnTo(p *peer, nodes *placement) bool {
+	return p == rk.source || nodes.has(p) && !rk.rule.Strict
 }
 
 // newView returns the tokens that previous owners leased to this node, since a new owner has no

@@ -108,7 +108,7 @@ func (c *Core) Horizon() int64 {
 // HasSuccessor reports whether a live peer will go on counting after this node has left.
 func (c *Core) HasSuccessor() bool {
 	return slices.ContainsFunc(c.cluster.peers, func(p *peer) bool {
-		return p != c.cluster.self && p.live && !p.silent && (p.hello.State == wire.Serving || p.hello.State == wire.Joining)
+		return p != c.cluster.self && p.responds() && p.staysOwner()
 	})
 }
 

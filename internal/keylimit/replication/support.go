@@ -294,7 +294,9 @@ func (c *cluster) sumParts(supporters []*peer) (sum int64) {
 // givesPart is true for a release that sends no Support. It cannot adopt a conserved limit, so the limit
 // is still pending. A node that is stopping may use its part while it is the only one that counts.
 func (c *cluster) givesPart(p *peer) bool {
-	return p.lastSupport.HasPart || !p.hasSupport || p == c.self && c.state() == wire.Guest
+	isOlderRelease := !p.hasSupport
+	isStopping := p == c.self && c.state() == wire.Guest
+	return p.lastSupport.HasPart || isOlderRelease || isStopping
 }
 
 // reachable returns the members whose parts this node's side has, if all of them reach each other.
@@ -314,7 +316,10 @@ func (c *cluster) sidePart() int64 {
 // cannotCount reports whether no node on this side could count a key: this node has not joined a cluster,
 // or the key is conserved and the side has no part of it. A starting node first tries to meet its peers.
 func (c *cluster) cannotCount(r *count.Rule) bool {
-	return len(c.members) == 0 || r.Conserved && c.sidePart() == 0 && c.metAll()
+	if len(c.members) == 0 {
+		return true
+	}
+	return r.Conserved && c.sidePart() == 0 && c.metAll()
 }
 
 func (c *cluster) dropCachedParts() {

@@ -55,7 +55,11 @@ func (pr *proposer) repeatsProposal(p *peer, shard count.Copy) bool {
 // With three members no wait is needed, because the round's proposer is always one of the peers
 // that send their counts.
 func (vt *voter) wantsTransfer() bool {
-	return !vt.caughtUp && vt.self.member && (len(vt.members) <= 3 || vt.now-vt.began > roundTimeout)
+	if vt.caughtUp || !vt.self.member {
+		return false
+	}
+	earlierRoundsEnded := vt.now-vt.began > roundTimeout
+	return earlierRoundsEnded || len(vt.members) <= 3
 }
 
 func (vt *voter) requestsTransfer(p *peer) bool {
@@ -73,7 +77,10 @@ func (vt *voter) sendTransfers(skip func(*peer, count.Copy) bool) {
 	for _, p := range vt.peers {
 		//mutant:voter-returns set false
 		unsolicited := p.member && !starting
-		if p == vt.self || !p.live || !unsolicited && !vt.requestsTransfer(p) {
+		if p == vt.self || !p.live {
+			continue
+		}
+		if !unsolicited && !vt.requestsTransfer(p) {
 			continue
 		}
 		t := &p.transfer
@@ -132,8 +139,10 @@ func (vt *voter) transferPending() bool {
 		if p.hello.Roster != vt.roster {
 			return justRemoved
 		}
+		done := p.transfer.roster == vt.roster && p.transfer.doneAt != 0
 		// The end of a transfer is announced in heartbeats, which are not acknowledged, so wait
 		// until three of them have been sent.
-		return p.hello.WantsTransfer && (p.transfer.roster != vt.roster || p.transfer.doneAt == 0 || vt.now-p.transfer.doneAt <= 2*vt.heartbeat())
+		announced := done && vt.now-p.transfer.doneAt > 2*vt.heartbeat()
+		return p.hello.WantsTransfer && !announced
 	})
 }

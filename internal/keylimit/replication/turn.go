@@ -37,7 +37,10 @@ func (c *Core) Receive(now int64, from string, packet []byte) (needsTurn bool) {
 		return true
 	}
 	hasFallback := in.BeginsWith(wire.KindExpiring)
-	if hasFallback && p.link.Expired(now, &h) || c.commander.resumedWithin(maxWait) && p.link.Stale(now, &h) {
+	if hasFallback && p.link.Expired(now, &h) { // the sender may have applied the fallback instead
+		return true
+	}
+	if c.commander.resumedWithin(maxWait) && p.link.Stale(now, &h) { // it waited out a pause, and its items were repeated elsewhere
 		return true
 	}
 	wasAtRest := p.live && !p.silent && !p.link.Busy()

@@ -128,7 +128,12 @@ func (vt *voter) weight() wire.Weight {
 	if vt.caughtUp {
 		return wire.CaughtUp
 	}
-	wasCaughtUp := func(p *peer) bool { return p.member && (p.hello.WasCaughtUp || p == vt.self && vt.wasCaughtUp()) }
+	wasCaughtUp := func(p *peer) bool {
+		if !p.member { // it takes no part in a round of the current members
+			return false
+		}
+		return p.hello.WasCaughtUp || p == vt.self && vt.wasCaughtUp()
+	}
 	received := func(p *peer) bool { return p == vt.self || p.transferReceived }
 	for _, f := range vt.pastRosters {
 		//mutant:catch-up-first/roster set false
@@ -171,8 +176,12 @@ func (vt *voter) update() {
 			p.transferReceived = p.transferReceived || vt.hasTransferred(p)
 		}
 	}
-	//mutant:catch-up-first set true at 3
-	if !vt.caughtUp && vt.self.member && (vt.caughtUpFromPastRosters() || vt.caughtUpFromVoters() || vt.caughtUpFromEveryone() || vt.markerConfirmed()) {
+	if vt.caughtUp || !vt.self.member {
+		return
+	}
+	//mutant:catch-up-first set true
+	hasCommittedCounts := vt.caughtUpFromPastRosters() || vt.caughtUpFromVoters() || vt.caughtUpFromEveryone() || vt.markerConfirmed()
+	if hasCommittedCounts {
 		if !vt.wasCaughtUp() && !vt.caughtUpFromVoters() && !vt.markerConfirmed() && vt.counts.Len() > 0 {
 			vt.counts.Seal() // all counts may have come from outdated disks, so count in new shards
 		}
@@ -195,9 +204,19 @@ func (vt *voter) markCaughtUp() {
 func (vt *voter) caughtUpFromPastRosters() bool {
 	for i, f := range vt.pastRosters {
 		hasCounts := func(p *peer) bool {
+			if p == vt.self && vt.wasCaughtUp() {
+				return true
+			}
+			if !vt.hasTransferred(p) {
+				return false
+			}
+			if i > 0 {
+				return true
+			}
+			// The members of the oldest roster must also supply the counts from before it. So they must
+			// have caught up under that roster or a later one.
 			was := p.hello.TransferRoster
-			return p == vt.self && vt.wasCaughtUp() || vt.hasTransferred(p) &&
-				(i > 0 || was == vt.roster || slices.ContainsFunc(vt.pastRosters, func(f rosterVersion) bool { return f.hash == was }))
+			return was == vt.roster || slices.ContainsFunc(vt.pastRosters, func(f rosterVersion) bool { return f.hash == was })
 		}
 		if vt.countPeers(f.names, hasCounts) < blockingSetSize(len(f.names)) {
 			return false
@@ -216,10 +235,16 @@ func (vt *voter) caughtUpFromVoters() bool {
 // caughtUpFromEveryone reports whether all members and all live non-members have sent their counts,
 // as at the first start of a cluster. None of them can then have a count that this node lacks.
 func (vt *voter) caughtUpFromEveryone() bool {
-	lacks := func(p *peer) bool {
-		return p != vt.self && (p.member || p.live) && !(vt.hasTransferred(p) && (!p.member || p.hello.TransferWeight != wire.NoWeight))
+	isAwaited := func(p *peer) bool {
+		switch {
+		case p == vt.self:
+			return false
+		case p.member: // a member whose vote had no weight may itself have lacked counts
+			return !vt.hasTransferred(p) || p.hello.TransferWeight == wire.NoWeight
+		}
+		return p.live && !vt.hasTransferred(p)
 	}
-	return vt.weight() != wire.NoWeight && !slices.ContainsFunc(vt.peers, lacks)
+	return vt.weight() != wire.NoWeight && !slices.ContainsFunc(vt.peers, isAwaited)
 }
 
 // expiryMargin is added to the lifetime of a strict count. It covers the duration of a voting

@@ -44,13 +44,22 @@ func (c *Core) VoterStatus(now int64) VoterStatus {
 	s.Fresh = !v.wasCaughtUp() && !slices.ContainsFunc(v.peers, func(p *peer) bool { return p.hello.WasCaughtUp })
 	for _, roster := range append(slices.Clone(v.pastRosters), v.current) {
 		for _, name := range roster.names {
-			if p := v.byName[name]; p == nil || p != v.self && !p.live && !v.hasTransferred(p) {
+			if v.isAbsent(name) {
 				s.Absent = append(s.Absent, name)
 			}
 		}
 	}
 	s.Absent = slices.Compact(slices.Sorted(slices.Values(s.Absent)))
 	return s
+}
+
+// isAbsent reports whether the named voter is unknown, or is dead and has not sent its counts.
+func (vt *voter) isAbsent(name string) bool {
+	p := vt.byName[name]
+	if p == nil {
+		return true
+	}
+	return p != vt.self && !p.live && !vt.hasTransferred(p)
 }
 
 // transfersComplete reports whether a majority is reachable, and no transfer of strict counts to
