@@ -299,7 +299,7 @@ func (t *Table) evictOne(now int64, id uint64) bool {
 				return true
 			}
 			seen++
-			if victim == nil || l.Level() < victim.Level() || l.Level() == victim.Level() && l.Used() < victim.Used() {
+			if victim == nil || hasLessUsage(l, victim) {
 				victim = l
 			}
 		}
@@ -312,4 +312,12 @@ func (t *Table) evictOne(now int64, id uint64) bool {
 	t.Remove(victim.ID, victim.Tag)
 	t.evicted++
 	return true
+}
+
+// hasLessUsage orders shards for eviction: by level, and then by the units used.
+func hasLessUsage(a, b *Shard) bool {
+	if a.Level() != b.Level() {
+		return a.Level() < b.Level()
+	}
+	return a.Used() < b.Used()
 }
