@@ -177,7 +177,12 @@ func (c *Call) setOverallCode() {
 func (c *Call) Closest() (closest *Status) {
 	least := uint32(math.MaxUint32)
 	for i := range c.Statuses {
-		if st := &c.Statuses[i]; st.Limit != nil && (st.Remaining < least || st.Over && !st.quota) {
+		st := &c.Statuses[i]
+		if st.Limit == nil { // nothing was counted
+			continue
+		}
+		refusesCall := st.Over && !st.quota // an exhausted quota may have an alternative
+		if refusesCall || st.Remaining < least {
 			closest, least = st, st.Remaining
 		}
 	}

@@ -48,8 +48,12 @@ func (s *Service) withOverride(c *Call, i int, m tree.Match) tree.Match {
 func (s *Service) reportRefusals(c *Call) {
 	for i := 0; i < len(c.Statuses) && (c.Over || c.Shadowed); i++ {
 		st := &c.Statuses[i]
-		refuses := st.Exceeded && (!st.Over || !st.quota || c.Over || c.Settings.Shadow)
-		if refuses && s.identify(c, st, st.match) {
+		if !st.Exceeded {
+			continue
+		}
+		// Quotas are alternatives, so an exhausted one has refused nothing if the call passed on another.
+		passedOnOtherQuota := st.Over && st.quota && !c.Over && !c.Settings.Shadow
+		if !passedOnOtherQuota && s.identify(c, st, st.match) {
 			st.rule.Report(keylimit.Refused, st.key, c.name, st.rule.public)
 			s.recent.put(st)
 		}

@@ -33,7 +33,8 @@ func (d *Descriptor) model() (m model) {
 func (c *Call) evaluateQuotas() {
 	for i := range c.Statuses {
 		st := &c.Statuses[i]
-		st.quota = !st.Unlimited && (c.Settings.Quota || st.Limit != nil && st.Limit.Quota)
+		configuredAsQuota := c.Settings.Quota || st.Limit != nil && st.Limit.Quota // for all limits, or for this one
+		st.quota = configuredAsQuota && !st.Unlimited
 		if st.spent = st.quota && st.Over; st.spent {
 			c.mark(c.Descriptors[i].model())
 		}

@@ -90,7 +90,8 @@ func (set *ruleSet) ofTree(treeRule tree.Rule) *Rule {
 		if step.Open {
 			l.Per = append(l.Per, policy.Source{From: policy.Descriptor, Name: step.Key})
 			isAddress := step.Key == "remote_address" || step.Key == "masked_remote_address"
-			r.public = r.public && (set.service.deps.Names || step.Fixed || step.InMetrics || isAddress)
+			mayShowValue := set.service.deps.Names || step.Fixed || step.InMetrics || isAddress
+			r.public = r.public && mayShowValue // one value that may be a secret hides the entire key
 		}
 	}
 	r.Entry = set.sums.Describe(l)
@@ -176,7 +177,9 @@ func (r *Rule) entriesOf(key string) (entries []tree.Entry) {
 	parts := strings.Split(key, policy.Separator)
 	for i, part := range parts {
 		parts[i] = strings.TrimSpace(part)
-		if name, value, ok := strings.Cut(parts[i], "="); ok && (r.IsDomain() || i < len(r.steps) && name == r.steps[i].Key) {
+		name, value, isPair := strings.Cut(parts[i], "=")
+		isExpectedName := r.IsDomain() || i < len(r.steps) && name == r.steps[i].Key // a domain's rule accepts any descriptor
+		if isPair && isExpectedName {
 			entries = append(entries, tree.Entry{Key: name, Value: unescape(value)})
 		}
 	}
