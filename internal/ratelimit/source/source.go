@@ -187,7 +187,10 @@ func (c Dir) list() ([]string, error) {
 // is denied.
 func isUnlistable(err error, dir string) bool {
 	failed, ok := errors.AsType[*fs.PathError](err)
-	return ok && failed.Path == dir && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission))
+	if !ok || failed.Path != dir {
+		return false
+	}
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission)
 }
 
 type lister struct {
