@@ -205,7 +205,8 @@ func (r *reader) rateLimit(d *Descriptor, key, n *yaml.Node) (counted bool) {
 
 func (r *reader) requests(n *yaml.Node) uint32 {
 	i, ok := r.scalar(n).(int64)
-	if !ok && !isNull(n) || i < 0 || i > math.MaxUint32 {
+	hasWrongType := !ok && !isNull(n) // null is allowed, and reads as 0
+	if hasWrongType || i < 0 || i > math.MaxUint32 {
 		r.errorf(n, notRequests, n.Value)
 	}
 	return uint32(i)
