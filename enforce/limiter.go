@@ -84,7 +84,9 @@ func (l *Limiter) Succeed(now int64, cfg LimiterConfig, from []int, steps []Step
 func checkClassMapping(before, after int, from []int) {
 	ok := len(from) == after
 	for k, old := range from {
-		ok = ok && (old < 0 || old < before && slices.Index(from, old) == k)
+		if old >= 0 { // the class is not new, so its predecessor must exist and have no other successor
+			ok = ok && old < before && slices.Index(from, old) == k
+		}
 	}
 	if !ok {
 		panic(fmt.Sprintf("enforce: Succeed: cannot map %d new classes to %d old ones by %v", after, before, from))
