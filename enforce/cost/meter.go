@@ -221,5 +221,8 @@ const statusOverloaded = 529
 // declined reports whether an HTTP status means that the backend did not start processing the
 // request.
 func declined(status int) bool {
-	return status/100 == 4 && status != http.StatusRequestTimeout || status == http.StatusServiceUnavailable || status == statusOverloaded
+	if status/100 == 4 {
+		return status != http.StatusRequestTimeout
+	}
+	return status == http.StatusServiceUnavailable || status == statusOverloaded
 }

@@ -79,7 +79,9 @@ func (m *Meter) endTokens(now int64, e Ending) (paid, spent int64, o Outcome) {
 	// though the provider may have done work. A caller that received the ID of a background job is
 	// charged, because it can still fetch the result.
 	queued := call.Request != nil && call.Request.Background
-	if o == Broken && call.Interrupted && !a.HasText() && (m.bytes == 0 || m.streams && !queued) {
+	backendFailed := o == Broken && call.Interrupted
+	gotOtherOutput := m.bytes != 0 && (!m.streams || queued) // part of a body that is no stream, or the job's ID
+	if backendFailed && !a.HasText() && !gotOtherOutput {
 		call.Usage = llm.Usage{}
 		call.Outage = true
 		spent = 0
@@ -97,8 +99,11 @@ func (m *Meter) unserved(sent, complete bool) (is, outage bool) {
 		return false, false
 	case declined(m.status), m.status >= http.StatusMultipleChoices && !a.HasText():
 		return true, m.status >= http.StatusInternalServerError || m.status == http.StatusTooManyRequests || m.status == http.StatusRequestTimeout
+	case complete && a.IsTokenCountOnly():
+		return true, false
 	default:
-		return complete && a.IsTokenCountOnly() || m.llmRequest() != nil && m.llmRequest().Free && !a.HasText(), false
+		req := m.llmRequest()
+		return req != nil && req.Free && !a.HasText(), false
 	}
 }
 
@@ -169,7 +174,12 @@ const (
 // minutes, read the short answer, and leave before the usage arrives.
 func (m *Meter) hiddenOutput(req *llm.Request, t *llm.Tally) (tokens int64) {
 	_, stated, _ := m.response.Reports()
-	if req.API == llm.Session || billstate.CallOf(&m.bill.tickets).Interrupted || stated && m.response.HasText() {
+	switch {
+	case req.API == llm.Session: // a session is charged turn by turn
+		return 0
+	case billstate.CallOf(&m.bill.tickets).Interrupted: // the response broke off, and the client did not leave
+		return 0
+	case stated && m.response.HasText(): // the usage arrived in time, so no output is hidden
 		return 0
 	}
 	if m.response.HasText() {
