@@ -14,7 +14,11 @@ import (
 // key limit is shown if it has less remaining. A budget class is shown only if the tree has no
 // limit, because a class's remaining tokens are those of one node and refill within moments.
 func (j *result) replaces(st *ratelimit.Status) bool {
-	return j.answers != nil && j.limit.Exists() && (st == nil || st.Limit == nil || j.ofKey && j.limit.Remaining < int64(st.Remaining))
+	if j.answers == nil || !j.limit.Exists() {
+		return false
+	}
+	treeHasLimit := st != nil && st.Limit != nil
+	return !treeHasLimit || j.ofKey && j.limit.Remaining < int64(st.Remaining)
 }
 
 // writeTreeHeaders writes the quota headers of the limit that is closest to being reached. decided
