@@ -38,7 +38,11 @@ func grantFor(rate allocator.Rate, cost int64) (g grant) {
 		return g.fill > 0 && micro-int64(g.fill)*unit/int64(g.seconds) <= micro/nearEnough
 	}
 	try := func(n, s int64) {
-		if n > 0 && s <= secondsMax && (g.fill == 0 || n*int64(g.seconds) > int64(g.fill)*s) {
+		if n <= 0 || s > secondsMax {
+			return
+		}
+		isFaster := n*int64(g.seconds) > int64(g.fill)*s // n requests in s seconds, compared with the best grant so far
+		if g.fill == 0 || isFaster {
 			g = grant{fill: uint32(n), seconds: uint32(s)}
 		}
 	}

@@ -467,11 +467,15 @@ func (p *planner) markUnsent(now int64, actions []action) {
 // bucket ids that have no budget class, and in shadow mode.
 func (p *planner) blankets(now int64, subs []*sub, pass bool) {
 	for _, s := range subs {
-		if p.stopped || s.poll != nil || s.meter.silent(now) || s.assigned && now-s.sentAt < renewal(p.t.ttl) {
+		if p.stopped || s.poll != nil || s.meter.silent(now) {
+			continue
+		}
+		if s.assigned && now-s.sentAt < renewal(p.t.ttl) { // its rule is not yet due for renewal
 			continue
 		}
 		a := action{verb: deny, ttl: p.t.ttl, order: 1, sub: s, before: s.lastSent(now)}
-		if pass || p.cfg.Shadow || s.target != nil && s.target.Allow {
+		exempt := s.target != nil && s.target.Allow
+		if pass || p.cfg.Shadow || exempt {
 			a.verb = allow
 		}
 		s.assigned = true

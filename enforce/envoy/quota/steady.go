@@ -123,9 +123,7 @@ func (p *planner) settle(now int64, x *pool) bool {
 	next := enforce.Hold{Until: p.t.horizon(now, p.t.ttl)}
 	unchanged := len(x.subs) > 0 && !p.stopped && x.local.smooth == 0 && x.stranded(now) == 0 && x.departedCounts.admitted+x.departedCounts.refused == 0
 	for _, s := range x.subs {
-		a := s.poll
-		unchanged = unchanged && a != nil && a.acknowledged && s.stream.session.number != 0 && !s.silent(now) &&
-			s.reserved == a.target && s.reserved == s.outstanding(now) && (p.inShadow(x) || a.offer.Until == next.Until)
+		unchanged = unchanged && p.maySettle(now, x, s, next.Until)
 		next.Rate += s.reserved
 	}
 	if !unchanged {
@@ -139,6 +137,21 @@ func (p *planner) settle(now int64, x *pool) bool {
 		p.steadyUntil = next.Until
 	}
 	return true
+}
+
+// maySettle reports whether the subscription s lets its pool x become steady, with a reservation
+// that ends at until.
+func (p *planner) maySettle(now int64, x *pool, s *sub, until int64) bool {
+	a := s.poll
+	switch {
+	case a == nil, !a.acknowledged: // it is an Envoy's, or the proxy has not acknowledged a quota
+		return false
+	case s.stream.session.number == 0, s.silent(now): // only the polls of a session renew a steady quota
+		return false
+	case s.reserved != a.target, s.reserved != s.outstanding(now): // its rate is still changing
+		return false
+	}
+	return p.inShadow(x) || a.offer.Until == until
 }
 
 // checkSteady extends the reservations of the steady pools, or activates them.
