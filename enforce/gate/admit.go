@@ -95,7 +95,7 @@ func (a *admitter) decide(ctx context.Context, c *call, proxied *http.Request) (
 	}
 	status = a.payKeys(ctx, c, proxied) // before the budgets, so that a request refused by a key limit does not count as demand
 	a.watchForwarding(c)
-	if !c.matchedRule && !c.wait.attempt.IsRetry() && (a.rules.patterns.Len() > 0 || c.keyCheck == nil) {
+	if !c.matchedRule && !c.wait.attempt.IsRetry() && !a.hasOnlyKeyLimits(c) {
 		a.counters.unknown.Add(1)
 	}
 	if status != http.StatusOK {
@@ -125,6 +125,12 @@ func (a *admitter) decide(ctx context.Context, c *call, proxied *http.Request) (
 		c.measurement.AttachKeys(c.keyCheck)
 	}
 	return http.StatusOK
+}
+
+// hasOnlyKeyLimits reports whether key limits check the request at a listener without rules. Such a
+// request is not expected to match a rule.
+func (a *admitter) hasOnlyKeyLimits(c *call) bool {
+	return a.rules.patterns.Len() == 0 && c.keyCheck != nil
 }
 
 // payKeys charges the request's key limits, and returns the result as an HTTP status. proxied is

@@ -194,7 +194,8 @@ func (c *Config) validateBackendSets(bad func(field, format string, args ...any)
 		}
 		chosen = chosen || len(r.Backends) > 0
 	}
-	if chosen && (len(c.Backends) == 0 || c.Check.Enabled || c.Steering != nil || c.Concurrency.PerBackend > 0) {
+	isPlainProxy := len(c.Backends) > 0 && !c.Check.Enabled && c.Steering == nil && c.Concurrency.PerBackend <= 0
+	if chosen && !isPlainProxy {
 		bad("backends", "those of rules, and those with budgets, need a listener that has backends and no check, steering or concurrency.per_backend")
 	}
 }

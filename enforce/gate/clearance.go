@@ -167,10 +167,11 @@ func (g *Gate) grant(h http.Header, r *http.Request, c *call) {
 // offerGrant adds grantField to an admitted check. The public can reach the check path of a listener
 // with backends, so such a listener offers nothing.
 func (g *Gate) offerGrant(h http.Header, r *http.Request, c *call) {
-	if g.cfg.Clearance == nil || !c.Parsed.Trusted && !c.visitor.proxyGrants || len(g.cfg.Backends) > 0 {
+	if g.cfg.Clearance == nil || len(g.cfg.Backends) > 0 {
 		return
 	}
-	if !g.needsClearance(c) {
+	fromProxy := c.Parsed.Trusted || c.visitor.proxyGrants // a trusted one, or one that handles grantField
+	if !fromProxy || !g.needsClearance(c) {
 		return
 	}
 	if cookies := g.grantCookies(r, &c.Parsed, clearance.Site{}); cookies != nil { // the proxies pass on only one

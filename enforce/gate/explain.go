@@ -72,7 +72,9 @@ func (g *Gate) explainArrival(r *http.Request, c *call, result *dryrun.Result) {
 		result.Status, result.Problem = problem.Status, problem.Detail
 	}
 	c.Parsed.Read(r, &g.trust)
-	if g.pages != nil && (g.isPageRequest(r) || g.isModuleRequest(r)) || result.Status == 0 && asksForTeamLimits(&c.Parsed) {
+	asksForPage := g.pages != nil && (g.isPageRequest(r) || g.isModuleRequest(r))
+	getsTeamLimits := result.Status == 0 && asksForTeamLimits(&c.Parsed) // only if it was not refused above
+	if asksForPage || getsTeamLimits {
 		result.Status, result.Problem, result.Exempt = 0, "", "the node serves this path itself"
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/httpserver"
-	"github.com/subak-io/subak/enforce/internal/modelcall"
 )
 
 // This file reports requests to their connections, for Limits.Refusals. internal/httpserver/pause.go
@@ -73,7 +72,7 @@ func (c *call) forConnection(r *http.Request) httpserver.Request {
 // has cancelled it. A check never counts, because a proxy admits a request whose check is late.
 func (g *Gate) reportToConnection(r *http.Request, c *call) {
 	f := &c.Parsed
-	if c.verdict == http.StatusOK || c.viaServeAsk || g.isCheck(r) || f.Team != "" && f.Path == modelcall.TeamLimitsPath {
+	if c.verdict == http.StatusOK || c.viaServeAsk || g.isCheck(r) || asksForTeamLimits(f) {
 		return
 	}
 	if connection := httpserver.PauserOf(r.Context()); connection != nil {

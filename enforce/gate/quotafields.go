@@ -44,11 +44,19 @@ func addQuotaBeside(h http.Header, status int, fields HeaderMode, binding *keyap
 	}
 }
 
+// refusedByLimit reports whether a backend's response says that one of its own limits has refused
+// the request.
 func refusedByLimit(h http.Header, status int) bool {
 	const resourceExhausted = "8"
-	return status == http.StatusTooManyRequests ||
-		h["Retry-After"] != nil && (status == http.StatusForbidden || status == http.StatusServiceUnavailable) ||
-		len(h["Grpc-Status"]) > 0 && h["Grpc-Status"][0] == resourceExhausted
+	switch status {
+	case http.StatusTooManyRequests:
+		return true
+	case http.StatusForbidden, http.StatusServiceUnavailable: // without Retry-After, these may have other causes
+		if h["Retry-After"] != nil {
+			return true
+		}
+	}
+	return len(h["Grpc-Status"]) > 0 && h["Grpc-Status"][0] == resourceExhausted
 }
 
 func inOrder(ours, theirs []string, theirsFirst bool) []string {

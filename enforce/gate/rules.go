@@ -96,7 +96,12 @@ func (s *ruleSet) addOverrides(c *call, own []int, charges []charging.Charge) []
 // from the request's first charge. It never uses the setting of a rule that matched only through a
 // method override header, because a client could then choose its tenant by sending that header.
 func (s *ruleSet) tenantSource(c *call) *charging.TenantSource {
-	if c.onlyOverridePays || c.Exempt && c.model.Tracked() || c.bill.Free() && !c.Exempt {
+	switch {
+	case c.onlyOverridePays:
+		return &c.Backends.Tenant
+	case c.Exempt && c.model.Tracked(): // no budget is charged, but the model call is still accounted for
+		return &c.Backends.Tenant
+	case c.bill.Free() && !c.Exempt: // there is no charge to take the tenant from
 		return &c.Backends.Tenant
 	}
 	return nil
@@ -147,7 +152,8 @@ func (s *ruleSet) compileRules() error {
 	for i, charges := range s.charges {
 		allow := s.cfg.Rules[i].Allow
 		patterns[i].Void = charges == nil && !allow
-		patterns[i].Cheap = allow || len(charges) > 0 && len(s.fallback) > 0 && charges[0].Cost < s.fallback[0].Cost
+		cheaperThanDefault := len(charges) > 0 && len(s.fallback) > 0 && charges[0].Cost < s.fallback[0].Cost
+		patterns[i].Cheap = allow || cheaperThanDefault
 	}
 	s.patterns = match.NewRules(patterns)
 	return errors.Join(errs...)
@@ -163,7 +169,9 @@ func (s *ruleSet) chargesOf(r Rule) ([]charging.Charge, error) {
 		r.Charges = s.cfg.Charges
 	}
 	if r.Target.Budget == "" && !haveBudgets(s.cfg.backendsOf(&r)) {
-		if r.Target.Class != "" || len(r.Backends) == 0 && r.Wait == 0 && r.Tenant == (TenantSource{}) {
+		// A rule that only chooses backends, a wait or a tenant needs no budget. Any other rule does.
+		hasOtherPurpose := len(r.Backends) > 0 || r.Wait != 0 || r.Tenant != (TenantSource{})
+		if r.Target.Class != "" || !hasOtherPurpose {
 			_, err := s.class(r.Target)
 			return nil, err
 		}

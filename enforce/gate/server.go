@@ -60,7 +60,10 @@ func (fastGate) FastPathAwaitsBodies() bool { return false }
 // exchange is recycled only on the fast path, because any other caller may still read the headers.
 // The fast path reads them again only for trailers, which such a response lacks.
 func (g *Gate) releaseRequest(w http.ResponseWriter, r *http.Request, c *call) {
-	if c.verdict == http.StatusTooManyRequests || g.isCheck(r) || c.ended != nil && httpserver.OnFastPath(w) && c.ended.Recycle() {
+	switch {
+	case c.verdict == http.StatusTooManyRequests, g.isCheck(r): // the gate has responded itself
+		httpserver.Release(w)
+	case c.ended != nil && httpserver.OnFastPath(w) && c.ended.Recycle(): // the proxy has finished with the request
 		httpserver.Release(w)
 	}
 }
@@ -94,8 +97,12 @@ func (s *Server) ReloadTLS() error {
 // KeepsBodies reports whether the listener may buffer entire request bodies in memory. A reload
 // that changes the result needs a new Server.
 func (c Config) KeepsBodies() bool {
-	return len(c.Backends) > 0 && (c.style() == answer.WithError || c.Wait > 0 || haveBudgets(c.Backends) ||
-		slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Wait > 0 || haveBudgets(r.Backends) }))
+	if len(c.Backends) == 0 {
+		return false
+	}
+	frontsModels := c.style() == answer.WithError
+	return frontsModels || c.Wait > 0 || haveBudgets(c.Backends) ||
+		slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Wait > 0 || haveBudgets(r.Backends) })
 }
 
 // NewLimitAPI is for use by the node. It returns the handler of the limit API, to be served by a

@@ -170,7 +170,8 @@ func (a *admitter) yields(c *call) bool {
 
 // refusedProvisionally reports whether a request's first attempt was refused without being counted.
 func (c *call) refusedProvisionally() bool {
-	return c.verdict == http.StatusTooManyRequests && c.Problem == nil && (c.wait.attempt.WillRetry() || c.keyCheck.WillWait())
+	refusedByLimits := c.verdict == http.StatusTooManyRequests && c.Problem == nil
+	return refusedByLimits && (c.wait.attempt.WillRetry() || c.keyCheck.WillWait())
 }
 
 // waitAfterRefusal queues a request that was refused provisionally, or makes its final attempt if waiting cannot help.
