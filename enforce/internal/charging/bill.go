@@ -55,8 +55,10 @@ func Merge(list, more []Charge) []Charge {
 }
 
 func (c Charge) sameBucket(other Charge) bool {
-	return c.To == other.To && c.Variable == other.Variable && c.Tenant == other.Tenant &&
-		(c.Egress == nil || other.Egress == nil || c.Egress == other.Egress)
+	if c.To != other.To || c.Variable != other.Variable || c.Tenant != other.Tenant {
+		return false
+	}
+	return c.Egress == nil || other.Egress == nil || c.Egress == other.Egress // a merged charge has only one egress class
 }
 
 // Bill holds all charges of one request, with an admission ticket for each. It is kept on the

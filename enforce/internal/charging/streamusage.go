@@ -43,7 +43,11 @@ const maxErrorBytes = 4 << 10
 // added, as Mistral and some older servers do. If so, it restores the client's original request so
 // that it can be sent again.
 func (m *Measurement) RetryWithoutUsageOption(res *http.Response) bool {
-	if m == nil || !m.usageRequested || res == nil || res.StatusCode != http.StatusBadRequest && res.StatusCode != http.StatusUnprocessableEntity {
+	if m == nil || !m.usageRequested || res == nil {
+		return false
+	}
+	rejectedAsInvalid := res.StatusCode == http.StatusBadRequest || res.StatusCode == http.StatusUnprocessableEntity
+	if !rejectedAsInvalid {
 		return false
 	}
 	body := bufio.NewReaderSize(res.Body, maxErrorBytes)
