@@ -37,7 +37,10 @@ func rateAt(profile []Quota, t int64) allocator.Rate {
 
 func ordered(profile []Quota) bool {
 	for i, h := range profile {
-		if h.Rate < 0 || h.Rate > bucket.MaxRate || i > 0 && (h.Until <= profile[i-1].Until || h.Rate >= profile[i-1].Rate) {
+		switch {
+		case h.Rate < 0 || h.Rate > bucket.MaxRate:
+			return false
+		case i > 0 && (h.Until <= profile[i-1].Until || h.Rate >= profile[i-1].Rate): // Until must rise, and Rate must fall
 			return false
 		}
 	}
