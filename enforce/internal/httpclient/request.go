@@ -17,9 +17,16 @@ const requestBytesMax = 8 << 10
 
 // simple reports whether a request needs no special handling, apart from its header fields.
 func simple(r *http.Request) bool {
-	return r.Body == nil && r.ContentLength == 0 && len(r.TransferEncoding) == 0 && len(r.Trailer) == 0 && !r.Close &&
-		r.URL.Scheme == "http" && plainHost(r.URL.Host) && (r.Host == "" || plainHost(r.Host)) &&
-		r.Method != http.MethodConnect && httpguts.ValidHeaderFieldName(r.Method) // both are tokens
+	mayHaveBody := r.Body != nil || r.ContentLength != 0 || len(r.TransferEncoding) > 0 || len(r.Trailer) > 0
+	switch {
+	case mayHaveBody, r.Close:
+		return false
+	case r.URL.Scheme != "http", !plainHost(r.URL.Host):
+		return false
+	case r.Host != "" && !plainHost(r.Host): // an empty Host stands for the URL's
+		return false
+	}
+	return r.Method != http.MethodConnect && httpguts.ValidHeaderFieldName(r.Method) // methods and field names are both tokens
 }
 
 // plainHost reports whether a host is valid, and needs neither Punycode nor removal of an IPv6
