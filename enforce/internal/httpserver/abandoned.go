@@ -81,7 +81,10 @@ func SendLine(request context.Context, w http.ResponseWriter, line []byte, late 
 	}
 	_, _ = w.Write([]byte{'\n'})
 	err := response.Flush()
-	return late() && (err != nil || c != nil && c.rejectedWrite())
+	if !late() {
+		return false
+	}
+	return err != nil || c != nil && c.rejectedWrite() // a write can succeed although the client has closed the connection
 }
 
 // rejectedWrite reports whether the client had closed the connection before the last write, which succeeded.

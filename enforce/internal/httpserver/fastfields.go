@@ -119,7 +119,8 @@ func (w *fastResponse) commitHead(start []byte) {
 		}
 		head = append(append(append(head, "Date: "...), w.date...), "\r\n"...)
 	}
-	if w.implied.length && w.returned && (!w.toHEAD || len(start) > 0) {
+	knowsLength := w.returned && (!w.toHEAD || len(start) > 0) // a handler may omit the body for HEAD
+	if w.implied.length && knowsLength {
 		w.length = int64(len(start))
 		head = append(strconv.AppendInt(append(head, "Content-Length: "...), w.length, 10), "\r\n"...)
 	}

@@ -191,8 +191,12 @@ func (r *fastRequest) parseTarget() (ok bool) {
 }
 
 func literalInPath(c byte) bool {
-	return 'a' <= c|0x20 && c|0x20 <= 'z' || '0' <= c && c <= '9' || c == '/' || c == '.' || c == '-' || c == '_'
+	return isLetter(c) || isDigit(c) || c == '/' || c == '.' || c == '-' || c == '_'
 }
+
+func isLetter(c byte) bool { return 'a' <= c|0x20 && c|0x20 <= 'z' }
+
+func isDigit(c byte) bool { return '0' <= c && c <= '9' }
 
 // field parses the header in position i.
 func (p *fastParser) field(i int, line []byte, remember bool) (f requestField, ok bool) {
@@ -251,7 +255,11 @@ func (r *fastRequest) add(i int, name, value string) (ok bool) {
 			return false
 		}
 	case "Connection":
-		if r.Close = isToken(value, "close"); earlier != nil || !r.Close && (r.ProtoMinor == 0 || !isToken(value, "keep-alive")) {
+		r.Close = isToken(value, "close")
+		if earlier != nil {
+			return false
+		}
+		if !r.Close && (r.ProtoMinor == 0 || !isToken(value, "keep-alive")) { // the only other simple value is keep-alive in HTTP/1.1
 			return false
 		}
 	}

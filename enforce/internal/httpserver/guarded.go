@@ -248,7 +248,10 @@ func (c *guarded) probe() (err error) {
 		return nil // the write in progress will detect a reset
 	}
 	defer c.writing.Unlock()
-	if c.silent++; (c.finMeansGone || c.finEndsRequest.Load()) && c.responding && c.silent > silentProbes && !c.hijacked.Load() && c.ended {
+	c.silent++
+	finIsDisconnect := c.finMeansGone || c.finEndsRequest.Load() // see silentProbes
+	responseIsIdle := c.responding && c.silent > silentProbes
+	if finIsDisconnect && responseIsIdle && !c.hijacked.Load() && c.ended {
 		return io.EOF
 	}
 	if c.responding || c.probed || c.hijacked.Load() {

@@ -84,7 +84,14 @@ func (a *refusalAccount) admit(now time.Duration, rate *refusalRate) (counts boo
 func (a *refusalAccount) refuse(now, pauseMax time.Duration, rate *refusalRate, flooded bool) (until time.Duration) {
 	a.inFlood = flooded || a.inFlood && a.paidAt > now
 	a.paidAt = max(a.paidAt, now) + rate.interval
-	a.large = a.visitor || !a.inFlood && (a.large || a.paidAt-now > rate.small && rate.takeSpareBurst(now))
+	switch {
+	case a.visitor: // it keeps the large burst even in a flood
+		a.large = true
+	case a.inFlood:
+		a.large = false
+	case !a.large && a.paidAt-now > rate.small: // the small burst is spent
+		a.large = rate.takeSpareBurst(now)
+	}
 	a.paidAt = min(a.paidAt, now+a.burst(rate)+pauseMax)
 	return a.paidAt - a.burst(rate)
 }
