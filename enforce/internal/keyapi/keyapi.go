@@ -92,8 +92,10 @@ func (t *Result) Refuses() bool { return t.Limit.Cause != cause.None }
 // does. It compares whole seconds, as the client sees them in Retry-After, and returns false for a
 // tie.
 func (t *Result) OutlastedBy(budget *binding.Limit) bool {
-	return budget.Cause != cause.None && !t.Limit.Cause.Final() &&
-		(budget.Cause.Final() || answer.Seconds(budget.Reset) > answer.Seconds(t.Limit.Reset))
+	if budget.Cause == cause.None || t.Limit.Cause.Final() { // nothing outlasts a final refusal
+		return false
+	}
+	return budget.Cause.Final() || answer.Seconds(budget.Reset) > answer.Seconds(t.Limit.Reset)
 }
 
 // Or replaces this result by other, the result of another limit for the same request, if other is
