@@ -47,5 +47,13 @@ func (h *Check) Probed() bool { return h != nil && h.attempt.Kind == Probe }
 
 // WillWait reports whether the refusal by the latest Pay is provisional.
 func (h *Check) WillWait() bool {
-	return h != nil && (h.attempt.WillRetry() || h.attempt.ForStatus && h.AwaitsStatus() || h.ClassWait() > 0)
+	switch {
+	case h == nil:
+		return false
+	case h.attempt.WillRetry():
+		return true
+	case h.attempt.ForStatus && h.AwaitsStatus(): // it waits for the status of its key's earlier requests
+		return true
+	}
+	return h.ClassWait() > 0
 }

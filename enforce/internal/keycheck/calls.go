@@ -85,12 +85,13 @@ func (h *Check) addCall(l *limit, c *Call, key []string) (err error) {
 	}
 	for k, part := range key {
 		var f match.Request
+		isMissingHeader := part == "" && it.per[k].From != policy.Host // a header may be missing, but the request's host may not
 		if it.per[k].From == policy.Client {
 			if f.Client, err = netip.ParseAddr(part); err != nil {
 				return fmt.Errorf("part %d of a key of %s must be an IP address", k+1, l.Name)
 			}
 			part = ""
-		} else if it.per[k].IsHost() && !hostname.IsNormal(part) && (part != "" || it.per[k].From == policy.Host) { // a header may be missing
+		} else if it.per[k].IsHost() && !hostname.IsNormal(part) && !isMissingHeader {
 			if part, err = policy.CanonicalHost(strings.Clone(part)); err != nil { // the copy keeps the key from escaping
 				return fmt.Errorf("part %d of a key of %s: %w", k+1, l.Name, err)
 			}

@@ -221,7 +221,8 @@ func (h *Check) Pay(ctx context.Context, attempt Attempt) bool {
 		it := &h.items[i]
 		h.addCharges(it)
 		h.ok = h.ok && (it.refusal == cause.None || it.Shadow)
-		if (it.direct || h.reserves || h.PaidWork) && h.HoldFor > 0 && h.calls == 0 {
+		needsOwner := it.direct || h.reserves || h.PaidWork
+		if needsOwner && h.holdsForRequest() {
 			// Only the key's owner knows its holds and its ban, so a client must not be able to end
 			// the wait for the owner. The counter bounds that wait.
 			ctx = context.WithoutCancel(ctx)
@@ -245,6 +246,9 @@ func (h *Check) Pay(ctx context.Context, attempt Attempt) bool {
 	}
 	return h.ok
 }
+
+// holdsForRequest reports whether h checks a request that can take holds, and not calls from AddCall.
+func (h *Check) holdsForRequest() bool { return h.HoldFor > 0 && h.calls == 0 }
 
 // decide sets the verdicts of the charges.
 func (h *Check) decide(ctx context.Context) (ok bool) {
@@ -306,7 +310,8 @@ func (h *Check) addCharges(it *item) {
 	if it.Concurrent > 0 || h.holdsAmounts(it) {
 		h.prepareHolds(it, from)
 	}
-	if (h.ModelCall || h.PaidWork) && it.cost.Varies && h.TakesReservations() {
+	atModelProvider := h.ModelCall || h.PaidWork
+	if atModelProvider && it.cost.Varies && h.TakesReservations() {
 		h.reserve(it, from)
 	}
 	if it.outgoing {
@@ -456,7 +461,11 @@ func causeOf(c *keylimit.Charge) cause.Cause {
 func (h *Check) ChargeCompleted() {
 	for i := 0; h != nil && i < len(h.items); i++ {
 		it := &h.items[i]
-		if why := h.refusalOf(it); it.cost.Done == 0 || why != cause.None && (it.Shadow || h.Shadow) {
+		if it.cost.Done == 0 {
+			continue
+		}
+		inShadow := it.Shadow || h.Shadow
+		if inShadow && h.refusalOf(it) != cause.None {
 			continue
 		}
 		for k := it.chargeSpan.from; k < it.chargeSpan.to; k++ {

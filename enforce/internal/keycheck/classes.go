@@ -160,7 +160,10 @@ func (h *Check) ClearanceHelps() (helps bool) {
 	for i := 0; h != nil && i < len(h.items); i++ {
 		it := &h.items[i]
 		if why := h.refusalOf(it); why != cause.None && !it.Shadow {
-			if !it.clearable || why != cause.KeyLimit || !it.avoidable && h.refusedOutsideClass(it) {
+			if !it.clearable || why != cause.KeyLimit {
+				return false
+			}
+			if !it.avoidable && h.refusedOutsideClass(it) { // a clearance would only raise the class, and all classes share this amount
 				return false
 			}
 			helps = true

@@ -92,7 +92,11 @@ func (h *Check) addDescriptor(l *limit, d *Descriptor, all []Descriptor) {
 // first returns the value of an entry that describes the request, with or without HTTP/2's colon.
 func (d *Descriptor) first(names ...string) string {
 	for _, e := range d.Entries {
-		if e.Key != "" && (slices.Contains(names, e.Key) || e.Key[0] == ':' && slices.Contains(names, e.Key[1:])) {
+		if e.Key == "" {
+			continue
+		}
+		isPseudoHeader := e.Key[0] == ':'
+		if slices.Contains(names, e.Key) || isPseudoHeader && slices.Contains(names, e.Key[1:]) {
 			return e.Value
 		}
 	}

@@ -41,7 +41,11 @@ func (h *Check) logAmount(e *accesslog.Entry, result *keyapi.Result) {
 // limit that has some. The limit with the least remaining is often one per visitor.
 func (h *Check) className(limit string) (name string) {
 	for i := 0; h.inClass && i < len(h.items); i++ {
-		if it := &h.items[i]; it.classes != nil && !it.outgoing && (name == "" || it.Name == limit) {
+		it := &h.items[i]
+		if it.classes == nil || it.outgoing {
+			continue
+		}
+		if name == "" || it.Name == limit {
 			name = it.Classes[it.class].Name
 		}
 	}

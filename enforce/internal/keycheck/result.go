@@ -26,7 +26,9 @@ func (h *Check) resultOf(counts func(*item) bool) (result keyapi.Result) {
 		if it := &h.items[i]; counts(it) {
 			h.each(it, func(amount keyapi.Result, c *keylimit.Charge) {
 				// Free slots are always few, and would hide the quota by which a client paces itself.
-				if it.Concurrent == 0 || amount.Refuses() || !c.IsSlot() || h.calls > 0 && result.Answers == nil {
+				// A call from AddCall gets them only if it has no other result so far.
+				isFreeSlot := it.Concurrent != 0 && !amount.Refuses() && c.IsSlot()
+				if !isFreeSlot || h.calls > 0 && result.Answers == nil {
 					result.Or(amount)
 				}
 			})
@@ -68,7 +70,9 @@ func (l *limit) describe(c *keylimit.Charge) binding.Limit {
 		b.Remaining, b.Reset = 0, c.Retry
 		// Renews means that the day's or month's quota is used up. A minority partition also
 		// refuses requests while quota remains, but with a short retry delay, so exclude that case.
-		b.Renews = b.Name != "" && b.Cause == cause.KeyLimit && (c.Retry > count.MinorityRetry || c.Retry >= c.Reset)
+		byCalendarQuota := b.Name != "" && b.Cause == cause.KeyLimit
+		inMinority := c.Retry <= count.MinorityRetry && c.Retry < c.Reset
+		b.Renews = byCalendarQuota && !inMinority
 	case c.Rule.Kind == count.Bucket:
 		b = b.With(c.Remaining, c.Reset)
 	default: // expiry times are rounded up, so a new one-minute window would otherwise show as 61 s
