@@ -231,9 +231,15 @@ func readDuration(r *reader) (time.Duration, bool) {
 }
 
 func isName(name string) bool {
-	return name != "" && len(name) <= maxNameBytes && !strings.ContainsFunc(name, func(r rune) bool {
-		return !('a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || r == '.' || r == '-' || r == '_')
-	})
+	return name != "" && len(name) <= maxNameBytes && !strings.ContainsFunc(name, func(r rune) bool { return !allowedInName(r) })
+}
+
+func allowedInName(r rune) bool {
+	switch {
+	case 'a' <= r && r <= 'z', 'A' <= r && r <= 'Z', '0' <= r && r <= '9':
+		return true
+	}
+	return r == '.' || r == '-' || r == '_'
 }
 
 // isKey rejects a blank key, which usually comes from an unset variable, and would put all users
@@ -263,7 +269,7 @@ func (c *call) validate(rt *route) *problem {
 		return invalid(`"window" and "count_refused" can only be used with "limit"; a configured limit has its own settings`)
 	case c.has(fieldLimit) && c.plan != "":
 		return invalid(`a stated limit has no plans; remove "plan", and state the plan's amount in "limit"`)
-	case c.CountsRefused && (c.Sliding || c.Amounts[1] != "" || c.estimate || c.wait > 0):
+	case c.CountsRefused && (!c.hasOneFixedWindow() || c.holdsOrWaits()):
 		return invalid(`"count_refused" needs a single amount with a fixed window, and neither "estimate" nor "wait"`)
 	case c.has(fieldUsed) && !c.CountsRefused:
 		return invalid(`"used" can only be set with "count_refused"`)
@@ -276,3 +282,8 @@ func (c *call) validate(rt *route) *problem {
 	}
 	return nil
 }
+
+func (c *call) hasOneFixedWindow() bool { return !c.Sliding && c.Amounts[1] == "" }
+
+// holdsOrWaits reports whether the call takes a hold for an estimate, or may wait to be admitted.
+func (c *call) holdsOrWaits() bool { return c.estimate || c.wait > 0 }
