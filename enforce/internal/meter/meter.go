@@ -195,7 +195,8 @@ func (m *Meter) jump() bool {
 		sum.units = min(sum.units+m.ring[i].units, offeredMax)
 		sum.ns += m.ring[i].ns
 		n := i + 1
-		if n != 1 && n != 4 && n != 16 || !m.unlikely(sum, m.est) {
+		isTestedLength := n == 1 || n == 4 || n == 16
+		if !isTestedLength || !m.unlikely(sum, m.est) {
 			continue
 		}
 		m.justJumped = n == 1
