@@ -31,7 +31,10 @@ var (
 // ReadObjects checks the request's route and the IDs in it, and removes their tags. It returns false
 // if it has set in.Problem.
 func (c *Call) ReadObjects(w http.ResponseWriter, r *http.Request, in *incoming.Request) bool {
-	if c.Objects == nil || in.Parsed.Problem != "" || c.FreePreflights && in.Parsed.AnonymousPreflight() {
+	if c.Objects == nil || in.Parsed.Problem != "" {
+		return true
+	}
+	if c.FreePreflights && in.Parsed.AnonymousPreflight() { // a browser's CORS preflight passes unchecked, as it passes uncharged
 		return true
 	}
 	c.objects = &objects.Call{Policy: c.Objects, Keys: noTagKeys, Team: in.Parsed.Team}
@@ -135,8 +138,11 @@ func (c *Call) mayNameObjects(w http.ResponseWriter, r *http.Request, in *incomi
 		return true
 	case r.ContentLength > proxy.BodyMax || mayBeUnbounded(r):
 		return false
+	case o.Known():
+		return true
 	}
-	return o.Known() || o.Several && is("application/json") && r.ContentLength > 0
+	// On an unknown route, a JSON body may still have the tags that IDs get with several backends.
+	return o.Several && is("application/json") && r.ContentLength > 0
 }
 
 // originOf returns the scheme and host by which the client has reached the gateway. Forwarding
@@ -161,9 +167,10 @@ func (c *Call) placeObjects(in *incoming.Request) bool {
 	p, no := c.objects.Place(func(a, b uint64) bool { return proxy.BackendID(a).SameURL(proxy.BackendID(b)) })
 	id := proxy.BackendID(p.Backend)
 	_, inRule := in.Backends.Proxy.Find(id, false)
+	mayLeaveRule := p.Only && p.Signed // a made-up tag must not lead to another rule's backend
 	switch {
 	case !c.passes(in, no):
-	case p.Named && !inRule && (!p.Only || !p.Signed): // a made-up tag must not lead to another rule's backend
+	case p.Named && !inRule && !mayLeaveRule:
 	case p.Named && !p.Only:
 		prefer(in, proxy.Prefer(id))
 	case p.Named:

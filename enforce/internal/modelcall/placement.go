@@ -58,8 +58,14 @@ func prefer(in *incoming.Request, at proxy.Placement) {
 // failsOver reports whether the request may be retried at another backend even after one has
 // responded.
 func (c *Call) failsOver(in *incoming.Request) bool {
+	if in.Backends.Accounts { // another backend has another API key
+		return true
+	}
 	ask := c.request
-	return in.Backends.Accounts || in.Backends.Several && ask != nil && !ask.Free && (ask.API != llm.Other || ask.Model != "")
+	if !in.Backends.Several || ask == nil || ask.Free {
+		return false
+	}
+	return ask.API != llm.Other || ask.Model != "" // a known API or a model's name shows that it is a model call
 }
 
 // keepForFailover buffers a body that no limit has needed, so that the request can go to another

@@ -27,7 +27,8 @@ func (c *Call) openTracker(w http.ResponseWriter, r *http.Request, in *incoming.
 	route := jobs.RouteOf(r.Method, r.URL.Path)
 	measured := !in.Exempt && countsTokens(in, charges)
 	noModel := c.request != nil && c.request.Model == "" && llm.PaidWithoutModel(r.URL.Path)
-	unmeasured := (!measured || noModel) && in.Parsed.Team != "" && c.prices() != nil
+	pricedByTokens := measured && !noModel
+	unmeasured := !pricedByTokens && in.Parsed.Team != "" && c.prices() != nil // a team's call still goes on its bill
 	if route.Action == jobs.None && !unmeasured {
 		return true
 	}
@@ -35,13 +36,14 @@ func (c *Call) openTracker(w http.ResponseWriter, r *http.Request, in *incoming.
 		return false
 	}
 	accounts := Accounts{Spending: c.Spending, Prices: c.prices(), Keys: c.Keys, Log: c.Log}
+	billed := measured || unmeasured
 	var missing error
 	switch req := c.request; {
 	case req != nil && req.Free:
 		if route.Action != jobs.None {
 			c.tracker, c.noTokens = accounts.FetchJob(route), true
 		}
-	case route.Fetches() && accounts.Prices != nil && (measured || unmeasured):
+	case route.Fetches() && accounts.Prices != nil && billed:
 		// As an ordinary call, it would get the result at the price of a model of its choice.
 		in.Problem = &proxy.Problem{Status: http.StatusBadRequest, Detail: "a request for a stored result must have no body, method override or prompt"}
 		return false
@@ -115,8 +117,10 @@ func (c *Call) prices() *pricing.List {
 // openCostMeter sets c.costMeter if the request's tokens will be measured. It returns false, and sets
 // in.Problem, if prices are configured and the model has none.
 func (c *Call) openCostMeter(in *incoming.Request, charges []charging.Charge) bool {
-	if c.Spending == nil || c.tracker != nil || in.Parsed.Problem != "" || in.Exempt || in.Denied ||
-		!countsTokens(in, charges) || c.request != nil && c.request.Free {
+	if c.Spending == nil || c.tracker != nil || in.Parsed.Problem != "" || in.Exempt || in.Denied || !countsTokens(in, charges) {
+		return true
+	}
+	if c.request != nil && c.request.Free { // it runs no inference, so it needs no price
 		return true
 	}
 	t := &costMeter{store: c.Spending, list: c.prices(), team: in.Parsed.Team}
