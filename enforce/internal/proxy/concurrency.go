@@ -62,7 +62,8 @@ func over[T ~int64](load, limit T) T {
 // later configuration already apply. It returns nil if cfg has no such limits.
 func (c *concurrency) limiting(cfg *Config, backends *pool) func() {
 	n := cfg.Concurrency
-	if len(cfg.Backends) == 0 || cfg.Shed == (shed.Load{}) && n.PerTenant == 0 && n.PerBackend == 0 {
+	hasLimits := cfg.Shed != (shed.Load{}) || n.PerTenant != 0 || n.PerBackend != 0
+	if len(cfg.Backends) == 0 || !hasLimits {
 		return nil
 	}
 	limits := seats.Limits{PerTenant: n.PerTenant, Queue: n.Queue, Timeout: n.QueueTimeout}

@@ -59,7 +59,8 @@ func (p *pool) order(r *request, tried []*backend) (order []int) {
 	fits := func(b *backend) bool { return b.addresses.state() <= best && !slices.Contains(tried, b) }
 	if r.conversation != 0 {
 		for _, b := range p.ranked(r.conversation) {
-			if fits(b) || tried == nil && order == nil && p.trialDue(b, r) {
+			isFirstChoice := tried == nil && order == nil // only that may be a trial of an unhealthy backend
+			if fits(b) || isFirstChoice && p.trialDue(b, r) {
 				order = append(order, b.index)
 			}
 		}
@@ -97,7 +98,10 @@ func (p *pool) trialDue(b *backend, r *request) bool {
 		return b.addresses.key.trial(p.Now(), p.keyTest(r), r.sender(), false)
 	}
 	return slices.ContainsFunc(b.addresses.list(), func(e *endpoint) bool {
-		return (e.state() != unreachable || b.addresses.watchers.Load() == 0) && (e.trialDue(p.Now()) || e.untried(p.Now(), r, false))
+		if e.state() == unreachable && b.addresses.watchers.Load() != 0 { // only probes test it; see picker.tries
+			return false
+		}
+		return e.trialDue(p.Now()) || e.untried(p.Now(), r, false)
 	})
 }
 
@@ -115,7 +119,11 @@ func (x *Exchange) Aim(index int) {
 // the last attempt did not fail, or if the request cannot be retried.
 func (x *Exchange) Others() []int {
 	f := x.failover
-	if f == nil || !f.failed || !f.refused && !f.repeatable || x.pin != 0 || x.in.Context().Err() != nil || x.idle.expired() {
+	if f == nil || !f.failed {
+		return nil
+	}
+	safeToResend := f.refused || f.repeatable // the backend has not processed the request, or may do so twice
+	if !safeToResend || x.pin != 0 || x.in.Context().Err() != nil || x.idle.expired() {
 		return nil
 	}
 	if max(len(f.tried)-f.badKeys, 1) > x.proxy.cfg.Retries {

@@ -170,7 +170,9 @@ func (h *health) failed(now int64, f failure, streak int) (out, repeated bool) {
 	if len(h.callers) < callersMin && !slices.Contains(h.callers, f.caller) {
 		h.callers, h.newCallerAt = append(h.callers, f.caller), now
 	}
-	if h.until == 0 && (h.streak < streak || len(h.callers) < callersMin && now < h.provenUntil) {
+	ejected := h.until != 0
+	mayBeCallersFault := len(h.callers) < callersMin && now < h.provenUntil // few callers fail, and another was served recently
+	if !ejected && (h.streak < streak || mayBeCallersFault) {
 		return false, repeated
 	}
 	h.responseFault = f.why

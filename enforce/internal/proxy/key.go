@@ -134,7 +134,10 @@ func describeKeyFault(fault apierror.Fault) (why, fix string) {
 // sentKey reports whether the last attempt carried the backend's own API key.
 func (a *attempt) sentKey() bool {
 	o := a.backend.headers
-	return o != nil && o.hasKey && (a.team != "" || !a.proxy.cfg.OnlyTeams)
+	if o == nil || !o.hasKey {
+		return false
+	}
+	return a.team != "" || !a.proxy.cfg.OnlyTeams // with OnlyTeams, other requests are sent without the key
 }
 
 // recordKeyRefused records that the provider has blamed the API key for the last attempt's failure.

@@ -60,8 +60,11 @@ func (k *picker) byWeight(skip *backend) *backend {
 // accepts reports whether the request may go to b: b is healthy, due for a trial, or no worse than
 // the other backends except skip.
 func (k *picker) accepts(b, skip *backend) bool {
+	if b == skip {
+		return false
+	}
 	s := b.addresses.state()
-	return b != skip && (s == inUse || k.claimTrial(b, 0) || s <= k.proxy.pool.best(skip))
+	return s == inUse || k.claimTrial(b, 0) || s <= k.proxy.pool.best(skip)
 }
 
 // claimTrial reports whether this request should be sent to one of b's ejected addresses, to test
@@ -105,7 +108,11 @@ func (k *picker) address(b *backend, failed *endpoint) *endpoint {
 		return best
 	}
 	fits := func(e *endpoint) bool {
-		return e != failed && (e.state() <= best.state() || failed == nil && k.tries(b, e, 0))
+		if e == failed {
+			return false
+		}
+		mayBeTrial := failed == nil // after a failure, the request does not test an ejected address
+		return e.state() <= best.state() || mayBeTrial && k.tries(b, e, 0)
 	}
 	if key := k.stickyKey(); key != "" {
 		if preferred := rendezvous(key, list, func(*endpoint) bool { return true }); fits(preferred) {

@@ -104,7 +104,7 @@ func (w *watcher) round(ctx context.Context) {
 	for _, e := range list {
 		p := w.proberOf(e)
 		p.latency = 0
-		if w.Always || e.state() >= failsProbes || routes != nil && (p.passed < firstProbes || w.pool.ejected(b)) {
+		if w.needsProbe(e, p) {
 			wg.Go(func() { p.probe(ctx) })
 		}
 	}
@@ -123,6 +123,17 @@ func (w *watcher) round(ctx context.Context) {
 	} else {
 		w.pool.ejectIfDown(b)
 	}
+}
+
+// needsProbe reports whether the address e, whose prober is p, is to be probed in this round.
+func (w *watcher) needsProbe(e *endpoint, p *prober) bool {
+	if w.Always || e.state() >= failsProbes {
+		return true
+	}
+	// Steering measures the latency with the first probes, and uses an ejected backend again only
+	// after a probe has succeeded.
+	steered := w.pool.routes != nil
+	return steered && (p.passed < firstProbes || w.pool.ejected(w.backend))
 }
 
 func (w *watcher) keepOnly(list []*endpoint) {

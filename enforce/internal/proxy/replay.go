@@ -42,9 +42,12 @@ func unprocessed(err error) int {
 
 // enableReplay records the request body as it is streamed, so that it can be sent again.
 func (o *outbound) enableReplay() {
+	if o.replay != nil || o.buffered != nil || o.out.Body == nil {
+		return
+	}
 	// Skip HTTP/2 bodies with trailers: a read that outlives its attempt would fill in the trailers
 	// while the next attempt reads them.
-	if o.replay != nil || o.buffered != nil || o.out.Body == nil || o.body.http2 && o.out.Trailer != nil {
+	if o.body.http2 && o.out.Trailer != nil {
 		return
 	}
 	o.replay = &replayBuffer{src: o.out.Body, size: o.out.ContentLength, async: o.body.http2, pool: &o.proxy.bodies, keeping: true}

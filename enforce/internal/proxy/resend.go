@@ -88,10 +88,10 @@ func (x *Exchange) gotConn(info httptrace.GotConnInfo) {
 	if x.steered != nil {
 		x.steered.connected.Store(x.proxy.pool.Now())
 	}
-	c, secure := info.Conn.(*tls.Conn)
-	x.overHTTP1 = x.cancel == nil || x.last.backend.link.scheme != "h2c" && (!secure || c.ConnectionState().NegotiatedProtocol != "h2")
+	offeredHTTP2 := x.cancel != nil
+	x.overHTTP1 = !offeredHTTP2 || !x.speaksHTTP2(info.Conn)
 	x.surplus.watch(info, x.overHTTP1)
-	if x.cancel != nil { // the transport has offered HTTP/2
+	if offeredHTTP2 {
 		x.wire.lacksHTTP2.Store(x.overHTTP1)
 	}
 	if !x.overHTTP1 {
@@ -103,4 +103,14 @@ func (x *Exchange) gotConn(info httptrace.GotConnInfo) {
 		x.cancel(errStreamRetried)
 	}
 	x.hasConnection = true
+}
+
+// speaksHTTP2 reports whether a connection to the last attempt's backend uses HTTP/2, either by
+// configuration (h2c) or by negotiation in TLS.
+func (x *Exchange) speaksHTTP2(conn net.Conn) bool {
+	if x.last.backend.link.scheme == "h2c" {
+		return true
+	}
+	c, secure := conn.(*tls.Conn)
+	return secure && c.ConnectionState().NegotiatedProtocol == "h2"
 }

@@ -58,7 +58,10 @@ func newBackendHeaders(h *http.Header) *backendHeaders {
 }
 
 func (o *backendHeaders) equal(other *backendHeaders) bool {
-	return o == other || o != nil && other != nil && maps.EqualFunc(o.header, other.header, slices.Equal)
+	if o == other {
+		return true
+	}
+	return o != nil && other != nil && maps.EqualFunc(o.header, other.header, slices.Equal)
 }
 
 // writeTo sets the headers in h.
@@ -202,7 +205,9 @@ func withoutAccount(text string, h http.Header) string {
 	}
 	if before, after, found := strings.Cut(text, "organization org-"); found {
 		text = before + "organization " + hidden + strings.TrimLeftFunc(after, func(r rune) bool {
-			return '0' <= r && r <= '9' || 'a' <= r|0x20 && r|0x20 <= 'z'
+			isDigit := '0' <= r && r <= '9'
+			isLetter := 'a' <= r|0x20 && r|0x20 <= 'z'
+			return isDigit || isLetter
 		})
 	}
 	return text

@@ -108,7 +108,11 @@ func (x *Exchange) sendTo(b *backend) (res *http.Response, again bool, err error
 			p.refreshAddresses(x.out.Context(), b, lookupSoonest, 0) // the backend may have new addresses
 		}
 		e = x.picker.address(b, e)
-		if e == nil || p.Now() > giveUp || tried >= len(b.addresses.list()) && e.state() != inUse {
+		if e == nil || p.Now() > giveUp {
+			return nil, true, err
+		}
+		triedAll := tried >= len(b.addresses.list())
+		if triedAll && e.state() != inUse { // only a healthy address is worth a further attempt
 			return nil, true, err
 		}
 	}
@@ -169,7 +173,8 @@ func (x *Exchange) roundTrip() (res *http.Response, err error) {
 	x.setFinal(true)
 	connected := err == nil || x.mayHaveWritten(err)
 	x.connected = x.connected || connected
-	x.last.sent = err == nil || connected && unprocessed(err) == 0 && x.delivered()
+	failedAfterSending := err != nil && connected && unprocessed(err) == 0 && x.delivered()
+	x.last.sent = err == nil || failedAfterSending
 	x.watchResponse(res, err)
 	return res, err
 }

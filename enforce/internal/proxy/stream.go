@@ -60,7 +60,8 @@ type piece struct {
 func (x *Exchange) followStream(res *http.Response) *eventStream {
 	f := x.failover
 	mayMove := f != nil && f.repeatable && x.pin == 0 && x.body.src == nil
-	if !mayMove && !x.proxy.cfg.Gateway || !IsEventStream(res.Header) || x.in.Method == http.MethodHead {
+	eventsMatter := mayMove || x.proxy.cfg.Gateway // an error event may cause a failover, and a gateway reads its providers' errors
+	if !eventsMatter || !IsEventStream(res.Header) || x.in.Method == http.MethodHead {
 		return nil
 	}
 	s := &eventStream{x: &x.last, Closer: res.Body, from: res.Body, ofModel: x.proxy.pool.Classifier.RunsModel(x.in), wasInUse: x.last.endpoint.state() == inUse}
@@ -118,7 +119,11 @@ func (rs *Response) meterWithheld() {
 
 // underWay reports whether the stream has delivered something that the client is waiting for.
 func (s *eventStream) underWay() bool {
-	return s.progress.Output || !s.ofModel && s.progress.Began && s.progress.Fault == apierror.NoFault
+	if s.progress.Output {
+		return true
+	}
+	// Unless the stream is a model's, any first event other than an error is enough.
+	return !s.ofModel && s.progress.Began && s.progress.Fault == apierror.NoFault
 }
 
 // reserve reports whether there is memory to withhold one more read.

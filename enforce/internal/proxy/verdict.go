@@ -55,8 +55,13 @@ func effectiveStatus(res *http.Response) int {
 // failing reports whether a status suggests that another backend might succeed. 501 and 505 do not,
 // because the request causes them.
 func failing(status int) bool {
-	return status == http.StatusTooManyRequests ||
-		status >= http.StatusInternalServerError && status != http.StatusNotImplemented && status != http.StatusHTTPVersionNotSupported
+	switch status {
+	case http.StatusTooManyRequests:
+		return true
+	case http.StatusNotImplemented, http.StatusHTTPVersionNotSupported:
+		return false
+	}
+	return status >= http.StatusInternalServerError
 }
 
 // retryAfter returns the delay in a response's Retry-After header, or 0. A date is compared with
@@ -128,7 +133,7 @@ func (x *Exchange) recordResponse(res *http.Response) (status int) {
 			x.last.verdict.fault, x.last.verdict.inStream = stream.fault(), true
 			status = statusOf(x.last.verdict.fault)
 		}
-	case apierror.MayBlameKey(res.StatusCode) && (x.proxy.cfg.Gateway || x.failover != nil && x.last.sentKey() && x.proxy.pool.keyTest(&x.request) != testsNothing):
+	case apierror.MayBlameKey(res.StatusCode) && x.looksForKeyFaults():
 		x.last.verdict.fault = x.proxy.pool.Classifier.FaultOf(status, x.peekError(res))
 	case status == http.StatusUnauthorized && x.last.sentKey():
 		x.last.warn("backend refuses its key", "it answers 401; check the key in its set_headers", nil)
@@ -143,6 +148,16 @@ func (x *Exchange) recordResponse(res *http.Response) (status int) {
 		return status
 	}
 	return x.last.recordStatus(status, retryAfter(res.Header))
+}
+
+// looksForKeyFaults reports whether an error's body is read to learn if the backend's API key is at
+// fault. A gateway always reads it. Any other listener does so only for a request that may fail
+// over, and whose response shows whether that key works.
+func (x *Exchange) looksForKeyFaults() bool {
+	if x.proxy.cfg.Gateway {
+		return true
+	}
+	return x.failover != nil && x.last.sentKey() && x.proxy.pool.keyTest(&x.request) != testsNothing
 }
 
 // recordStatus is recordResponse for an attempt whose result is known. wait is its Retry-After.

@@ -45,7 +45,8 @@ func (x *Exchange) traceWrites() {
 // CallerHash and Scope.
 func (x *Exchange) Outcome() adapt.Outcome {
 	out := x.watched.Load().outcome
-	if f := x.failover; f != nil && f.failed && out.Verdict == adapt.Served || x.last.verdict.fault.OfAccount() {
+	hasErrorEvent := x.failover != nil && x.failover.failed && out.Verdict == adapt.Served // the attempt failed despite its status
+	if hasErrorEvent || x.last.verdict.fault.OfAccount() {
 		// Neither an error event nor an account without credit shows the capacity.
 		out.Verdict = adapt.Nothing
 	}
