@@ -92,7 +92,11 @@ func (f *Fair) Try(now int64, r *Request) bool {
 	v := f.front
 	own := g.StripeOf(core, f.class)
 	lease, leased := own.CanPay(g, now, r.Cost)
-	if !leased && !bucket.ValidCost(r.Cost) || !f.plain || r.Client|r.Flow != 0 || now-v.began.Load() >= int64(f.cfg.Burst) {
+	if !leased && !bucket.ValidCost(r.Cost) { // a cost that the lease covers is valid
+		return false
+	}
+	// Only the slow path merges and limits tenants, tracks clients and flows, and begins a new round.
+	if !f.plain || r.Client|r.Flow != 0 || now-v.began.Load() >= int64(f.cfg.Burst) {
 		return false
 	}
 	if v.earmark.inForce(now) || !g.NearlyFull(now, f.class, r.Cost) {
@@ -120,8 +124,11 @@ func (f *Fair) Try(now int64, r *Request) bool {
 	// keys and addresses, and those for its consecutive requests. Finding out costs a cache miss.
 	// Skip the check at rates high enough for per-core token leases, where those rules hardly
 	// matter.
-	if !leased && (g.Deep() || index != 0 && b.account(index).hasSeveralFlows(r)) {
-		return false
+	if !leased {
+		hasAccount := index != 0
+		if g.Deep() || hasAccount && b.account(index).hasSeveralFlows(r) {
+			return false
+		}
 	}
 	step, large := min(r.Cost*unitStep, stepMax), min(max(r.Cost, f.largest)*unitStep, stepMax)
 	if note&pinnedNote != 0 {
@@ -134,7 +141,14 @@ func (f *Fair) Try(now int64, r *Request) bool {
 	}
 	maxLag := f.maxLag(front, v.window(front, large), 0)
 	lag := min(int64(front-was), maxLag)
-	if lag < 0 || leased && !own.Pay(lease, r.Cost) || !leased && !g.TryTake(own, now, f.class, r.Cost) {
+	if lag < 0 { // the tenant is ahead of the front
+		return false
+	}
+	if leased {
+		if !own.Pay(lease, r.Cost) {
+			return false
+		}
+	} else if !g.TryTake(own, now, f.class, r.Cost) {
 		return false
 	}
 	if !tag.Value.CompareAndSwap(was, front+uint64(step-lag)) {

@@ -35,7 +35,10 @@ const anonymous = 0x616e6f6e796d6f75
 // class merges its tenant with others. tb may be nil.
 func (tb *Table) Identify(r *Request) uint64 {
 	f := tb.Fair()
-	if f != nil && f.cfg.Together && (r.Tenant == 0 || lookUp(f.cfg.Weights, r.Name) == 0) {
+	if f == nil || !f.cfg.Together {
+		return r.Tenant
+	}
+	if r.Tenant == 0 || lookUp(f.cfg.Weights, r.Name) == 0 { // only a tenant that is listed in Weights stays separate
 		return anonymous
 	}
 	return r.Tenant

@@ -37,8 +37,10 @@ func (f *Fair) measureOthers(began, now, rounds, moved int64) {
 
 	trim, missed := v.trim.Load(), min(bucket.BoundCost(starved)*bucket.Unit, size/missedParts)
 	decayed := earned / trimDecayBuckets
+	fillsWhileClientsWait := v.waiting() && size <= rate+rate/sleepMarginParts
+	overflows := trim < 0 || lost > 0 // in this round, or an earlier overflow has lowered the reserve
 	switch {
-	case v.waiting() && size <= rate+rate/sleepMarginParts && (trim < 0 || lost > 0):
+	case fillsWhileClientsWait && overflows:
 		// This bucket is small enough to fill up while a refused client waits for its Retry-After.
 		// If all clients wait, the tokens that were reserved for other tenants are lost to
 		// overflow. So lower the reserve, and do not let a higher peak demand raise it again.
