@@ -60,7 +60,10 @@ func (c *Class) AllowN(n int64) bool {
 		return false
 	}
 	b := c.target.Load()
-	return b.admitter.Prepaid(b.class, n) || b.admitter.Decide(c.now(), b.class, n).OK || c.moved(b) && c.AllowN(n)
+	if b.admitter.Prepaid(b.class, n) || b.admitter.Decide(c.now(), b.class, n).OK {
+		return true
+	}
+	return c.moved(b) && c.AllowN(n) // a replaced limiter refuses everything, so ask its successor
 }
 
 // moved reports whether the limiter in b has been replaced. A replaced limiter refuses everything,
