@@ -176,7 +176,8 @@ func (c *Config) find(ctx context.Context, method string) (*limit.Class, limit.C
 }
 
 func (c *Config) admitsWithoutClass() bool {
-	return c.ClassOptional || c.Keys != nil && c.Classify == nil || keyapi.Suffice(c.Keys)
+	onlyKeyLimits := c.Keys != nil && c.Classify == nil // Keys need no class, unless Classify was meant to choose one
+	return c.ClassOptional || onlyKeyLimits || keyapi.Suffice(c.Keys)
 }
 
 var errNoClass = status.Error(codes.PermissionDenied, "subak: no class is configured for this call")
