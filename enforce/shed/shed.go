@@ -30,10 +30,11 @@ type Load struct {
 }
 
 func (l Load) exceeds(limit Load) bool {
-	return limit.Delay > 0 && l.Delay > limit.Delay ||
-		limit.Memory > 0 && l.Memory > limit.Memory ||
-		limit.InFlight > 0 && l.InFlight > limit.InFlight
+	return over(int64(l.Delay), int64(limit.Delay)) || over(l.Memory, limit.Memory) || over(l.InFlight, limit.InFlight)
 }
+
+// over reports whether value exceeds limit. A limit of 0 means none.
+func over(value, limit int64) bool { return limit > 0 && value > limit }
 
 const (
 	interval = int64(100 * time.Millisecond)
