@@ -50,7 +50,13 @@ func (c *Call) Progress(now int64, u *llm.Usage) {
 	if c == nil || len(c.prefixes) == 0 || c.began {
 		return
 	}
-	if c.spared && u.InputStated || !c.spared && u.Generated() > 0 {
+	// A provider that spares cache reads states what it has cached. With any other, the first output
+	// shows that the prompt has been processed.
+	promptIsCached := u.InputStated
+	if !c.spared {
+		promptIsCached = u.Generated() > 0
+	}
+	if promptIsCached {
 		o := c.observePrompt(now, u, c.spared)
 		c.forecaster.observe(now, &o, true)
 	}
@@ -63,7 +69,10 @@ func (c *Call) End(now int64, u *llm.Usage, took time.Duration) {
 		return
 	}
 	o, stated := observation{caller: c.caller}, !u.Estimated || u.CacheStated()
-	if !c.stated && (stated || !c.began && !c.spared) {
+	// Observe the provider's own counts once. An estimate serves only as the first observation, and
+	// not for a provider that spares cache reads, which states what it has cached.
+	acceptsEstimate := !c.began && !c.spared
+	if !c.stated && (stated || acceptsEstimate) {
 		o = c.observePrompt(now, u, stated)
 	}
 	if c.generates && !u.Estimated {
