@@ -78,13 +78,15 @@ func (f *stateFields) state(response *llm.ResponseReader) *State {
 	switch {
 	case !f.batch:
 		// A cancelled response without usage may have run for minutes, so it is not known to be free.
-		s.Final = response.HasUsage() || !response.HasText() && (f.hasUsage || f.status == "failed")
+		knownToBeFree := !response.HasText() && (f.hasUsage || f.status == "failed")
+		s.Final = response.HasUsage() || knownToBeFree
 	case response.HasUsage() && s.Tally.Usage.Model != "":
 		s.Final, s.Tally.Usage.Tier = true, BatchTier
 	case f.outputFile != "":
 		s.OutputFile = f.outputFile
 	default:
-		s.Final = !response.HasUsage() && f.succeeded == 0 && (f.hasCount || f.status == "failed")
+		noneSucceeded := f.succeeded == 0 && (f.hasCount || f.status == "failed") // a missing count proves nothing, unless the batch failed
+		s.Final = !response.HasUsage() && noneSucceeded
 	}
 	return s
 }
