@@ -64,10 +64,13 @@ func (a *Request) Prefixes(scope, body []byte) []Prefix {
 }
 
 func (a *Request) mayBeCached(body []byte) bool {
-	if a.SparesCacheReads() {
-		return a.Prompt >= cachedMin && (mentions(body, "cache_control") || mentions(body, "cachePoint"))
+	if a.Prompt < cachedMin {
+		return false
 	}
-	return a.Prompt >= cachedMin && (a.API == Chat || a.API == Responses || a.API == Gemini)
+	if a.SparesCacheReads() {
+		return mentions(body, "cache_control") || mentions(body, "cachePoint")
+	}
+	return a.API == Chat || a.API == Responses || a.API == Gemini // their providers cache without being asked
 }
 
 // anthropic follows Anthropic and Bedrock, which cache a prompt only up to each marked block.

@@ -234,7 +234,8 @@ func (x *extrasReader) foundDelegate(path, value []byte) bool {
 // isUnknownCounter reports whether a value that nothing else has read may be billable usage.
 func isUnknownCounter(path, value []byte) bool {
 	under := func(prefix string) bool { return bytes.HasPrefix(path, []byte(prefix)) }
-	if !under(".usage.") && !under(".tool_usage.") && !under(".meta.billed_units.") && !under(gemini) || jsonscan.Amount(value) <= 0 {
+	inUsage := under(".usage.") || under(".tool_usage.") || under(".meta.billed_units.") || under(gemini)
+	if !inUsage || jsonscan.Amount(value) <= 0 {
 		return false
 	}
 	switch string(path[bytes.LastIndexByte(path, '.')+1:]) {

@@ -13,8 +13,11 @@ import (
 
 // RunsModel reports whether a request's method and path are those of a call for a model's output.
 func RunsModel(r *http.Request) bool {
-	return r.Method == http.MethodPost && (routeAsWritten(r.URL.Path).api != Other || isOtherInferencePath(r.URL.Path)) &&
-		!UsesNoTokens(r) && !strings.Contains(r.URL.Path, "/threads/")
+	if r.Method != http.MethodPost {
+		return false
+	}
+	isInferencePath := routeAsWritten(r.URL.Path).api != Other || isOtherInferencePath(r.URL.Path)
+	return isInferencePath && !UsesNoTokens(r) && !strings.Contains(r.URL.Path, "/threads/")
 }
 
 // ListsModels reports whether a request asks for the provider's list of models.

@@ -25,12 +25,19 @@ func isFree(r *http.Request, body []byte) bool {
 		if _, method, _ := strings.Cut(last, ":"); apiOf(method) != Other {
 			return false
 		}
+		if len(body) == 0 {
+			return true
+		}
 		// Some clients send an empty object with every DELETE.
-		if text := string(bytes.TrimSpace(body[:min(len(body), 8)])); len(body) == 0 || len(body) <= 8 && text == "{}" && apiOf(last) == Other {
+		isEmptyObject := len(body) <= 8 && string(bytes.TrimSpace(body)) == "{}"
+		if isEmptyObject && apiOf(last) == Other {
 			return true
 		}
 	}
-	return UsesNoTokens(r) || r.Method == http.MethodPost && onlyStores(r.URL.Path, body) && !queryMayCallModel(r.URL.RawQuery)
+	if UsesNoTokens(r) {
+		return true
+	}
+	return r.Method == http.MethodPost && onlyStores(r.URL.Path, body) && !queryMayCallModel(r.URL.RawQuery)
 }
 
 // UsesNoTokens reports whether the path alone shows that a request uses no tokens, regardless of

@@ -25,12 +25,16 @@ var errPath = errors.New("the path may name a model, and has parts that servers 
 // body, but served by another model.
 func routeOf(path string) (route, error) {
 	r := routeAsWritten(path)
-	if r.model != "" && plainPath(path) {
+	if r.model != "" {
+		if !plainPath(path) {
+			return route{}, errPath
+		}
 		return r, nil
 	}
+	// This parser has found no model, but a server that normalizes the path or ignores case might.
 	lower := strings.ToLower(path)
 	mayName := slices.ContainsFunc([]string{"/deployments", "/model", "/engines", ":", "%"}, func(mark string) bool { return strings.Contains(lower, mark) })
-	if r.model != "" || mayName && (!plainPath(path) || routeAsWritten(lower).model != "") {
+	if mayName && (!plainPath(path) || routeAsWritten(lower).model != "") {
 		return route{}, errPath
 	}
 	return r, nil
@@ -50,7 +54,7 @@ func routeAsWritten(path string) route {
 	} else if _, id, ok := strings.Cut(dir, "/model/"); ok && r.api == Bedrock {
 		r.model, r.pathModelWins = id, true // an ARN has slashes
 		r.provider, r.stream = Amazon, strings.HasSuffix(last, "-stream")
-	} else if hasMethod && (parent == "models" || parent == "tunedModels" || apiOf(method) == Gemini) {
+	} else if hasMethod && isGoogleModelCall(parent, method) {
 		r.model = model
 		r.api = apiOf(method)
 		r.stream = strings.HasPrefix(method, "stream")
@@ -58,6 +62,11 @@ func routeAsWritten(path string) route {
 		r.model, _, _ = strings.Cut(rest, "/")
 	}
 	return r
+}
+
+// isGoogleModelCall reports whether NAME is a model in a path that ends in parent/NAME:method.
+func isGoogleModelCall(parent, method string) bool {
+	return parent == "models" || parent == "tunedModels" || apiOf(method) == Gemini
 }
 
 func cutLast(path string) (dir, last string) {

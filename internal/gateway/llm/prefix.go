@@ -172,13 +172,16 @@ func (p *prefixParser) addMember(at level) {
 // ofMember returns the level of a member's value.
 func (at level) ofMember(name []byte) level {
 	switch name := string(name); {
-	case at == atMessage && (name == "content" || name == "output" || name == "tools"):
+	case at == atMessage && holdsBlocks(name):
 		return atBlocks
 	case at == atBlock && name == "content":
 		return atNested
 	}
 	return inBlock
 }
+
+// holdsBlocks reports whether a message's member with this name is a list of blocks, or one text.
+func holdsBlocks(name string) bool { return name == "content" || name == "output" || name == "tools" }
 
 // addText hashes a text, over which its weight is spread evenly.
 func (p *prefixParser) addText(text []byte, weight int64) {

@@ -110,11 +110,20 @@ func (p *Progress) endLine() {
 	}
 	if kind := cmp.Or(e.kind, e.name); e.hasError || e.name == "error" || kind == "error" || kind == "response.failed" {
 		p.Fault = e.fault()
-	} else if e.hasContent || e.hasData && !e.isChunk && !precedesOutput(kind) {
+	} else if e.isOutput(kind) {
 		p.Output = true
 	}
 	p.Began = p.Began || e.hasLines
 	*e = streamEvent{}
+}
+
+// isOutput reports whether a complete event of the given kind, which is no error, is model output.
+func (e *streamEvent) isOutput(kind string) bool {
+	if e.hasContent {
+		return true
+	}
+	// A chunk is output only if it has content. Any other data is, unless its kind is known to precede output.
+	return e.hasData && !e.isChunk && !precedesOutput(kind)
 }
 
 // precedesOutput reports whether an event of this kind only announces output, or keeps the
@@ -142,7 +151,8 @@ func (e *streamEvent) found(path, head []byte, weight int64) {
 		e.isChunk = true
 	case ".item.type", ".content_block.type": // a tool call is output from its start, because the provider may already run it
 		kind := string(head)
-		e.hasContent = e.hasContent || kind != "message" && kind != "reasoning" && kind != "text" && kind != "thinking"
+		isToolCall := kind != "message" && kind != "reasoning" && kind != "text" && kind != "thinking"
+		e.hasContent = e.hasContent || isToolCall
 	case ".content_block.text", ".part.text":
 		e.hasContent = e.hasContent || !empty
 	default:

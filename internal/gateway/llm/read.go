@@ -2,7 +2,6 @@ package llm
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"mime"
@@ -49,7 +48,8 @@ func Read(r *http.Request, body []byte) (Request, error) {
 	if to.pathModelWins || req.Model == "" {
 		req.Model = to.model
 	}
-	if other := cmp.Or(to.model, inQuery); other != "" && other != req.Model || inQuery != "" && inQuery != req.Model {
+	namesAnother := func(model string) bool { return model != "" && model != req.Model }
+	if namesAnother(to.model) || namesAnother(inQuery) {
 		return Request{}, errors.New("the URL and the body do not name the same model")
 	}
 	req.Stream = req.Stream || to.stream
@@ -84,7 +84,11 @@ func queryModel(query string) (model string, err error) {
 		if key, _ = url.QueryUnescape(key); !strings.EqualFold(key, "model") && !strings.EqualFold(key, "deployment") {
 			continue
 		}
-		if value, _ = url.QueryUnescape(value); value == "" || model != "" && value != model || key != strings.ToLower(key) || strings.Contains(query, ";") {
+		value, _ = url.QueryUnescape(value)
+		contradictsEarlier := model != "" && value != model
+		// Servers differ in whether they ignore a key's case, and in whether a semicolon separates pairs.
+		dependsOnServer := key != strings.ToLower(key) || strings.Contains(query, ";")
+		if value == "" || contradictsEarlier || dependsOnServer {
 			return "", errors.New("the query does not name one model clearly")
 		}
 		model = value

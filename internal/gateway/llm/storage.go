@@ -18,7 +18,7 @@ func inCollection(path string, names ...string) bool {
 // onlyStores reports whether a request just edits a conversation or a stored completion. The path alone
 // does not show that, because other servers run inference at the same paths.
 func onlyStores(path string, body []byte) bool {
-	if dir, id := cutLast(path); !inCollection(path, "/conversations") && (id == "" || !plainPath(path) || !inCollection(dir, "/chat/completions")) {
+	if !inCollection(path, "/conversations") && !namesStoredCompletion(path) {
 		return false
 	}
 	p := parser{text: body}
@@ -33,6 +33,12 @@ func onlyStores(path string, body []byte) bool {
 	}
 	p.space()
 	return !p.failed && p.at == len(body)
+}
+
+// namesStoredCompletion reports whether a path lies below /chat/completions, as /chat/completions/ID does.
+func namesStoredCompletion(path string) bool {
+	dir, id := cutLast(path)
+	return id != "" && plainPath(path) && inCollection(dir, "/chat/completions")
 }
 
 // PaidWithoutModel reports whether a provider may charge for a request to this path that names no model,

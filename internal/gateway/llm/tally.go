@@ -173,7 +173,11 @@ func (a *ResponseReader) partial() bool {
 
 func (a *ResponseReader) hasInput() bool {
 	v := &a.values
-	return a.omitsZero || v[input]+v[toolInput]+v[readExtra]+v[writeExtra]+v[billedInput]+v[stepInput] > 0 || v[total] > 0 && (a.embeds || v[output] > 0)
+	if a.omitsZero || v[input]+v[toolInput]+v[readExtra]+v[writeExtra]+v[billedInput]+v[stepInput] > 0 {
+		return true
+	}
+	// The input follows from the total if the output is stated too, or if there is none, as with embeddings.
+	return v[total] > 0 && (a.embeds || v[output] > 0)
 }
 
 func (a *ResponseReader) inTurn() bool { return a.begun || a.all.pieces > 0 || a.seenIn > 0 }
