@@ -14,7 +14,11 @@ const partsMax = 1024
 // ReadBody checks the IDs in a request's entire body, removes their tags in place, and returns the
 // body's new length.
 func (c *Call) ReadBody(h http.Header, body []byte) (int, *Refusal) {
-	if len(body) == 0 || !c.Isolate && !c.Several && !bytes.Contains(body, []byte(tagMark)) {
+	if len(body) == 0 {
+		return 0, nil
+	}
+	readsAllIDs := c.Isolate || c.Several // otherwise the only task is to remove tags
+	if !readsAllIDs && !bytes.Contains(body, []byte(tagMark)) {
 		return len(body), nil
 	}
 	e := editor{data: body}
@@ -50,7 +54,13 @@ func isUTF8(charset string) bool {
 // wrong guess is safe; see [Call.IsUpload].
 func MayBeBatch(head []byte) bool {
 	has := func(text string) bool { return bytes.Contains(head, []byte(text)) }
-	return has(`"custom_id"`) || has("\r\n\r\nbatch\r\n") || has(`.jsonl"`) && has(`"body"`)
+	switch {
+	case has(`"custom_id"`): // a member of a batch's lines
+		return true
+	case has("\r\n\r\nbatch\r\n"): // the value of the form's purpose field
+		return true
+	}
+	return has(`.jsonl"`) && has(`"body"`) // a JSON Lines file of requests
 }
 
 // formPart is a part of a form, with the offsets of its content.
@@ -164,8 +174,9 @@ func (c *Call) readBatch(e *editor, from, to int) *Refusal {
 // checkBatchURL accepts the routes that a team may POST to, and that have no ID in their path.
 func (c *Call) checkBatchURL(path string) *Refusal {
 	line := Call{Policy: &Policy{Isolate: true}, Keys: &Keys{}}
-	if _, refusal := line.ReadPath(http.MethodPost, path, func() []string { return nil }); refusal != nil ||
-		line.IsUpload() || line.route.action == manage && line.route.kind != kindVideo {
+	_, refusal := line.ReadPath(http.MethodPost, path, func() []string { return nil })
+	managesObject := line.route.action == manage && line.route.kind != kindVideo // creating a video is inference
+	if refusal != nil || line.IsUpload() || managesObject {
 		return c.Refuse(http.StatusForbidden, "a batch may only hold calls for inference, and %.200q is not one", path)
 	}
 	return nil

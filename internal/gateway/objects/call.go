@@ -152,7 +152,7 @@ func (c *Call) read(text string, f field) (string, *Refusal) {
 	}
 	i, seen := c.named[r.id]
 	switch {
-	case seen && c.refs[i].backend == r.backend && (c.refs[i].kind != kindItem || r.kind == kindItem):
+	case seen && c.refs[i].makesRedundant(&r):
 	case len(c.refs) == refsMax:
 		return r.id, c.Refuse(http.StatusBadRequest, "a request may name at most %d objects", refsMax)
 	default:
@@ -162,6 +162,12 @@ func (c *Call) read(text string, f field) (string, *Refusal) {
 		c.named[r.id], c.refs = len(c.refs), append(c.refs, r)
 	}
 	return r.id, nil
+}
+
+// makesRedundant reports whether later, a reference with the same ID, adds nothing to r. An item
+// restricts the choice of backend less than other objects do, so it cannot stand for one of them.
+func (r *ref) makesRedundant(later *ref) bool {
+	return r.backend == later.backend && (r.kind != kindItem || later.kind == kindItem)
 }
 
 // check gives the same answer for another team's object as for one that does not exist.

@@ -69,7 +69,7 @@ func (c *Call) fieldOf(in scope, key []byte) (field, scope) {
 	}
 	is := func(name string) bool { return string(key) == name }
 	switch {
-	case in == inQuery && (is("after") || is("before") || is("afterid") || is("beforeid")):
+	case in == inQuery && isPageCursor(key):
 		if c.route.action == manage {
 			return field{required, kindItem}, inOther
 		}
@@ -82,6 +82,16 @@ func (c *Call) fieldOf(in scope, key []byte) (field, scope) {
 		return c.topField(key)
 	}
 	return anyField(key)
+}
+
+// isPageCursor reports whether a folded key of a query names the object at which a page of a list
+// begins or ends.
+func isPageCursor(key []byte) bool {
+	switch string(key) {
+	case "after", "before", "afterid", "beforeid":
+		return true
+	}
+	return false
 }
 
 // topField is fieldOf for the top level of a request. It also notes what the request asks to store.

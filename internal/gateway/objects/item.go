@@ -21,7 +21,8 @@ func (r *jsonReader) item(depth int) bool {
 		isID := begins(member, `"id"`) && begins(valueOf(member), `"`)
 		hasContent = hasContent || isContent(member)
 		kept := r.member(inItem, depth)
-		if !kept && (!isID || r.refusal == nil || r.refusal.Status != http.StatusNotFound) {
+		isUnknownID := isID && r.refusal != nil && r.refusal.Status == http.StatusNotFound // the only refused member that may be dropped
+		if !kept && !isUnknownID {
 			return false
 		}
 		previousEnd := end

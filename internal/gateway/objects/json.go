@@ -43,7 +43,8 @@ type jsonReader struct {
 // readJSON reads e.data[from:to].
 func (c *Call) readJSON(e *editor, from, to int, f field, in scope) *Refusal {
 	r := jsonReader{call: c, edit: e, data: e.data[:to], at: from}
-	if r.value(f, in, 0) && r.peek() == 0 && r.at == to || r.refusal != nil {
+	readToEnd := r.value(f, in, 0) && r.peek() == 0 && r.at == to
+	if readToEnd || r.refusal != nil {
 		return r.refusal
 	}
 	return c.Refuse(http.StatusBadRequest, "the body cannot be checked: it is not valid JSON in UTF-8 at byte %d, or is nested %d levels deep", r.at, depthMax)
@@ -52,12 +53,14 @@ func (c *Call) readJSON(e *editor, from, to int, f field, in scope) *Refusal {
 // peek skips white space, and returns the next byte, or 0 at the end.
 func (r *jsonReader) peek() byte {
 	for ; r.at < len(r.data); r.at++ {
-		if c := r.data[r.at]; c > ' ' || c != ' ' && c != '\n' && c != '\t' && c != '\r' {
+		if c := r.data[r.at]; c > ' ' || !isSpace(c) { // the first comparison decides for most bytes
 			return c
 		}
 	}
 	return 0
 }
+
+func isSpace(c byte) bool { return c == ' ' || c == '\n' || c == '\t' || c == '\r' }
 
 func (r *jsonReader) take(c byte) bool {
 	if r.peek() != c {

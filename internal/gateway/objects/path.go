@@ -61,7 +61,13 @@ func (c *Call) ReadPath(method, path string, patterns func() []string) (string, 
 // model at Bedrock, which has an escaped slash.
 func plainSegment(s string) bool {
 	s, err := url.PathUnescape(s)
-	return err == nil && plainID(s) && s[0] != '.' && !strings.Contains(s, "/.") && (!strings.Contains(s, "/") || strings.HasPrefix(s, "arn:"))
+	switch {
+	case err != nil, !plainID(s):
+		return false
+	case s[0] == '.', strings.Contains(s, "/."): // a server may resolve . and ..
+		return false
+	}
+	return !strings.Contains(s, "/") || strings.HasPrefix(s, "arn:")
 }
 
 // rootLength returns how many segments precede the name of the resource, as in /v1, /api/v1,
@@ -75,7 +81,7 @@ func rootLength(s []string) (n int) {
 	switch {
 	case version(0):
 		n = 1
-	case version(1) && (s[0] == "api" || routes.literals[s[0]] == nil && s[0] != "upload"): // Gemini's uploads continue at another host
+	case version(1) && mayPrecedeVersion(s[0]):
 		n = 2
 	}
 	if is(n, "openai") {
@@ -88,6 +94,18 @@ func rootLength(s []string) (n int) {
 		n += 4
 	}
 	return min(n, len(s))
+}
+
+// mayPrecedeVersion reports whether a path's first segment can be part of its root, as in /api/v1,
+// and is not the name of a resource.
+func mayPrecedeVersion(segment string) bool {
+	switch segment {
+	case "api":
+		return true
+	case "upload": // Gemini's uploads continue at another host
+		return false
+	}
+	return routes.literals[segment] == nil
 }
 
 // lookUp returns a route, and fills in what each segment holds. If the route is unknown, stop is
@@ -161,7 +179,8 @@ func (c *Call) ReadQuery(query string) (string, *Refusal) {
 		name, nameErr := url.QueryUnescape(rawName)
 		value, valueErr := url.QueryUnescape(rawValue)
 		// Google's system parameters begin with $. They can replace the method and the format.
-		if nameErr != nil || valueErr != nil || strings.Contains(pair, ";") || strings.HasPrefix(name, "$") && name != "$alt" {
+		mayChangeRequest := strings.HasPrefix(name, "$") && name != "$alt"
+		if nameErr != nil || valueErr != nil || strings.Contains(pair, ";") || mayChangeRequest {
 			return query, c.Refuse(http.StatusBadRequest, "the query has a semicolon, a malformed escape or a name that begins with $")
 		}
 		f, _ := c.fieldOfName(inQuery, name)

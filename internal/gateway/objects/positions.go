@@ -122,11 +122,17 @@ func (c *Call) positions() *position {
 	case results:
 		return layoutOf.results
 	case download:
-		if c.route.kind == kindFile && len(c.refs) > 0 && c.refs[0].flags&providerOutput != 0 && (c.refs[0].own || !c.Isolate) {
+		if c.route.kind == kindFile && len(c.refs) > 0 && c.isBatchOutput(&c.refs[0]) {
 			return layoutOf.results
 		}
 	}
 	return nil
+}
+
+// isBatchOutput reports whether a file's tag says that the provider wrote it. With isolation, the tag
+// must also prove that the file is the team's, because the IDs in the file get the team's tags.
+func (c *Call) isBatchOutput(file *ref) bool {
+	return file.flags&providerOutput != 0 && (file.own || !c.Isolate)
 }
 
 // HasLinks reports whether the response may have a URL that leads to the provider. It is replaced if

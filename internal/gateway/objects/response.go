@@ -15,8 +15,10 @@ func (c *Call) Rewrites() bool {
 	if c == nil || c.positions() == nil {
 		return false
 	}
-	return c.canTag() && (c.Isolate || c.Several) || c.Origin != "" ||
-		slices.ContainsFunc(c.refs, func(r ref) bool { return r.suffix != "" })
+	addsTags := c.canTag() && (c.Isolate || c.Several)
+	rewritesLinks := c.Origin != ""
+	wasTagged := func(r ref) bool { return r.suffix != "" }
+	return addsTags || rewritesLinks || slices.ContainsFunc(c.refs, wasTagged)
 }
 
 // Tag returns the body of a successful response from the given backend, with tags on its IDs. The
@@ -186,7 +188,7 @@ func (t *tagger) structure(c byte) {
 	switch c {
 	case '"':
 		t.inString, t.text = true, t.text[:0]
-		t.keeps = t.ignored == 0 && (t.wantKey || t.next != nil && t.next.holds != nothing && (t.next.holds != resultsURL || t.call.Origin != ""))
+		t.keeps = t.ignored == 0 && (t.wantKey || t.mayRewriteNext())
 	case '{', '[':
 		if t.ignored > 0 || t.next == nil || len(t.stack) == depthMax {
 			t.ignored++
@@ -206,6 +208,15 @@ func (t *tagger) structure(c byte) {
 			t.expectElement()
 		}
 	}
+}
+
+// mayRewriteNext reports whether the next value is at the position of an ID, or of a link that must
+// lead to the gateway.
+func (t *tagger) mayRewriteNext() bool {
+	if t.next == nil || t.next.holds == nothing {
+		return false
+	}
+	return t.next.holds != resultsURL || t.call.Origin != "" // the new link begins with Origin
 }
 
 func (t *tagger) expectElement() {

@@ -105,9 +105,13 @@ func (k *Keys) parse(team, text string) ref {
 // plainID reports whether an ID can stand in JSON and in a path without escapes.
 func plainID(id string) bool {
 	for i := range len(id) {
-		if c := id[i]; !('a' <= c|0x20 && c|0x20 <= 'z' || '0' <= c && c <= '9' || strings.IndexByte("-_.:/=@+~", c) >= 0) {
+		if c := id[i]; !isLetter(c) && !isDigit(c) && strings.IndexByte("-_.:/=@+~", c) < 0 {
 			return false
 		}
 	}
 	return id != ""
 }
+
+func isLetter(c byte) bool { return 'a' <= c|0x20 && c|0x20 <= 'z' }
+
+func isDigit(c byte) bool { return '0' <= c && c <= '9' }
