@@ -117,14 +117,16 @@ func readEntry(name string, entry json.RawMessage) (*Price, error) {
 // dollar prices in another currency.
 func isPriceField(name string) bool {
 	has := func(word string) bool { return strings.Contains(name, word) }
-	return has("cost") && !has("_dbu_") || has("pric") || has("multiplier") || has("_fee") || name == "provider_specific_entry"
+	isDollarCost := has("cost") && !has("_dbu_")
+	return isDollarCost || has("pric") || has("multiplier") || has("_fee") || name == "provider_specific_entry"
 }
 
 // ignore records the price fields in f as ignored, unless they are 0.
 func (p *Price) ignore(f fields) {
 	for name := range f {
 		n, exact, err := money.Decimal(f.text(name), 12)
-		if zero := err == nil && n == 0 && exact || f.text(name) == "null"; !zero && isPriceField(name) {
+		zero := err == nil && n == 0 && exact
+		if !zero && f.text(name) != "null" && isPriceField(name) {
 			p.Ignored = append(p.Ignored, name)
 		}
 	}
@@ -188,7 +190,11 @@ func (p *Price) readUnit(f fields, mode string) (err error) {
 		}
 		for _, field := range slices.Sorted(maps.Keys(f)) { // the order enters the digest
 			suffix, ok := strings.CutPrefix(field, unit.name+"_")
-			if ok && unit.kind == p.Unit && (TierOf(suffix) == Batch || p.Unit == OutputSeconds && isResolution(suffix)) {
+			if !ok || unit.kind != p.Unit {
+				continue
+			}
+			isVideoResolution := p.Unit == OutputSeconds && isResolution(suffix)
+			if TierOf(suffix) == Batch || isVideoResolution {
 				err = errors.Join(err, p.readRate(f, field, rate{kind: unit.kind, tier: TierOf(suffix)}))
 			}
 		}

@@ -132,7 +132,12 @@ func baseName(name string) string {
 // matchesPattern compares text with a pattern of the same length, in which d matches any digit.
 func matchesPattern(text, pattern string) bool {
 	for i := range len(pattern) {
-		if c := text[i]; pattern[i] == 'd' && (c < '0' || c > '9') || pattern[i] != 'd' && c != pattern[i] {
+		c := text[i]
+		matches := c == pattern[i]
+		if pattern[i] == 'd' {
+			matches = '0' <= c && c <= '9'
+		}
+		if !matches {
 			return false
 		}
 	}

@@ -27,7 +27,9 @@ func (l *List) ImplausiblePriceWarning() string {
 	var names []string
 	for name, p := range l.Table.prices {
 		provider, model, prefixed := strings.Cut(name, "/")
-		if prefixed && (!slices.Contains(l.Providers, provider) || l.Own[model] != nil) || l.Own[name] != nil {
+		ofOtherProvider := prefixed && !slices.Contains(l.Providers, provider)
+		overridden := l.Own[name] != nil || prefixed && l.Own[model] != nil
+		if ofOtherProvider || overridden {
 			continue
 		}
 		if unusual(p.Standard(Input)) || unusual(p.Standard(Output)) || p.Standard(CachedInput) > MaxPlausibleRate || p.Standard(CacheWrite) > MaxPlausibleRate {

@@ -95,7 +95,11 @@ func (p *Price) Free() bool {
 // find returns the rate of exactly this kind and tier that has the highest threshold below prompt.
 func (p *Price) find(k Kind, tier Tier, prompt int64) (best rate, found bool) {
 	for _, r := range p.rates {
-		if r.kind == k && r.tier == tier && (r.above == 0 || prompt > int64(r.above)) && (!found || r.above >= best.above) {
+		if r.kind != k || r.tier != tier {
+			continue
+		}
+		applies := r.above == 0 || prompt > int64(r.above) // a rate without a threshold applies even to an empty prompt
+		if applies && (!found || r.above >= best.above) {
 			best, found = r, true
 		}
 	}

@@ -37,7 +37,7 @@ func (p *Price) Quote(t *Tokens, calls int64, m *Mode) Quote {
 		if PromptKinds.Has(k) {
 			prompt = money.Add(prompt, t[k])
 		}
-		if t[k] > 0 && optionalKinds.Has(k) && (p == nil || p.Standard(k) == p.Standard(k.General())) {
+		if t[k] > 0 && optionalKinds.Has(k) && !p.pricesSeparately(k) {
 			q.Tokens[k.General()], q.Tokens[k] = money.Add(q.Tokens[k.General()], t[k]), 0
 		}
 	}
@@ -72,10 +72,22 @@ func (p *Price) Quote(t *Tokens, calls int64, m *Mode) Quote {
 	return q
 }
 
+// pricesSeparately reports whether k's standard rate differs from that of its general kind. p may be nil.
+func (p *Price) pricesSeparately(k Kind) bool {
+	return p != nil && p.Standard(k) != p.Standard(k.General())
+}
+
 // lacksWriteRate reports whether k is a write to the cache that has to be charged at another kind's
 // rate. That is too low, because providers state writes only if they charge more for them.
 func (p *Price) lacksWriteRate(k Kind) bool {
-	return k == CacheWrite12Hours && !p.Charges(k) || k == CacheWrite && !p.Lists(k, Standard)
+	switch k {
+	case CacheWrite12Hours:
+		return !p.Charges(k)
+	case CacheWrite: // a listed rate of 0 is valid
+		return !p.Lists(k, Standard)
+	default:
+		return false
+	}
 }
 
 // resolve returns the tier whose rates apply in a mode, the multiplier for the rates of tokens, and
@@ -85,7 +97,7 @@ func (p *Price) resolve(m *Mode) (tier Tier, multiplier Rate, unknown []string) 
 	for _, option := range [...]struct{ label, name string }{{"tier:", string(m.Tier)}, {"speed:", m.Speed}, {"geo:", m.Geo}} {
 		switch name := Tier(option.name); {
 		case TierOf(option.name) == Standard, name == "global", name == "not_available":
-		case tier == Standard && (name == m.Tier || name != Flex && name != Batch) && p.hasTier(name):
+		case tier == Standard && m.maySelect(name) && p.hasTier(name):
 			tier = name
 		case p.multipliers[option.name] > 0:
 			multiplier = multiplier.scaled(p.multipliers[option.name], unity)
@@ -104,6 +116,12 @@ func (p *Price) resolve(m *Mode) (tier Tier, multiplier Rate, unknown []string) 
 		}
 	}
 	return tier, multiplier, unknown
+}
+
+// maySelect reports whether one of m's options may select the tier that has its name. A speed or a
+// geography cannot select the discounted tiers, Flex and Batch.
+func (m *Mode) maySelect(name Tier) bool {
+	return name == m.Tier || name != Flex && name != Batch
 }
 
 // tiersWithoutSurcharge are discounted or prepaid.
