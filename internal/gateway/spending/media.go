@@ -30,7 +30,8 @@ const (
 // models, the table has a separate entry for each size and quality.
 func PriceOf(list *pricing.List, req *llm.Request) (*pricing.Price, error) {
 	price, err := list.Find(req.Model)
-	if req.API != llm.Other || err == nil && price.ByTokens && price.Name != "" {
+	listedByTokens := err == nil && price.ByTokens && price.Name != "" // the default price has no name
+	if req.API != llm.Other || listedByTokens {
 		return price, err
 	}
 	size := strings.Replace(cmp.Or(req.Media.Size, defaultImageSize), "x", "-x-", 1) + "/"
@@ -71,7 +72,7 @@ func resolutionOf(size string) string {
 // have a price. A table may list both prices, and only one of them is charged.
 func (c *Call) addUnits(req *llm.Request, u *llm.Usage) {
 	p, t := c.Price, &c.Tokens
-	if p.Unit != 0 && (!p.ByTokens || u.Estimated && !u.InputStated && req.API == llm.Other) {
+	if p.Unit != 0 && (!p.ByTokens || isMediaWithoutTokens(req, u)) {
 		c.Tokens, c.Estimated = pricing.Tokens{}, false
 		stated, guessed := unitsOf(p, req, u)
 		t[p.Unit] = stated
@@ -87,6 +88,12 @@ func (c *Call) addUnits(req *llm.Request, u *llm.Usage) {
 	if u.Seconds > 0 && (u.Estimated || req.API == llm.Session) {
 		c.Unpriced = append(c.Unpriced, "usage:seconds")
 	}
+}
+
+// isMediaWithoutTokens reports whether a call went to an API that is not one for text, such as that
+// for images or speech, and its response has not even stated the input tokens.
+func isMediaWithoutTokens(req *llm.Request, u *llm.Usage) bool {
+	return u.Estimated && !u.InputStated && req.API == llm.Other
 }
 
 // coversQuality reports whether a price is known to hold for the quality that a request asks for.

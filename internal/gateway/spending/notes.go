@@ -79,7 +79,9 @@ func noteText(text string) string {
 		text = strings.Clone(text[:maxNoteBytes])
 	}
 	return strings.Map(func(c rune) rune {
-		if 'a' <= c|0x20 && c|0x20 <= 'z' || '0' <= c && c <= '9' || strings.ContainsRune(":/.-()", c) {
+		isLetter := 'a' <= c|0x20 && c|0x20 <= 'z'
+		isDigit := '0' <= c && c <= '9'
+		if isLetter || isDigit || strings.ContainsRune(":/.-()", c) {
 			return c
 		}
 		return '_'

@@ -98,14 +98,16 @@ func (b *Store) lineFor(own *monthTotals, e *entry) *Line {
 	} else if isTenant {
 		team = cmp.Or(b.DisplayName(e.tenant), None)
 	}
-	if _, known := own.unlisted[team]; len(team) > pricing.MaxNameBytes || !known && isTenant && len(own.unlisted) >= b.cfg.Tenants {
+	_, known := own.unlisted[team]
+	overTenantLimit := !known && isTenant && len(own.unlisted) >= b.cfg.Tenants // teams from a key file are exempt
+	if len(team) > pricing.MaxNameBytes || overTenantLimit {
 		team = Other
 	}
 	return own.lineOf(Key{team, e.Model}, e.listed)
 }
 
 func (d *monthTotals) lineOf(k Key, listed bool) *Line {
-	if d.lines[k] == nil && (len(d.lines) >= maxLines || len(k.Model) > pricing.MaxNameBytes || !listed && d.unlisted[k.Team] >= maxUnlistedModels) {
+	if d.lines[k] == nil && !d.hasRoomFor(k, listed) {
 		k.Model = Other
 	}
 	l := d.lines[k]
@@ -122,4 +124,13 @@ func (d *monthTotals) lineOf(k Key, listed bool) *Line {
 	d.order = append(d.order, l)
 	d.unlisted[l.Team] = n
 	return l
+}
+
+// hasRoomFor reports whether k's model may get a new line. Clients choose the names of models, so
+// those without a price entry (not listed) have a limit for each team.
+func (d *monthTotals) hasRoomFor(k Key, listed bool) bool {
+	if len(d.lines) >= maxLines || len(k.Model) > pricing.MaxNameBytes {
+		return false
+	}
+	return listed || d.unlisted[k.Team] < maxUnlistedModels
 }

@@ -149,7 +149,8 @@ type totalCache struct {
 // totals that cannot be read. [Store.Sum] reports such errors to the operator.
 func (c *totalCache) refresh(b *Store, now time.Time, month string, open uint64, ttl time.Duration) {
 	changes := b.Changes()
-	if c.month == month && c.open == open && (c.changes == changes || now.Sub(c.at).Abs() < ttl) {
+	sameScope := c.month == month && c.open == open // otherwise the cache covers other parts, however recent it is
+	if sameScope && (c.changes == changes || now.Sub(c.at).Abs() < ttl) {
 		return
 	}
 	c.open = open
@@ -202,8 +203,12 @@ func (t *Total) dropUnitemized(other *jobs) {
 // keeps reports whether another part has settled a job, and will not delete it in favour of a running
 // process's part with the given rank.
 func (c *totalCache) keeps(id, rank uint64) bool {
+	if c.settledBefore[id] || c.closedTotals.settled[id] {
+		return true
+	}
 	s, itemized := c.openTotals.shares[id]
-	return c.settledBefore[id] || c.closedTotals.settled[id] || c.openTotals.settled[id] && (!itemized || s.rank < rank)
+	mayDelete := itemized && s.rank >= rank // among open parts, the one with the lowest rank keeps the job
+	return c.openTotals.settled[id] && !mayDelete
 }
 
 func (c *totalCache) settled(id uint64) bool {
