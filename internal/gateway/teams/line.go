@@ -31,7 +31,9 @@ var (
 func wordsOf(line string) []string {
 	words := strings.Fields(line)
 	for i, word := range words {
-		if word[0] == '#' || i != 1 && hasCommentMark(word) || IsCommentedOut(word) {
+		// The second word is the key, which may itself begin with a comment mark such as //.
+		hasMarkOutsideKey := i != 1 && hasCommentMark(word)
+		if word[0] == '#' || hasMarkOutsideKey || IsCommentedOut(word) {
 			words = words[:i]
 			break
 		}
@@ -135,7 +137,8 @@ func isDigest(word string) bool {
 // looksLikeKey detects a key in the name column. Such a key must not be used as a team name,
 // because names appear in logs and bills.
 func looksLikeKey(word string) bool {
-	return isDigest(word) || strings.HasPrefix(word, "sk-") || len(word) >= 2*WeakBelow || len(word) >= WeakBelow && strings.ContainsAny(word, "0123456789") && word != strings.ToLower(word)
+	looksRandom := len(word) >= WeakBelow && strings.ContainsAny(word, "0123456789") && word != strings.ToLower(word)
+	return isDigest(word) || strings.HasPrefix(word, "sk-") || len(word) >= 2*WeakBelow || looksRandom
 }
 
 func notInName(r rune) bool {

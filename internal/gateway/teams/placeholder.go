@@ -116,9 +116,13 @@ func splitCamelCase(letters string) (parts []string) {
 		return []string{lower}
 	}
 	upper := func(i int) bool { return 'A' <= letters[i] && letters[i] <= 'Z' }
+	beginsPart := func(i int) bool {
+		precedesLower := i+1 < len(letters) && !upper(i+1) // as the K in APIKey does
+		return upper(i) && (!upper(i-1) || precedesLower)
+	}
 	start := 0
 	for i := 1; i <= len(letters); i++ {
-		if i == len(letters) || upper(i) && (!upper(i-1) || i+1 < len(letters) && !upper(i+1)) {
+		if i == len(letters) || beginsPart(i) {
 			parts, start = append(parts, strings.ToLower(letters[start:i])), i
 		}
 	}
@@ -174,7 +178,12 @@ func placeholderDigests() map[digest]bool {
 // characters too, so a word with a typical base64 length is not treated as a comment.
 func IsCommentedOut(word string) bool {
 	const unpadded = 43 // the length of 32 bytes in unpadded base64
-	return hasCommentMark(word) && (len(word) < WeakBelow || len(word)%4 != 0 && len(word) != unpadded || !isPlain(word) && isPlain(word[1:]))
+	if !hasCommentMark(word) {
+		return false
+	}
+	hasBase64Length := len(word) >= WeakBelow && (len(word)%4 == 0 || len(word) == unpadded)
+	onlyMarkIsUnusual := !isPlain(word) && isPlain(word[1:]) // as in ;SECRET, which is not base64 at any length
+	return !hasBase64Length || onlyMarkIsUnusual
 }
 
 func hasCommentMark(word string) bool {
