@@ -16,6 +16,19 @@
 // (replication/proposer.go and replication/voter.go). Package internal/node/keylimits also saves
 // the counts of long periods to disk.
 //
+// # Special cases
+//
+//   - A model call's whole estimate is charged in place of a hold if the limit is strict, the key
+//     has 4,096 calls in progress, or the table is full. It stays charged if the node crashes.
+//   - If a budget refuses a request that a key limit with classes has admitted, the key's bucket
+//     is refunded, but the reserve of the request's class is not.
+//   - A queued call whose node has no leased tokens takes a round trip to the owner, so that node
+//     admits one queued call in each round trip, and the other nodes use the rest. Nodes that are
+//     too distant for the units to last until their calls arrive share about one turn in every
+//     eight round trips (replication/waitlists.go).
+//   - An operator's reset stays in the list of overrides until the key's longest window has passed
+//     and the key has no count.
+//
 // # Files
 //
 //   - service.go, plans.go, periods.go: from configured limits and a key to charges

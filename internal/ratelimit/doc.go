@@ -11,5 +11,10 @@
 // stats keeps the metrics. Package envoy serves the gRPC protocol, and package dropin reads the
 // original service's environment variables.
 //
+// The two services read some malformed YAML differently. Package tree accepts "rate_limit: Null",
+// a wrong tag, a tab before a comment and Markdown code fences, of which the original rejects the
+// first three. Unlike the original, it rejects a fraction in a duplicated requests_per_unit, and a
+// second document that begins with a syntax error.
+//
 // A [Service] is safe for concurrent use.
 package ratelimit
