@@ -3,7 +3,7 @@
 // package sharedbucket fetches the tokens, and package enforce decides each request.
 //
 // The transcripts in testdata show the rules below on three nodes, and docs/reference/demand.md
-// describes them for users.
+// describes their effects for users.
 //
 // # Model
 //
@@ -51,6 +51,11 @@
 // again at most 0.2 s after the shortage has ended. In a flooded class that tenants share fairly, a
 // tenant that is far below its share may still wait.
 //
+// An overloaded fair class also has a shortage wherever a tenant asks for more than its share, even while
+// fetched tokens serve that tenant. A client that sends one request at a time is refused after two seconds
+// like any flood. It can escape that, and merely be slowed down to the limit, if it often pauses or changes
+// nodes, or if the other nodes are flooded only by early retries.
+//
 // An early retry, or repeat, is a request that its client sends again before the Retry-After of a
 // refusal has elapsed. It never begins to wait, and it must leave the last quarter of the bucket to new
 // requests. One request in each Retry-After interval counts as new, and so do those that were waiting
@@ -68,7 +73,8 @@
 //
 // A flooded class only collects tokens from the top quarter of its peers' buckets, which would soon
 // overflow. A peer that has lent all of its rate has none of those. Nothing is collected while demand
-// follows the bucket level.
+// follows the bucket level. During a flood, the first page at a node whose bucket is empty may wait longer
+// than later ones.
 //
 // Nothing waits or is fetched on a single node, with a burst of 250 ms or less, at a node where a class
 // has a cap, or if the limit is so low that the nodes take turns to get all of it (pace.Pooled). A
