@@ -14,6 +14,9 @@
 // bursts of small requests such as a web page (burst.go), or for a large one (claim.go). For calls to a language model it holds
 // about one period ([Depth]), like the provider's own bucket, and one call may need most of it.
 //
+// In a bucket that holds a period, a refused call counts as demand with its full size. A tenant that misses
+// its cache on purpose gets ahead by the calls that it sends before the first miss is known.
+//
 // forgone.go keeps the tokens that a lowered rate withholds. message.go has the wire format, and
 // buckets.go the interface to package enforce. There, and in rule names, capacity is called "room".
 // docs/internals/protocol.md states the rules, and docs/reference/demand.md and

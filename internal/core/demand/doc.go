@@ -54,7 +54,8 @@
 // An overloaded fair class also has a shortage wherever a tenant asks for more than its share, even while
 // fetched tokens serve that tenant. A client that sends one request at a time is refused after two seconds
 // like any flood. It can escape that, and merely be slowed down to the limit, if it often pauses or changes
-// nodes, or if the other nodes are flooded only by early retries.
+// nodes, or if the other nodes are flooded only by early retries. In a fair class, a tenant that is behind
+// goes first with a burst of at most 80 requests at one node.
 //
 // An early retry, or repeat, is a request that its client sends again before the Retry-After of a
 // refusal has elapsed. It never begins to wait, and it must leave the last quarter of the bucket to new
@@ -122,8 +123,9 @@
 //
 // A budget is slow if its limit is written per minute, hour or day, and an average node earns fewer than
 // five requests a second. Its traffic is averaged over the time in which such a node earns 15 requests.
-// Without turns, its requests wait and fetch as any others, but only for the tokens that its peers have stated
-// and that half a second earns.
+// With turns, a node that refuses a request joins a queue, and the first node in it borrows the entire limit
+// until it has one token. Without turns, its requests wait and fetch as any others, but only for the tokens that
+// its peers have stated and that half a second earns.
 //
 // # Files, units and concurrency
 //
