@@ -30,7 +30,8 @@
 //     CostsAfterwards must be configured. With it, 0 or 1 hits are a check, which passes unless a
 //     key, the tenant, the class or the budget is exhausted or in debt. More hits get the same
 //     response as a check of 0, and are charged regardless. A refused check counts as demand at the
-//     usual cost. Without the setting, a cost is charged only if it fits, and the service logs a
+//     usual cost, and so does the node's debt, so that a busy node still gets its share of the
+//     budget. Without the setting, a cost is charged only if it fits, and the service logs a
 //     warning (afterwards.go).
 //   - A key that occurs twice in a descriptor matches only if all its values do.
 //   - An unlisted domain, a descriptor that no rule matches and a call without descriptors follow

@@ -183,7 +183,7 @@ func TestWordPressRespondsAsBefore(t *testing.T) {
 	t.Run("fastcgi", func(t *testing.T) {
 		const server = "server { listen 80; root %s;\n%s }"
 		before := start(t, nginxSiteFile{text: fmt.Sprintf(server, w.root, strings.TrimPrefix(w.locations(), "root "+w.root+";"))})
-		after := start(t, nginxSiteFile{text: fmt.Sprintf(server, w.root, w.placed(blockOf(t, nginxGuide, "Limit a location", 1))), limited: true})
+		after := start(t, nginxSiteFile{text: fmt.Sprintf(server, w.root, w.placed(blockOf(t, nginxGuide, "PHP", 0))), limited: true})
 		wantSameResponses(t, before.machines[0], after.machines[0], wordPressVisits())
 	})
 	t.Run("fastcgi_cache", func(t *testing.T) {

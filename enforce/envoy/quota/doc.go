@@ -45,6 +45,13 @@
 // demand. Assignments change as little as possible. An Envoy's rate is rounded down to whole tokens
 // per whole seconds, since Envoy truncates both.
 //
+// # Quotas of nginx and HAProxy
+//
+// These proxies ask the node about each request that finds no token. Such a proxy gets the rate that
+// it has needed throughout the last 2 s, and up to twice its traffic if the node has tokens to spare.
+// A quota takes along only the part of the node's bucket that follows a rate, usually a quarter
+// (sharedbucket.RateDepth). A proxy gets no quota whose bucket would store less than two requests.
+//
 // # Limitations of RLQS
 //
 // Moving capacity between Envoys takes a report and a TTL, and meanwhile the rate that an Envoy
