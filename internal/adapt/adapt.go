@@ -24,6 +24,11 @@
 // (refusals.go, coverage.go, models.go). A [Tracker] applies the queue rule to a single backend, for package
 // steering.
 //
+// A pause begins within a tick or two of the third refusal in a row. If other callers, routes or nodes
+// seem to be served, it needs 20 refusals in a row and a second, and if requests vary, up to 3 s more.
+// The nodes resume at the origin's average accepted rate, including the pause, but at no less than half
+// of their last rate.
+//
 // # Example
 //
 // The limit is 1000/s, three nodes use all of it, and the origin starts to accept only 600/s.

@@ -15,6 +15,9 @@
 // provider misses a prefix that would have spared its rate limit, it has probably lost the others
 // too. All of the caller's older prefixes are then in doubt, and count as uncached once more.
 //
+// Over HTTP/1, the gateway notices only after a second that a client has left before the first chunk. A
+// call within that second does not yet find their common text among the cached prefixes.
+//
 // Package llm has the providers' rules for which prefixes they cache, and for how long.
 //
 // For each caller and model, the Forecaster also learns the size of a token, the usual output and its
