@@ -318,7 +318,11 @@ func (c *changeRunner) follow(ctx context.Context, client *api.Client, now *api.
 		if !c.wait {
 			limit = followWithoutWait
 		}
-		if time.Since(began) > limit || c.reachableSuffice && !c.wait && inForceWhereReached(now) {
+		if time.Since(began) > limit {
+			return c.unfinished(now)
+		}
+		skipsUnreachable := c.reachableSuffice && !c.wait
+		if skipsUnreachable && inForceWhereReached(now) {
 			return c.unfinished(now)
 		}
 		if !clock.Sleep(ctx, followEvery) {

@@ -66,7 +66,13 @@ func (j *chartJob) pending(path string) bool {
 	path, _ = filepath.Abs(path) // the working directory is the image's root
 	for dir := path; ; dir = filepath.Dir(dir) {
 		if s, ok := j.Mounts[dir]; ok {
-			return s == supplyOptional && hasNothing(dir) || s == supplyIncomplete && hasNothing(path)
+			switch s {
+			case supplyOptional: // the pods have more only if the Job finds the whole volume empty
+				return hasNothing(dir)
+			case supplyIncomplete:
+				return hasNothing(path)
+			}
+			return false
 		}
 		if dir == filepath.Dir(dir) {
 			return false

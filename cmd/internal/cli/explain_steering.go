@@ -118,7 +118,9 @@ func (e *routesExplanation) addLine(format string, args ...any) {
 func (e *routesExplanation) compare(l *api.SteeredListener, j int) {
 	r, k := e.Routes[j], -1
 	for i, other := range e.Routes {
-		if i != j && other.Cost >= 0 && (k < 0 || other.Cost < e.Routes[k].Cost) {
+		usable := other.Cost >= 0 // a backend that is down or failing has a negative cost
+		cheapestSoFar := k < 0 || other.Cost < e.Routes[k].Cost
+		if i != j && usable && cheapestSoFar {
 			k = i
 		}
 	}

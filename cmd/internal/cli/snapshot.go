@@ -293,7 +293,7 @@ func restoreFile(ctx context.Context, p *program, c *api.Client, path, oldOverri
 	}
 	content, size, err := verifiedContent(p, inputName(path), in, pipedSnapshotMax)
 	whole := func() io.Reader { return io.NewSectionReader(content, 0, size) }
-	for attempt := 0; err == nil && attempt < restoreAttempts && (attempt == 0 || restored.Repeat); attempt++ {
+	for attempt := 0; err == nil && attempt < restoreAttempts; attempt++ {
 		err = readWithProgress(p, "verifying at the node", whole(), size, func(in io.Reader) error {
 			_, err := c.VerifySnapshot(ctx, in, size)
 			return err
@@ -303,6 +303,9 @@ func restoreFile(ctx context.Context, p *program, c *api.Client, path, oldOverri
 				restored, err = c.RestoreSnapshot(ctx, in, size, oldOverrides)
 				return err
 			})
+		}
+		if !restored.Repeat { // another attempt helps only if nodes started or stopped during this one
+			break
 		}
 	}
 	return restored, err

@@ -40,7 +40,8 @@ budget to see its classes. --json prints all budgets unless you name a budget or
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q.budget, q.allBudgets = append(args, "")[0], a.json
-			if cmd.Flags().Changed("page") && (q.page < 1 || q.page > pageMax || q.budget != "") {
+			canShowPage := q.page >= 1 && q.page <= pageMax && q.budget == ""
+			if cmd.Flags().Changed("page") && !canShowPage {
 				return &failure{exitUsage, fmt.Errorf("--page %d cannot be shown", q.page), "give a page from 1 on, or the name of a budget, but not both"}
 			}
 			if watch != 0 && (watch < watchMin || watch > watchMax) {

@@ -6,6 +6,7 @@ import (
 	"math"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/sim/report"
@@ -58,7 +59,7 @@ func (p *page) table(indent string, header []string, rows [][]string) {
 // which must not be able to control the terminal.
 func (p *page) writeTo(w io.Writer) error {
 	clean := strings.Map(func(r rune) rune {
-		if r < ' ' && r != '\n' || r >= 0x7f && r < 0xa0 {
+		if unicode.IsControl(r) && r != '\n' {
 			return -1
 		}
 		return r

@@ -135,10 +135,12 @@ func roundedDollars(s money.Sum) string {
 // usagePage formats the bill and the usage by tenant. It omits the bill if the cluster counts only
 // tenants.
 func usagePage(all *api.Usage) *page {
-	switch {
-	case all.Tenants == nil:
+	if all.Tenants == nil {
 		return billPage(all)
-	case len(all.Months) == 0 && len(all.Tenants.Months) > 0 && (all.Complete || !all.Tenants.Complete):
+	}
+	countsOnlyTenants := len(all.Months) == 0 && len(all.Tenants.Months) > 0
+	onlyBillHasGaps := !all.Complete && all.Tenants.Complete // then only the bill says that data is missing
+	if countsOnlyTenants && !onlyBillHasGaps {
 		return new(page).tenantUsage(all.Month, all.Tenants, tenantsShown)
 	}
 	p := billPage(all)
