@@ -169,8 +169,12 @@ func mismatches(groups [][]string, now, before map[string]reply, serving bool) (
 			if got := sees(&r.status); !slices.Equal(got, group) {
 				problem("%s sees %s, not %s", name, strings.Join(got, ","), strings.Join(group, ","))
 			}
+			if !serving {
+				continue
+			}
 			b, ok := before[name]
-			if serving && (!ok || b.err != nil || admitted(&r.status) <= admitted(&b.status)) {
+			polledBefore := ok && b.err == nil
+			if !polledBefore || admitted(&r.status) <= admitted(&b.status) {
 				problem("%s admits nothing", name)
 			}
 		}
