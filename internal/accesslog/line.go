@@ -232,8 +232,15 @@ func parseTraceparent(s string) (trace, span string) {
 	trace = s[3:35]
 	span = s[36:52]
 	flags := s[53:length]
-	if version == "ff" || len(s) > length && (version == "00" || s[length] != '-') ||
-		!isHex(version) || !isHex(flags) || !isID(trace) || !isID(span) {
+	hasMore := len(s) > length
+	switch {
+	case version == "ff": // the standard forbids this version
+		return "", ""
+	case hasMore && version == "00": // only later versions may append fields
+		return "", ""
+	case hasMore && s[length] != '-': // an appended field begins with a dash
+		return "", ""
+	case !isHex(version) || !isHex(flags) || !isID(trace) || !isID(span):
 		return "", ""
 	}
 	return trace, span
@@ -243,7 +250,10 @@ func isID(s string) bool { return isHex(s) && strings.TrimLeft(s, "0") != "" }
 
 func isHex(s string) bool {
 	for i := range len(s) {
-		if c := s[i]; (c < '0' || c > '9') && (c < 'a' || c > 'f') {
+		c := s[i]
+		isDigit := '0' <= c && c <= '9'
+		isLowerHexLetter := 'a' <= c && c <= 'f'
+		if !isDigit && !isLowerHexLetter {
 			return false
 		}
 	}

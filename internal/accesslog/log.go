@@ -133,7 +133,10 @@ const longWait = 1100 * time.Millisecond
 // Records reports whether a request with this decision and this time in the queue is logged.
 func (l *Log) Records(d Decision, waited time.Duration) bool {
 	requests := Requests(l.requests.Load())
-	return requests == All || requests == Refusals && (d != Admitted || waited > longWait)
+	if requests == Refusals {
+		return d != Admitted || waited > longWait
+	}
+	return requests == All
 }
 
 // Write queues the log line for a request. It does not retain e.
