@@ -175,7 +175,13 @@ func (x *examination) reportReach(r *api.Reach) {
 // down reports whether a seed is unreachable, as opposed to running and rejecting this node. A name
 // that does not resolve counts as down, because a container has no address before it starts.
 func down(s *api.SeedReach) bool {
-	return s.ResolveError != "" || s.UDPError != "" && (s.TCPError == s.UDPError || strings.Contains(s.TCPError, "dial tcp"))
+	if s.ResolveError != "" {
+		return true
+	}
+	// A running seed that rejects this node accepts the connection, and so causes a different TCP error.
+	bothSilent := s.TCPError == s.UDPError // both are "no answer"
+	cannotConnect := strings.Contains(s.TCPError, "dial tcp")
+	return s.UDPError != "" && (bothSilent || cannotConnect)
 }
 
 // reportSeed adds the finding for one seed. A seed that is down is only a warning while other seeds

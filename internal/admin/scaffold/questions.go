@@ -136,7 +136,10 @@ func (a Answers) Applies(question string) bool {
 	if other := a.needs(question); other != "" {
 		return a.wants(other)
 	}
-	if question == Backend && a.wants(Proxy) || question == OutputTokens && !a.provider().limitsOutput {
+	switch {
+	case question == Backend && a.wants(Proxy): // the user's proxy forwards the requests
+		return false
+	case question == OutputTokens && !a.provider().limitsOutput:
 		return false
 	}
 	asks := func(job Job) bool { return slices.Contains(job.Asks, question) }

@@ -202,7 +202,13 @@ func (p *plan) usualAdmin() bool {
 
 func (p *plan) secrets() []string {
 	return slices.DeleteFunc([]string{KeyFile, TokenFile, ReadTokenFile, APITokenFile}, func(file string) bool {
-		return (file == TokenFile || file == ReadTokenFile) && !p.needsToken() || file == APITokenFile && !p.needsAPIToken()
+		switch file {
+		case TokenFile, ReadTokenFile:
+			return !p.needsToken()
+		case APITokenFile:
+			return !p.needsAPIToken()
+		}
+		return false
 	})
 }
 

@@ -143,7 +143,12 @@ func firstLimited(lines []string) (at int, err error) {
 func (s section) routesTo(backend section) bool {
 	return backend.kind() == "backend" && len(backend.header) > 1 && slices.ContainsFunc(s.lines, func(line string) bool {
 		k := keywords(line)
-		return len(k) > 1 && (k[0] == "use_backend" || k[0] == "default_backend") && (k[1] == backend.header[1] || strings.Contains(k[1], "%"))
+		if len(k) < 2 {
+			return false
+		}
+		choosesBackend := k[0] == "use_backend" || k[0] == "default_backend"
+		mayNameIt := k[1] == backend.header[1] || strings.Contains(k[1], "%")
+		return choosesBackend && mayNameIt
 	})
 }
 

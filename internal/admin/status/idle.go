@@ -78,12 +78,15 @@ func (v *view) missingBaseCause(i int) api.Cause {
 	bringsSome := slices.ContainsFunc(v.Core.Budgets(), func(b *core.Budget) bool { return b.View.Ceilings[i] > 0 })
 	added := v.ledger.Active != v.ledger.Epoch && v.ledger.Epoch.Version > 1 && !slices.Contains(v.Core.Epoch().ParentRoster, m.Node)
 	row := v.Core.Ledger().PeerRow(m.Node)
+	// This node's own process may use its share once the restart quarantine is over and the peers have
+	// confirmed its start, unless another incarnation has superseded it.
+	ownStartComplete := v.ledger.Quarantine <= 0 && v.ledger.Proved && !v.ledger.Superseded
 	switch {
 	case m.Self && v.Fenced():
 		return api.CauseNoMajority
 	case m.Self && v.ledger.Recovering && v.ledger.Quarantine == 0, row != nil && row.Recovering && row.Acked:
 		return api.CauseUnconfirmed
-	case m.Self && (v.ledger.Quarantine > 0 || !v.ledger.Proved || v.ledger.Superseded), row != nil && row.Recovering:
+	case m.Self && !ownStartComplete, row != nil && row.Recovering:
 		return api.CauseStarting
 	case !added && v.lacksVotes(m):
 		return api.CauseNoMajority

@@ -32,7 +32,8 @@ func (rt *route) requiredScope() scope {
 		return changesKey
 	}
 	reads := rt.method == http.MethodGet || rt.path == api.KeyShow.Path() || rt.path == api.KeyUsagePath || rt.path == api.KeyUsageCSVPath
-	if rt.scope == private && (!reads || strings.HasPrefix(rt.path, "/debug/") || rt.path == api.SnapshotPath) {
+	isProfileOrSnapshot := strings.HasPrefix(rt.path, "/debug/") || rt.path == api.SnapshotPath
+	if rt.scope == private && (!reads || isProfileOrSnapshot) {
 		return privileged
 	}
 	return rt.scope

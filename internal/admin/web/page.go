@@ -20,7 +20,9 @@ func selectionOf(w http.ResponseWriter, r *http.Request) (sel selection, ok bool
 	if !queryName(w, r, "budget", &sel.Budget) || !queryName(w, r, "match", &sel.Match) {
 		return sel, false
 	}
-	if sel.paged = values.Has("limit"); !sel.paged && (values.Has("offset") || values.Has("match") || values.Has("order")) {
+	sel.paged = values.Has("limit")
+	hasPageOptions := values.Has("offset") || values.Has("match") || values.Has("order")
+	if hasPageOptions && !sel.paged {
 		fail(w, http.StatusBadRequest, "offset, match and order need a limit, such as limit=20")
 		return sel, false
 	}
