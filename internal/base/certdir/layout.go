@@ -89,8 +89,13 @@ func isKey(name string) bool {
 // isPartOfFullChain reports whether a file is the certificate without its chain, or the chain alone,
 // which certbot and acme.sh save beside the complete file.
 func isPartOfFullChain(name string, has func(string) bool) bool {
-	return (name == "cert.pem" || name == "chain.pem") && has("fullchain.pem") ||
-		strings.HasSuffix(name, ".cer") && name != "fullchain.cer" && has("fullchain.cer")
+	switch {
+	case name == "cert.pem" || name == "chain.pem": // certbot
+		return has("fullchain.pem")
+	case strings.HasSuffix(name, ".cer") && name != "fullchain.cer": // acme.sh
+		return has("fullchain.cer")
+	}
+	return false
 }
 
 // keyOf returns the name of the file with a certificate's key. Without a separate file, the key must

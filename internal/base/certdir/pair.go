@@ -144,10 +144,14 @@ func isBundle(first, certText, keyText []byte) bool {
 		return true
 	}
 	for _, a := range authoritiesIn(certText) {
+		c, err := x509.ParseCertificate([]byte(a.Value()))
+		if err != nil || len(namesOf(c)) == 0 {
+			continue
+		}
 		// A chain in reverse order ends with the server's certificate, and openssl req -x509 marks a
 		// server's certificate as a CA's. The operator must learn why neither is served.
-		c, err := x509.ParseCertificate([]byte(a.Value()))
-		if err == nil && len(namesOf(c)) > 0 && (!c.IsCA || selfSigned(c) && bytes.Equal(c.Raw, first)) {
+		isServerMarkedAsCA := c.IsCA && selfSigned(c) && bytes.Equal(c.Raw, first)
+		if !c.IsCA || isServerMarkedAsCA {
 			return false
 		}
 	}

@@ -115,7 +115,7 @@ func (l KeyList) readLines(text string, keys *keySet) error {
 		}
 		switch first := heading == "" && len(keys.list) == 0; {
 		case key == "" || key == heading || strings.HasPrefix(line, "# "):
-		case first && (l.isHeading(key) || l.Column == "" && listHeading.MatchString(key)):
+		case first && l.headsPlainList(key):
 			heading = key
 		case first && l.Column != "":
 			return &Error{Line: number, What: "no column has the given heading", Fix: "compare --column with the file's header"}
@@ -129,6 +129,12 @@ func (l KeyList) readLines(text string, keys *keySet) error {
 		}
 	}
 	return nil
+}
+
+// headsPlainList reports whether the first line of a plain list is a heading rather than a key. Unless
+// the user has named the column, more words count as a heading here than in a table.
+func (l KeyList) headsPlainList(line string) bool {
+	return l.isHeading(line) || l.Column == "" && listHeading.MatchString(line)
 }
 
 // keySet collects distinct keys in order.

@@ -129,7 +129,10 @@ func (t *Rows) Next() (Row, error) {
 // complete the row.
 func (t *Rows) continueRow(text string) cellsState {
 	state := open
-	for n := 0; state == open && n < maxRowLines && (n < len(t.ahead) || t.readAhead()); n++ {
+	for n := 0; state == open && n < maxRowLines; n++ {
+		if n >= len(t.ahead) && !t.readAhead() { // there are no more lines
+			break
+		}
 		// A line that starts with a quoted cell is the next row of a file that quotes all cells.
 		if next := t.ahead[n].text; len(next) > 2 && next[0] == '"' && next[1] != '"' && next[1] != t.separator {
 			break

@@ -49,12 +49,21 @@ func IsNormal(text string) bool {
 	last := byte('.')
 	for i := range len(text) {
 		c := text[i]
-		if c == '.' && last == '.' || !('a' <= c && c <= 'z' || '0' <= c && c <= '9' || c == '-' || c == '_' || c == '.') {
+		if c == '.' && last == '.' { // an empty label
+			return false
+		}
+		if !isLabelByte(c) && c != '.' {
 			return false
 		}
 		last = c
 	}
 	return last != '.' && len(text) <= nameBytesMax
+}
+
+func isLabelByte(c byte) bool {
+	isLower := 'a' <= c && c <= 'z'
+	isDigit := '0' <= c && c <= '9'
+	return isLower || isDigit || c == '-' || c == '_'
 }
 
 // SplitPort splits a host or a pattern at the colon before its port. It validates neither part.
@@ -120,5 +129,11 @@ func isASCII(text string) bool {
 // IsDescriptorKey reports whether the entry of an Envoy descriptor with this key holds the request's host.
 func IsDescriptorKey(key string) bool {
 	key = strings.TrimPrefix(key, ":")
-	return len(key) == len("host") && strings.EqualFold(key, "host") || len(key) == len("authority") && strings.EqualFold(key, "authority")
+	switch len(key) {
+	case len("host"):
+		return strings.EqualFold(key, "host")
+	case len("authority"):
+		return strings.EqualFold(key, "authority")
+	}
+	return false
 }

@@ -98,7 +98,9 @@ func (s *Scanner) punctuation(c byte) {
 			if c == '}' && s.Closed != nil {
 				s.Closed(s.path)
 			}
-			if last == 0 || last == 1 && s.Elements && !s.open[0].object {
+			outermost := last == 0
+			countsAsElement := last == 1 && s.Elements && !s.open[0].object // of a top-level array
+			if outermost || countsAsElement {
 				s.Documents++
 			}
 		}

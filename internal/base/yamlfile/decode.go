@@ -278,7 +278,8 @@ func (d *decoder) leaf(path string, n ast.Node, v reflect.Value) {
 
 func isBoolOrInt(v reflect.Value) bool {
 	kind := v.Kind()
-	return isPlain(v) && (kind == reflect.Bool || kind == reflect.Int || kind == reflect.Int64)
+	isInt := kind == reflect.Int || kind == reflect.Int64
+	return isPlain(v) && (kind == reflect.Bool || isInt)
 }
 
 // isPlain reports whether v has a built-in type rather than a named type.

@@ -37,5 +37,9 @@ func (r *Report) noteRetyped(path, what, fix string) {
 // isWrittenNumber reports whether s is a number as Helm writes one, such as 83, -1.5 or 1.2e+23.
 func isWrittenNumber(s string) bool {
 	mantissa, power, scaled := strings.Cut(strings.TrimPrefix(s, "-"), "e")
-	return isNumber(mantissa) && (!scaled || isNumber(strings.TrimLeft(power, "+-")) && strings.ContainsAny(power, "+-"))
+	if !scaled {
+		return isNumber(mantissa)
+	}
+	powerHasSign := strings.ContainsAny(power, "+-")
+	return isNumber(mantissa) && powerHasSign && isNumber(strings.TrimLeft(power, "+-"))
 }

@@ -71,7 +71,9 @@ func hasTightKey(tokens token.Tokens) bool {
 				return true
 			}
 		}
-		atKey = (t.Type == token.MappingStartType || t.Type == token.CollectEntryType) && len(open) > 0 && open[len(open)-1] == token.MappingStartType
+		entryFollows := t.Type == token.MappingStartType || t.Type == token.CollectEntryType // after { or a comma
+		inMapping := len(open) > 0 && open[len(open)-1] == token.MappingStartType
+		atKey = entryFollows && inMapping
 	}
 	return false
 }
