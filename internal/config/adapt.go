@@ -46,6 +46,12 @@ func (d *linter) adapting() {
 // observe the backend's responses to them.
 func (l *Listener) watches(budget string) bool {
 	names := func(c Charge) bool { return c.Budget == budget }
-	return len(l.Backends) > 0 && (slices.Contains(l.charged(), budget) || slices.ContainsFunc(l.Charges, names) || slices.ContainsFunc(l.BackendCharges(), names) ||
-		slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return slices.ContainsFunc(r.Charges, names) }))
+	proxies := len(l.Backends) > 0
+	return proxies && (slices.Contains(l.charged(), budget) || l.hasCharge(names))
+}
+
+// hasCharge reports whether a charge of the listener, of a backend or of a rule matches.
+func (l *Listener) hasCharge(matches func(Charge) bool) bool {
+	return slices.ContainsFunc(l.Charges, matches) || slices.ContainsFunc(l.BackendCharges(), matches) ||
+		slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return slices.ContainsFunc(r.Charges, matches) })
 }

@@ -86,7 +86,8 @@ func (k frontendChecker) gateway(path string, l *Listener) {
 	if !k.Given(path+".response_timeout") && l.callsModels() {
 		l.ResponseTimeout = modelTimeout
 	}
-	if l.Auth != nil && (hasKey || l.callsModels()) && !k.Given(path+".auth.isolate") {
+	teamsShareAccount := l.Auth != nil && (hasKey || l.callsModels()) // at the model provider
+	if teamsShareAccount && !k.Given(path+".auth.isolate") {
 		k.Warn(path+".auth", "lets every team read and delete the others' files, responses and batches, and call all that the provider's key permits; "+
 			"add isolate: true once all nodes are upgraded, or isolate: false to accept this")
 	}
@@ -94,9 +95,10 @@ func (k frontendChecker) gateway(path string, l *Listener) {
 
 // callsModels reports whether the listener proxies requests whose tokens or models it reads.
 func (l *Listener) callsModels() bool {
-	forModel := func(c Charge) bool { return c.Rule().Measure.CountsTokens() }
-	return len(l.Backends) > 0 && (slices.ContainsFunc(l.Charges, forModel) || slices.ContainsFunc(l.BackendCharges(), forModel) ||
-		slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return r.Match.Model != "" || slices.ContainsFunc(r.Charges, forModel) }))
+	countsTokens := func(c Charge) bool { return c.Rule().Measure.CountsTokens() }
+	matchesModel := func(r ClassRule) bool { return r.Match.Model != "" }
+	proxies := len(l.Backends) > 0
+	return proxies && (l.hasCharge(countsTokens) || slices.ContainsFunc(l.Rules, matchesModel))
 }
 
 // TagsObjects reports whether a listener may tag the IDs of objects at a model provider.
@@ -108,8 +110,12 @@ func (c *Config) TagsObjects() bool {
 // accepted any header, so a name that merely contains "key" is still allowed.
 func isSecret(name, value string) bool {
 	name = http.CanonicalHeaderKey(name)
-	return credential.IsKeyHeader(name) || name == "Proxy-Authorization" || strings.HasSuffix(name, "-Api-Key") || strings.HasSuffix(name, "-Subscription-Key") ||
-		strings.HasSuffix(name, "-Authorization") || strings.HasPrefix(value, "sk-") || strings.HasPrefix(value, "Bearer ") && !strings.HasSuffix(name, "-Authenticate")
+	namesCredential := credential.IsKeyHeader(name) || name == "Proxy-Authorization" ||
+		strings.HasSuffix(name, "-Api-Key") || strings.HasSuffix(name, "-Subscription-Key") || strings.HasSuffix(name, "-Authorization")
+	isProviderKey := strings.HasPrefix(value, "sk-")
+	// In WWW-Authenticate, "Bearer" begins a challenge and not a token.
+	isBearerToken := strings.HasPrefix(value, "Bearer ") && !strings.HasSuffix(name, "-Authenticate")
+	return namesCredential || isProviderKey || isBearerToken
 }
 
 func (k frontendChecker) auth(path string, l *Listener) {

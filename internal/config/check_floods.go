@@ -54,6 +54,12 @@ func (l *Limits) refusalsPerSecond() float64 {
 // SameProxies reports whether two versions of a listener exempt the same peers from limits.refusals
 // and limits.connections_per_client. It is true if l sets neither.
 func (l *Listener) SameProxies(other *Listener) bool {
-	return l.Limits.Refusals == nil && l.Limits.ConnectionsPerClient == 0 ||
-		slices.Equal(l.TrustedPeers, other.TrustedPeers) && (len(l.TrustedPeers) > 0 || (l.TrustedHops > 0) == (other.TrustedHops > 0))
+	switch {
+	case l.Limits.Refusals == nil && l.Limits.ConnectionsPerClient == 0:
+		return true
+	case len(l.TrustedPeers) > 0 || len(other.TrustedPeers) > 0:
+		return slices.Equal(l.TrustedPeers, other.TrustedPeers)
+	}
+	// Without trusted_peers, any number of trusted hops makes every peer a proxy.
+	return (l.TrustedHops > 0) == (other.TrustedHops > 0)
 }

@@ -283,8 +283,9 @@ func (k keyChecker) holds(path string, p *policy.Limit) {
 		between(k.Report, path+".count_status", status, policy.MinStatus, policy.MaxStatus, "write HTTP statuses, such as [401, 403]")
 	}
 	const amountFix = "add a limit such as 5/15min, or remove it"
+	unrecordedByMajority := p.Concurrent > 0 || p.Ban > 0 || len(p.CountStatus) > 0
 	switch counts := slices.ContainsFunc(p.All(), func(a policy.Allowed) bool { return len(a.Amounts) > 0 }); {
-	case p.Strict && (p.Concurrent > 0 || p.Ban > 0 || len(p.CountStatus) > 0):
+	case p.Strict && unrecordedByMajority:
 		k.Fault(path+".strict", "cannot be combined with concurrent, count_status or ban, which a majority does not record", "remove it, or write a second key limit for the strict amount")
 	case !counts && len(p.CountStatus) > 0:
 		k.Fault(path+".count_status", "needs an amount in which to count the responses", amountFix)

@@ -21,8 +21,10 @@ const (
 
 // tls validates a tls section without reading its files.
 func (k frontendChecker) tls(path string, t *TLS) {
+	// A key needs its certificate. A client CA needs any certificate, which may also come from dir.
+	needsCertFile := t.KeyFile != "" || t.ClientCAFile != "" && t.Dir == ""
 	switch {
-	case t.CertFile == "" && (t.KeyFile != "" || t.ClientCAFile != "" && t.Dir == ""):
+	case t.CertFile == "" && needsCertFile:
 		k.Fault(path+".cert_file", "is missing", "name the PEM file of the certificate, or remove tls")
 	case t.CertFile != "" && t.KeyFile == "":
 		k.Fault(path+".key_file", "is missing", "name the PEM file of the certificate's private key")

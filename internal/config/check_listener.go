@@ -114,7 +114,7 @@ func (k frontendChecker) backend(path string, b *Backend) {
 	switch {
 	case b.URL == "":
 		k.Fault(path+".url", "is missing", "write http://HOST:PORT or https://HOST:PORT")
-	case err != nil || u.Scheme != "http" && u.Scheme != "https" && u.Scheme != "h2c" || u.Hostname() == "":
+	case err != nil || !slices.Contains([]string{"http", "https", "h2c"}, u.Scheme) || u.Hostname() == "":
 		k.Fault(path+".url", fmt.Sprintf("%q is not an HTTP URL", b.URL), "write http://HOST:PORT or https://HOST:PORT")
 	default:
 		k.backendPath(path+".url", u)
@@ -212,8 +212,9 @@ func (k frontendChecker) rule(path string, l *Listener, r *ClassRule) {
 
 // onlyRoutes reports whether a rule sets backends, wait or tenant, and says nothing about costs.
 func (l *Listener) onlyRoutes(r *ClassRule) bool {
-	return (len(r.Backends) > 0 || r.Wait != nil || r.Tenant != nil) &&
-		r.Class == "" && r.Cost == 1 && len(r.Charges) == 0 && r.Egress == nil && !slices.ContainsFunc(l.backendsOf(r), Backend.hasBudgets)
+	routes := len(r.Backends) > 0 || r.Wait != nil || r.Tenant != nil
+	setsCosts := r.Class != "" || r.Cost != 1 || len(r.Charges) > 0 || r.Egress != nil
+	return routes && !setsCosts && !slices.ContainsFunc(l.backendsOf(r), Backend.hasBudgets)
 }
 
 // masked rejects a CIDR with host bits set, because either its address or its length is a typo.

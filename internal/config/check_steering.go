@@ -113,7 +113,9 @@ func (c *Config) findLoop(b Backend, start *Listener, seen map[*Listener]bool) s
 	}
 	for i := range c.Listeners {
 		l := &c.Listeners[i]
-		reached := to == l.Listen || to.Port() == l.Listen.Port() && to.Addr().IsLoopback() && l.Listen.Addr().IsUnspecified()
+		// A listener on all addresses also accepts connections to the loopback address.
+		viaLoopback := to.Port() == l.Listen.Port() && to.Addr().IsLoopback() && l.Listen.Addr().IsUnspecified()
+		reached := to == l.Listen || viaLoopback
 		if !reached || seen[l] {
 			continue
 		}
@@ -134,7 +136,9 @@ func (k frontendChecker) sticky(path string, s *Sticky) {
 	if s == nil || *s == (Sticky{Client: true}) {
 		return
 	}
-	if s.Client || s.Header != "" && s.Cookie != "" || !httpguts.ValidHeaderFieldName(s.Header+s.Cookie) {
+	// Client alone was accepted above, so here it comes with a header or a cookie.
+	namesSeveral := s.Client || s.Header != "" && s.Cookie != ""
+	if namesSeveral || !httpguts.ValidHeaderFieldName(s.Header+s.Cookie) {
 		k.Fault(path, "does not name exactly one key", "write {header: X-Session-Id}, {cookie: session} or {client: true}")
 	}
 }

@@ -163,10 +163,14 @@ func (d *linter) listenerClearance(path string, l *Listener, limitsClear bool) {
 func (l *Listener) favorsCleared() bool {
 	byClearance := func(t *TenantSource) bool { return t != nil && t.Clearance }
 	chargesOther := func(r ClassRule) bool {
-		return r.Allow || len(r.Charges) > 0 || r.Budget != "" && Target{r.Budget, r.Class} != l.Default
+		hasOtherTarget := r.Budget != "" && Target{r.Budget, r.Class} != l.Default
+		return r.Allow || len(r.Charges) > 0 || hasOtherTarget
 	}
-	return byClearance(l.Tenant) || slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return byClearance(r.Tenant) }) ||
-		slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return r.Match.Cleared != nil }) && slices.ContainsFunc(l.Rules, chargesOther)
+	changesTenant := byClearance(l.Tenant) || slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return byClearance(r.Tenant) })
+	// Matching on the clearance makes a difference only if some rule charges otherwise than the default.
+	matchesClearance := slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return r.Match.Cleared != nil })
+	changesCharges := matchesClearance && slices.ContainsFunc(l.Rules, chargesOther)
+	return changesTenant || changesCharges
 }
 
 // clearanceDetails describes a listener's clearance and refusal page.

@@ -26,7 +26,10 @@ func (d *linter) budgets() {
 		path, b := fmt.Sprintf("budgets[%d]", i), &d.c.Budgets[i]
 		d.sharing(path, b)
 		d.reachable(path, b.Allowances, b.Limit, b.BurstInForce(), nil)
-		if b.Limit.Period > day || b.Limit.Period == day && b.Limit.Unit == Requests && b.Burst == 0 && len(b.Allowances) == 0 {
+		// A limit is spread evenly over its period, whereas an allowance can be spent at once.
+		bareDailyRequests := b.Limit.Period == day && b.Limit.Unit == Requests && b.Burst == 0 && len(b.Allowances) == 0
+		probablyMeansAllowance := b.Limit.Period > day || bareDailyRequests
+		if probablyMeansAllowance {
 			d.spread(path+".limit", b.Limit)
 		}
 		for j, cell := range b.Cells {

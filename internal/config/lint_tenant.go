@@ -151,7 +151,12 @@ func (d *linter) tenantWiring() {
 			best, charged := noName, false
 			for _, j := range s.classes {
 				n, ok := named[Target{b.Name, b.Classes[j].Name}]
-				if !s.Fair && n <= addressIfFair && (ok || !d.c.standalone) || ok && n == noName {
+				// Only a fair class falls back to the client address.
+				lacksTenant := n == noName || n == addressIfFair && !s.Fair
+				if !ok { // no frontend charges the class, so only an embedding program can
+					lacksTenant = !s.Fair && !d.c.standalone
+				}
+				if lacksTenant {
 					d.warnf(s.path, "budget %s, class %s bounds its tenants, but no frontend of this node identifies the tenant of a request: "+
 						"add tenant: {client: true} to a listener or rule, or a header that clients cannot choose, or tenant to a rule of an Envoy service", b.Name, b.Classes[j].Name)
 				}

@@ -15,7 +15,10 @@ func RequestOf(source epoch.Source, file, present *epoch.Document) (epoch.Reques
 	for _, written := range file.LimitValues() {
 		inForce, exists := epoch.FindLimit(values, written)
 		earlier, keeps := present.KeepsValue(source, written)
-		if !exists || !keeps || inForce.Unit != written.Unit || len(earlier) == 0 && inForce.Equivalent(written) {
+		if !exists || !keeps || inForce.Unit != written.Unit {
+			continue
+		}
+		if len(earlier) == 0 && inForce.Equivalent(written) { // not overridden, and the file already has the value in force
 			continue
 		}
 		if i := slices.IndexFunc(present.Notes.Overridden, written.Equivalent); i >= 0 && present.Notes.Overridden[i].Period != written.Period {
@@ -51,7 +54,9 @@ func keepTenantPeriods(next, file, present *epoch.Document) {
 // overridesOver returns the overrides that outlast `subak apply`: those in the sections that c omits.
 func (c *Config) overridesOver(present *epoch.Document) (kept []epoch.LimitValue) {
 	for _, v := range present.Notes.Overridden {
-		if v.Budget != "" && c.keepsBudgets || v.KeyLimit != "" && c.keepsKeyLimits {
+		ofOmittedBudget := v.Budget != "" && c.keepsBudgets
+		ofOmittedKeyLimit := v.KeyLimit != "" && c.keepsKeyLimits
+		if ofOmittedBudget || ofOmittedKeyLimit {
 			kept = append(kept, v)
 		}
 	}

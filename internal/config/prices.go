@@ -123,7 +123,11 @@ func (k *checker) prices() {
 	}
 	list := k.c.PriceList(table)
 	for i, provider := range list.Providers[:len(p.Providers)] {
-		if err == nil && (table == nil || !table.HasProvider(provider)) && provider != "openai" && provider != "anthropic" { // their models have no prefix in the table
+		if provider == "openai" || provider == "anthropic" { // their models have no prefix in the table
+			continue
+		}
+		inTable := table != nil && table.HasProvider(provider)
+		if err == nil && !inTable { // an unreadable table was reported above
 			k.Fault(fmt.Sprintf("prices.providers[%d]", i), fmt.Sprintf("no model in prices.file begins with %s/", provider), "write a prefix of the table, such as azure, gemini or groq")
 		}
 	}
@@ -249,7 +253,13 @@ func (k *checker) unmeasured(path string, l *Listener) {
 		case !some && l.measuresTokens():
 			k.Warn(c.path, "measures no tokens, so its calls cost no money and are on no bill")
 		}
-		if i := slices.IndexFunc(c.backends, Backend.fixesModel); i >= 0 && c.model == "" && (countTokens(c.charges) || measures(c.backends[i])) {
+		i := slices.IndexFunc(c.backends, Backend.fixesModel)
+		if i < 0 {
+			continue
+		}
+		matchesAnyModel := c.model == ""
+		paysForTokens := countTokens(c.charges) || measures(c.backends[i])
+		if matchesAnyModel && paysForTokens {
 			k.Warn(c.path, fmt.Sprintf("has backend %s, whose URL chooses the model, so a call could name a cheaper model and pay for that; "+
 				"end the URL before /deployments or /model, or list the backend in a rule whose match.model is that model's whole name, and let no other call reach it, as with on_unknown: deny", c.backends[i].Address()))
 		}

@@ -115,11 +115,14 @@ func (c *Config) missingFiles() []string {
 	there := func(files ...string) bool {
 		regular := true
 		for _, file := range files {
+			if file == "" { // not configured
+				continue
+			}
 			info, err := os.Stat(file)
-			if file != "" && err != nil {
+			if err != nil {
 				out = append(out, fmt.Sprintf("%s is not there yet; a node needs it to run", file))
 			}
-			regular = regular && (file == "" || err == nil && info.Mode().IsRegular())
+			regular = regular && err == nil && info.Mode().IsRegular()
 		}
 		return regular
 	}

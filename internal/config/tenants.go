@@ -46,7 +46,7 @@ func (k *checker) tenants(path string, b *Budget, t *Tenants, unreserved bool) {
 	case !k.Given(each) && (t.Fair || k.Bad(path+".fair")):
 	case !k.Given(each):
 		k.Fault(each, "is missing", fix+"; or write fair: true to share the class without a bound")
-	case r.IsRate && r.Amount.Rate == 0 || !r.IsRate && r.Percent == 0:
+	case r.isZero():
 		k.Fault(each, "is 0: no tenant would get anything", fix)
 	case !r.IsRate && r.Percent > Whole:
 		k.Fault(each, fmt.Sprintf("%v is above 100%%", r.Percent), fix)

@@ -92,7 +92,9 @@ func ParseAmount(s string) (Amount, error) {
 	n := new(big.Int).Mul(mantissa, big.NewInt(scale))
 	n.Mul(n, big.NewInt(int64(allocator.Unit)))
 	n, rest := n.QuoRem(n, new(big.Int).Mul(pow10(decimals), big.NewInt(period*divisor)), new(big.Int))
-	if rest.Sign() != 0 && period == 1 || n.Sign() == 0 && mantissa.Sign() != 0 {
+	inexactPerSecond := rest.Sign() != 0 && period == 1 // only longer periods are rounded
+	roundedToZero := n.Sign() == 0 && mantissa.Sign() != 0
+	if inexactPerSecond || roundedToZero {
 		return bad(fmt.Sprintf("%q is finer than a millionth per second", s))
 	}
 	if n.Cmp(big.NewInt(int64(MaxRate))) > 0 {
@@ -142,7 +144,8 @@ var leadingNumber = regexp.MustCompile(`^\d*\.?\d*`)
 func cutNumber(s string) (mantissa *big.Int, decimals int, rest string, ok bool) {
 	number := leadingNumber.FindString(s)
 	whole, fraction, point := strings.Cut(number, ".")
-	if whole == "" || len(number) > maxDigits || point && fraction == "" {
+	endsWithPoint := point && fraction == ""
+	if whole == "" || endsWithPoint || len(number) > maxDigits {
 		return nil, 0, "", false
 	}
 	mantissa, ok = new(big.Int).SetString(whole+fraction, 10)
@@ -244,6 +247,13 @@ type Portion struct {
 	IsRate  bool
 	Period  time.Duration // the period of a rate, as in a Limit
 	Written string        // the original text of a rate, as in a Limit
+}
+
+func (p Portion) isZero() bool {
+	if p.IsRate {
+		return p.Amount.Rate == 0
+	}
+	return p.Percent == 0
 }
 
 // MarshalText writes whichever form was given.

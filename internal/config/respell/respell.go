@@ -119,8 +119,11 @@ func word(text string) string {
 // and returns the conditions of both. ok is false if both have the same condition, which a match
 // can have only once.
 func (c Conditions) and(o Conditions) (both Conditions, ok bool) {
-	ok = (c.Method == nil || o.Method == nil) && (c.Network == nil || o.Network == nil) &&
-		(c.Host == "" || o.Host == "") && (c.Path == "" || o.Path == "")
+	twoMethods := c.Method != nil && o.Method != nil
+	twoNetworks := c.Network != nil && o.Network != nil
+	twoHosts := c.Host != "" && o.Host != ""
+	twoPaths := c.Path != "" && o.Path != ""
+	ok = !twoMethods && !twoNetworks && !twoHosts && !twoPaths
 	merge := func(a, b map[string]string) map[string]string {
 		merged := map[string]string{}
 		maps.Copy(merged, a)
