@@ -78,7 +78,10 @@ func parseCookie(pair string) (tag, value string, ours bool) {
 		suffix, ours = strings.CutPrefix(name, ProofCookie)
 	}
 	tag, tagged := strings.CutPrefix(suffix, "_")
-	return tag, value, ours && hasValue && (suffix == "" || tagged && len(tag) == 2*tagBytes)
+	isHostCookie := suffix == ""
+	isSiteCookie := tagged && len(tag) == 2*tagBytes // the tag is in hexadecimal
+	hasOurName := ours && (isHostCookie || isSiteCookie)
+	return tag, value, hasOurName && hasValue
 }
 
 // verify returns the zero Clearance unless value is a valid grant, or a valid puzzle with a solution.
@@ -97,10 +100,15 @@ func (ks Keys) verify(value string, v Visitor, site Site, now time.Time, ttl tim
 	if !ok || hasSolution != (t[workAt] != 0) || !c.validAt(now, ttl) || !v.Clearable() {
 		return Clearance{}
 	}
-	var n nonce
 	key := ks.signer(&t, v, site, &seal)
-	if key == nil || hasSolution && !(decodeHex(n[:], solution) && t.solvedBy(n)) {
+	if key == nil {
 		return Clearance{}
+	}
+	if hasSolution {
+		var n nonce
+		if !decodeHex(n[:], solution) || !t.solvedBy(n) {
+			return Clearance{}
+		}
 	}
 	key.noteUse(c, ttl)
 	return c
