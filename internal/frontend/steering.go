@@ -96,7 +96,8 @@ func prober(l *config.Listener, g *gate.Gate) *gate.Prober {
 	p := g.Prober()
 	// Probe healthy backends too if probes are configured, or if exported weights or sticky routing
 	// need the probes' latency measurements.
-	p.Always = l.Probe != nil || l.Steering.On() && (l.ExportWeights != nil || l.Sticky != nil)
+	needsLatencies := l.Steering.On() && (l.ExportWeights != nil || l.Sticky != nil)
+	p.Always = l.Probe != nil || needsLatencies
 	if c := l.Probe; c != nil {
 		p.Path = c.Path
 		p.Interval = c.Interval

@@ -63,8 +63,12 @@ func (n *nginxWeights) Apply(ctx context.Context, servers []weightedServer) erro
 		text = fmt.Appendf(text, "server %s %s; # %s\n", s.Address, state, s.Name)
 	}
 	changed, err := replaceFile(n.File, text)
-	if err != nil || len(n.Reload) == 0 || n.loaded && !changed {
+	if err != nil {
 		return err
+	}
+	nginxIsCurrent := n.loaded && !changed // a reload that failed is repeated even if the file is unchanged
+	if len(n.Reload) == 0 || nginxIsCurrent {
+		return nil
 	}
 	cmd := exec.CommandContext(ctx, n.Reload[0], n.Reload[1:]...)
 	cmd.WaitDelay = time.Second
