@@ -176,7 +176,11 @@ const SettingAdded = "added"
 
 // CanRefuse reports whether the change can refuse more requests of a class. "" stands for any class.
 func (e SettingEffect) CanRefuse(class string) bool {
-	return e.Tightens && (class == "" || (e.Only == "" || e.Only == class) && e.Except != class)
+	if class == "" {
+		return e.Tightens
+	}
+	affectsClass := (e.Only == "" || e.Only == class) && e.Except != class
+	return e.Tightens && affectsClass
 }
 
 // ChangeNode is one node's progress with a change.

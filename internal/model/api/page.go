@@ -77,7 +77,13 @@ func (b *Budget) Exceeded() bool { return b.SumShare > b.Limit*1.001 }
 // come from bursts and rounding.
 func (b *Budget) refusing() bool {
 	const slight = 0.01
-	return !b.Shadow && (b.RefusesMore || PerPeriod(b.SumRefused, b.ShownUnit()) >= slight && b.SumRefused > slight*(b.SumAdmitted+b.SumRefused))
+	switch {
+	case b.Shadow:
+		return false
+	case b.RefusesMore: // SumRefused is only a lower bound
+		return true
+	}
+	return PerPeriod(b.SumRefused, b.ShownUnit()) >= slight && b.SumRefused > slight*(b.SumAdmitted+b.SumRefused)
 }
 
 // Summarize describes the budgets that the status lists.

@@ -38,5 +38,8 @@ func (a Adapt) String() string {
 }
 
 func (a Adapt) valid() bool {
-	return !a.On() || a.MinPPM > 0 && a.MinPPM <= allocator.Whole && a.Latency >= 0 && a.Latency <= MaxAdaptLatency
+	if !a.On() {
+		return true
+	}
+	return a.MinPPM > 0 && a.MinPPM <= allocator.Whole && a.Latency >= 0 && a.Latency <= MaxAdaptLatency
 }

@@ -23,8 +23,12 @@ type Auto struct {
 }
 
 func (a *Auto) validate() error {
-	if a != nil && (a.MaxNodes < 1 || a.MaxNodes > NodesMax || a.JoinsPerSecond < 1 || a.JoinsPerSecond > ledger.GuestsMax ||
-		a.RemoveAfter < 0 || a.RemoveAfter > RemoveAfterMax) {
+	if a == nil { // membership is not automatic
+		return nil
+	}
+	if a.MaxNodes < 1 || a.MaxNodes > NodesMax ||
+		a.JoinsPerSecond < 1 || a.JoinsPerSecond > ledger.GuestsMax ||
+		a.RemoveAfter < 0 || a.RemoveAfter > RemoveAfterMax {
 		return fmt.Errorf("epoch: the rules of membership are out of range: %+v", *a)
 	}
 	return nil

@@ -54,10 +54,14 @@ func (d *Document) WithChanges(r Request) *Document {
 	before, others := d.Notes.Sources[r.Source], d.Notes.Sources.without(r.Source)
 	exists := d.subjects()
 	out := d.taking(r.Asked, func(subject string) bool {
+		if !r.Declared.has(subject) {
+			return false
+		}
+		addedOrChanged := !exists[subject] || !before[subject].sameSettings(r.Declared[subject])
 		// Only this source can have changed a limit that no other declares. A program cannot rely on that,
 		// because an older release does not record what `subak apply` declares.
 		alone := !r.Source.IsProgram() && !others.declare(subject)
-		return r.Declared.has(subject) && (alone || !exists[subject] || !before[subject].sameSettings(r.Declared[subject]))
+		return addedOrChanged || alone
 	})
 	out = out.withoutLimits(func(subject string) bool {
 		return before.has(subject) && !before[subject].Unowned && !r.Declared.has(subject) && !others.declare(subject)
@@ -121,7 +125,12 @@ func (d *Document) Applied(r Request, running []Source) *Document {
 // DeclarationsOver returns what the operators declare with a file that has only some sections. d is the file's
 // result, which has the other sections from present.
 func (d *Document) DeclarationsOver(present *Document, budgets, keyLimits bool) Declarations {
-	inFile := func(subject string) bool { return isBudget(subject) && budgets || !isBudget(subject) && keyLimits }
+	inFile := func(subject string) bool {
+		if isBudget(subject) {
+			return budgets
+		}
+		return keyLimits
+	}
 	declared := d.Declarations()
 	maps.DeleteFunc(declared, func(subject string, _ Declaration) bool { return !inFile(subject) })
 	for subject, x := range present.Notes.Sources[Operators] {

@@ -50,7 +50,8 @@ func (d Difference) followsLimit() bool {
 // OfLimitValue reports whether a budget or key limit was added or removed, or has another limit.
 func (d Difference) OfLimitValue() bool {
 	_, isLimit := limitOf(d.Subject)
-	return isLimit && (d.What == whatLimit || d.What == whatAdded || d.What == whatRemoved)
+	changesValue := d.What == whatLimit || d.What == whatAdded || d.What == whatRemoved
+	return isLimit && changesValue
 }
 
 // part returns the part of the subject that differs. It only selects what is reported.

@@ -158,7 +158,9 @@ func allowedBy(allowances []Allowance) (allowed policy.Allowed) {
 }
 
 func (e *effects) size(a, b Size) {
-	lowersMore := b.Adapt.MinPPM < a.Adapt.MinPPM || b.Adapt.Latency != a.Adapt.Latency && (a.Adapt.Latency == 0 || b.Adapt.Latency < a.Adapt.Latency)
+	// A latency of 0 is derived from measurements, so a change from it or to it may lower the threshold.
+	latencyMayFall := b.Adapt.Latency != a.Adapt.Latency && (a.Adapt.Latency == 0 || b.Adapt.Latency < a.Adapt.Latency)
+	lowersMore := b.Adapt.MinPPM < a.Adapt.MinPPM || latencyMayFall
 	e.note("adapt", a.Adapt != b.Adapt, b.Adapt.On() && (!a.Adapt.On() || lowersMore))
 	e.note("shared bucket", a.SharedBucket != b.SharedBucket, !b.SharedBucket)
 	e.note("replaces each", a.Written != b.Written, true)

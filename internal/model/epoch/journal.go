@@ -104,7 +104,15 @@ func limitCommands(old, fresh *Document, pin bool) []string {
 	values := fresh.LimitValues()
 	changed := slices.DeleteFunc(old.LimitValues(), func(was LimitValue) bool {
 		is, ok := FindLimit(values, was)
-		return !ok || is.Equal(was) || is.Unit != was.Unit || !sameParts(is, was) || was.KeyLimit != "" && fresh.budget(was.KeyLimit) != nil
+		switch {
+		case !ok || is.Equal(was): // there is no value to restore
+			return true
+		case is.Unit != was.Unit || !sameParts(is, was): // `subak limit` cannot restore these
+			return true
+		}
+		// In the command, a name stands for the budget if a key limit has the same name.
+		hiddenByBudget := was.KeyLimit != "" && fresh.budget(was.KeyLimit) != nil
+		return hiddenByBudget
 	})
 	if pin {
 		return commandsSetting(changed, " --pin")

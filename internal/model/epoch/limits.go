@@ -101,11 +101,17 @@ func (b *Budget) validateLimits() error {
 		return fmt.Errorf("credits %v: must be 0 to %v", b.Credits, enforce.MaxCredits)
 	}
 	for i, a := range b.Allowances {
-		if a.Amount < 1 || a.Amount > MaxAllowance || a.Per != calendar.Day && a.Per != calendar.Month || i > 0 && b.Allowances[i-1].Per >= a.Per {
+		inRange := a.Amount >= 1 && a.Amount <= MaxAllowance
+		knownPeriod := a.Per == calendar.Day || a.Per == calendar.Month
+		inOrder := i == 0 || b.Allowances[i-1].Per < a.Per
+		if !inRange || !knownPeriod || !inOrder {
 			return fmt.Errorf("allowance %d per %q: must be 1 to 10^18, for a day and then for a month", a.Amount, a.Per)
 		}
 	}
-	if t := b.Tenant; t != nil && (len(b.Spec.Classes) != 1 || len(b.Tenants) > 0 || t.Period < 0) {
+	if b.Tenant == nil { // the remaining rules are for the limit of a tenant
+		return nil
+	}
+	if len(b.Spec.Classes) != 1 || len(b.Tenants) > 0 || b.Tenant.Period < 0 {
 		return errors.New("the limit of a tenant must have one class, no tenants and no negative period")
 	}
 	return nil

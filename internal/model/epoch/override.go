@@ -170,8 +170,11 @@ func (d *Document) KeepsValue(source Source, written LimitValue) (overridden []L
 	first := before.isPending()
 	// Without programs, the record of the operators' file may be outdated (see [Notes.SameRecords]).
 	unchanged := len(d.Notes.Sources.Programs()) > 0 && slices.Contains(before.Values, written.digest())
+	i := slices.IndexFunc(earlier, written.Equivalent)
+	isReplacedValue := i == 0
+	deploysWaitingValue := i > 0 && !first && !unchanged // the source changes to a value from before the override
 	// A value that would be in force without the override becomes the replaced one.
-	if i := slices.IndexFunc(earlier, written.Equivalent); i == 0 || i > 0 && !first && !unchanged {
+	if isReplacedValue || deploysWaitingValue {
 		return slices.Insert(slices.Delete(earlier, i, i+1), 0, written), true
 	}
 	return earlier, unchanged || first && len(earlier) > 0
@@ -218,7 +221,9 @@ func (d *Document) mergeOverrides(base, lost, winner *Document) {
 		}
 		file, inWinner := winner.fileValueOf(v)
 		before, _ := base.fileValueOf(v)
-		if other, inLost := lost.fileValueOf(v); inLost && (!inWinner || file.Equal(before) && !other.Equal(before)) {
+		other, inLost := lost.fileValueOf(v)
+		onlyLostDeployed := file.Equal(before) && !other.Equal(before)
+		if inLost && (!inWinner || onlyLostDeployed) {
 			file = other
 		}
 		if !file.Equal(v) {

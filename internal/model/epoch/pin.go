@@ -300,17 +300,25 @@ func (d *Document) validatePins() error {
 	}
 	values := d.LimitValues()
 	for i, p := range d.Pins {
-		v, deployed := p.Value, p.Deployed
+		v := p.Value
 		inForce, exists := FindLimit(values, v)
+		namesOneLimit := (v.Budget == "") != (v.KeyLimit == "") && goodName(v.Name())
+		inOrder := i == 0 || comparePins(d.Pins[i-1], p) < 0
 		switch {
-		case (v.Budget == "") == (v.KeyLimit == "") || !goodName(v.Name()) || i > 0 && comparePins(d.Pins[i-1], p) >= 0:
+		case !namesOneLimit || !inOrder:
 			return fmt.Errorf("epoch: pin %d names no limit, or is a duplicate or out of order", i)
 		case exists != p.InForce() || exists != d.hasSubjectOf(v),
-			exists && (!inForce.Equivalent(v) || !deployed.sameLimit(v) || len(deployed.Reserves) != len(inForce.Reserves)):
+			exists && !p.describes(inForce):
 			return fmt.Errorf("epoch: the pin of %s does not match that limit", v.Subject())
 		}
 	}
 	return nil
+}
+
+// describes reports whether a limit's value in force is the pinned one, and whether the deployed value
+// can take its place.
+func (p Pin) describes(inForce LimitValue) bool {
+	return inForce.Equivalent(p.Value) && p.Deployed.sameLimit(p.Value) && len(p.Deployed.Reserves) == len(inForce.Reserves)
 }
 
 // DescribePins returns the pins for the status.

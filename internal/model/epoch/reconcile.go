@@ -97,9 +97,12 @@ func (d *Document) mergeSources(base, lost, winner *Document) {
 		for subject := range exists {
 			x, ours := winner.Notes.Sources[source][subject], winner.Notes.Sources[source].has(subject)
 			fits, theirsFits := slices.Equal(x.Values, values[subject]), slices.Equal(theirs[subject].Values, values[subject])
+			onlyTheirsFits := theirsFits && !fits
+			onlyOursFits := fits && !theirsFits && theirs.has(subject) // a removed declaration has no values to compare
+			oursUnchanged := x.equal(before[subject])
 			switch {
-			case theirs[subject].equal(before[subject]):
-			case theirsFits && !fits, x.equal(before[subject]) && (theirsFits || !fits || !theirs.has(subject)):
+			case theirs[subject].equal(before[subject]): // the side that lost has not changed it
+			case onlyTheirsFits, oursUnchanged && !onlyOursFits:
 				x, ours = theirs[subject], theirs.has(subject)
 			}
 			if ours {

@@ -295,14 +295,18 @@ func (c *content) validate() error {
 	root := c.Parent == name{}
 	refuseIf(c.Version == 0 || c.Version > ledger.MaxSeq, "version %d", c.Version)
 	refuseIf(root != (c.Root == 0), "a record has a root's fingerprint exactly if it has a parent")
-	refuseIf(root && (c.Version != 1 || len(c.ParentRoster)+len(c.Forced)+len(c.History) > 0 || c.Canary != ""), "a first epoch that claims ancestors")
-	refuseIf(!root && (c.Version <= c.Parent.Version || len(c.ParentRoster) == 0 || len(c.History) == 0), "an epoch that does not follow its parent")
+	claimsAncestors := c.Version != 1 || len(c.ParentRoster)+len(c.Forced)+len(c.History) > 0 || c.Canary != ""
+	refuseIf(root && claimsAncestors, "a first epoch that claims ancestors")
+	followsParent := c.Version > c.Parent.Version && len(c.ParentRoster) > 0 && len(c.History) > 0
+	refuseIf(!root && !followsParent, "an epoch that does not follow its parent")
 	refuseIf(len(c.History) > HistoryMax, "a history of %d contents", len(c.History))
 	for i, n := range c.ParentRoster {
-		refuseIf(n == "" || len(n) > 64 || i > 0 && c.ParentRoster[i-1] >= n, "parent's node %d (%q)", i, n)
+		inOrder := i == 0 || c.ParentRoster[i-1] < n
+		refuseIf(n == "" || len(n) > 64 || !inOrder, "parent's node %d (%q)", i, n)
 	}
 	for i, f := range c.Forced {
-		refuseIf(f.Node == "" || len(f.Node) > 64 || i > 0 && c.Forced[i-1].Node >= f.Node, "node declared dead %d (%q)", i, f.Node)
+		inOrder := i == 0 || c.Forced[i-1].Node < f.Node
+		refuseIf(f.Node == "" || len(f.Node) > 64 || !inOrder, "node declared dead %d (%q)", i, f.Node)
 		refuseIf(f.Incarnation == 0 || f.Incarnation > ledger.MaxIncarnation, "incarnation %d declared dead of %q", f.Incarnation, f.Node)
 		refuseIf(c.Document.node(f.Node) >= 0, "node %q is declared dead and listed", f.Node)
 	}

@@ -163,8 +163,16 @@ func (f File) PeriodOfEach(d *Document, b *Budget, class string) time.Duration {
 // tenant with only allowances (daily or monthly totals) has such a budget too, as an implicit copy
 // of its parent budget's limit.
 func (f File) WrittenForTenant(d *Document, b *Budget) bool {
-	copied := func(o Budget) bool { return o.Name == b.Tenant.Budget && o.Spec.Budget == b.Spec.Budget }
-	return b.Tenant != nil && (len(b.Allowances) == 0 || f.sizesOf(d)[b.Name].Written || !slices.ContainsFunc(d.Budgets, copied))
+	switch {
+	case b.Tenant == nil:
+		return false
+	case len(b.Allowances) == 0: // only allowances cause an implicit copy
+		return true
+	case f.sizesOf(d)[b.Name].Written: // explicitly set to the parent's limit
+		return true
+	}
+	isParentWithSameLimit := func(o Budget) bool { return o.Name == b.Tenant.Budget && o.Spec.Budget == b.Spec.Budget }
+	return !slices.ContainsFunc(d.Budgets, isParentWithSameLimit)
 }
 
 func (c *comparison) tenantSizes(before, after Sizes, b *Budget) {

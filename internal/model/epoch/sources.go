@@ -199,7 +199,14 @@ func (d *Document) WithSource(source Source, own *Document) *Document {
 	before, recorded := d.Notes.Sources[source]
 	exists, claimed := d.subjects(), own.subjects()
 	maps.DeleteFunc(claimed, func(subject string, _ bool) bool {
-		return !exists[subject] || recorded && (source.IsProgram() || d.Notes.Sources.declare(subject))
+		switch {
+		case !exists[subject]:
+			return true
+		case !recorded: // the source claims all of its limits that the cluster has
+			return false
+		}
+		// Of the sources that have a record, only the operators' file takes more limits: those that none declares.
+		return source.IsProgram() || d.Notes.Sources.declare(subject)
 	})
 	if recorded && len(claimed) == 0 {
 		return d

@@ -150,10 +150,13 @@ func (b *Budget) validateTenants() error {
 		for k < len(b.Spec.Classes) && b.Spec.Classes[k].Name != t.Class {
 			k++
 		}
+		outOfRange := t.SharePPM < 0 || t.SharePPM > allocator.Whole || t.Rate < 0
+		hasBothBounds := t.SharePPM > 0 && t.Rate > 0
+		hasNoEffect := !t.Bounded() && t.Fair == nil // a fair class needs no bound
 		switch {
 		case k == len(b.Spec.Classes):
 			return fmt.Errorf("tenants of class %q: no such class, or out of order", t.Class)
-		case t.SharePPM < 0 || t.SharePPM > allocator.Whole || t.Rate < 0 || t.SharePPM > 0 && t.Rate > 0 || !t.Bounded() && t.Fair == nil:
+		case outOfRange || hasBothBounds || hasNoEffect:
 			return fmt.Errorf("tenants of class %q: share %d and rate %d: exactly one must be set", t.Class, t.SharePPM, t.Rate)
 		case t.Burst < 0 || t.Burst > time.Hour || t.Keys < 1 || t.Keys > keysMax:
 			return fmt.Errorf("tenants of class %q: burst %s and %d keys: must be 0 to 1h and 1 to %d", t.Class, t.Burst, t.Keys, keysMax)
