@@ -8,13 +8,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/base/clock"
 	"github.com/subak-io/subak/internal/base/fault"
 	"github.com/subak-io/subak/internal/core/chunked"
 	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/frontend"
 	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/node/netcheck"
 )
 
 const (
@@ -64,7 +64,9 @@ func (n *Node) compareFiles(ctx context.Context) error {
 			period, peers = compareFilesEvery, n.runningPeers()
 		}
 		message, now := encodeDigests(own), time.Now()
-		if len(own) > 0 && len(peers) > 0 && (!bytes.Equal(message, sent) || !slices.Equal(peers, sentTo) || now.Sub(sentAt) >= repeatDigestsEvery) {
+		hasNews := !bytes.Equal(message, sent) || !slices.Equal(peers, sentTo)
+		isDue := hasNews || now.Sub(sentAt) >= repeatDigestsEvery // repeated in case a message was lost
+		if isDue && len(own) > 0 && len(peers) > 0 {
 			sent = message
 			sentTo = peers
 			sentAt = now
@@ -115,7 +117,7 @@ func (d *fileDigests) hasReceived() bool {
 // runningPeers returns the sorted names of the other gossip members that are alive or suspect.
 func (n *Node) runningPeers() (names []string) {
 	for _, m := range n.gossip.Members() {
-		if m.Refused == "" && (m.State == gossip.Alive || m.State == gossip.Suspect) && m.Name != n.cfg.Node.Name {
+		if netcheck.IsLive(m) && m.Name != n.cfg.Node.Name {
 			names = append(names, m.Name)
 		}
 	}

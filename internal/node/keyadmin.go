@@ -7,6 +7,7 @@ import (
 	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/node/keyadmin"
+	"github.com/subak-io/subak/internal/node/netcheck"
 )
 
 // keyAdmin manages the operators' overrides of the limits of individual keys. It is created before
@@ -32,7 +33,7 @@ func (n *Node) wireKeyAdmin() {
 func (s *keyAdmin) peers() (names []string) {
 	if g := s.gossip.Load(); g != nil {
 		for _, m := range g.Members() {
-			if (m.State == gossip.Alive || m.State == gossip.Suspect) && m.Refused == "" && !m.Provisional {
+			if netcheck.IsLive(m) && !m.Provisional {
 				names = append(names, m.Name)
 			}
 		}

@@ -143,12 +143,17 @@ func (n *Node) followKeys(t loop.Turn) {
 		from.parent = t.Core.Record(t.Core.Epoch().Parent)
 	}
 	newLineage := from.lineage != n.keysFrom.lineage
-	from.starting = from.active != from.adopted && (n.keysFrom.starting || n.keysFrom.provisional || newLineage)
+	noneInForceSoFar := n.keysFrom.starting || n.keysFrom.provisional || newLineage
+	from.starting = from.active != from.adopted && noneInForceSoFar
 	members := n.replicas()
-	if unsaved, _ := t.Core.Unsaved(); n.opts.Replica == nil && !from.provisional && (from.starting || unsaved) {
+	// A node that starts during a change, or cannot save and so adopts no epoch, takes the roster from its peers' rows.
+	unsaved, _ := t.Core.Unsaved()
+	needsPeersRoster := from.starting || unsaved
+	if n.opts.Replica == nil && !from.provisional && needsPeersRoster {
 		members = t.Core.RosterInForce()
 	}
-	rosterUnknown := members == nil && (from.provisional || from.starting && newLineage)
+	joinsLineage := from.provisional || from.starting && newLineage
+	rosterUnknown := members == nil && joinsLineage
 	if rosterUnknown && n.keys.Served() {
 		// The node is between two lineages. Its stop protects the sum of the budgets, on which key limits
 		// do not depend. So they keep the last roster and limits, and treat the peers as unreachable.

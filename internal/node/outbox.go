@@ -11,6 +11,7 @@ import (
 	"github.com/subak-io/subak/gossip/wire"
 	"github.com/subak-io/subak/internal/admin/status"
 	"github.com/subak-io/subak/internal/model/state"
+	"github.com/subak-io/subak/internal/node/netcheck"
 )
 
 // outbox implements core.Outbox, through which the core sends packets and saves its state. The main
@@ -48,7 +49,7 @@ func (o *outbox) each(send func(name string)) {
 		return
 	}
 	for _, m := range o.gossip.Members() {
-		if m.Refused == "" && !m.Provisional && (m.State == gossip.Alive || m.State == gossip.Suspect) {
+		if netcheck.IsLive(m) && !m.Provisional { // a provisional peer exchanges no rows
 			send(m.Name)
 		}
 	}

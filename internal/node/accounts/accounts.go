@@ -155,7 +155,8 @@ func (a *Accounts) Run(ctx context.Context) error {
 // the tenants' usage totals. A tenant that has spent its own allowance raises no alarm.
 func (a *Accounts) Alarms(t loop.Turn) (list []api.Alarm) {
 	for _, x := range a.allowances(t) {
-		if x.State == "ok" || x.State == "spent" && x.Tenant != "" || t.Provisional {
+		spentByTenant := x.State == "spent" && x.Tenant != ""
+		if x.State == "ok" || spentByTenant || t.Provisional {
 			continue
 		}
 		f := describeAllowance(&x).After("the ")

@@ -122,8 +122,11 @@ func (a *Accounts) Correct(ctx context.Context, c api.Correction) (api.Corrected
 	var budget string
 	done, err := loop.Query(a.deps.Calls, func(t loop.Turn) (api.Corrected, error) {
 		fits := slices.DeleteFunc(a.allowances(t), func(x api.Allowance) bool {
-			return c.Budget != "" && x.Budget != c.Budget || c.Per != "" && x.Per != c.Per ||
-				x.Tenant != c.Tenant && (c.Tenant == "" || x.Tenant != epoch.IDOf(c.Tenant).String())
+			// The operator may omit the budget and the period, and may give the tenant's ID or its name.
+			budgetFits := c.Budget == "" || x.Budget == c.Budget
+			periodFits := c.Per == "" || x.Per == c.Per
+			tenantFits := x.Tenant == c.Tenant || c.Tenant != "" && x.Tenant == epoch.IDOf(c.Tenant).String()
+			return !budgetFits || !periodFits || !tenantFits
 		})
 		switch {
 		case len(fits) == 0 || t.Provisional:

@@ -86,7 +86,9 @@ func (c *totalsTransfer) run(ctx context.Context) {
 
 // Accepts implements usage.Sink.
 func (c *totalsTransfer) Accepts(offer usage.Message) (yes, leaving bool) {
-	return c.totals.failure() == nil && (c.deps.hasDisk() || !offer.ToDisk) && c.totals.store.AcceptsMonth(offer.Month, time.Now()), c.deps.Cluster.Leaving()
+	canStore := c.totals.failure() == nil && (c.deps.hasDisk() || !offer.ToDisk)
+	yes = canStore && c.totals.store.AcceptsMonth(offer.Month, time.Now())
+	return yes, c.deps.Cluster.Leaving()
 }
 
 // Save implements usage.Sink.

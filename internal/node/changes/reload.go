@@ -271,7 +271,7 @@ func (r *Reloader) applyFile(t loop.Turn, ch fileChange) {
 		r.deps.Log.Info("reload: nodes and budgets are as in force", "epoch", c.Epoch)
 	case err == nil:
 		r.deps.Log.Info("reload: nodes and budgets change", "epoch", c.Epoch, "plan", strings.Join(c.Plan, "; "))
-	case UnderWay(err) && t.Automatic(), r.watching() && (UnderWay(err) || errors.Is(err, change.ErrNotReady) || errors.Is(err, change.ErrNotSaved)):
+	case UnderWay(err) && t.Automatic(), r.watching() && isTemporary(err):
 		r.pending = &ch
 		if !t.Provisional {
 			r.pendingBase = t.Core.Unpinned()
@@ -280,6 +280,11 @@ func (r *Reloader) applyFile(t loop.Turn, ch fileChange) {
 	for _, w := range c.Warnings {
 		r.deps.Log.Warn("reload: " + w)
 	}
+}
+
+// isTemporary reports whether a change that failed with err may succeed later without an edit.
+func isTemporary(err error) bool {
+	return UnderWay(err) || errors.Is(err, change.ErrNotReady) || errors.Is(err, change.ErrNotSaved)
 }
 
 // submit applies what the file's source has changed.

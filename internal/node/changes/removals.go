@@ -33,7 +33,9 @@ func (w *removalTimer) observe(now int64, code uint32, finished bool, peers repl
 	if finished || peers.differ {
 		w.lastNeeded = now
 	}
-	if finished || w.isNew(now) || peers.anyNew || len(peers.differing) == 0 && !peers.unsure {
+	deploying := w.isNew(now) || peers.anyNew
+	reachableAgree := len(peers.differing) == 0 && !peers.unsure
+	if finished || deploying || reachableAgree {
 		w.quietSince = now
 	}
 }

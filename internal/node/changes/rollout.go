@@ -139,7 +139,11 @@ func (r *Rollout) Turn(t loop.Turn) {
 	}
 	peers := r.observeReplicas(t, p)
 	notes := &r.deps.Changes.recorder
-	if t.Now < r.due || p.finished && !p.early && !notes.isDue(t) || !r.knowsCluster(t) {
+	if t.Now < r.due {
+		return
+	}
+	nothingToSubmit := p.finished && !p.early && !notes.isDue(t)
+	if nothingToSubmit || !r.knowsCluster(t) {
 		return
 	}
 	r.due = t.Now + int64(r.deps.Tick)

@@ -62,7 +62,9 @@ const unhealthyMax = 3
 func (t *trial) isHealthy(p *change.Progress, term time.Duration) bool {
 	for _, x := range p.Nodes {
 		if x.Node == t.canary {
-			return x.Adopted && x.Acked && (x.Self || x.Heard >= 0 && x.Heard < term)
+			heardRecently := x.Heard >= 0 && x.Heard < term // Heard is negative if no row has arrived
+			responds := x.Self || heardRecently
+			return x.Adopted && x.Acked && responds
 		}
 	}
 	return false

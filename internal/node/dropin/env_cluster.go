@@ -90,7 +90,10 @@ func (v *variables) seeds(c *config.Config, peers discovery) {
 			host, port = strings.Trim(name, "[]"), strconv.Itoa(int(c.Gossip.Listen.Port()))
 		}
 		_, notIP := netip.ParseAddr(host)
-		if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || notIP != nil && !hostName.MatchString(host) {
+		validHost := notIP == nil || hostName.MatchString(host)
+		n, err := strconv.ParseUint(port, 10, 16)
+		validPort := err == nil && n != 0
+		if !validHost || !validPort {
 			v.addError(peersName, "is not a list of HOST or HOST:PORT", "write the name of a headless Service, such as ratelimit-peers, or none")
 			return
 		}

@@ -171,7 +171,7 @@ func (j *joiner) groupPeers(now int64, members []gossip.Member) {
 	here := map[string]bool{}
 	for _, m := range members {
 		switch {
-		case m.Refused != "" || m.State != gossip.Alive && m.State != gossip.Suspect:
+		case !netcheck.IsLive(m):
 		case m.Fingerprint == 0:
 			j.stage = max(j.stage, noLineage)
 		default:

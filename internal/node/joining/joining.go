@@ -109,7 +109,8 @@ func (l *Manager) Start(stored *ledger.Stored, torn bool) error {
 	}
 	// By bootstrapping, the operator asserts that no earlier state exists. An unreadable state file
 	// shows that earlier state did exist, so the node does not bootstrap in that case.
-	if bootstrap := cfg.Cluster.State == config.New && !l.hadState && !cfg.Nodes.Auto() || cfg.Cluster.Single; !bootstrap {
+	assertsNewCluster := cfg.Cluster.State == config.New && !l.hadState && !cfg.Nodes.Auto()
+	if bootstrap := assertsNewCluster || cfg.Cluster.Single; !bootstrap {
 		return l.beginProvisional()
 	}
 	s, err := rootStart(l.deps.File())

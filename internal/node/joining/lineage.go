@@ -11,6 +11,7 @@ import (
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/node/netcheck"
 )
 
 // foreignPeerTTL is how long a peer of another lineage (a separately bootstrapped cluster) counts
@@ -53,7 +54,9 @@ func (l *Manager) runAgent(now int64) (next int64) {
 	env := lineage.Environment{WallMillis: loop.WallMillis(), Addr: g.Addr(), Founder: l.founder, SawPacket: g.Overheard(), Leaving: l.deps.Leaving()}
 	env.Firewalled = l.deps.Network().MayHideCluster()
 	for _, m := range g.Members() {
-		if m.Refused == "" && (m.State == gossip.Alive || m.State == gossip.Suspect) || m.Refused != "" && time.Since(m.RefusedAt) < foreignPeerTTL {
+		// Gossip refuses the peers of other lineages, but the agent must know of them.
+		recentlyRefused := m.Refused != "" && time.Since(m.RefusedAt) < foreignPeerTTL
+		if netcheck.IsLive(m) || recentlyRefused {
 			env.Peers = append(env.Peers, lineage.Peer{Name: m.Name, Addr: m.Addr, Lineage: m.Fingerprint, HasAgent: m.Greets})
 		}
 	}
@@ -81,7 +84,10 @@ func (l *Manager) noteForeign(peers []lineage.Peer) {
 	var names []string
 	own, before := l.gossip.Fingerprint(), l.Foreign()
 	for _, p := range peers {
-		if own != 0 && p.Lineage != own && (p.Lineage != 0 || slices.Contains(before, p.Name)) {
+		// The lineage 0 means none, and a node without a lineage has no foreign peers.
+		inOtherLineage := p.Lineage != 0 && p.Lineage != own
+		leftOtherLineage := p.Lineage == 0 && slices.Contains(before, p.Name)
+		if own != 0 && (inOtherLineage || leftOtherLineage) {
 			names = append(names, p.Name)
 		}
 	}

@@ -84,7 +84,9 @@ func (f *file) load(take func(*overrides.Record)) (found bool, err error) {
 	first, rest, _ := bytes.Cut(data, []byte("\n"))
 	var h header
 	headed := parseLine(first, &h)
-	if headed && (h.Format != format || h.Cluster != f.cluster && h.Cluster != "" && f.cluster != "") {
+	// A standalone replica has no cluster name, and its file is compatible with any cluster.
+	ofOtherCluster := h.Cluster != "" && f.cluster != "" && h.Cluster != f.cluster
+	if headed && (h.Format != format || ofOtherCluster) {
 		err = fmt.Errorf("it has format %d and is of cluster %q; this node knows format %d", h.Format, h.Cluster, format)
 	}
 	if err != nil {
@@ -196,7 +198,9 @@ func (mgr *Manager) save() (err error) {
 	mgr.unsaved = nil
 	mgr.mu.Unlock()
 	f := &mgr.file
-	if !f.enabled() || !behind && (f.appendable || f.lines == 0) {
+	needsRewrite := !f.appendable && f.lines != 0
+	upToDate := !behind && !needsRewrite
+	if !f.enabled() || upToDate {
 		mgr.updateAlarm(nil)
 		return nil
 	}

@@ -395,7 +395,11 @@ func (mgr *Manager) List(name, after string) (api.Overrides, error) {
 		}
 	}
 	page.InForce = mgr.set.Len()
-	if len(page.Overrides) == 0 && after == "" && (limits.empty() || name != "" && limits.entry(name) == nil) {
+	// An override outlives its limit, so an unknown limit is an error only if there is nothing to list.
+	if len(page.Overrides) > 0 || after != "" {
+		return page, nil
+	}
+	if limits.empty() || name != "" && limits.entry(name) == nil {
 		return page, limits.noSuchLimit()
 	}
 	return page, nil

@@ -112,7 +112,8 @@ func (t *RefusalTracker) Refused(e *keylimit.Entry, key uint64, text []byte, pub
 			return
 		}
 		*p = (trackedKey{key: key})
-		if (public || Public(&e.Limit) || e.PerHost()) && len(text) <= MaxAddressBytes {
+		mayDisplay := public || Public(&e.Limit) || e.PerHost() // any other key may be a secret
+		if mayDisplay && len(text) <= MaxAddressBytes {
 			p.length = uint8(copy(p.address[:], text))
 		}
 	}

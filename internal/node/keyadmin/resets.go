@@ -51,8 +51,10 @@ func (mgr *Manager) endResetsLoop(ctx context.Context) {
 			if why == voidSecret && unknownSince[r.Scope].IsZero() {
 				unknownSince[r.Scope] = time.Now()
 			}
+			hasNoEffect := e != nil && why != "" && r.Kind == overrides.Limits
 			// An override from a node that has just joined may arrive before its secret.
-			if e != nil && why != "" && r.Kind == overrides.Limits && (why != voidSecret || time.Since(unknownSince[r.Scope]) >= secretDelay) {
+			awaitsSecret := hasNoEffect && why == voidSecret && time.Since(unknownSince[r.Scope]) < secretDelay
+			if hasNoEffect && !awaitsSecret {
 				void.found(r.Limit, why)
 			}
 			if r.Kind == overrides.Reset && ctx.Err() == nil && canEndReset(ctx, limits, e, r) {

@@ -106,9 +106,11 @@ func (v *monthEvidence) isAffectedBy(g *durable.Gap) bool {
 		return g.Kind == durable.KeyCounts
 	case g.Kind == durable.GapLog: // the record of any loss or crash may be gone
 		return true
+	case g.Kind == durable.Overrides && IsVoidGap(g.ID): // the overrides have no effect, but are not lost
+		return false
 	}
 	// A key's counts cannot be found without the hash secret and the record of its last reset.
-	return g.Kind == durable.KeyCounts || g.Kind == durable.Secrets || g.Kind == durable.Overrides && !IsVoidGap(g.ID)
+	return g.Kind == durable.KeyCounts || g.Kind == durable.Secrets || g.Kind == durable.Overrides
 }
 
 // within returns the part of an interval that is in the month, in the zone of the calendar.

@@ -81,14 +81,18 @@ func (mgr *Manager) findSubject(ctx context.Context, action api.KeyAction, r *ap
 	hash, isFingerprint := policy.ParseFingerprint(r.Name, text)
 	id, isID := policy.ParseKeyID(text)
 	marked := r.Fingerprint != "" || policy.HasFingerprintPrefix(text)
+	isMarkedFingerprint := marked && isFingerprint
+	isIDOfOverride := func() bool { return isID && mgr.hasOverride(r.Name, id) }
 	switch {
-	case s.limits.empty() || s.entry == nil && !(marked && isFingerprint) && !(isID && mgr.hasOverride(r.Name, id)):
+	case s.limits.empty():
+		return s, s.limits.noSuchLimit()
+	case s.entry == nil && !isMarkedFingerprint && !isIDOfOverride(): // only a hash can name a key of a removed limit
 		return s, s.limits.noSuchLimit()
 	case !settled || !mgr.Ready():
 		return s, errStarting
 	case (strings.TrimSpace(r.Key) == "") == (r.Fingerprint == ""):
 		return s, refuse(web.ErrInvalid, "give either a key, which is not empty, or a fingerprint")
-	case marked && isFingerprint:
+	case isMarkedFingerprint:
 		return mgr.withHash(s, hash), nil
 	case isID && (marked || s.entry == nil):
 		return mgr.withID(s, id)
@@ -183,8 +187,11 @@ func (mgr *Manager) withKey(ctx context.Context, action api.KeyAction, s subject
 		}
 		mistake = cmp.Or(mgr.deps.Tenants().Mismatch(&s.entry.Limit, text), s.entry.LikelyMistake(text))
 	}
-	readsOrRemoves := action == api.KeyShow || action == api.KeyUnset
-	if mistake == "" || readsOrRemoves && mgr.hasAnyOverride(&s) || mgr.inUse(ctx, &s) {
+	if mistake == "" {
+		return s, nil
+	}
+	readsOrRemovesOverride := (action == api.KeyShow || action == api.KeyUnset) && mgr.hasAnyOverride(&s)
+	if readsOrRemovesOverride || mgr.inUse(ctx, &s) {
 		return s, nil
 	}
 	return s, refuse(web.ErrInvalid, "no request has that key: %s (to insist on it as written, give %s)", mistake, api.Fingerprint(s.name, s.key.ID))

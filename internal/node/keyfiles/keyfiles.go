@@ -96,7 +96,11 @@ func (w *Watcher) Load(cfg *config.Config) error {
 func (w *Watcher) refresh(f *file) error {
 	before, log := f.list, w.deps.Log.With("key_limit", f.Limit.Name, "file", f.Path)
 	switch err := f.read(); {
-	case err != nil && (before == nil || errors.Is(err, errChanging) || err.Error() == f.problem):
+	case err != nil && before == nil: // there are no previous keys that could stay in force
+		return err
+	case errors.Is(err, errChanging): // the file is being written, and may be fine afterwards
+		return err
+	case err != nil && err.Error() == f.problem: // already logged
 		return err
 	case err != nil:
 		f.problem = err.Error()

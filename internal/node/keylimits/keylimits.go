@@ -224,10 +224,19 @@ func (k *Keys) Apply(s Setting) {
 	}
 	k.publishTagKeysLocked()
 	k.publishClearanceKeysLocked()
-	if (s.Members == nil) != (before.Members == nil) || !reflect.DeepEqual(s.Limits, before.Limits) || s.Calendar != before.Calendar ||
-		!reflect.DeepEqual(s.Outgoing, before.Outgoing) || !slices.Equal(s.Foreign, before.Foreign) || s.Tags != before.Tags || s.Sums != before.Sums || s.Stated != before.Stated || s.Sums && s.Wait != before.Wait {
+	if !s.publishesSameAs(&before) {
 		k.publishLocked()
 	}
+}
+
+// publishesSameAs reports whether [Keys.publishLocked] would give requests the same limits under both settings.
+func (s *Setting) publishesSameAs(o *Setting) bool {
+	sameJoined := (s.Members == nil) == (o.Members == nil)
+	sameLimits := reflect.DeepEqual(s.Limits, o.Limits) && reflect.DeepEqual(s.Outgoing, o.Outgoing) &&
+		slices.Equal(s.Foreign, o.Foreign) && s.Calendar == o.Calendar
+	sameFeatures := s.Tags == o.Tags && s.Sums == o.Sums && s.Stated == o.Stated
+	sameWait := !s.Sums || s.Wait == o.Wait // Wait is published only with Sums
+	return sameJoined && sameLimits && sameFeatures && sameWait
 }
 
 // CanCount reports whether the node has joined a cluster and can enforce its key limits. A starting
@@ -236,7 +245,11 @@ func (k *Keys) CanCount() bool {
 	k.mu.Lock()
 	counts, starts := k.canCountLocked(), !k.served && len(k.setting.Limits) > 0
 	k.mu.Unlock()
-	return counts && (!starts || k.admin == nil || k.admin.Ready())
+	if !counts {
+		return false
+	}
+	awaitsOverrides := starts && k.admin != nil && !k.admin.Ready()
+	return !awaitsOverrides
 }
 
 // ServesAlone reports whether the node has been ready, has key limits that it enforces without a
@@ -244,8 +257,15 @@ func (k *Keys) CanCount() bool {
 func (k *Keys) ServesAlone() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	lenient := func(l policy.Limit) bool { return !l.Strict && !l.Shadow }
-	return k.served && k.canCountLocked() && k.setting.conserved() == nil && (k.setting.Stated || k.setting.Sums || slices.ContainsFunc(k.setting.Limits, lenient))
+	if !k.served || !k.canCountLocked() {
+		return false
+	}
+	if k.setting.conserved() != nil { // a fenced node refuses all their requests
+		return false
+	}
+	hasCallersLimits := k.setting.Stated || k.setting.Sums // of the limit API or of a frontend
+	enforcedWithoutMajority := func(l policy.Limit) bool { return !l.Strict && !l.Shadow }
+	return hasCallersLimits || slices.ContainsFunc(k.setting.Limits, enforcedWithoutMajority)
 }
 
 // Suspend makes the key limits refuse requests, as on a node that has not joined a cluster, while
@@ -263,7 +283,13 @@ func (k *Keys) Suspend(on bool) {
 // new. A node that has already served without key limits need not wait, because its cluster has no
 // counts yet.
 func (k *Keys) canCountLocked() bool {
-	return !k.suspended && k.setting.Members != nil && (!k.setting.needsCounter() || k.secrets.current().settled() || k.served)
+	switch {
+	case k.suspended || k.setting.Members == nil:
+		return false
+	case !k.setting.needsCounter(): // nothing uses the secret
+		return true
+	}
+	return k.secrets.current().settled() || k.served
 }
 
 // publishLocked makes the current limits and sums visible to the frontends.

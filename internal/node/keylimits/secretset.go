@@ -167,7 +167,10 @@ func (s *secretSet) recordActivity(now int64, a activity) {
 	// later windows (debt) is visible only there. Skip secrets that have no counts: the table also
 	// has copies from other nodes, which may be under any secret.
 	for i := range s.list {
-		if h := &s.list[i]; a.tableUntil > now && (i == 0 && now < h.CountsUntil || now < h.opaqueUntil) {
+		h := &s.list[i]
+		isCurrentWithCounts := i == 0 && now < h.CountsUntil
+		mayOwnAnyCount := now < h.opaqueUntil // a node of v0.3.0 may be counting under it
+		if a.tableUntil > now && (isCurrentWithCounts || mayOwnAnyCount) {
 			h.extend(a.tableUntil + countsSlack)
 		}
 	}

@@ -142,7 +142,8 @@ func (k *Keys) alarms(c *api.KeyCounter) (list []api.Alarm) {
 	const repair = "start the missing nodes or repair the network (UDP on the gossip port); subak members lists them"
 	now := k.deps.Now()
 	t := &k.alarmState
-	serves := (len(k.setting.Limits) > 0 || k.setting.Stated) && k.setting.Members != nil && !k.leaving
+	hasLimits := len(k.setting.Limits) > 0 || k.setting.Stated // callers of the limit API state their own
+	serves := hasLimits && k.setting.Members != nil && !k.leaving
 	if lost := c.Evicted + c.Uncounted; lost != t.lost {
 		t.lost, t.lostAt = lost, now
 	}

@@ -44,10 +44,16 @@ func (k *Keys) publishTagKeysLocked() {
 // during its outage does not turn tags off.
 func (k *Keys) allStripLocked() bool {
 	maps.DeleteFunc(k.tags.strips, func(name string, _ bool) bool { return !slices.Contains(k.setting.Members, name) })
-	return k.setting.Members != nil && !slices.ContainsFunc(k.setting.Members, func(name string) bool {
-		strips, heard := k.tags.strips[name]
-		return name != k.deps.Name && !strips && (heard || !k.hasTagsLocked())
-	})
+	mayNotStrip := func(name string) bool {
+		if name == k.deps.Name {
+			return false
+		}
+		if strips, heard := k.tags.strips[name]; heard {
+			return !strips
+		}
+		return !k.hasTagsLocked()
+	}
+	return k.setting.Members != nil && !slices.ContainsFunc(k.setting.Members, mayNotStrip)
 }
 
 func (k *Keys) recordReleaseLocked(member string, strips bool) {

@@ -212,7 +212,10 @@ func (k *Keys) recoverAbandoned(w *voteWatch, members []string, caughtUp bool) {
 			continue
 		}
 		of := func(node string) bool { return strings.HasPrefix(g.ID, gapStem(waitPrefix, node)) }
-		if of(k.deps.Name) || caughtUp && slices.Contains(members, k.deps.Name) && !slices.ContainsFunc(members, of) {
+		ofEarlierProcess := of(k.deps.Name)
+		isCaughtUpMember := caughtUp && slices.Contains(members, k.deps.Name)
+		ofDepartedNode := !slices.ContainsFunc(members, of)
+		if ofEarlierProcess || isCaughtUpMember && ofDepartedNode {
 			k.deps.Gaps.Recover(g.ID)
 		}
 	}

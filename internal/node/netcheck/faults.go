@@ -21,7 +21,7 @@ func faultOf(r *gossip.Reach, members []gossip.Member) fault.Fault {
 	tcpIn := slices.ContainsFunc(r.Peers, func(p gossip.PeerReach) bool { return p.TCP })
 	// Responses to pings go to the advertised address too. The peers' own datagrams must also be
 	// missing, because a seed may be a load balancer that forwards only TCP, perhaps to this node.
-	noUDP := tcpSeeds != nil && udpSeeds == nil && len(r.Peers) > 0 && !udpIn && slices.ContainsFunc(members, listed)
+	noUDP := tcpSeeds != nil && udpSeeds == nil && len(r.Peers) > 0 && !udpIn && slices.ContainsFunc(members, IsLive)
 	switch {
 	case udpSeeds != nil && tcpSeeds == nil && !slices.ContainsFunc(r.Seeds, busy):
 		return fault.New("the seeds (%s) answer by UDP, but not by TCP, which a node needs to join or restart", status.Names(udpSeeds)).
@@ -38,8 +38,9 @@ func faultOf(r *gossip.Reach, members []gossip.Member) fault.Fault {
 	return fault.Fault{}
 }
 
-// listed reports whether a peer still passes the failure detector, which falls back to TCP.
-func listed(m gossip.Member) bool {
+// IsLive reports whether gossip has accepted a peer, and the peer still passes the failure detector,
+// which falls back to TCP. A suspect peer is still live.
+func IsLive(m gossip.Member) bool {
 	return m.Refused == "" && (m.State == gossip.Alive || m.State == gossip.Suspect)
 }
 
