@@ -183,7 +183,9 @@ func (p *keyClient) prepare() {
 func (p *keyClient) send() {
 	w := p.world
 	paused := p.pauses && int(w.Now/(5*p.period))%2 == 1
-	if paused && !p.pretends || p.saves && w.Now < p.from {
+	silent := paused && !p.pretends     // a client that pretends sends useless requests during its pauses
+	saving := p.saves && w.Now < p.from // idle until the measurement begins
+	if silent || saving {
 		return
 	}
 	if p.keys > 0 {

@@ -65,7 +65,11 @@ func (p *plan) beforeOrigin(admit load.Limiter) load.Limiter {
 	begin := p.length() - last.length
 	accepts := load.StaticSplit([]float64{float64(last.throttleAbove)}, origin.ThrottleBurst)
 	return func(stream int, at time.Duration) bool {
-		return admit(stream, at) && (at < begin || stream/len(p.nodes) != confirmed || accepts(0, at))
+		if !admit(stream, at) {
+			return false
+		}
+		throttled := at >= begin && stream/len(p.nodes) == confirmed // the visitors are the class confirmed
+		return !throttled || accepts(0, at)
 	}
 }
 

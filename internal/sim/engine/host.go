@@ -193,7 +193,12 @@ func (h *Host) Deliver(p Packet) {
 }
 
 func (h *Host) accepts(p Packet) bool {
-	return h.Up && (h.Intercept == nil || !h.Intercept(p)) && h.Runs()
+	if !h.Up {
+		return false
+	}
+	// Intercept sees the events of a paused or stalled node too.
+	intercepted := h.Intercept != nil && h.Intercept(p)
+	return !intercepted && h.Runs()
 }
 
 // Receive passes a packet to the core with the given clock reading, which may be stale.

@@ -31,7 +31,11 @@ func (p prompt) cacheable(c Call) prompt {
 	for len(p) > 0 && p[len(p)-1].lifetime == 0 {
 		p = p[:len(p)-1]
 	}
-	for len(p) > 0 && (p[0].tokens < cachedMin || c.Gemini && p[0].tokens < geminiCachedMin) {
+	tokensMin := int64(cachedMin) // shorter prefixes are not cached
+	if c.Gemini {
+		tokensMin = geminiCachedMin
+	}
+	for len(p) > 0 && p[0].tokens < tokensMin {
 		p = p[1:]
 	}
 	return p

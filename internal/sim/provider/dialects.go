@@ -9,7 +9,12 @@ import (
 // levels yields the bucket state of the request limit and of the token limit, skipping those that
 // the account does not have.
 func (v *Verdict) levels(yield func(unit string, l Level) bool) {
-	_ = (v.Requests.Limit == 0 || yield("requests", v.Requests)) && (v.Tokens.Limit == 0 || yield("tokens", v.Tokens))
+	if v.Requests.Limit != 0 && !yield("requests", v.Requests) {
+		return
+	}
+	if v.Tokens.Limit != 0 {
+		yield("tokens", v.Tokens)
+	}
 }
 
 type openAI struct{ *request }

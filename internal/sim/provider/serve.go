@@ -112,7 +112,7 @@ func (a *Account) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fail(http.StatusUnauthorized, "invalid_api_key", "this key is not known here: "+key)
 	case r.Method != http.MethodPost || !served:
 		fail(http.StatusNotFound, "unknown_url", "there is no "+r.Method+" "+r.URL.Path)
-	case malformed != nil || len(q.Messages)+len(q.Contents) == 0 && q.Input == nil || c.MaxOutput < 0 || c.MaxOutput > maxOutputTokens || c.Anthropic && c.MaxOutput == 0:
+	case malformed != nil || !q.hasMessages() || !c.hasValidMaxOutput():
 		fail(http.StatusBadRequest, "invalid_value", "a call needs messages, and a valid max_tokens")
 	default:
 		if a.TenantOf != nil && !a.awaitTurn(r.Context(), a.TenantOf(r), c, text) {
@@ -137,6 +137,16 @@ func (a *Account) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			a.respond(w, r, d, c)
 		}
 	}
+}
+
+// hasMessages reports whether the request has a prompt in the form of any of the APIs.
+func (q *request) hasMessages() bool { return len(q.Messages)+len(q.Contents) > 0 || q.Input != nil }
+
+func (c Call) hasValidMaxOutput() bool {
+	if c.MaxOutput == 0 {
+		return !c.Anthropic // only Anthropic requires max_tokens
+	}
+	return c.MaxOutput > 0 && c.MaxOutput <= maxOutputTokens
 }
 
 // dialect returns the wire format of a path, and whether the mock serves that path.

@@ -149,7 +149,8 @@ func (s *sheet) seconds(row csvfile.Row, cell int, least, fallback float64) floa
 	}
 	number, err := s.numbers.Read(row, cell)
 	ms := number.Float()
-	if errors.Is(err, csvfile.ErrNoNumber) || err == nil && (ms < least || ms > 1000*maxSeconds) {
+	outOfRange := err == nil && (ms < least || ms > 1000*maxSeconds)
+	if errors.Is(err, csvfile.ErrNoNumber) || outOfRange {
 		err = yamlfile.Wrong(csvfile.Quote(row.Cells[cell])+" is not a usable time", fmt.Sprintf("write milliseconds from %g to %d", least, 1000*maxSeconds))
 	}
 	s.fail(row, cell, err)

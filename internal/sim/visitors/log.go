@@ -107,7 +107,8 @@ func (l *Log) add(f *logFile, n int, text []byte) {
 		f.junk.add(n, string(text[:min(len(text), 64)]))
 		return
 	}
-	if line.own && (line.budget == "" || l.Budget != "" && line.budget != l.Budget) {
+	chargedToBudget := line.budget != "" && (l.Budget == "" || line.budget == l.Budget)
+	if line.own && !chargedToBudget { // only Subak's own log names budgets
 		f.budget.add(n, line.budget)
 		return
 	}
