@@ -28,7 +28,8 @@ func healed(j *checker, c *scenario.Expectation) report.Claim {
 	}
 	start, end := j.bin(b.To), j.bins()
 	f, _ := j.s.FaultNamed(c.Fault)
-	if (f.Kind == scenario.Partition || f.Kind == scenario.Isolate) && c.Kind != scenario.Digest && j.allLive(start-1) {
+	cutsLinks := f.Kind == scenario.Partition || f.Kind == scenario.Isolate
+	if cutsLinks && c.Kind != scenario.Digest && j.allLive(start-1) {
 		return stmt.untested("the nodes saw each other all the time")
 	}
 	if !j.allUp(&f, b) {
@@ -67,7 +68,9 @@ func (j *checker) condition(c *scenario.Expectation) (expectation string, holds 
 
 // allUp reports whether the nodes that the fault took down came back.
 func (j *checker) allUp(f *scenario.Fault, b evidence.Band) bool {
-	if f.Kind == scenario.Leave || f.Kind == scenario.Forget || f.Kind == scenario.Kill && b.To >= j.r.Length {
+	removed := f.Kind == scenario.Leave || f.Kind == scenario.Forget
+	killedUntilEnd := f.Kind == scenario.Kill && b.To >= j.r.Length
+	if removed || killedUntilEnd { // the nodes are not meant to come back
 		return true
 	}
 	after := span{j.bin(b.To), j.bins()}

@@ -17,6 +17,14 @@ type gap struct {
 	never bool // the second event never happened
 }
 
+// longerThan ranks a gap that never ended above any that did.
+func (g gap) longerThan(o gap) bool {
+	if g.never != o.never {
+		return g.never
+	}
+	return g.took > o.took
+}
+
 // gaps pairs each event of one kind with the next of another at the same node.
 func (j *checker) gaps(fault, from, to string) (all []gap) {
 	for _, a := range j.events(fault, from) {
@@ -40,7 +48,7 @@ func (j *checker) slowest(expectation string, all []gap, within time.Duration, n
 	}
 	worst := all[0]
 	for _, g := range all {
-		if g.never && !worst.never || g.never == worst.never && g.took > worst.took {
+		if g.longerThan(worst) {
 			worst = g
 		}
 	}

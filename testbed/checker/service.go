@@ -114,7 +114,8 @@ func (j *checker) silences(i int) (longest, afterStart time.Duration) {
 			end() // ends the outage of the previous process
 		}
 		if run == 0 {
-			restart = begins || b > 0 && (j.begins(i, b-1) || !j.serves(i, b-1))
+			startedInPreviousBin := b > 0 && (j.begins(i, b-1) || !j.serves(i, b-1))
+			restart = begins || startedInPreviousBin
 		}
 		run++
 		asked += total(j.r.Series[i].Offered, classes, w)
@@ -183,7 +184,9 @@ func failures(j *checker, c *scenario.Expectation) report.Claim {
 	for _, i := range j.nodes(c.Nodes) {
 		leaving := j.drainedBins(i)
 		for b := w.from; b < w.to; b++ {
-			if !j.up(i, b) || !j.up(i, b-1) && b > 0 || !j.up(i, b+1) && b+1 < j.bins() || leaving[b] {
+			upBefore := b <= 0 || j.up(i, b-1)
+			upAfter := b+1 >= j.bins() || j.up(i, b+1)
+			if !upBefore || !j.up(i, b) || !upAfter || leaving[b] {
 				continue
 			}
 			offered += total(j.r.Series[i].Offered, classes, span{b, b + 1})

@@ -40,7 +40,9 @@ func (c choice) pick(all []scenario.Scenario) ([]scenario.Scenario, error) {
 		return picked, nil
 	}
 	for _, s := range all {
-		if (s.Group == c.group || c.group == "" && s.ByDefault()) && (s.CI || !c.ci) {
+		inList := s.Group == c.group || c.group == "" && s.ByDefault()
+		excludedFromCI := c.ci && !s.CI
+		if inList && !excludedFromCI {
 			picked = append(picked, s)
 		}
 	}

@@ -41,7 +41,10 @@ func (f *Fleet) AwaitShared(nodes ...*Node) time.Duration {
 		var sum, limit float64
 		for _, n := range nodes {
 			s, err := n.Admin.Status(f.t.Context())
-			if err != nil || !s.Ready || !s.Epoch.Active || s.Membership != nil && s.Membership.Nodes != len(nodes) {
+			if err != nil || !s.Ready || !s.Epoch.Active {
+				return false
+			}
+			if s.Membership != nil && s.Membership.Nodes != len(nodes) { // Membership is set only with nodes: auto
 				return false
 			}
 			sum, limit = sum+s.Budgets[0].Ceiling, s.Budgets[0].Limit

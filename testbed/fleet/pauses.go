@@ -68,7 +68,10 @@ func (p *Pauses) probeUntil(ctx context.Context, answers func() bool, expected f
 			continue
 		}
 		now := time.Now()
-		if gap := now.Sub(last); !last.IsZero() && gap > probeEvery+pauseMin && (expected == nil || expected(last.Add(gap/2))) {
+		gap := now.Sub(last)
+		paused := !last.IsZero() && gap > probeEvery+pauseMin
+		// A gap counts only if the node was supposed to be running in the middle of it.
+		if paused && (expected == nil || expected(last.Add(gap/2))) {
 			p.mu.Lock()
 			p.seen = append(p.seen, Pause{last, now})
 			p.mu.Unlock()

@@ -233,7 +233,9 @@ func (r *session) close() {
 // keepLogs saves the logs under the conditions described at [Options.Logs], and adds their path to
 // err.
 func (r *session) keepLogs(out *evidence.Run, err error) error {
-	wanted := err != nil && !errors.Is(err, context.Canceled) || out != nil && r.opt.Keep != nil && r.opt.Keep(out)
+	failed := err != nil && !errors.Is(err, context.Canceled)
+	keeps := func() bool { return out != nil && r.opt.Keep != nil && r.opt.Keep(out) }
+	wanted := failed || keeps()
 	if !wanted || r.opt.Logs == "" || r.cluster == nil {
 		return err
 	}

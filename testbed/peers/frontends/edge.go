@@ -184,7 +184,8 @@ func (f *floodTrial) awaitSteadyState(ctx context.Context, r *harness, s server,
 	err := s.process.Await(ctx, "the flood's first responses", func() bool {
 		var c drive.FloodCounts
 		c, failed = r.gen.FloodCounts()
-		return failed != nil || c.Served > 0 && (d.holds || c.Refused > 0)
+		refusalsPending := !d.holds && c.Refused <= 0 // a defence that holds excess requests refuses none
+		return failed != nil || c.Served > 0 && !refusalsPending
 	})
 	if err := cmp.Or(failed, err); err != nil {
 		return err
