@@ -115,8 +115,11 @@ func word(text string) string {
 // and returns the conditions of both. ok is false if both have the same condition, which a match
 // can have only once.
 func (c Conditions) and(o Conditions) (both Conditions, ok bool) {
-	ok = (c.Methods == nil || o.Methods == nil) && (c.Networks == nil || o.Networks == nil) &&
-		(c.Host == "" || o.Host == "") && (c.Path == "" || o.Path == "")
+	twoMethods := c.Methods != nil && o.Methods != nil
+	twoNetworks := c.Networks != nil && o.Networks != nil
+	twoHosts := c.Host != "" && o.Host != ""
+	twoPaths := c.Path != "" && o.Path != ""
+	ok = !twoMethods && !twoNetworks && !twoHosts && !twoPaths
 	merge := func(a, b map[string]string) map[string]string {
 		merged := map[string]string{}
 		maps.Copy(merged, a)
