@@ -86,7 +86,7 @@ func (c *Core) takeFastAtOwner(now int64, r *Request, v *Verdict) bool {
 	if c.cluster.minority() { // only a fraction of the key's units may be used
 		return false
 	}
-	// The leased tokens of a month are not in its count, so the shard alone would show too many units.
+	// The leased tokens of a month are not in its count, so the shard alone would overstate what remains.
 	if leases := c.owner.leases; r.Rule.WindowLeft > 0 && len(leases) > 0 && leases[r.ID] != nil {
 		return false
 	}

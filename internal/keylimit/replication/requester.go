@@ -309,7 +309,7 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 	rk.final, rk.refunded = rk.final && !rk.refunded, false // do not cache a refusal if a refund was sent after the token request
 	// Leftover tokens go back if the key is nearly exhausted, if they belong to a class (which never leases),
 	// or if a monthly count includes them, since that must show only what was spent.
-	countedInMonth := rk.uncounted && rk.reported == 0 // the response had no lease, so all its tokens were counted
+	countedInMonth := rk.uncounted && rk.reported == 0 // uncounted marks a monthly limit; without a lease, all its tokens were counted
 	returnsLeftovers := short || rk.class != nil || countedInMonth
 	if now >= rk.until || returnsLeftovers && !neededByQueue {
 		rq.returnTokens(rk)

@@ -295,8 +295,8 @@ func (c *cluster) sumParts(supporters []*peer) (sum int64) {
 // is still pending. A node that is stopping may use its part while it is the only one that counts.
 func (c *cluster) givesPart(p *peer) bool {
 	isOlderRelease := !p.hasSupport
-	isStopping := p == c.self && c.state() == wire.Guest
-	return p.lastSupport.HasPart || isOlderRelease || isStopping
+	selfIsGuest := p == c.self && c.state() == wire.Guest // as while this node is stopping
+	return p.lastSupport.HasPart || isOlderRelease || selfIsGuest
 }
 
 // reachable returns the members whose parts this node's side has, if all of them reach each other.
