@@ -17,7 +17,7 @@ type SharedAddress struct {
 func (s *SharedAddress) Fault() fault.Fault {
 	f := fault.Fault{ID: "shared by " + s.Limit, What: s.Cause, Fix: s.Fix}
 	if s.Listener != "" {
-		return f.After("at listener %s, ", s.Listener)
+		return f.WithPrefix("at listener %s, ", s.Listener)
 	}
 	return f
 }

@@ -70,7 +70,7 @@ func (m *Manager) snippetAlarms() []api.Alarm {
 	var problems []fault.Fault
 	for _, d := range m.listeners {
 		for _, f := range d.kind.outdated.problems(d.kind.deps.Now()) {
-			problems = append(problems, f.After("at listener %s, ", d.kind.cfg.Name))
+			problems = append(problems, f.WithPrefix("at listener %s, ", d.kind.cfg.Name))
 		}
 	}
 	return api.AlarmOf(api.AlarmSnippet, problems...)

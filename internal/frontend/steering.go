@@ -183,12 +183,12 @@ func (m *Manager) Alarms() []api.Alarm {
 	var backends, weights, unbooked []fault.Fault
 	for _, d := range m.listeners {
 		for _, f := range observe.Of(d.kind.gate.Load()).Faults() {
-			backends = append(backends, f.After("at listener %s, ", d.kind.cfg.Name))
+			backends = append(backends, f.WithPrefix("at listener %s, ", d.kind.cfg.Name))
 		}
 	}
 	for _, e := range m.steering.exporters {
 		if err := e.Err(); err != nil {
-			weights = append(weights, fault.Of(err).After("a proxy keeps its old weights: "))
+			weights = append(weights, fault.Of(err).WithPrefix("a proxy keeps its old weights: "))
 		}
 	}
 	for _, d := range m.envoys {

@@ -104,7 +104,7 @@ func (n *Node) staleStatus() api.Status {
 	if n.volume.SlowSince(time.Now().Add(-time.Second)) {
 		cause = "waits for the disk of cluster.data_dir"
 	}
-	s.SetReadiness(s.Readiness.After("this status is %.0f s old, because the decision loop %s. At that time: ", time.Since(s.Time).Seconds(), cause))
+	s.SetReadiness(s.Readiness.WithPrefix("this status is %.0f s old, because the decision loop %s. At that time: ", time.Since(s.Time).Seconds(), cause))
 	return s
 }
 

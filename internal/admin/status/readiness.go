@@ -29,7 +29,7 @@ func (v *view) readiness(join api.JoinState) (bool, fault.Fault) {
 	// A process that has not run for a term has missed its peers' messages, which looks like a fault of the network.
 	if v.Starved >= v.Config.Gossip.Term && slices.ContainsFunc(v.ledger.Members, func(m ledger.MemberStatus) bool { return !m.Live && !m.Self }) {
 		starved := fault.New("this process has just stood still for %v, because it has too little CPU or was paused", v.Starved.Round(time.Second)).WithFix(StarvedFix)
-		reason = reason.After("%v. Meanwhile: ", starved).WithID("starved, and " + reason.Identity())
+		reason = reason.WithPrefix("%v. Meanwhile: ", starved).WithID("starved, and " + reason.Identity())
 	}
 	return ready, reason
 }
@@ -50,7 +50,7 @@ func (v *view) readinessNow(join api.JoinState) (bool, fault.Fault) {
 	case join == api.LostPeers && !v.Config.Admin.ReadyWhenIsolated:
 		return false, fault.New("lost all peers, and admin.ready_when_isolated is off")
 	case blocked:
-		return true, v.blockedFault(o).After("serving only key limits; for budgets, ")
+		return true, v.blockedFault(o).WithPrefix("serving only key limits; for budgets, ")
 	}
 	return true, fault.Fault{What: v.servingWords(join)}
 }
@@ -74,7 +74,7 @@ func (v *view) blockedFault(o core.Obstacle) fault.Fault {
 	case v.Provisional:
 		return v.Lineage.Stopped
 	case !v.NetworkFault.IsZero(): // it comes first, because the obstacle's advice assumes that nodes are down
-		return v.obstacleFault(o).After("%v. Meanwhile: ", v.NetworkFault).WithID(v.NetworkFault.Identity())
+		return v.obstacleFault(o).WithPrefix("%v. Meanwhile: ", v.NetworkFault).WithID(v.NetworkFault.Identity())
 	}
 	return v.obstacleFault(o)
 }
@@ -102,11 +102,11 @@ func (v *view) obstacleFault(o core.Obstacle) fault.Fault {
 		return v.staleStateFault()
 	case core.Quarantined:
 		if disk := v.diskFault(); !disk.IsZero() {
-			return disk.After("quarantine after the start, until the state is saved: ").WithID(api.InQuarantineUnsaved)
+			return disk.WithPrefix("quarantine after the start, until the state is saved: ").WithID(api.InQuarantineUnsaved)
 		}
 		return fault.New("quarantine after the start: waiting %.1f s until any capacity that this node lent before is free again", v.ledger.Quarantine.Seconds()).WithID(api.InQuarantine)
 	case core.Unproved:
-		return v.unprovedFault().After("restart not confirmed: ")
+		return v.unprovedFault().WithPrefix("restart not confirmed: ")
 	case core.Returning:
 		return v.withSilent(fmt.Sprintf("starting: this node gets its base once a majority votes for it (%d of %d votes)", tenure.Votes, tenure.Needed)).WithID("returning")
 	case core.ChangePending:
@@ -129,7 +129,7 @@ func (v *view) unprovedFault() fault.Fault {
 	case v.ledger.Recovering:
 		what = "this node has no saved state, so more than half of all nodes must confirm the restart first, and other nodes without state do not count"
 	}
-	return v.withSilent(what).Before(v.Lineage.Duplicate)
+	return v.withSilent(what).WithSuffix(v.Lineage.Duplicate)
 }
 
 // outsideFault explains why this node is not a member of the cluster.
@@ -137,14 +137,14 @@ func (v *view) outsideFault() fault.Fault {
 	const prefix = "not a member yet: "
 	if !v.Automatic() {
 		if slices.Contains(v.Core.Wanted().NodeNames(), v.Config.Node.Name) {
-			return cmp.Or(v.blockingDisks(), fault.Fault{What: v.Change.Words}).After(prefix) // the change that adds it is postponed
+			return cmp.Or(v.blockingDisks(), fault.Fault{What: v.Change.Words}).WithPrefix(prefix) // the change that adds it is postponed
 		}
 		return fault.New(prefix + "the cluster's configuration does not list this node, so it has no part of any limit; add it to nodes, then run on a member: subak apply -f FILE (with --revert if it was a member before)")
 	}
 	nodes, state := len(v.Core.Epoch().Roster), v.Core.Membership(v.Now)
 	switch _, remedy := v.silent(); {
 	case !v.blockingDisks().IsZero():
-		return v.blockingDisks().After(prefix)
+		return v.blockingDisks().WithPrefix(prefix)
 	case remedy == core.Return:
 		return v.withSilent(prefix + "too few members answer")
 	case remedy != core.NobodySilent:
@@ -167,7 +167,7 @@ func (v *view) pendingWords() string {
 // withSilent returns a fault that also names the unresponsive nodes, if there are any, and suggests a fix.
 func (v *view) withSilent(what string) fault.Fault {
 	if disks := v.blockingDisks(); !disks.IsZero() {
-		return disks.After("%s; ", what)
+		return disks.WithPrefix("%s; ", what)
 	}
 	names, _ := v.silent()
 	if names == nil {

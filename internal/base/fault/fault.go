@@ -44,9 +44,9 @@ func (f Fault) WithID(id string) Fault {
 	return f
 }
 
-// After returns f with a text before What. The text must be equal at nodes that have the same problem,
+// WithPrefix returns f with a text before What. The text must be equal at nodes that have the same problem,
 // unless the caller sets another ID.
-func (f Fault) After(format string, args ...any) Fault {
+func (f Fault) WithPrefix(format string, args ...any) Fault {
 	text := fmt.Sprintf(format, args...)
 	if f.ID != "" {
 		f.ID = text + f.ID
@@ -55,8 +55,8 @@ func (f Fault) After(format string, args ...any) Fault {
 	return f
 }
 
-// Before returns f with a text at the end of its message.
-func (f Fault) Before(text string) Fault {
+// WithSuffix returns f with a text at the end of its message.
+func (f Fault) WithSuffix(text string) Fault {
 	if text == "" {
 		return f
 	}
@@ -149,7 +149,7 @@ func (e faultError) Unwrap() error { return e.cause }
 func Of(err error) Fault {
 	if cause, ok := errors.AsType[faultError](err); ok {
 		if context, ok := strings.CutSuffix(err.Error(), cause.Error()); ok {
-			return cause.fault.After("%s", context)
+			return cause.fault.WithPrefix("%s", context)
 		}
 	}
 	return Fault{What: err.Error()}

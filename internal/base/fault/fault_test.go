@@ -14,8 +14,8 @@ func TestAFaultKeepsItsPartsAndItsMessage(t *testing.T) {
 		got                    Fault
 		message, fix, identity string
 	}{
-		{"a context", full.After("at %s, ", "a"), "at a, the disk is 99% full; fix: free it", "free it", "at a, full"},
-		{"a fix that is not last", full.Before(" (now)"), "the disk is 99% full; fix: free it (now)", "", "full"},
+		{"a context", full.WithPrefix("at %s, ", "a"), "at a, the disk is 99% full; fix: free it", "free it", "at a, full"},
+		{"a fix that is not last", full.WithSuffix(" (now)"), "the disk is 99% full; fix: free it (now)", "", "full"},
 		{"one of one", Join(". ", []Fault{full}), full.String(), "free it", "full"},
 		{"the only fix", Join(". ", []Fault{New("it failed"), full}), "it failed. " + full.String(), "free it", "it failed. full"},
 		{"two fixes", Join(". ", []Fault{slow, full}), slow.String() + ". " + full.String(), "", "it is slow. full"},
@@ -39,7 +39,7 @@ func TestAMessageHasEachPartOnceAndAJoinedFixBelongsToTheLastFault(t *testing.T)
 		message, command, gone string
 	}{
 		{"a command", stale, "the file is old; fix: go back: subak apply", "subak apply", ""},
-		{"no addition", stale.Before(""), stale.String(), "subak apply", ""},
+		{"no addition", stale.WithSuffix(""), stale.String(), "subak apply", ""},
 		{"one of one", Join(". ", []Fault{down}), "n3 is down. If they run, repair the network. Forget it", "", "Forget it"},
 		{"the only fix is not last", Join(". ", []Fault{stale, down}), stale.String() + ". " + down.String(), "", ""},
 		{"none", Join(". ", nil), "", "", ""},

@@ -118,7 +118,7 @@ func (s *Set) Alarms(now int64) []api.Alarm {
 		}
 		for j, b := range p.Backends {
 			if problem := p.problem(now, j); !problem.IsZero() {
-				backends = append(backends, problem.After("backend %s of listener %s ", b.Name, p.Name))
+				backends = append(backends, problem.WithPrefix("backend %s of listener %s ", b.Name, p.Name))
 			}
 		}
 		if names := p.differing(); len(names) > 0 {

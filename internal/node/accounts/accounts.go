@@ -159,9 +159,9 @@ func (a *Accounts) Alarms(t loop.Turn) (list []api.Alarm) {
 		if x.State == "ok" || spentByTenant || t.Provisional {
 			continue
 		}
-		f := describeAllowance(&x).After("the ")
+		f := describeAllowance(&x).WithPrefix("the ")
 		if err := a.counts.saveErr; err != nil {
-			f = f.Before(" (" + err.Error() + ")")
+			f = f.WithSuffix(" (" + err.Error() + ")")
 		}
 		list = append(list, api.NewAlarm(api.AlarmAllowance, f))
 		break

@@ -25,15 +25,15 @@ func (r *Reloader) Status(t loop.Turn) api.Reload {
 	if r.secretsErr != nil {
 		const consequence = "the files' keys or tokens are not in force, the last good ones stay: "
 		s.Problems = append(s.Problems, consequence+strings.ReplaceAll(r.secretsErr.Error(), "\n", "; "))
-		s.Faults = append(s.Faults, fault.Join("; ", faultsOfFile(r.secretsErr)).After(consequence))
+		s.Faults = append(s.Faults, fault.Join("; ", faultsOfFile(r.secretsErr)).WithPrefix(consequence))
 	}
 	if r.frontendsErr != nil {
 		const consequence = "the file's listeners are not in force, the last good ones stay: "
 		s.Problems = append(s.Problems, consequence+r.frontendsErr.Error())
-		s.Faults = append(s.Faults, fault.Join("; ", faultsOfFile(r.frontendsErr)).After(consequence))
+		s.Faults = append(s.Faults, fault.Join("; ", faultsOfFile(r.frontendsErr)).WithPrefix(consequence))
 	}
 	if r.sharedErr != nil && len(r.compare(t).differs) > 0 {
-		f := r.sharedProblem().After("the file's nodes and budgets are not in force: ")
+		f := r.sharedProblem().WithPrefix("the file's nodes and budgets are not in force: ")
 		s.Problems, s.Faults = append(s.Problems, sentences(f)), append(s.Faults, f)
 	}
 	return s

@@ -101,7 +101,7 @@ func (w *PeerWatch) unreadyReason(members int) string {
 // splitReason returns why the replicas may be counting separately, or zero.
 func (w *PeerWatch) splitReason() fault.Fault {
 	if why := w.split.Load(); why != nil {
-		return why.After("the replicas may count apart, and then each allows the whole limit: ")
+		return why.WithPrefix("the replicas may count apart, and then each allows the whole limit: ")
 	}
 	return fault.Fault{}
 }

@@ -69,7 +69,7 @@ func (l *Manager) Alarms(now int64) (list []api.Alarm) {
 		list = append(list, alarm)
 	}
 	if s.WitnessErr != nil && s.WitnessFor >= witnessAlarmAfter {
-		list = append(list, api.NewAlarm(api.AlarmWitness, fault.Of(s.WitnessErr).After(
+		list = append(list, api.NewAlarm(api.AlarmWitness, fault.Of(s.WitnessErr).WithPrefix(
 			"the witness has failed for %s. The limit holds, but a lost majority cannot be replaced: ", status.Seconds(int64(s.WitnessFor))).WithID("witness")))
 	}
 	return list
@@ -106,7 +106,7 @@ func (l *Manager) regroupReason(now int64) string {
 func (l *Manager) provisionalReason(now int64) fault.Fault {
 	switch j := l.joiner; {
 	case !j.network.Fault.IsZero():
-		return j.network.Fault.After("no epoch yet: ")
+		return j.network.Fault.WithPrefix("no epoch yet: ")
 	// Advice to bootstrap would create a second cluster if the seeds are running behind a firewall.
 	case j.stage == noPeers && !j.network.Conclusive && !l.founder && !l.deps.Config.Membership.WithoutMajority.Recovers():
 		return fault.New("no epoch yet: this node has none stored, and it has not reached a peer to ask; it is testing the network to gossip.seeds")
