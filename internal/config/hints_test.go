@@ -278,8 +278,11 @@ func TestTheSummarySaysWhatALimitDoesNotReach(t *testing.T) {
 }
 
 func TestAMatchInWordsHasItsModelBesideItsOtherConditions(t *testing.T) {
-	for want, m := range map[string]config.Match{"path /a": {Path: "/a"}, "model o3": {Model: "o3"}, "path /a, model o3": {Path: "/a", Model: "o3"}} {
-		if got := m.Spec().String(); got != want {
+	for want, m := range map[string]config.Match{
+		"path /a": {Path: "/a"}, "model o3": {Model: "o3"}, "path /a, model o3": {Path: "/a", Model: "o3"},
+		"method GET or POST, header X-Plan: pro": {Method: []string{"POST", "GET"}, Header: map[string]string{"x-plan": "pro"}},
+	} {
+		if got := m.Words(); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

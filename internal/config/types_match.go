@@ -82,4 +82,7 @@ func (m Matches) policy() (all []matchspec.Match) {
 	return all
 }
 
+// Words lists the conditions, in the same form however they are written.
+func (m *Match) Words() string { return m.Spec().Normalized().String() }
+
 func (m *Match) empty() bool { return m.Spec().IsEmpty() }

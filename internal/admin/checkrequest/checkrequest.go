@@ -159,7 +159,7 @@ func (c *Checker) complete(result *dryrun.Result, l *config.Listener) {
 		}
 	}
 	for i := range result.Rules {
-		result.Rules[i].Match = c.cfg.HideReferenced(l.Rules[i].Match.Spec().String())
+		result.Rules[i].Match = c.cfg.HideReferenced(l.Rules[i].Match.Words())
 		hide(result.Rules[i].Unmet)
 	}
 	for i := range result.Charges {
