@@ -5,7 +5,7 @@ import "encoding/binary"
 // Tag identifies an optional extension field of a row. The numbers are part of the wire format.
 type Tag uint8
 
-// All tags in use. A new one goes at the end, and into the table of TestEveryTagKeepsItsNumber.
+// All tags in use. A new one goes just before tagsEnd, and into the table of TestEveryTagKeepsItsNumber.
 const (
 	TagTakeover Tag = 1 + iota
 	TagSteering

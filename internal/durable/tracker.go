@@ -260,8 +260,8 @@ func (t *tracker) judge(now time.Time, k *trackedKind, view View) {
 	}
 	// At a start, the peers may have what this node has lost, or may vouch for the absent nodes.
 	starting := !view.Alone && now.Sub(t.began) < max(discoveryTime, 3*reportEvery(len(view.Live)))
-	othersUnaccounted := !t.accounted(k) && !k.onlyAt(t.self)
-	wait := starting && (k.damage != nil || othersUnaccounted)
+	othersUnaccounted := func() bool { return !t.accounted(k) && !k.onlyAt(t.self) }
+	wait := starting && (k.damage != nil || othersUnaccounted())
 	k.unlisted = t.unlisted(now, k, view.Live)
 	listed := len(k.list)
 	if lost, fatal := k.holders.step(now, t.silence, wait); len(lost) > 0 {

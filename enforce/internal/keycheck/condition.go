@@ -101,8 +101,8 @@ func (l *limit) matchesDescriptor(d *Descriptor, all []Descriptor) bool {
 		if !c.matchesEntries(d) {
 			continue
 		}
-		matchesRequestLine := malformed || c.coversDescribed(d, all)
-		if matchesRequestLine && c.absentFromCall(all) && !c.exceptsDescriptor(d, all) {
+		coversRequest := malformed || c.coversDescribed(d, all)
+		if coversRequest && c.absentFromCall(all) && !c.exceptsDescriptor(d, all) {
 			return true
 		}
 	}

@@ -71,8 +71,8 @@ func (l *limit) describe(c *keylimit.Charge) binding.Limit {
 		// Renews means that the day's or month's quota is used up. A minority partition also
 		// refuses requests while quota remains, but with a short retry delay, so exclude that case.
 		byCalendarQuota := b.Name != "" && b.Cause == cause.KeyLimit
-		inMinority := c.Retry <= count.MinorityRetry && c.Retry < c.Reset
-		b.Renews = byCalendarQuota && !inMinority
+		retriesBeforeReset := c.Retry <= count.MinorityRetry && c.Retry < c.Reset
+		b.Renews = byCalendarQuota && !retriesBeforeReset
 	case c.Rule.Kind == count.Bucket:
 		b = b.With(c.Remaining, c.Reset)
 	default: // expiry times are rounded up, so a new one-minute window would otherwise show as 61 s

@@ -38,7 +38,7 @@ func (f *Fair) measureOthers(began, now, rounds, moved int64) {
 	trim, missed := v.trim.Load(), min(bucket.BoundCost(starved)*bucket.Unit, size/missedParts)
 	decayed := earned / trimDecayBuckets
 	fillsWhileClientsWait := v.waiting() && size <= rate+rate/sleepMarginParts
-	overflows := trim < 0 || lost > 0 // in this round, or an earlier overflow has lowered the reserve
+	overflows := lost > 0 || trim < 0 // in this round, or an earlier overflow has lowered the reserve
 	switch {
 	case fillsWhileClientsWait && overflows:
 		// This bucket is small enough to fill up while a refused client waits for its Retry-After.

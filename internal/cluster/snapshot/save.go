@@ -87,9 +87,9 @@ func (s *saver) addKind(ctx context.Context, k kind) error {
 			s.trailer.Until[k.Name] = until
 		}
 		// A pass that read only the keys' owners is also incomplete if a node failed, joined or left.
-		nodesChanged := len(s.absent) > 0 || !slices.Equal(before.nodes(), s.latest.nodes())
+		ownersChanged := scope.Owned && (len(s.absent) > 0 || !slices.Equal(before.nodes(), s.latest.nodes()))
 		//mutant:save-again set false
-		again := before.reassigned(s.latest, k.Name) || scope.Owned && nodesChanged
+		again := before.reassigned(s.latest, k.Name) || ownersChanged
 		if again && pass < maxPasses {
 			continue
 		}

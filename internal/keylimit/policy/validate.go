@@ -60,7 +60,7 @@ func Validate(limits []Limit) error {
 
 func (l *Limit) validate() error {
 	lacksPlanSource := len(l.Plans) > 0 && !l.PlanBy.valid() && !l.OnlyCallers() // a limit for callers reads no plan from requests
-	holdsOrBans := l.Concurrent > 0 || l.Ban > 0 || len(l.CountStatus) > 0
+	conflictsWithStrict := l.Concurrent > 0 || l.Ban > 0 || len(l.CountStatus) > 0
 	switch {
 	case len(l.Per) > MaxParts || slices.ContainsFunc(l.Per, func(s Source) bool { return !s.valid() }):
 		return errors.New("the source of its keys is unknown")
@@ -80,7 +80,7 @@ func (l *Limit) validate() error {
 		return errors.New("a counted status is out of range")
 	case len(l.CountStatus) > 0 && l.CostOf != "" && !l.OnlyCallers():
 		return errors.New("it has count_status and takes its costs from a budget")
-	case l.Strict && holdsOrBans:
+	case l.Strict && conflictsWithStrict:
 		return errors.New("it is strict, and has concurrent, count_status or ban")
 	case l.Conserved && (l.Strict || !l.IsBucket()):
 		return errors.New("it is conserved, but strict or no token bucket")

@@ -143,6 +143,7 @@ func TestAWiderMatchCanRefuseMoreAndANarrowerOneCannot(t *testing.T) {
 		"nested exceptions":            {match{ExceptNetworks: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}}, match{ExceptNetworks: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}},
 		"a host's letter case":         {match{Host: "*.Example"}, match{Host: "a.example"}},
 		"Envoy's calls without a path": {match{}, match{Path: "*"}},
+		"a star beside no pattern":     {match{Host: "*"}, match{Path: "/a"}},
 		"any host":                     {match{}, match{Host: "a.example"}},
 		"hosts":                        {match{Host: "*.example"}, match{Host: "a.example"}},
 		"any path":                     {match{}, match{Path: "/a"}},
