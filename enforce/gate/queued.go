@@ -105,6 +105,7 @@ type coldCall struct {
 
 // payWhileCold replaces the wait for fetched tokens at a node that has just started. If no tokens come
 // before the proxy's deadline, the request stays undecided and uncounted, and its proxy sends it again.
+// Beside nginx or HAProxy, the node holds requests like this for 3.3 s after its start.
 func (a *admitter) payWhileCold(ctx context.Context, c *call) (admitted bool) {
 	c.bill.NoRepeat()
 	c.bill.QueuesFor(ctx, a.queue, 0)

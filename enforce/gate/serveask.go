@@ -22,7 +22,8 @@ const (
 	// keepField is the response header that marks a response as a decision. Its value is the number
 	// of seconds for which the proxy may cache the decision.
 	keepField = "X-Subak-Keep"
-	// floodedField marks a refusal that the proxy may briefly repeat for the whole class.
+	// floodedField marks a refusal that the proxy may briefly repeat for the whole class. With the value
+	// "0.050 origin/uncleared/1", it may refuse requests of that budget, class and cost for 0.05 s.
 	floodedField = "X-Subak-Flooded"
 	// startingField marks a response that is no decision, because the node has just started.
 	startingField = "X-Subak-Starting"
@@ -43,6 +44,8 @@ const (
 // a trusted peer. Its body has one line each for the client address, method, request target and
 // host, followed by a "name: value" line for each header. Like a quota request, it carries the
 // digest of the proxy's generated configuration snippet in X-Subak-Keys.
+//
+// Status 200 admits the request. The proxy passes any other decision on to the request's sender.
 //
 // With a query such as timeout=1500ms, which states how long the proxy waits for the decision, the
 // request may wait for tokens from peers as a check does. With the query holds, a node that has just

@@ -14,7 +14,7 @@ import (
 	"github.com/subak-io/subak/enforce/envoy/quota"
 )
 
-// askingProxy is a client of the quota protocol in docs/reference/quotas.md, with a bucket for each class.
+// askingProxy is a client of the protocol of package quota, with a bucket for each class.
 type askingProxy struct {
 	t       *testing.T
 	node    *testNode

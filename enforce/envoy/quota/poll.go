@@ -15,7 +15,7 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// Path is the endpoint at which proxies poll for their quotas. docs/reference/quotas.md has the
+// Path is the endpoint at which proxies poll for their quotas. The package comment has the
 // format.
 const Path = "/v1/quota"
 

@@ -12,7 +12,7 @@ import (
 )
 
 // sites simulates one node with a budget for each of many domains, and proxies that poll in sessions as
-// docs/reference/quotas.md says.
+// the package comment says.
 type sites struct {
 	t        *testing.T
 	rng      *rand.Rand

@@ -16,6 +16,9 @@ import (
 // specific group, and then merges the few groups of that chain. Storing the merged lists instead
 // would take quadratic memory.
 //
+// Matching against thousands of rules for different hosts thus takes no longer than against one. That does not
+// hold for patterns that end with a star, or in nginx and HAProxy with quotas, which have no such index.
+//
 // The work of a lookup is bounded by the longest pattern, however long the text is.
 type Index struct {
 	exact, bySuffix map[string]*Candidates

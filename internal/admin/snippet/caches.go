@@ -30,6 +30,14 @@ func (w *writer) isForCache() bool {
 		!slices.ContainsFunc(candidates, func(l config.Listener) bool { return len(l.Backends) == 0 })
 }
 
+// cacheSnippet returns the file of a cache. A miss passes the cache twice: before the node, and again on its way to
+// the origin. That has these effects:
+//
+//   - If an origin is down, the first pass sees status 502 rather than a failed connection. So nginx's
+//     proxy_cache_use_stale needs http_502, and its second server needs a copy of the error_page.
+//   - In nginx, a proxy_redirect that rewrites Location to a path yields a relative Location.
+//   - nginx ignores a further second server with the same name, and only warns of a "conflicting server name".
+//   - Varnish's probes and std.healthy still refer to the origins, and use none of the limit.
 func (w *writer) cacheSnippet() (Snippet, error) {
 	if len(w.Fallback) > 0 || w.Server || w.Domain != "" {
 		return Snippet{}, errors.New("--fallback, --server and --domain do not apply to a listener with behind_cache")

@@ -62,6 +62,14 @@ func lacksForChecks(l *config.Listener, refusalStatus int) string {
 }
 
 // forwardAuth returns the data of the templates for Caddy and Traefik.
+//
+// Traefik's forwardAuth middleware cannot let requests pass while the node is down, and keeps only two idle
+// connections. Its checks therefore go through an entry point of its own, which adds timeouts, a connection pool
+// and failover.
+//
+// Current versions of Caddy warn that a placeholder in its file is deprecated. Older versions have no other.
+// Caddy, like HAProxy, closes the connection when it refuses a request, so a client that is still uploading may not
+// see the refusal.
 func (w *writer) forwardAuth() (*checkPlan, error) {
 	l, at, err := w.listener(func(l *config.Listener) string { return lacksForChecks(l, http.StatusTooManyRequests) })
 	if err != nil {

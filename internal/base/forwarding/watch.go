@@ -4,7 +4,8 @@
 // A frontend shows a [Watch] some of the requests that such a limit counts. A request is *forwarded* if a
 // forwarding header names another client than the one that was counted (sample.go). Any client can send
 // such a header, so nothing is ever trusted because of it: the result is only a [Finding], with advice
-// for the operator (advice.go).
+// for the operator (advice.go). A balancer can also go unnoticed, because Traefik removes most of these
+// headers. So subak status also asks, of any address that is being refused, whether it is a balancer.
 //
 // Times are nanoseconds of the caller's clock. A Watch is safe for concurrent use, and its zero value is
 // ready. Recording never blocks, and allocates nothing for plain addresses.
