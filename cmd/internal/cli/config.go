@@ -259,6 +259,7 @@ flags, with defaults filled in and secrets redacted.`,
 	return p.withJSON(cmd)
 }
 
+// printConfig includes every default value. With more than about 6,000 classes, the output is too large to load again.
 func (p *program) printConfig(cfg *config.Config) error {
 	write := cfg.YAML
 	if p.json {

@@ -13,7 +13,8 @@ import (
 // `subak limit` overrides a limit without changing any source, and only a later request ends the override. Clocks
 // cannot order requests, because one deploy reaches its hosts at different times. So Notes.Overridden lists the
 // values that are known to be earlier. For each limit, the first is the one that was replaced. The others were
-// waiting in a member's file or code when that member learned of the override.
+// waiting in a member's file or code when that member learned of the override. A member that has lost its data
+// directory no longer knows which value it had, so its value counts as later unless another member had it too.
 
 // LimitValue is the value of something that `subak limit` can set: a budget's limit, or a key limit's default
 // amount for one period.

@@ -8,6 +8,8 @@
 // previous one, because an older state could lend capacity that a newer one has already promised.
 // Save returns only when both copies are durable, and Load makes them equal. A third file reserves
 // disk space, so that a node whose disk is full can still restart and adopt a lower limit.
+// The reserve does not help if the disk was full before the first save, or if the file system withholds
+// freed space, as it does for snapshots or for the root user.
 //
 // The first line is a JSON header with the format, the owner and a SHA-256 of the entire file. The
 // state follows as JSON. Unknown fields in the state are ignored, so a field that older versions
