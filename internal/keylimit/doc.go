@@ -28,6 +28,17 @@
 //     eight round trips (replication/waitlists.go).
 //   - An operator's reset stays in the list of overrides until the key's longest window has passed
 //     and the key has no count.
+//   - A strict request needs several attempts to reach a majority if packets are lost, or if the
+//     members or the key's owner change meanwhile.
+//   - A strict sliding window frees each unit late, by up to three round trips and a 24th of its
+//     period.
+//   - A refusal for lack of a slot, or because of other requests' holds, starts no ban. If an amount
+//     is still used up when a ban ends, the next request starts another.
+//   - Requests in progress keep their slots when the number of slots is lowered.
+//   - Leased tokens are missing from the remaining quota that clients see. On a LAN, that figure is
+//     still exact for a client that sends one request at a time, under any limit below 2,000 requests
+//     per second.
+//   - A node without key limits or a model gateway allocates no table and no cache of keys.
 //
 // # Files
 //

@@ -16,5 +16,18 @@
 // first three. Unlike the original, it rejects a fraction in a duplicated requests_per_unit, and a
 // second document that begins with a syntax error.
 //
+// They also differ in these details:
+//
+//   - In the original, "a=b_c" and "a_b=c" share a counter, as do windows of different units that
+//     start at the same time. Here each has its own.
+//   - The original drops the metadata of a limit with detailed_metric or value_to_metric. Here it is
+//     returned.
+//   - The original counts an xDS version with unchanged content in config_load_success. Here it is not
+//     counted.
+//
+// As in the original, is_negative_hits refunds hits before the call's other hits are counted, and a
+// count never drops below 0. The dynamic metadata lists the models whose quotas are not exhausted as
+// passedBackends (quota.go).
+//
 // A [Service] is safe for concurrent use.
 package ratelimit

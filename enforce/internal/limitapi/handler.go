@@ -14,6 +14,10 @@
 //   - answer.go: from counts to a response
 //   - observe.go: metrics and the access log
 //
+// A reload of the node opens, moves or closes the API's port, and rereads its tokens and certificates.
+// A stopping node finishes the calls in progress, and answers 503 to those that wait. The access log
+// shows each call of a batch as a request to /v1/limit.
+//
 // A Handler is safe for concurrent use.
 package limitapi
 

@@ -42,7 +42,7 @@ func describe(build *debug.BuildInfo, linked string) Info {
 	ours := &debug.Module{}
 	for _, dep := range build.Deps {
 		if dep.Path == module {
-			ours = cmp.Or(dep.Replace, dep)
+			ours = cmp.Or(dep.Replace, dep) // a replacement by a directory has the version "(devel)"
 		}
 	}
 	if build.Main.Path == module { // otherwise the VCS settings describe the embedding program's repository

@@ -14,6 +14,9 @@ import (
 // So while a key is contended, a far node leases nothing, and sends each client request as a command.
 // The owner then sees all requests in the order of their arrival. Requests that would reach it before
 // the key has units again are still refused locally.
+//
+// The owner still gets more than its proportion once another node receives over about 30 requests for
+// the key in one round trip, or over 256 if the limit is a window.
 
 const (
 	// contendedAfter is the number of refusals that make a key contended. They expire once the key has had

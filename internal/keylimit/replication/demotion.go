@@ -13,6 +13,9 @@ import (
 // is demoted: for quietFor it owns no slots, and sends its requests to the owners, like any other requester. It keeps
 // its vote on strict counts and its part of the conserved limits.
 //
+// In practice, a node is demoted after one outage of more than about a second, or after repeated
+// shorter delays, but not for a single crash or a graceful restart. It stays ready meanwhile.
+//
 // Each hello lists the members whose link to the sender has failed (lateness.go). A link has failed if either
 // end says so. A member is *unreliable* if its other links connect it with no majority. Only its peers can demote it,
 // and a peer does so only if it is one of a majority of reliable members that are live. So:

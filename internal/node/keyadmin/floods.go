@@ -19,6 +19,10 @@ import (
 // make the figures complete at nodes that serve a flooded key but refuse nothing. Such a node begins to
 // count at the first survey, so its average covers a shorter time at first. A request that another limit
 // or a budget refuses is not counted at all, nor are the requests of a node that does not answer.
+//
+// A single short burst does not appear as a flood. Admitted requests are shown only for limits with
+// classes, and a challenge counts as a refusal. Refusals that nginx or HAProxy serves from its cache
+// never reach a node, so they are missing from the totals of refusals.
 
 const (
 	floodsMethod = "keys.floods"

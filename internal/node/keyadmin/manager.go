@@ -24,6 +24,12 @@
 // A plaintext key is hashed immediately. It is stored, sent or shown only if it is known not to be
 // a secret.
 //
+// Each node measures the lifetime of an override by its own wall clock. A node that is not a member
+// rejects changes. The report of a key counts tokens that other nodes have leased neither as used nor
+// as left, and does not include what model calls hold. For a host, it describes the count that the
+// host uses, under that count's name. After all nodes have restarted, the name of a limit that callers
+// state is unknown until its next call.
+//
 // Everything is safe for concurrent use.
 package keyadmin
 

@@ -15,6 +15,10 @@
 // first to get limits finds owners for its keys, and a canary that is the first to drop them
 // remains an owner. Package keyadmin adds the overrides.
 //
+// A node whose file of counts is damaged or deleted still starts, and reports a loss unless another
+// node has a copy. A node that starts without state, and reaches no node with the hash secret, refuses
+// the requests that key limits match until the members confirm its restart.
+//
 // Requests and packets bypass the node's event loop. Everything is safe for concurrent use.
 package keylimits
 
@@ -254,6 +258,10 @@ func (k *Keys) CanCount() bool {
 
 // ServesAlone reports whether the node has been ready, has key limits that it enforces without a
 // majority, and none that a fenced node refuses.
+//
+// Such a node stays ready while it regroups, and also while it is fenced if the cluster has no
+// budgets. With budgets, a fenced node is not ready and its limit API responds with 503, but its
+// listeners and middleware still decide key limits.
 func (k *Keys) ServesAlone() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
