@@ -67,6 +67,8 @@ func (s *ruleSet) compileBackendSets() error {
 
 // attachProxies gives each backend set the proxy that sends its requests: the rule's own if the
 // rule lists backends, and otherwise the listener's. Call it after Proxy.Renew.
+//
+// Each rule's proxy tracks the health of its backends separately.
 func attachProxies(sets []charging.BackendSet, rules []Rule, listeners *proxy.Proxy) {
 	group := 0
 	for i := range sets {

@@ -16,6 +16,8 @@ const (
 
 // sampler limits the rate of logged refusals, and counts the others. Each kind has its own rate, so
 // that a flood of one kind hides no other. It is not safe for concurrent use.
+//
+// Classes of the same name in different budgets are one kind.
 type sampler struct {
 	interval time.Duration // between lines of one kind; 0 means no limit
 	kinds    map[kind]*kindState

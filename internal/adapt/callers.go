@@ -7,6 +7,9 @@ package adapt
 //
 // Entry 0 counts the responses of all callers, and entry b+1 those of the callers with bit b set.
 // The unit is a sixteenth of a response.
+//
+// While one caller sends all the traffic, its quota cannot be distinguished from a quota on all callers.
+// The same can happen with a few similar callers, if there are more nodes than callers.
 type callers [1 + callerBits]struct{ served, throttled int64 }
 
 const (

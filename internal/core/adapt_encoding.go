@@ -15,6 +15,8 @@ import (
 // maxAdaptBytes is the size of the extension field at which no further report is added, so that the
 // gossip row fits in one datagram. If not all reports fit, the budgets take turns, which delays
 // their reports but loses no counts.
+//
+// About four busy budgets fit, so with more, each reacts more slowly.
 const maxAdaptBytes = 512
 
 // appendPart appends the adapt reports to the extension field of a gossip row. It skips idle

@@ -24,6 +24,9 @@ import (
 //
 // The row's extension field has one zigzag varint for each class of each budget with credits, in
 // the epoch's order.
+//
+// A balance decays to 37 % in the budget's credits duration. The balances are lost if the first live node
+// restarts and reaches no peer for one term. After a partition, those of that node's side apply.
 
 const (
 	// A credit balance is expressed as a duration: the time that the budget's full rate needs to

@@ -15,7 +15,8 @@
 // about one period ([Depth]), like the provider's own bucket, and one call may need most of it.
 //
 // In a bucket that holds a period, a refused call counts as demand with its full size. A tenant that misses
-// its cache on purpose gets ahead by the calls that it sends before the first miss is known.
+// its cache on purpose gets ahead by the calls that it sends before the first miss is known. A canary's limit
+// applies only at the canary node, and a rollback does not undo its spending.
 //
 // forgone.go keeps the tokens that a lowered rate withholds. message.go has the wire format, and
 // buckets.go the interface to package enforce. There, and in rule names, capacity is called "room".

@@ -11,6 +11,8 @@ import (
 //
 // A proxy that cannot ask its node for a token has no access to that capacity. It needs a bucket for the
 // whole burst, which is possible only while all buckets of its node follow their rate.
+//
+// So if a reload adds a node's first quota service, its Envoys get quotas only after two gossip terms.
 
 // QuotaDepth returns the time for which a proxy may store the tokens of its quota. whole must be false
 // unless [WholeBursts.Claim] has succeeded for the quota's lifetime.

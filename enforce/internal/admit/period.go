@@ -23,6 +23,11 @@ import (
 // and the tenants that are not behind must leave those tokens. Such a queue would also serve a call at
 // once if it fits into its tenant's share of the last seconds, whatever that tenant received before.
 // That call leaves only the earmarked tokens, and may wait too.
+//
+// Only the reverse proxy delays a call while the node fetches tokens. Other frontends refuse it, and the
+// fetched tokens serve the next one. Early retries get no lower priority, unless the class is fair. A call
+// is refused as over-limit if it needs more than a period's limit, not counting tokens that are only
+// forecast, or a prompt that may be cached.
 
 const (
 	// A large call is admitted only if 1/leaveParts of its cost remains in the bucket afterwards,

@@ -14,6 +14,10 @@ import (
 // This file finds out at once whether a client has given up on a request, which the watch in
 // guarded.go notices only after a second. A FIN alone does not prove it, because the client may have
 // closed only its sending half. A reset in reply to the response, or to its first byte, does.
+//
+// During a response, the proxy may notice a closed HTTP/1 connection only at its next write. A listener
+// for language models, or with auth, wait or per-backend budgets, notices within a few seconds. It also
+// disconnects a client that has closed only its sending half, if the response pauses for about 2 s.
 
 const (
 	// resetWait is how long a client that has sent a FIN gets to reply with a reset.

@@ -14,6 +14,10 @@ import (
 // A FIN is visible behind unread input. But if the body has filled the socket's buffer, the FIN is still
 // at the client, behind the rest of the body. A closed socket replies to any data with a reset, so
 // such a client is sent one more byte of the response.
+//
+// On systems other than Linux, a hang-up is noticed only after the body has been read. A request whose
+// hang-up is noticed after its admission is still not forwarded. Its key limits are refunded, but its
+// budgets stay charged.
 
 // StatusClientLeft is the status that is logged if the client hung up before the response, as in nginx.
 const StatusClientLeft = 499

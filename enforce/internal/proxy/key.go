@@ -62,6 +62,10 @@ func (r *request) sender() uint64 {
 // One refusal takes the backend out of use, but each other caller still tries it until it has been
 // refused itself, and one success ends the fault. So a caller who finds a way to provoke a refusal
 // cannot move the calls of others.
+//
+// If the key only lacks permission for one request, that request fails over and the backend stays in use.
+// While one backend's key is refused, a 429 or 5xx from the others goes to the client, which can retry. If
+// no key works, the client gets the provider's status.
 type keyHealth struct {
 	out    atomic.Bool // there is a fault; it lets requests with a working key skip the lock
 	outage outageLog

@@ -16,6 +16,9 @@ const (
 	// withholdFor is how long a call's streams are withheld in total. A model may reason for minutes
 	// before its first output, while load balancers commonly close a connection that is silent for 30
 	// or 60 s. An overloaded provider usually says so within seconds.
+	//
+	// Only server-sent events are withheld, and not formats such as Bedrock's. A later error goes to the
+	// client.
 	withholdFor = 20 * time.Second
 	// withholdMax is how many bytes of a stream are withheld. The Responses API repeats the
 	// instructions and tools twice before any output. All beyond smallBytes counts in the bodyPool.

@@ -62,6 +62,12 @@
 // requests. One request in each Retry-After interval counts as new, and so do those that were waiting
 // already at the time of the refusal.
 //
+// A request whose caller has asked to wait is served in order at its node, and nodes with queues divide the
+// class's rate as in a flood. If several nodes have queues, its refusal may come only at its deadline.
+//
+// A node's bucket is smaller for a few seconds after the node has gained its base, as after a restart. In a
+// fair class, a tenant near its share can lose requests when a heavier tenant arrives.
+//
 // # Fetching
 //
 // A class that is not flooded fetches tokens for its waiting requests. It also fetches ahead, before
@@ -120,6 +126,10 @@
 //
 //	debt            The base, or the rate that repays a negative balance in a second if that is more.
 //	leaving         Instead, nothing, while the node stops.
+//
+// Requests above a tenant's "each" are no demand. A paused connection counts with the rate that it sent before
+// the pause, but not for a single tenant. A node that is short of CPU counts requests late, so its demand
+// falls and then jumps.
 //
 // A budget is slow if its limit is written per minute, hour or day, and an average node earns fewer than
 // five requests a second. Its traffic is averaged over the time in which such a node earns 15 requests.

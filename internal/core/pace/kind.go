@@ -27,6 +27,9 @@ const (
 	SlowVariableCost
 	// Pooled is so slow that the node whose turn it is gets the entire rate (share/turns.go). Otherwise 1/min
 	// would admit nothing for three minutes on three nodes.
+	//
+	// With the default tick, that needs a limit of at most 12/min. A restarted node starts without tokens, and
+	// a refusal's Retry-After is at most the expected time until the node's turn.
 	Pooled
 	// SharedBucket has one bucket for all nodes, which holds a period's worth of tokens, as a model provider's does
 	// (package sharedbucket). Its demand always follows the bucket level.

@@ -22,6 +22,8 @@ const (
 	stockParts = 8
 	stockMax   = 1<<14 - 1 // two bytes
 	// stocksMax is the most bytes that a row has for stocks. Further budgets estimate them, as fast ones do.
+	//
+	// So with more than about 20 slow budgets in use, a request may wait a second in vain.
 	stocksMax = 64
 )
 

@@ -17,6 +17,8 @@ import (
 // Nodes need not agree on the difference. Each node applies its own figure to its own part of the
 // tenant's weight and publishes the result in its demand curve, so all nodes still compute the same
 // targets.
+//
+// A tenant's credit is capped at what a busy tenant received in about the last credits duration.
 
 // balance compares the service that a tenant gets in the entire cluster with its fair share.
 // Service is the units admitted, divided by the tenant's weight. A request that is charged to

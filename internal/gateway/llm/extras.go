@@ -32,6 +32,8 @@ type Extras struct {
 
 // Delegate is the usage of a second model within a call, such as an advisor or an image tool. Its
 // counts are disjoint.
+//
+// Limits count these tokens for the call's first model.
 type Delegate struct {
 	Model string // empty if the response does not name it
 	// Included is set if the counts are also part of those in [Usage].

@@ -21,4 +21,8 @@
 //   - positions.go, response.go, models.go: tagging a response
 //
 // The package reads no clock and does no I/O of its own.
+//
+// Request IDs get no tag, so an image edit with previous_request_id gets 404, and the client must send the
+// image again. Without isolation, tags only select the backend, and are not removed from WebSocket
+// messages, compressed bodies or bodies above 64 MiB.
 package objects
