@@ -46,7 +46,8 @@ func splitHost(text string) (name, port string) {
 }
 
 // hasMalformedHost reports whether a descriptor has a malformed host that its domain would read.
-// Other domains may use the same key for a value that is no host.
+// Other domains may use the same key for a value that is no host. Only the rate limit service refuses such a host;
+// Envoy's quota filter decides by itself, and does not.
 func (m *Matcher) hasMalformedHost(domain string, pairs []Pair) bool {
 	if !m.hostDomains[domain] && (m.fallback == nil || !hostname.IsDescriptorKey(m.fallback.Tenant)) {
 		return false

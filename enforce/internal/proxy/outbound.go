@@ -33,6 +33,8 @@ type outbound struct {
 // header returns the headers for the backend: the end-to-end ones, and those that describe the client.
 // The incoming header map is modified in place, because a copy is expensive and nothing reads the
 // original afterwards.
+//
+// net/http writes header names in their canonical case, and sends only the first User-Agent.
 func (o *outbound) header(f *match.Request) http.Header {
 	h := f.Header
 	te := h["Te"]

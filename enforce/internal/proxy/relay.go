@@ -25,6 +25,9 @@ type Response struct {
 
 // Head copies the end-to-end headers of the backend's response to the client's response. It returns
 // the client response's header map, so that the caller can add to it.
+//
+// The server then writes the status with its standard reason phrase, adds Date if the backend sent none, and omits
+// Content-Type and Content-Length from a 304.
 func (rs *Response) Head() http.Header {
 	h := rs.w.Header()
 	for name, v := range match.EndToEnd(rs.res.Header) {
