@@ -169,6 +169,7 @@ const restoreMax = 20 * time.Second
 
 // restoreRoster takes back a change of nodes that has failed for the given cause, because Helm then keeps all
 // pods. It does not wait for the pod that is down, which gets the former roster when it returns.
+// If that pod failed just as the scale-down began, the pods that were to be removed serve nothing until then.
 func (c *changeRunner) restoreRoster(ctx context.Context, former []config.Node, cause error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), restoreMax)
 	defer cancel()

@@ -15,6 +15,8 @@
 // above that range, or an upper bound below it, is proof, so no delay can cause a false alarm. A
 // proof takes about (round trip + the peer's wait for its next row) / (deviation - eps). With a
 // round trip of 282 ms, a tick of 200 ms and an eps of 1 %, a drift of 2 % is proven within 50 s.
+// Until then, a borrower with a slow clock that loses contact with its lender can use a loan for
+// (deviation - eps) x term past its expiry: 30 ms at a drift of 2 % and a term of 3 s.
 //
 // A clock that stopped for a while, as in a paused virtual machine, is detected with the first row
 // afterwards.
