@@ -19,7 +19,7 @@ import (
 // previous request.
 //
 // If a backend may have received the request but its status is unknown, as after a timeout, the
-// request stays charged, but leads to no ban.
+// request stays charged, but leads to no ban. If several backends were tried, the last one's status counts.
 type proxiedHolds struct {
 	open keyapi.OpenHolds // nil if the request has no holds
 	rpc  *http.Response   // a gRPC response whose status follows in the trailers

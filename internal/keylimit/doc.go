@@ -38,6 +38,17 @@
 //   - Leased tokens are missing from the remaining quota that clients see. On a LAN, that figure is
 //     still exact for a client that sends one request at a time, under any limit below 2,000 requests
 //     per second.
+//   - With estimated costs and a period of an hour or more, a client on a LAN that sends one request
+//     at a time exceeds its limit by at most its last call.
+//   - The hold of a model call keeps out only other model calls. Other requests may use the held part.
+//   - A queued call that another limit holds up, or whose node does not respond, delays no other call.
+//   - When a node pauses, a hold can expire or be reported as not open, and a refund can be lost. Under
+//     a strict limit, a cost that is settled at two owners counts twice.
+//   - A full table can expire holds early, but keeps bans.
+//   - Holds on amounts of an hour or more survive a restart of all nodes, and a restore. Settling such
+//     a hold no longer lowers a strict count, except on a single node.
+//   - When a partition heals, the counts of a window are summed, but a token bucket keeps the higher one.
+//   - A crash of all nodes can undo a reset of a single period that was made since the last save.
 //   - A node without key limits or a model gateway allocates no table and no cache of keys.
 //
 // # Files

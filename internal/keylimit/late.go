@@ -8,7 +8,9 @@ import (
 
 // A caller that gets no response in time closes its connection, and sends the call to another node.
 // Its first attempt must then not count. Checking the connection costs a system call, so frontends do
-// it only when the counter reports that they are late.
+// it only when the counter reports that they are late. A proxy's check and a call from Envoy are not
+// refunded, because a proxy that gives up usually admits the request. With gRPC, or on an HTTP/2
+// connection whose reading is paused, the node can learn of a cancellation too late.
 
 const (
 	// lateAfter is the delay from which a caller may have given up. Run is never idle for that long.

@@ -24,6 +24,10 @@
 //     returned.
 //   - The original counts an xDS version with unchanged content in config_load_success. Here it is not
 //     counted.
+//   - Here, calls for a key that is over its limit are refused locally, so a refund or a higher
+//     override at another replica takes effect up to 10 ms later.
+//   - Replicas without a gossip key each generate a hash secret. So the counts of at most
+//     keylimit.MaxSecrets groups of replicas that were never connected can be summed.
 //
 // As in the original, is_negative_hits refunds hits before the call's other hits are counted, and a
 // count never drops below 0. The dynamic metadata lists the models whose quotas are not exhausted as
