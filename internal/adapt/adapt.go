@@ -27,7 +27,9 @@
 // A pause begins within a tick or two of the third refusal in a row. If other callers, routes or nodes
 // seem to be served, it needs 20 refusals in a row and a second, and if requests vary, up to 3 s more.
 // The nodes resume at the origin's average accepted rate, including the pause, but at no less than half
-// of their last rate.
+// of their last rate. Without rate limit headers, they use over 85 % of a cap such as 100 calls in each
+// 10 s, and with a limit of twice the cap, the origin refuses 3 to 15 % of the calls. To simulate that,
+// run "go run ./chaos/adapt -all -only 'a cap' -nodes 3".
 //
 // # Example
 //

@@ -12,7 +12,18 @@ import (
 )
 
 // Origins have many ways to ask for fewer requests. This file maps them all to the standard one, a
-// 429 with Retry-After.
+// 429 with Retry-After:
+//
+//   - 403 with Retry-After (GitHub).
+//   - 403 or 429 whose headers show a fixed window with no requests left (GitHub, Okta). The delay lasts until the reset.
+//   - 403 or 429 whose message names a secondary rate limit (GitHub). The delay is one minute.
+//   - The headers retry-after-ms and x-ms-retry-after-ms (OpenAI, Azure).
+//   - retryDelay (Google), parameters.retry_after (Telegram) or retry_after_ms (Matrix) in the body.
+//   - 403 with the reason rateLimitExceeded or userRateLimitExceeded (Google), which states no delay.
+//   - 400 with an error type such as ThrottlingException (AWS), which states no delay.
+//
+// The proxy and httplimit.Transport supply a body only if it is JSON, plain or in gzip. A gRPC server states its delay
+// in RetryInfo or grpc-retry-pushback-ms.
 
 const (
 	statusBadRequest      = 400

@@ -17,7 +17,7 @@ func jsonHeader(pairs ...string) http.Header {
 	return h
 }
 
-// The cases follow "Other forms of throttling" in docs/reference/adapt.md.
+// The cases follow the list at the top of response.go.
 func TestOtherFormsOfThrottlingCountAsA429WithTheirDelay(t *testing.T) {
 	const (
 		gemini = `{"error":{"details":[{"@type":"QuotaFailure"},{"retryDelay":"37.5s"}]}}`

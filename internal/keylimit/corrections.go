@@ -13,6 +13,7 @@ import (
 // The node that corrects the estimate of a job has claimed the job's note, so no other node will. A
 // correction therefore stays in the backlog from before its first attempt until it has a result (rule
 // "repeat-correction"). Its receipt makes repetitions harmless, even those from an outdated disk.
+// The correction of a strict count is given up after the limit's period, and a crash during its vote can lose it.
 
 // briefWait bounds a client's wait for a correction that may have to wait for a partition to heal.
 const briefWait = 500 * time.Millisecond

@@ -18,6 +18,9 @@
 // its cache on purpose gets ahead by the calls that it sends before the first miss is known. A canary's limit
 // applies only at the canary node, and a rollback does not undo its spending.
 //
+// Such a bucket starts full at a bootstrap, and so at every start of a single node without a data directory. A node
+// that restarts cleanly earns no tokens for its downtime. One that leaves a cluster with automatic membership loses its tokens.
+//
 // forgone.go keeps the tokens that a lowered rate withholds. message.go has the wire format, and
 // buckets.go the interface to package enforce. There, and in rule names, capacity is called "room".
 // docs/internals/protocol.md states the rules, and docs/reference/demand.md and

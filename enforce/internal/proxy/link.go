@@ -24,7 +24,8 @@ const (
 	// in Node.js, uvicorn and Apache.
 	shortIdleTimeout = 1500 * time.Millisecond
 	// streamWindow is how much an HTTP/2 backend may send ahead of a slow client. It must fit into the
-	// memory of a request's slot, and it limits a response to this many bytes per round trip.
+	// memory of a request's slot, and it limits a response to this many bytes per round trip: 130 MB/s at
+	// 1 ms, 6.5 MB/s at 20 ms and 1.3 MB/s at 100 ms (go test -v -run DistantDownload).
 	streamWindow = 128 << 10
 )
 

@@ -13,6 +13,9 @@ import (
 // Prediction finds out what enforcement would have done with a request that shadow mode lets pass at
 // once. Copies of the request's tickets wait without it, and are counted with their final outcome.
 //
+// A prediction overstates the refusals of work that waiting would have paced: that of a client which sends its
+// next request only after a response, of egress, and of Wait in Go.
+//
 // Call Add for each ticket, and then Fetch or Start. Predictions need a queue of their own, in which they
 // neither delay nor evict a request. That queue bounds their number.
 type Prediction struct {

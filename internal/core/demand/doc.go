@@ -134,7 +134,8 @@
 // A budget is slow if its limit is written per minute, hour or day, and an average node earns fewer than
 // five requests a second. Its traffic is averaged over the time in which such a node earns 15 requests.
 // With turns, a node that refuses a request joins a queue, and the first node in it borrows the entire limit
-// until it has one token. Without turns, its requests wait and fetch as any others, but only for the tokens that
+// until it has one token. A new budget with turns starts with one token at one node.
+// Without turns, its requests wait and fetch as any others, but only for the tokens that
 // its peers have stated and that half a second earns.
 //
 // # Files, units and concurrency

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The cases follow "What a call reserves" in docs/reference/costs.md.
+// The cases follow the rules of each Provider in provider.go.
 func TestACallReservesWhatItsProviderDoes(t *testing.T) {
 	const prompt, cached, typical, most = 1000, 900, 50, 4000
 	for _, c := range []struct {

@@ -22,6 +22,9 @@
 //
 // The package reads no clock and does no I/O of its own.
 //
+// A rule opens a route only if its path spells out the first segment that routes.go does not know. So /v1/evals* and
+// /v1beta/models/*:predictLongRunning open routes, and /v1/* and /v1/files* open none.
+//
 // Request IDs get no tag, so an image edit with previous_request_id gets 404, and the client must send the
 // image again. Without isolation, tags only select the backend, and are not removed from WebSocket
 // messages, compressed bodies or bodies above 64 MiB.

@@ -19,6 +19,22 @@
 // whatever it cannot price. Package spending adds the result to the monthly bill. plausible.go
 // warns of prices that were probably written in the wrong unit.
 //
+// # Missing rates
+//
+// A special kind of token without a rate costs the same as its general kind: cached audio and images count
+// as cached input, other input as plain input, and reasoning and generated media as output. A write to the cache
+// for an hour costs twice the input. Other writes without a rate cost the input price, or for 12 hours that of a plain
+// write, and are reported as unpriced. The other reasons for which a call is unpriced are:
+//
+//	tier:NAME             charged at the most expensive tier, or at the standard price for flex and prepaid tiers
+//	speed:NAME, geo:NAME  charged without the multiplier
+//	model:NAME            a second model in the call, charged at the price of the call's own model
+//	usage:KIND            a kind without a rate, or an unknown counter, which is free
+//	tool:NAME             an unknown tool, or one whose amount no response states, which is free
+//
+// The rates above a threshold of prompt length apply to the entire call. An entry for one quality and size, such as
+// hd/1024-x-1792/dall-e-3, takes precedence over the model's general entry.
+//
 // # Units
 //
 // All arithmetic uses integers (price.go). A [Rate] is in picodollars (10^-12) per token, and a

@@ -55,7 +55,9 @@ var keyRemedies = []struct {
 	apply   func(*keyAudit)
 }{
 	{"trusted_peers, behind a proxy that authenticates", func(g *keyAudit) { g.open = false }},
+	// An idle key accumulates up to its burst.
 	{"no burst above the limit", func(g *keyAudit) { g.limit.Burst = min(g.limit.Burst, g.limit.Default.Amounts[0].Units) }},
+	// Otherwise a distant node admits some requests before they are counted.
 	{"strict: true", func(g *keyAudit) { g.limit.Strict = true }},
 }
 

@@ -23,7 +23,8 @@ func demandHeadings() []string {
 }
 
 // readLatencies reads a row for each location, with its round trip in ms to each place and
-// optionally its demand or weight and its time zone.
+// optionally its demand or weight and its time zone. An empty cell means no route, or 1 ms if its row and
+// column have the same name. Without rates, the total demand defaults to 70 % of the backends' capacity.
 func (n *Network) readLatencies(text []byte) (warnings []string, err error) {
 	const shape = "write a header such as location,demand,fra,iad and a row for each location, with round trips in ms"
 	s, err := openSheet(text, namesAboveNumbers, MaxLocations, shape)
