@@ -128,10 +128,12 @@ func (a *Account) grantLimits(now int64, class int, request *Message, oldest boo
 	// date. Tokens that a just-refused local request needs must not be granted to a peer.
 	w := a.Buckets.Want(now, class)
 	goal, brief := max(w.Short, w.Claim), request.Urgency == Brief
+	// The peer is neither flooded nor collecting tokens for a call that is larger than its bucket.
+	forOrdinaryCalls := brief && request.Since == 0
 	switch {
 	case request.Urgency == NoShortage:
 		return 0, 0
-	case goal == 0 && brief && request.Since == 0 && a.isIdle(now):
+	case goal == 0 && forOrdinaryCalls && a.isIdle(now): // nobody here would use a reserve
 		return amountMax, 0
 	case goal == 0: // this node lacks nothing
 		return amountMax, a.keep()
