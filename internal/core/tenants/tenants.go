@@ -13,9 +13,7 @@
 // exceeded. The limit of a named tenant is a separate budget in the ledger, which this package only
 // connects to the tenant's classes. Rows carry tenant ids, never names.
 //
-// When a tenant gets its first limit or allowance, its requests are refused until that change is in force,
-// usually for under a second. When a tenant switches nodes, it and the tenants at both nodes can lose a
-// few percent of their shares.
+// When a tenant switches nodes, it and the tenants at both nodes can lose a few percent of their shares.
 package tenants
 
 import (

@@ -28,7 +28,8 @@
 //
 //	tier:NAME             charged at the most expensive tier, or at the standard price for flex and prepaid tiers
 //	speed:NAME, geo:NAME  charged without the multiplier
-//	model:NAME            a second model in the call, charged at the price of the call's own model
+//	model:NAME            a second model in the call, charged at the price of the call's own model,
+//	                      or the model of work that could no longer be refused
 //	usage:KIND            a kind without a rate, or an unknown counter, which is free
 //	tool:NAME             an unknown tool, or one whose amount no response states, which is free
 //
