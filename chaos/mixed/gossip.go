@@ -88,6 +88,7 @@ func (p *process) call() {
 	if w.Now < p.callAt || p.stopping != nil {
 		return
 	}
+	// Without oneSeed, every process is a seed, so any that p has not met is a missing seed.
 	mayMissSeed := !w.plan.oneSeed || p.missesFounder()
 	alone := true
 	for _, q := range w.running {

@@ -97,7 +97,7 @@ func (c *coverage) covers(s *statement) bool {
 		c.spentRun = 0
 	}
 	// The quota has run out once a run of responses shows it exhausted. A served request does not
-	// settle that while the requests differ in caller or route.
+	// settle that while the requests differ in caller or route, because each may have its own quota.
 	if c.spentRun >= spentResponses && (s.alike || !s.served) {
 		c.ranOut = true
 	}
@@ -194,7 +194,9 @@ func (s *statement) riseSince(old *reference) (rise, slack int64) {
 	case s.tokens: // allow for refunds of estimated costs, and for rounding
 		return rise, 2 + max(old.Limit, old.Remaining)/10
 	case rise == 0 && s.alike && lowOrUnknown:
-		return 0, 0 // some origins report a constant low value to request less traffic
+		// Some origins report a constant low value to request less traffic. If the requests differ,
+		// equal values may instead come from separate quotas, so they must count as a rise.
+		return 0, 0
 	}
 	charged := max(0, s.began.served-old.after.served)
 	if s.served {

@@ -131,6 +131,7 @@ func (t *tracker) stillLost(g Gap) (lost []holder, gone int) {
 // process has just started or resumed, and its peers' reports are about to settle the matter.
 func (t *tracker) missing(now time.Time, live []string) (doubts []Gap, wait bool) {
 	doubts = t.doubts(now)
+	// Reports are sent only while some node is active, so an inactive node might wait for them in vain.
 	lacksGaps := t.active(now) && slices.ContainsFunc(live, func(name string) bool {
 		p, seen := t.peers[name]
 		return !seen || p.Gaps != t.gaps.digest()

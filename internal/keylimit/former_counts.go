@@ -288,6 +288,8 @@ func (c *Counter) readFormerCounts(ctx context.Context, charges []Charge, exact 
 		if ch.former == nil {
 			continue
 		}
+		// A reset or a settlement at any node can lower the former counts of a direct charge, and the
+		// next request must see that. Likewise, Sums.Add must see a preceding Sums.Subtract.
 		needsFreshRead := exact || ch.direct != nil || ch.Rule.Strict || ch.Rule.Sum
 		if needsFreshRead || !ch.former.of.usage.get(now, ch) {
 			reads, readers = ch.appendReads(reads), append(readers, ch)

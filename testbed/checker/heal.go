@@ -28,6 +28,8 @@ func healed(j *checker, c *scenario.Expectation) report.Claim {
 	}
 	start, end := j.bin(b.To), j.bins()
 	f, _ := j.s.FaultNamed(c.Fault)
+	// If all nodes still count each other as live at the end of a cut, they have no liveness to regain,
+	// and a pass would prove nothing. Liveness is part of every recovery condition except Digest.
 	cutsLinks := f.Kind == scenario.Partition || f.Kind == scenario.Isolate
 	if cutsLinks && c.Kind != scenario.Digest && j.allLive(start-1) {
 		return stmt.untested("the nodes saw each other all the time")

@@ -248,6 +248,7 @@ func (h *Check) Pay(ctx context.Context, attempt Attempt) bool {
 }
 
 // holdsForRequest reports whether h checks a request that can take holds, and not calls from AddCall.
+// Calls are excluded because their caller may end the wait for the owner, as the Go library's Decide promises.
 func (h *Check) holdsForRequest() bool { return h.HoldFor > 0 && h.calls == 0 }
 
 // decide sets the verdicts of the charges.

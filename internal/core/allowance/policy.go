@@ -100,7 +100,8 @@ func (b *Tracker) plan(t *table, now int64, wall time.Time) {
 	within := t.claimOf(b.self).Units - spent + max(t.free(), 0)
 	t.short = need > within
 	// The allowance counts as exhausted from when the node needs more than is left, for as long as
-	// the rest does not cover one request.
+	// the rest does not cover one request. It does not while a higher amount is pending (see
+	// followAmount), because the node may then still get more units in this window.
 	shortOrWasEmpty := t.short || t.emptySince != 0
 	exhausted := t.Amount == t.adoptedAmount && within < t.cost && shortOrWasEmpty
 	t.emptySince = sinceWhen(t.emptySince, now, exhausted)

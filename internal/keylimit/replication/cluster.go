@@ -225,6 +225,8 @@ func (c *cluster) sendHello(p *peer, h wire.Hello) {
 		return
 	}
 	statesSupport := p.features&wire.StatesSupport != 0
+	// sentVersion advances only for a peer that is sent this node's Support. For any other peer, a
+	// newer version would count as a change in every turn.
 	unchanged := h == p.sentHello && (!statesSupport || p.sentVersion >= c.announced)
 	hasNews := p.live && !unchanged // a live peer is sent a change at once
 	if !hasNews && c.now < p.helloDue {
@@ -310,8 +312,9 @@ func (c *cluster) checkPeers() {
 		case !p.live:
 			evict := !p.member && c.now-p.liveAt > evictPeerAfter
 			// Adjustments stay on the link to a dead peer, which may only be paused. They are routed anew if
-			// this node cannot wait any longer, or if the peer had no slots left.
-			hadNoSlots := p.hasHello && p.hello.State == wire.Guest
+			// this node cannot wait any longer, or if the peer had no slots left, as after a clean stop.
+			// Their packets must have expired first, or a peer that resumes would apply them too.
+			hadNoSlots := p.hasHello && p.hello.State == wire.Guest // without a hello, State is Guest by default
 			stopsWaiting := evict || c.leaving || hadNoSlots
 			if stopsWaiting && p.link.AllExpired(c.now, c.heartbeat()) {
 				p.link.MoveFallbacks(c.self.link)
