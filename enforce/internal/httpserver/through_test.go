@@ -54,7 +54,8 @@ func FuzzRequestHead(f *testing.F) {
 	var rules []gate.Rule
 	var compiled []match.Rule
 	for _, m := range []gate.Match{{Path: "/admin*"}, {Host: "secret.example"}, {Headers: map[string]string{"X-Plan": "gold"}}} {
-		rules, compiled = append(rules, gate.Rule{Match: m, Target: high}), append(compiled, match.Compile(match.Pattern(m)))
+		rules = append(rules, gate.Rule{Match: m, Target: high})
+		compiled = append(compiled, match.Compile(match.Pattern{Path: m.Path, Host: m.Host, Headers: m.Headers}))
 	}
 	matcher := match.NewRules(compiled)
 	g, err := gate.New(gate.Config{
