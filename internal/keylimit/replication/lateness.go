@@ -28,17 +28,19 @@ type lateness struct {
 	// For operators: the number of separate lapses, when the latest began, and since when the peer has been both live and late.
 	lapses              int
 	lapsedAt, slowSince int64
+	// inLapse holds until the peer is seen to be on time. A gap between two checks only shows that this node was busy.
+	inLapse bool
 }
 
 func (l *lateness) add(now int64) {
 	if quietSince(l.last, now) {
 		*l = lateness{first: now}
 	}
-	if now-l.last > 2*idleTick || now-l.slowSince > longLapse {
+	if !l.inLapse || now-l.slowSince > longLapse {
 		l.lapses++
 		l.lapsedAt, l.slowSince = now, now
 	}
-	l.last = now
+	l.last, l.inLapse = now, true
 }
 
 // isLate reports whether a request that needed the peer would now have to wait. One lost heartbeat does not count,
@@ -54,13 +56,15 @@ func (c *cluster) checkLate(p *peer) {
 		return
 	}
 	lost := p.wasLost() || p.reliability.LacksParts
-	if lost || c.isLate(p) {
-		if lost {
-			p.lateness.slowSince = c.now
-		}
-		p.lateness.add(c.now)
-		p.lateness.lost = p.lateness.lost || lost
+	if !lost && !c.isLate(p) {
+		p.lateness.inLapse = false
+		return
 	}
+	if lost {
+		p.lateness.slowSince = c.now
+	}
+	p.lateness.add(c.now)
+	p.lateness.lost = p.lateness.lost || lost
 }
 
 // wasLost reports whether a peer is dead now, as opposed to a new process whose handshake is not complete.

@@ -78,3 +78,14 @@ func TestTheLapsesThatOperatorsSee(t *testing.T) {
 	n.run(untilStable)
 	equal(t, "of a peer that stays dead", lapses(), "[{c 0 true false}]")
 }
+
+func TestADeadPeerHasOneLapseAlthoughThisNodeStalls(t *testing.T) {
+	n, _, c := trio(t)
+	c.disconnect()
+	n.run(5 * time.Second)
+	for range 5 {
+		n.pause(200 * time.Millisecond)
+		n.run(time.Second)
+	}
+	equal(t, "lapses", fmt.Sprint(n.Lapses()), "[{c 1 true false}]")
+}
