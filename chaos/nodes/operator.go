@@ -2,6 +2,7 @@ package nodes
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -96,6 +97,7 @@ type status struct {
 	Reason     string
 	Epoch      api.Epoch
 	Membership *api.Membership
+	Members    []api.Member
 	Alarms     []api.Alarm
 	Keys       *api.KeyCounter
 }
@@ -124,11 +126,8 @@ func (o *operator) awaitSettled() (why string) {
 		if o.log.unready() != 0 {
 			continue
 		}
-		if why = o.unsettled(); why == "" {
-			time.Sleep(steadyFor)
-			if why = o.unsettled(); why == "" {
-				return ""
-			}
+		if why = o.unsteady(); why == "" {
+			return ""
 		}
 	}
 	if why = o.unsettled(); why == "" {
@@ -137,9 +136,20 @@ func (o *operator) awaitSettled() (why string) {
 	return why
 }
 
+// unsteady returns "" if the cluster stays settled for steadyFor. It looks throughout that time, because a fault such as
+// a change of address can go unnoticed at the first look, and have just ended at the last.
+func (o *operator) unsteady() string {
+	for end := time.Now().Add(steadyFor); ; time.Sleep(pollEvery) {
+		why := o.unsettled()
+		if why != "" || !time.Now().Before(end) {
+			return why
+		}
+	}
+}
+
 func (o *operator) unsettled() string {
 	var first api.Epoch
-	members := o.members()
+	members, addresses := o.members(), map[string]string{}
 	for machine := range members.Each {
 		var s status
 		_, err := o.call(machine, "/v1/status", nil, &s)
@@ -157,6 +167,16 @@ func (o *operator) unsettled() string {
 			return fmt.Sprintf("%s has a roster of %d", name, s.Membership.Nodes)
 		case s.Keys == nil || s.Keys.Live != n || s.Keys.State != "serving":
 			return fmt.Sprintf("the key counter of %s lacks peers or counts", name)
+		}
+		// Relayed packets keep a peer live before this node has learned its new address, but calls to it fail until then.
+		for _, m := range s.Members {
+			if !m.Live {
+				continue
+			}
+			if m.Gossip == "dead" || m.Gossip == "left" || m.Address != cmp.Or(addresses[m.Name], m.Address) {
+				return fmt.Sprintf("%s lists %s as %s at %s", history.Name(machine), m.Name, m.Gossip, m.Address)
+			}
+			addresses[m.Name] = m.Address
 		}
 	}
 	return ""
