@@ -126,7 +126,7 @@ func (o *operator) awaitSettled() (why string) {
 		if o.log.unready() != 0 {
 			continue
 		}
-		if why = o.unsteady(); why == "" {
+		if why = o.watchSettled(); why == "" {
 			return ""
 		}
 	}
@@ -136,9 +136,9 @@ func (o *operator) awaitSettled() (why string) {
 	return why
 }
 
-// unsteady returns "" if the cluster stays settled for steadyFor. It looks throughout that time, because a fault such as
-// a change of address can go unnoticed at the first look, and have just ended at the last.
-func (o *operator) unsteady() string {
+// watchSettled returns "" if the cluster stays settled for steadyFor, and otherwise the reason. It polls throughout that
+// time, because a fault such as a change of address can be unnoticed at the first poll, and over at the last.
+func (o *operator) watchSettled() string {
 	for end := time.Now().Add(steadyFor); ; time.Sleep(pollEvery) {
 		why := o.unsettled()
 		if why != "" || !time.Now().Before(end) {
@@ -149,7 +149,8 @@ func (o *operator) unsteady() string {
 
 func (o *operator) unsettled() string {
 	var first api.Epoch
-	members, addresses := o.members(), map[string]string{}
+	members := o.members()
+	addresses := addressBook{}
 	for machine := range members.Each {
 		var s status
 		_, err := o.call(machine, "/v1/status", nil, &s)
@@ -168,16 +169,29 @@ func (o *operator) unsettled() string {
 		case s.Keys == nil || s.Keys.Live != n || s.Keys.State != "serving":
 			return fmt.Sprintf("the key counter of %s lacks peers or counts", name)
 		}
-		// Relayed packets keep a peer live before this node has learned its new address, but calls to it fail until then.
-		for _, m := range s.Members {
-			if !m.Live {
-				continue
-			}
-			if m.Gossip == "dead" || m.Gossip == "left" || m.Address != cmp.Or(addresses[m.Name], m.Address) {
-				return fmt.Sprintf("%s lists %s as %s at %s", history.Name(machine), m.Name, m.Gossip, m.Address)
-			}
-			addresses[m.Name] = m.Address
+		if why := addresses.disagreement(s.Members); why != "" {
+			return history.Name(machine) + " " + why
 		}
+	}
+	return ""
+}
+
+// addressBook has the address at which the nodes that were asked so far list each live member.
+type addressBook map[string]string
+
+// disagreement adds one node's list of members, and returns how it differs from the earlier ones, or "". Relayed packets
+// keep a peer live before a node has learned the peer's new address, but calls to that peer fail until then.
+func (b addressBook) disagreement(members []api.Member) string {
+	for _, m := range members {
+		if !m.Live {
+			continue
+		}
+		gone := m.Gossip == "dead" || m.Gossip == "left"
+		known := cmp.Or(b[m.Name], m.Address)
+		if gone || m.Address != known {
+			return fmt.Sprintf("lists %s as %s at %s, and the others at %s", m.Name, m.Gossip, m.Address, known)
+		}
+		b[m.Name] = m.Address
 	}
 	return ""
 }
