@@ -83,9 +83,17 @@ func TestADeadPeerHasOneLapseAlthoughThisNodeStalls(t *testing.T) {
 	n, _, c := trio(t)
 	c.disconnect()
 	n.run(5 * time.Second)
-	for range 5 {
-		n.pause(200 * time.Millisecond)
+	for _, stall := range []time.Duration{200 * time.Millisecond, time.Second, 5 * time.Second} {
+		n.pause(stall)
 		n.run(time.Second)
 	}
 	equal(t, "lapses", fmt.Sprint(n.Lapses()), "[{c 1 true false}]")
+}
+
+func TestAShortDelayRightAfterAnOutageIsAnotherLapse(t *testing.T) {
+	n, _, c := trio(t)
+	c.interrupt(8 * time.Second)
+	equal(t, "after the outage", fmt.Sprint(n.Lapses()), "[{c 1 true false}]")
+	c.interrupt(800 * time.Millisecond)
+	equal(t, "after the delay", fmt.Sprint(n.Lapses()), "[{c 2 true false}]")
 }
