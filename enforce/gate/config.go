@@ -56,7 +56,8 @@ type Config struct {
 	// address that would otherwise be the client's is in TrustedPeers, which must not be empty.
 	ClientHeader string
 	// BehindCache says that the TrustedPeers are caches, and that the backend is a second listener of such a cache.
-	// They describe each visitor in the headers of package forwarding, and the listener adds no forwarding headers.
+	// They describe each visitor in the headers Subak-Client, Subak-Scheme, Subak-Host and Subak-Cookie, and the
+	// listener adds no forwarding headers.
 	BehindCache bool
 	// ProxyProtocolFrom are the peers whose connections begin with a PROXY protocol header. The
 	// client address in that header replaces the peer's address. Used by NewServer.

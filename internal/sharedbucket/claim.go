@@ -12,10 +12,13 @@ import "slices"
 //
 // The order only decides who is served. A peer that ignores it, as older releases do, cannot break the bound.
 //
-// A large request keeps waiting, and smaller ones overtake it, while nodes are down and the others' parts
-// of the bucket are too small for it, while other classes leave its class too small a part of the limit,
-// or while it costs more than three quarters of the bucket and other nodes are using their rate. When
-// adapt lowers the rate, the bucket shrinks too, but a waiting request of up to three quarters of limit x
+// A large request keeps waiting, and smaller ones overtake it, in these cases:
+//
+//   - Nodes are down, and the others' parts of the bucket are too small for it.
+//   - Other classes leave its class too small a part of the limit.
+//   - It costs more than three quarters of the bucket, and other nodes are using their rate.
+//
+// When adapt lowers the rate, the bucket shrinks too, but a waiting request of up to three quarters of limit x
 // burst can still pass.
 
 // claim is the largest request at this node that is first in its queue.

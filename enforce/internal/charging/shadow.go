@@ -27,7 +27,7 @@ func (bill *Bill) QueuesFor(ctx context.Context, node *queue.Queue, maxWait time
 
 // predict starts the wait of an admitted bill's deferred tickets, if it has any. m may be nil.
 //
-// A listener plays out at most 4,096 such waits at once.
+// A listener simulates at most 4,096 such waits at once.
 func (b *Biller) predict(bill *Bill, m *Measurement) {
 	tickets := bill.tickets()
 	var p *tokenwait.Prediction
