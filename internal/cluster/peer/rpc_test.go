@@ -77,6 +77,8 @@ func withPair(t *testing.T, test func(t *testing.T, caller, callee *RPC, network
 		time.Sleep(stallTimeout + time.Second)
 		caller.mu.Lock()
 		defer caller.mu.Unlock()
+		callee.mu.Lock()
+		defer callee.mu.Unlock()
 		if idle, served := len(caller.idle), callee.serving.Load(); idle != 0 || served != 0 || len(callee.callers) != 0 {
 			t.Errorf("%d peers have idle streams and %d streams are served, want none", idle, served)
 		}
