@@ -4,6 +4,7 @@ package edge
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -12,12 +13,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/cdproto"
 	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/chromedp"
 
 	"github.com/subak-io/subak/internal/edge/clearance"
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/internal/browser"
 )
 
 const (
@@ -62,6 +65,18 @@ func (v *shopper) run(statements string) {
 	browserValue[bool](v.t, v.tab, statements+"; true")
 }
 
+// leaveBy clicks a link or a button that leads to another page. The browser may leave the page before it has replied,
+// and then reports an error instead. So the caller must wait for the next page to know that the click has worked.
+func (v *shopper) leaveBy(selector string) {
+	v.t.Helper()
+	tab, cancel := context.WithTimeout(v.tab, browser.Wait)
+	defer cancel()
+	_, err := chromedp.Run(tab, chromedp.Evaluate[bool](fmt.Sprintf("document.querySelector(%q).click(); true", selector)))
+	if _, fromBrowser := errors.AsType[*cdproto.Error](err); !fromBrowser {
+		must(v.t, err)
+	}
+}
+
 // result returns the value of an expression that may await.
 func (v *shopper) result(expression string) string {
 	v.t.Helper()
@@ -93,7 +108,7 @@ func (v *shopper) fillCart() {
 
 func (v *shopper) fillForm() {
 	v.t.Helper()
-	v.run(`document.querySelector("a").click()`)
+	v.leaveBy("a")
 	v.seeTitle("checkout")
 	must(v.t, chromedp.Do(v.tab, chromedp.SendKeys("input", shopperName)))
 }
@@ -101,8 +116,8 @@ func (v *shopper) fillForm() {
 // submit sends the form on the page. If an uncleared shopper is refused, it does as the refusal says, once.
 func (v *shopper) submit(from, to string) {
 	v.t.Helper()
-	const click, offersBack = `document.querySelector("button").click()`, `document.querySelector("button:not([hidden])")?.textContent == "Go back"`
-	v.run(click)
+	const offersBack = `document.querySelector("button:not([hidden])")?.textContent == "Go back"`
+	v.leaveBy("button")
 	v.see(fmt.Sprintf("document.title == %q || %s", to, offersBack))
 	if !browserValue[bool](v.t, v.tab, offersBack) {
 		return
@@ -111,9 +126,9 @@ func (v *shopper) submit(from, to string) {
 		v.t.Errorf("the form of a cleared shopper was refused at %s", from)
 	}
 	v.cleared = true
-	v.run(click)
+	v.leaveBy("button")
 	v.seeTitle(from)
-	v.run(click)
+	v.leaveBy("button")
 	v.seeTitle(to)
 }
 
