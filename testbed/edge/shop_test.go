@@ -72,9 +72,10 @@ func (v *shopper) leaveBy(selector string) {
 	tab, cancel := context.WithTimeout(v.tab, browser.Wait)
 	defer cancel()
 	_, err := chromedp.Run(tab, chromedp.Evaluate[bool](fmt.Sprintf("document.querySelector(%q).click(); true", selector)))
-	if _, fromBrowser := errors.AsType[*cdproto.Error](err); !fromBrowser {
-		must(v.t, err)
+	if reply, ok := errors.AsType[*cdproto.Error](err); ok && reply.Message == "Inspected target navigated or closed" {
+		return
 	}
+	must(v.t, err)
 }
 
 // result returns the value of an expression that may await.
