@@ -30,6 +30,13 @@ func TestAnEarlyDeltaIsHandedOutOnce(t *testing.T) {
 	}
 }
 
+func TestAnEarlyDeltaOutlastsARowOfThePreviousIncarnation(t *testing.T) {
+	x := Exchange{early: map[ledger.NodeID]earlyDelta{0: {inc: 2, base: 5, seq: 6, packet: []byte{1}}}}
+	if x.Unblocked(&ledger.Row{Inc: 1, Seq: 9}) != nil || x.Unblocked(&ledger.Row{Inc: 2, Seq: 5}) == nil {
+		t.Error("want the delta only when the base of its own incarnation arrives")
+	}
+}
+
 // knownEpochs is an [Epochs] that has only the first epoch.
 type knownEpochs struct{ first *ledger.Epoch }
 

@@ -100,6 +100,7 @@ var ambiguous = []struct{ line, body, header, want string }{
 	{chat, `{}`, "Content-Encoding: gzip", "compressed"},
 	{chat, `{"x":"&model=b&"}`, "Content-Type: application/x-www-form-urlencoded", "as a form"},
 	{chat + "?model=b", `{"model":"a"}`, "", "same model"},
+	{chat + "?Model=a", `{"model":"a"}`, "", "one model clearly"},
 	{"POST /v1beta/models/a:generateContent", `{"model":"models/b"}`, "", "same model"},
 	{"POST /v1/projects/p/locations/l/endpoints/7:generateContent", `{"model":"b"}`, "", "same model"},
 	{"POST /openai/Deployments/a/chat/completions", `{"model":"b"}`, "", "read differently"},

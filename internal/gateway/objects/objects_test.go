@@ -350,3 +350,11 @@ func FuzzResponse(f *testing.F) {
 		}
 	})
 }
+
+func TestAnIDThatNeedsEscapesIsNotPlain(t *testing.T) {
+	for _, id := range []string{`a"b`, "a b", "a%2Fb", "a?b", "a#b", "a\nb"} {
+		if plainID(id) {
+			t.Errorf("%q counts as plain", id)
+		}
+	}
+}

@@ -119,3 +119,19 @@ func TestARowWithAnEmptyKeyCellHasNoKey(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnpaddedSecretMayBeginLikeAComment(t *testing.T) {
+	secret := base64.RawStdEncoding.EncodeToString(append([]byte{0xff, 0xff}, make([]byte, 30)...))
+	if !strings.HasPrefix(secret, "//") || IsCommentedOut(secret) {
+		t.Errorf("%s must count as a secret, although it begins with //", secret)
+	}
+	if !IsCommentedOut("//" + secret) {
+		t.Errorf("//%s must count as a comment", secret)
+	}
+}
+
+func TestALongHexadecimalKeyIsNoTeamName(t *testing.T) {
+	if key := hex.EncodeToString([]byte("sixteen bytes...")); !looksLikeKey(key) {
+		t.Errorf("%s would appear in logs as a team's name", key)
+	}
+}

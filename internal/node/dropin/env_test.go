@@ -95,6 +95,7 @@ func TestBadValuesNameTheirVariablesAndAreNotRepeated(t *testing.T) {
 		"USE_PROMETHEUS=1 PROMETHEUS_ADDR=9090 PROMETHEUS_PATH=hush": "PROMETHEUS_ADDR PROMETHEUS_PATH",
 		"USE_DOG_STATSD=1 USE_DOG_STATSD_MOGRIFIERS=a":               "DOG_STATSD_MOGRIFIER_A_PATTERN DOG_STATSD_MOGRIFIER_A_NAME",
 		"SUBAK_PEERS=dns://hush":                                     "SUBAK_PEERS",
+		"SUBAK_PEERS=hush/peers":                                     "SUBAK_PEERS",
 		"SUBAK_GOSSIP_KEYS=hush":                                     "SUBAK_GOSSIP_KEYS",
 	} {
 		_, err := readSettings(strings.Fields(env), hostInfo{})
