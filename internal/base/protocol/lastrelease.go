@@ -1,0 +1,14 @@
+package protocol
+
+// This is the only file outside internal/migrate that names a release. v0.10.0 states no protocol number, and reads
+// separate announcements of features instead. It takes a peer that omits one for a much older node, and then decides
+// differently, so nodes still send them. The next release deletes this file.
+
+// LastRelease is the oldest release that can run in one cluster with this version.
+const LastRelease = "v0.10.0"
+
+// Announcements in gossip and in the packets of key limits.
+
+// ---
+
+// Announcements in calls between nodes, and in epochs.
