@@ -5,8 +5,17 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/goleak"
+
 	"github.com/subak-io/subak/internal/config"
 )
+
+// A memberlist probe goroutine may outlive Shutdown by up to the probe timeout, and there is no way
+// to wait for it.
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"),
+		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).Ping"))
+}
 
 func replica(auto Auto) Config {
 	return Config{

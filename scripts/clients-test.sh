@@ -37,7 +37,7 @@ run_suites() {
         -skip TestEveryExample "${flags[@]}" "${@:4}"
 }
 
-run_suites clients-test "$work/dist" testbed/clients ./testbed/clients ./docs
+run_suites clients-test "$work/dist" testbed/clients ./testbed/clients ./testbed/manual
 [[ -z ${FULL:-} ]] || exit 0 # make suite NAME=clients-burst needs no other installation
 
 # npm reads the root's package.json for a git URL, so it must describe the same package.

@@ -140,8 +140,6 @@ build_releases() {
 suite_api() { ## every release's Go API, flags, routes, configuration fields and metrics are still there; TIER=ci for the last release
     make build
     build_releases
-    RELEASE=$release scripts/api-check.sh
-    [[ -z $release ]] || RELEASE=$(head -n 1 .ci/released) scripts/api-check.sh # compat/ is for the first release
     go_test -tags upgrade -count 1 -v -parallel 4 -run "^TestAPI/$release" ./testbed/upgrade
 }
 
@@ -152,7 +150,7 @@ suite_upgrade() { ## upgrade a cluster of each release under load, and roll it b
     tagged -parallel 4 -skip '^TestAPI'
 }
 
-suite_install() { ## go install, go get and compat/ from a local git URL, run as one cluster
+suite_install() { ## go install and go get from a local git URL, run as one cluster
     build_releases
     tagged
 }

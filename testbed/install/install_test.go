@@ -60,7 +60,7 @@ func newUser(t *testing.T) *user {
 	u.must(err)
 	u.env = append(rig.CleanEnv(), "TREE="+tree, "PROGRAM="+tree+"/testbed/install/testdata/main.go")
 	u.env = append(u.env,
-		"RELEASES="+u.sh("", `"$TREE/scripts/released.sh"`),
+		"RELEASED="+u.sh("", `"$TREE/scripts/released.sh" "$(tail -n 1 "$TREE/.ci/released")"`),
 		// Dependencies come from this machine's module cache, which is only read.
 		"GOPROXY="+u.sh("", `echo "file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY | sed 's/direct$/off/')"`),
 		"GOMODCACHE="+u.home+"/modules", "GOBIN="+u.home+"/bin", "GOPRIVATE=github.com/subak-io", "GOSUMDB=off",
@@ -88,36 +88,18 @@ func TestInstalledAndEmbeddedNodesShareOneLimit(t *testing.T) {
 
 	t.Log("go get, in a program that has a version and a commit itself")
 	u.sh("new", `go mod init example.com/service; go get `+module+`
-		sed 's|"subak|"`+module+`|' "$PROGRAM" > main.go
+		cp "$PROGRAM" .
 		git init -q; git add -A; git commit -qm service; git tag v1.9.0
 		go build -o ../bin/embedded`)
 
-	t.Log("a program that imports subak: against each release, then against compat")
-	var released []program
-	for dir := range strings.Lines(u.sh("", `echo "$RELEASES"`)) {
-		name := "released-" + filepath.Base(dir)[:7]
-		released = append(released, program{name: name})
-		u.sh(name, `go mod init example.com/service; cp "$PROGRAM" .; src=$(grep /`+filepath.Base(dir)[:7]+` <<<"$RELEASES")/src
-			if [ -d "$src/compat" ]; then
-				go mod edit -replace "subak=$src/compat" -replace "`+module+`=$src"
-			else
-				go mod edit -replace "subak=$src"
-			fi
-			go mod tidy; go build -o ../bin/`+name)
+	t.Log("a replace directive that names a checkout, or the source of the last release")
+	for name, source := range map[string]string{"checkout": "../subak", "released": "$RELEASED/src"} {
+		u.sh(name, `go mod init example.com/service; cp "$PROGRAM" .; go mod edit -replace "`+module+`=`+source+`"
+			GIT_ALLOW_PROTOCOL=none go mod tidy; go build -o ../bin/`+name)
 	}
-	u.sh("old", `cp ../`+released[0].name+`/* .`) // only the first release used the module path "subak"
-	out = u.sh("root", `cp ../old/* .; go mod edit -replace subak=../subak; ! go build 2>&1; go mod tidy; ! go build 2>&1`)
-	for _, documented := range []string{"updates to go.mod needed", "use of internal package " + module} {
-		if !strings.Contains(out, documented) {
-			t.Errorf("a replace line that names the root does not fail with %q:\n%s", documented, out)
-		}
-	}
-	u.sh("offline", `cp ../old/* .; go mod edit -replace subak=../subak/compat -replace `+module+`=../subak
-		GIT_ALLOW_PROTOCOL=none go mod tidy; go build -o ../bin/checkout`)
-	u.sh("old", `go mod edit -replace subak=../subak/compat; go mod tidy; go build -o ../bin/compat`)
 
 	fetched := fmt.Sprintf("revision=%q,version=%q", commit, version)
-	u.runCluster(append([]program{{"subak", fetched}, {"embedded", fetched}, {"compat", fetched}, {"checkout", `version="(devel)"`}}, released...))
+	u.runCluster([]program{{"subak", fetched}, {"embedded", fetched}, {"checkout", `version="(devel)"`}, {name: "released"}})
 }
 
 // program is the name of a binary in bin, and the labels that its budget_build_info metric must

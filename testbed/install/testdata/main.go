@@ -1,4 +1,4 @@
-// A service that embeds a node, written for the module path subak.
+// A service that embeds a node.
 //
 //	service CONFIG NODE ADDRESS
 package main
@@ -11,20 +11,13 @@ import (
 	"net/http"
 	"os"
 
-	"subak"
-	"subak/allocator"
-	"subak/enforce"
-	"subak/enforce/limit"
-	"subak/enforce/limit/grpclimit"
-	"subak/enforce/limit/httplimit"
+	"github.com/subak-io/subak"
+	"github.com/subak-io/subak/enforce/limit"
+	"github.com/subak-io/subak/enforce/limit/grpclimit"
+	"github.com/subak-io/subak/enforce/limit/httplimit"
 )
 
-var (
-	_ *enforce.Limiter
-	_ = grpclimit.Config{Class: (*limit.Class)(nil)}
-)
-
-const _ allocator.Rate = 5 * allocator.Unit
+var _ = grpclimit.Config{Class: (*limit.Class)(nil)}
 
 func main() {
 	node, err := subak.Open(context.Background(), subak.File(os.Args[1]), subak.Options{Node: os.Args[2], Log: slog.Default()})

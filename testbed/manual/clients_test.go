@@ -1,0 +1,7 @@
+//go:build clients
+
+package manual
+
+import "testing"
+
+func TestTheGuideToTheClientsDoesWhatItShows(t *testing.T) { follow(t, read(t, clientsGuide)) }
