@@ -19,14 +19,6 @@ type reservation struct {
 	ticket count.Ticket // zero unless the reservation is open
 }
 
-// TakesReservations reports whether [Charge.Reserve] may be used, which is not so during an upgrade
-// from a release without holds.
-func (c *Counter) TakesReservations() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.core.TakesReservations()
-}
-
 // Reserve makes Decide count only the spent part of the charge's cost, and hold the rest. A strict
 // limit counts all of it, because no majority records holds.
 func (ch *Charge) Reserve(spent int64) {

@@ -312,7 +312,7 @@ func (h *Check) addCharges(it *item) {
 		h.prepareHolds(it, from)
 	}
 	atModelProvider := h.ModelCall || h.PaidWork
-	if atModelProvider && it.cost.Varies && h.TakesReservations() {
+	if atModelProvider && it.cost.Varies {
 		h.reserve(it, from)
 	}
 	if it.outgoing {

@@ -8,6 +8,10 @@ package protocol
 const LastRelease = "v0.10.0"
 
 // Announcements in gossip and in the packets of key limits.
+const (
+	// KeyFeatures has the twelve feature bits that precede each hello of the key counter.
+	KeyFeatures = 1<<12 - 1
+)
 
 // ---
 

@@ -72,17 +72,9 @@ func (c *Class) Toggle(id uint64) uint64 { return id ^ uint64(c.Number)<<1 }
 // represent fractions of a token, it counts perToken units for each token.
 func (c *Class) ReserveRule(r Rule) (_ Rule, perToken int64) {
 	perToken = min(Whole, MaxLimit/max(r.Limit, r.Burst))
-	return c.scale(r, perToken), perToken
-}
-
-// Alone returns the rule of the class's reserve bucket in whole tokens, for an owner that knows no
-// classes.
-func (c *Class) Alone(r Rule) Rule { return c.scale(r, 1) }
-
-func (c *Class) scale(r Rule, perToken int64) Rule {
 	r.Limit = max(1, wide.MulDiv(r.Limit*perToken, c.Reserve, Whole, MaxLimit))
 	r.Burst = max(perToken, wide.MulDiv(r.Burst*perToken, c.Reserve, Whole, MaxLimit))
-	return r
+	return r, perToken
 }
 
 // Capacity returns the highest cost that a request of the class can have.

@@ -27,8 +27,8 @@ func TestOnlyABucketHasClassesAndAtMostEight(t *testing.T) {
 
 func TestAReserveIsItsFractionOfTheBucketAndHoldsAtLeastOneToken(t *testing.T) {
 	c := Class{Number: 1, Reserve: Whole / 4}
-	equal(t, "in whole tokens", c.Alone(hourlyBucket(100)), hourlyBucket(25))
-	equal(t, "of a small bucket", c.Alone(hourlyBucket(2)), hourlyBucket(1))
+	small, perToken := c.ReserveRule(hourlyBucket(2))
+	equal(t, "the burst for a small bucket", small.Burst, perToken)
 	for _, r := range []Rule{hourlyBucket(100), {Kind: Bucket, Limit: 8, Burst: MaxLimit / 100, Period: time.Hour}, {Kind: Bucket, Limit: MaxLimit / 100, Burst: 8, Period: time.Hour}} {
 		reserve, perToken := c.ReserveRule(r)
 		equal(t, "valid", reserve.Valid(), true)

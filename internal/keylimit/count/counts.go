@@ -35,7 +35,7 @@ type Copy struct {
 	ID         uint64
 	Tag        uint32
 	Used       int64
-	TTL        time.Duration // time until expiry; v0.3.0 sends 0 for a shard that it has added into another shard and deleted
+	TTL        time.Duration // time until expiry; 0 deletes the shard, as after the reset of a token bucket
 	Level      int64
 	Persistent bool
 }
@@ -84,7 +84,7 @@ func New(capacity int, evicts bool, random func() uint64) *Counts {
 // keeps its own expiry time unless extend is set.
 func (c *Counts) Merge(now int64, from Copy, extend bool) bool {
 	if from.TTL == 0 {
-		c.removeFolded(from.ID, from.Tag)
+		c.removeReplicated(from.ID, from.Tag)
 		return true
 	}
 	if isRecord(from.ID) {
@@ -127,10 +127,9 @@ func (c *Counts) Merge(now int64, from Copy, extend bool) bool {
 	return true
 }
 
-// removeFolded removes a counter shard whose amount a peer running v0.3.0 has added into another
-// shard. It keeps the shard if it has local increments that have not been replicated yet, since the
-// peer's sum cannot include them.
-func (c *Counts) removeFolded(id uint64, tag uint32) {
+// removeReplicated removes a shard that a peer has deleted. It keeps the shard if it has local increments that
+// have not been replicated yet, since the peer cannot have meant those.
+func (c *Counts) removeReplicated(id uint64, tag uint32) {
 	if l := withTag(c.Find(id), tag); l != nil && !l.Is(table.Dirty) {
 		c.Remove(id, tag)
 	}

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-func TestShardFoldedByAnOlderReleaseLosesNoCount(t *testing.T) {
+func TestAPeersDeletionOfAShardSparesUnreplicatedIncrements(t *testing.T) {
 	r := Rule{Limit: 100, Period: time.Hour}
 	for name, tt := range map[string]struct{ unsent, want int64 }{
-		"the older node has seen the whole shard": {0, 30},
-		"increments are still on their way":       {3, 38}, // overcounting is safer than undercounting
+		"the peer has seen the whole shard": {0, 30},
+		"increments are still on their way": {3, 38}, // overcounting is safer than undercounting
 	} {
 		c := New(100, true, rand.Uint64)
 		own, _ := open(c, second, r).Take(5, TakeOptions{})

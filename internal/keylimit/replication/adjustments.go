@@ -49,14 +49,10 @@ const ReportDelay = time.Duration(requestTimeout)
 // never is later than any time.
 const never = math.MaxInt64
 
-func (c *cluster) takesAdjustments(p *peer) bool {
-	return p != nil && (p == c.self || p.features&wire.TakesAdjustments != 0)
-}
-
-// adjustable reports whether this node and the peer keep a count under the rule exact.
-func (c *cluster) adjustable(p *peer, r *count.Rule) bool {
+// adjustable reports whether a count under the rule is kept exact by adjustments.
+func adjustable(r *count.Rule) bool {
 	//mutant:bill-spent set false
-	return r.Monthly() && !r.Strict && c.takesAdjustments(p)
+	return r.Monthly() && !r.Strict
 }
 
 // adjust sends an adjustment to the node that serves its key.
@@ -72,7 +68,7 @@ func (c *cluster) adjustAt(to *peer, a *wire.Adjustment) {
 	if a.Units == 0 && a.Lease == 0 {
 		return
 	}
-	if !to.accepts() || !c.takesAdjustments(to) {
+	if !to.accepts() {
 		to = c.self
 		a.Forwarded = true
 	}
@@ -231,7 +227,7 @@ func (rq *requester) reportDebt(rk *remoteKey) {
 	if rk.debt == 0 {
 		return
 	}
-	if to, _ := rq.route(rk.id); rq.adjustable(to, &rk.rule) {
+	if to, _ := rq.route(rk.id); to != nil && adjustable(&rk.rule) {
 		rq.adjust(&wire.Adjustment{ID: rk.id, Rule: rk.rule, Units: rk.debt})
 		rk.debt = 0
 	}

@@ -2,12 +2,10 @@ package replication_test
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/subak-io/subak/internal/keylimit/count"
-	"github.com/subak-io/subak/internal/keylimit/replication"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
@@ -57,27 +55,6 @@ func TestAMonthlyLeaseThatEndsWithoutAnAdjustmentChangesNoCount(t *testing.T) {
 		is(t, "a request for all that is left", n.request(k, 400), admitted)
 		equal(t, "used", n.used(k), 601)
 	})
-}
-
-func TestTheMonthlyLeaseOfAnEarlierReleaseIsCountedInAdvance(t *testing.T) {
-	n, b, c := trio(t)
-	b.features = wire.TakesRights
-	b.announce()
-	n.setMonths(10 * day)
-	k := n.key("a", "c", monthly(601))
-	lease := b.ask(k.needing(1, 100))
-	equal(t, "a monthly response", lease.Monthly, false)
-	equal(t, "the replica's copy", all[plainCopy](c)[0].Used, 101)
-	n.correct(k, 10, lease.Tag)
-	n.correct(k, -4, lease.Tag)
-	shards, _, _ := n.ReadMonth(n.now, thisMonth, []uint64{k.ID}, nil)
-	replicas := replication.MonthShard{ID: k.ID, Tag: lease.Tag, Used: 111}
-	equal(t, "billed", replication.SumMonth(append(shards, replicas))[k.ID], 7)
-	equal(t, "billed in the other order", replication.SumMonth(slices.Insert(shards, 0, replicas))[k.ID], 7)
-
-	b.post(n.key("c", "a", monthly(9)).needing(1, 0))
-	c.respond(wire.TokenResponse{Tokens: 1, Monthly: true, Counted: 1})
-	equal(t, "a monthly response that is passed on", one[wire.TokenResponse](b).Monthly, false)
 }
 
 func TestALesseeReportsTheMonthlyTokensThatItHasSpent(t *testing.T) {
@@ -148,23 +125,21 @@ func TestMonthlyTokensThatNoRequestUsesAreRefundedAtOnce(t *testing.T) {
 	none[wire.TokenReturn](b)
 }
 
-func TestMonthlyDebtsAndRefundsAreAdjustmentsUnlessTheOwnerIsAnEarlierRelease(t *testing.T) {
-	for features, adjusts := range map[wire.Features]bool{wire.AllFeatures: true, wire.TakesRights: false} {
-		n, b, _ := trio(t, func(p *peer) { p.features = features })
-		k := n.key("b", "c", monthly(2000))
-		n.correct(k, -2, ownersTag)
-		n.correct(k, 5, ownersTag)
-		equal(t, "by adjustments", b.adjusted(k.ID) == 3, adjusts)
-		equal(t, "by a token request and a return", one[wire.TokenRequest](b).Debt == 5 && has[wire.TokenReturn](b), !adjusts)
+func TestMonthlyDebtsAndRefundsAreAdjustments(t *testing.T) {
+	n, b, _ := trio(t)
+	k := n.key("b", "c", monthly(2000))
+	n.correct(k, -2, ownersTag)
+	n.correct(k, 5, ownersTag)
+	equal(t, "by adjustments", b.adjusted(k.ID), 3)
+	equal(t, "by a token request and a return", one[wire.TokenRequest](b).Debt == 5 || has[wire.TokenReturn](b), false)
 
-		n.correct(k, 4, ownersTag)
-		n.ReportUsage(n.now)
-		o := n.request(k, 1)
-		equal(t, "a debt behind a token request, on demand", b.adjusted(k.ID) == 4, adjusts)
-		n.Timeout(n.now, k.ID, &o.waiter)
-		n.flush()
-		equal(t, "a request that timed out, at once", b.adjusted(k.ID) == 1, adjusts)
-	}
+	n.correct(k, 4, ownersTag)
+	n.ReportUsage(n.now)
+	o := n.request(k, 1)
+	equal(t, "a debt behind a token request, on demand", b.adjusted(k.ID), 4)
+	n.Timeout(n.now, k.ID, &o.waiter)
+	n.flush()
+	equal(t, "a request that timed out, at once", b.adjusted(k.ID), 1)
 }
 
 func TestARefundSaysWhetherItsUnitsAreKnownToBeOfThisMonth(t *testing.T) {
@@ -248,11 +223,6 @@ func TestAnAdjustmentIsForwardedOnceAndARefundIsReplicatedAtOnce(t *testing.T) {
 	forwarded.Units, forwarded.Tag = -2, count.AnyShard
 	b.send(forwarded)
 	equal(t, "copies after a refund", len(all[plainCopy](c)), 2)
-
-	c.features = wire.TakesRights
-	c.announce()
-	b.send(a)
-	equal(t, "used after one for an earlier release", n.used(k), 8)
 }
 
 func TestAnAdjustmentCountsOnceWhateverHappensToItsReceiver(t *testing.T) {

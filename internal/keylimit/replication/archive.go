@@ -6,7 +6,6 @@ import (
 
 	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/table"
-	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
 // A monthly count expires when its month ends, which is just before the invoices are written. So a
@@ -15,8 +14,8 @@ import (
 //
 // The archived shard keeps its tag. Archiving is therefore idempotent, and needs no coordination:
 // the owner, the replica, a node that starts from last month's disk and a restored snapshot all
-// produce copies of the same shard, which merge to the highest amount. To everything else, and to
-// older releases, an archived shard is an ordinary persistent count that no request charges. It is
+// produce copies of the same shard, which merge to the highest amount. To everything else,
+// an archived shard is an ordinary persistent count that no request charges. It is
 // replicated, handed over and saved like any other.
 //
 // A shard does not record its period. The daily counts of a month's last day, and other persistent
@@ -52,7 +51,7 @@ type MonthFlags uint32
 const (
 	MonthArchived  MonthFlags = 2 << iota // a node has archived its counts of the month
 	MonthTableFull                        // a full table dropped a count of the month
-	MonthOlderNode                        // a node that does not archive was live when the month ended
+	MonthOlderNode                        // a node that does not archive was live when the month ended; only read from stored counts
 	MonthMoved                            // the calendar was changed, or a clock was wrong by over a week, so counts may be in another month
 	MonthNoTotals                         // a node that keeps no totals has counted in the month
 
@@ -109,7 +108,6 @@ func (c *Core) SetMonths(now int64, months ...Month) {
 		}
 		a.months[i].Month = m
 	}
-	a.noteNodesWithoutTotals()
 	if len(before) > 0 && len(months) > 0 && c.Horizon() > now {
 		a.noteMove(&before[len(before)-1])
 	}
@@ -175,9 +173,6 @@ func (a *archive) collect(now int64, slot int) {
 func (a *archive) noteEnd(m *archiveMonth) {
 	if a.since < m.End && m.End <= a.now {
 		m.flags |= MonthArchived
-		if slices.ContainsFunc(a.peers, a.isOlder) {
-			m.flags |= MonthOlderNode
-		}
 	}
 }
 
@@ -230,10 +225,6 @@ func (a *archive) archived(shard count.Copy) (_ count.Copy, ok bool) {
 		m.flags |= MonthArchived
 	}
 	return a.shardOf(m, archiveID(shard.ID, m.Number), shard.Tag, shard.Used, min(shard.Level, maxArchiveLevel)), true
-}
-
-func (a *archive) isOlder(p *peer) bool {
-	return p != a.self && p.live && p.member && p.features&wire.ArchivesMonths == 0
 }
 
 // shardOf returns a shard that lasts as long as the month's archive.

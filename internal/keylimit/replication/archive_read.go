@@ -18,9 +18,7 @@ type MonthShard struct {
 	Used int64  `json:"u"`
 	// Of is the strict count whose bill or doubtful units the shard holds, or 0.
 	Of uint64 `json:"o,omitempty"`
-	// Net is set by an owner that has counted tokens in advance, for a lessee of an earlier release.
-	// Used then excludes refunds and unspent tokens, which only the owner can read together with the
-	// shard.
+	// Net is set if Used is a signed amount that already includes refunds, as for a refund that is not delivered yet.
 	Net bool `json:"n,omitempty"`
 }
 
@@ -62,15 +60,9 @@ func (c *Core) appendMonth(to []MonthShard, m *archiveMonth, id, of uint64) []Mo
 	}
 	for _, counts := range [...]*count.Counts{a.counts, a.strict} {
 		for _, l := range counts.Find(id) {
-			if a.monthOf(l.End()) != m {
-				continue
+			if a.monthOf(l.End()) == m {
+				to = append(to, MonthShard{ID: id, Of: of, Tag: l.Tag, Used: l.Used()})
 			}
-			s := MonthShard{ID: id, Of: of, Tag: l.Tag, Used: l.Used()}
-			if unspent := c.owner.unspent(id, l.Tag); unspent > 0 && counts == a.counts && a.owned(id) != 0 && l.End() > a.now {
-				refunded, _ := a.find(id, count.RefundTag(l.Tag))
-				s.Used, s.Net = s.Used-refunded-unspent, true
-			}
-			to = append(to, s)
 		}
 	}
 	return to

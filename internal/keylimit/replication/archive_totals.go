@@ -6,7 +6,6 @@ import (
 
 	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/table"
-	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
 // The ID of a count does not reveal its limit, so the usage of keys that an export does not list cannot
@@ -85,17 +84,4 @@ func (a *archive) storeTotal(m *archiveMonth, p pendingTotal) {
 	name := totalName{id, m.Number}
 	t.sums[name] = min(t.sums[name]+p.units, table.MaxUsed)
 	a.store(a.shardOf(m, archiveID(id, m.Number), t.tag, t.sums[name], count.KeptLevel))
-}
-
-// noteNodesWithoutTotals flags the months in which a live peer may have counted without adding to the
-// totals. That includes last month, unless this node was running when it ended.
-func (a *archive) noteNodesWithoutTotals() {
-	if !slices.ContainsFunc(a.peers, func(p *peer) bool { return p != a.self && p.live && p.features&wire.KeepsTotals == 0 }) {
-		return
-	}
-	for i := range a.months {
-		if m := &a.months[i]; a.now < m.End || a.since > m.End {
-			m.flags |= MonthNoTotals
-		}
-	}
 }

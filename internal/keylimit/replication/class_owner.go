@@ -152,14 +152,10 @@ func (o *owner) grantClass(a *pendingRequest) {
 		part = o.sidePart()
 	}
 	after := o.viewPart(id, &a.Rule, &a.Class, max(before.available-n+1, minimum), part)
-	if o.announces(a.from) {
-		o.sendStateBeforeResponse(a, &after)
-	} else if a.Refused || n < a.Need { // an earlier release does not report its refusals
-		o.countRefusals(a.ID, finalRefusal)
-	}
+	o.sendStateBeforeResponse(a, &after)
 	o.respond(a, &wire.TokenResponse{
 		Tokens: n, Remaining: after.available, ValidFor: time.Duration(requestTimeout),
-		Reset: after.reset, Retry: after.retry, Overloaded: after.overloaded,
+		Reset: after.reset, Retry: after.retry,
 	})
 }
 

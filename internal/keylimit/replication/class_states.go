@@ -62,7 +62,7 @@ type classState struct {
 }
 
 // saturationID returns the ID of the entry that counts all queued requests of a class. The class is
-// saturated while that entry is flooded. Both IDs have the same owner, so an owner of any release counts
+// saturated while that entry is flooded. Both IDs have the same owner, which counts
 // and announces saturation. The bit is above those of count.Class.Toggle.
 func saturationID(id uint64) uint64 { return id ^ 1<<5 }
 
@@ -119,11 +119,6 @@ func (c *cluster) challenges(id uint64, intent Intent) bool {
 func (c *cluster) classFlooded(id uint64) bool {
 	s := c.classStates.byID[id]
 	return s != nil && c.now < s.floodedUntil
-}
-
-// announces reports whether a node announces the states of classes, and understands them.
-func (c *cluster) announces(p *peer) bool {
-	return p == c.self || p != nil && p.features&wire.AnnouncesClasses != 0
 }
 
 // extend makes a state last for stateFor and a further time, and reports whether that took a step.
@@ -220,7 +215,7 @@ func (c *cluster) addRefusals(s *classState, n int64) {
 
 func (c *cluster) reportRefusals(id uint64, owner *peer) {
 	s := c.classStates.byID[id]
-	if s == nil || s.unreported == 0 || c.now >= s.queuedUntil || owner == c.self || !c.announces(owner) {
+	if s == nil || s.unreported == 0 || c.now >= s.queuedUntil || owner == nil || owner == c.self {
 		return
 	}
 	(&wire.Refusals{ID: id, Weight: s.unreported}).Code(c.begin(wire.KindRefusals))
@@ -250,7 +245,7 @@ func (c *cluster) announce(id uint64) {
 	}
 	state := c.describeState(id)
 	for _, p := range c.peers {
-		if p != c.self && c.announces(p) && p.link.Backlog() < backlogBusy {
+		if p != c.self && p.link.Backlog() < backlogBusy {
 			state.Code(c.begin(wire.KindClassState))
 			c.enqueue(p)
 		}

@@ -132,11 +132,10 @@ func (rq *requester) takeClass(own *Request, class *count.Class, owner *peer) (v
 	return v, false
 }
 
-// calm reports whether this node may admit requests of a class optimistically. That needs an owner
-// that announces overloads.
+// calm reports whether this node may admit requests of a class optimistically.
 func (rq *requester) calm(rk *remoteKey, owner *peer) bool {
 	//mutant:class-calm-is-local set false at 1
-	return rq.far(owner) && rq.announces(owner) && rq.now >= rk.refusedUntil && !rq.overloaded(rk.id) && rq.mayOwe(&rk.rule)
+	return rq.far(owner) && rq.now >= rk.refusedUntil && !rq.overloaded(rk.id) && rq.mayOwe(&rk.rule)
 }
 
 // spendInCalm pays for a request from this node's part of the class's tokens, or from its credit.
@@ -187,7 +186,7 @@ func (rq *requester) describeClass(rk *remoteKey, request *wire.TokenRequest, to
 // link. The debt still goes to the owner, so only one node counts the key.
 func (rq *requester) askReplica(rk *remoteKey) {
 	owner, replica := rk.request.to, rq.placementOf(rk.id)[1]
-	if owner == nil || replica == nil || replica == owner || !rq.announces(replica) || rq.now < rk.askReplicaAt {
+	if owner == nil || replica == nil || replica == owner || rq.now < rk.askReplicaAt {
 		return
 	}
 	late := rq.now-rk.request.sent > min(owner.link.Distance()+lateSlack, slowestRoundTrip)
@@ -260,11 +259,7 @@ func (rq *requester) mostTokens(rk *remoteKey) int64 {
 	return stored + refill(2*rtt) // the response to the request in flight, and to the next one
 }
 
-// sendTokenRequest sends a token request in the form that its receiver knows.
 func (c *cluster) sendTokenRequest(to *peer, a wire.TokenRequest) {
-	if a.Class.Number != 0 && to != c.self && to.features&wire.TakesClasses == 0 {
-		a.Rule, a.Class = a.Class.Alone(a.Rule), count.Class{}
-	}
 	a.Code(c.begin(a.Kind()))
 	c.enqueue(to)
 }

@@ -11,7 +11,7 @@ import (
 
 // shortage is the response for a class that has no token for the next 500 ms.
 func shortage() wire.TokenResponse {
-	return wire.TokenResponse{Reset: time.Minute, Retry: 500 * time.Millisecond, Overloaded: true}
+	return wire.TokenResponse{Reset: time.Minute, Retry: 500 * time.Millisecond}
 }
 
 func TestAFarNodeAdmitsItsPartOfACalmClassOnly(t *testing.T) {
@@ -25,10 +25,6 @@ func TestAFarNodeAdmitsItsPartOfACalmClassOnly(t *testing.T) {
 		"overloaded":   {peers: far, state: wire.ClassState{Overloaded: time.Second}},
 		"flooded":      {peers: far, state: wire.ClassState{Flooded: time.Second}},
 		"a near owner": {peers: func(*peer) {}},
-		"an earlier release": {peers: func(p *peer) {
-			far(p)
-			p.features &^= wire.AnnouncesClasses
-		}},
 	}, func(t *testing.T, s scenario) {
 		n, b, _ := trio(t, s.peers)
 		k := n.key("b", "c", slowBucket())
@@ -86,21 +82,13 @@ func TestTheReplicaIsAskedForCreditWhileTheOwnersResponseIsLate(t *testing.T) {
 	one[wire.TokenRequest](b)
 }
 
-func TestTheReplicaIsNotAskedForCreditThatCouldNotBeUsed(t *testing.T) {
-	each(t, map[string]func(n *node, replica *peer, id uint64){
-		"it is an earlier release": func(_ *node, replica *peer, _ uint64) {
-			replica.features &^= wire.AnnouncesClasses
-			replica.announce()
-		},
-		"the class is overloaded": func(n *node, _ *peer, id uint64) { n.peer("b").send(wire.ClassState{ID: id, Overloaded: time.Minute}) },
-	}, func(t *testing.T, change func(*node, *peer, uint64)) {
-		n, _, c := trio(t, far)
-		k := n.key("b", "c", slowBucket())
-		change(n, c, low.Toggle(k.ID))
-		n.requestIn(k, low, 1, mayQueue)
-		n.run(time.Second)
-		none[wire.TokenRequest](c)
-	})
+func TestTheReplicaIsNotAskedForCreditOfAnOverloadedClass(t *testing.T) {
+	n, _, c := trio(t, far)
+	k := n.key("b", "c", slowBucket())
+	n.peer("b").send(wire.ClassState{ID: low.Toggle(k.ID), Overloaded: time.Minute})
+	n.requestIn(k, low, 1, mayQueue)
+	n.run(time.Second)
+	none[wire.TokenRequest](c)
 }
 
 func TestANodeRefusesAClassFromTheOwnersLastResponse(t *testing.T) {
@@ -148,45 +136,14 @@ func TestANodeThatHasJustRefusedAClassAdmitsNothingOnDebt(t *testing.T) {
 }
 
 func TestANodeReportsAFloodToTheOwnerAtOnce(t *testing.T) {
-	for _, announces := range []bool{true, false} {
-		n, b, _ := trio(t, func(p *peer) {
-			if !announces {
-				p.features &^= wire.AnnouncesClasses
-			}
-		})
-		k := n.key("b", "c", slowBucket())
-		n.requestIn(k, low, 1, replication.Intent{})
-		challenged := n.requestIn(k, low, 1, yields)
-		b.respond(shortage())
-		equal(t, "a waiting request that can be challenged", challenged.Verdict, replication.Verdict{Retry: time.Second})
-		reports := all[wire.Refusals](b)
-		equal(t, "reported as more than a page", len(reports) == 1 && reports[0].Weight > 128, announces)
-	}
-}
-
-func TestTheOverloadOfAnEarlierReleaseCountsAsAFlood(t *testing.T) {
-	type scenario struct{ announces, overloaded bool }
-	for s, want := range map[scenario]string{{false, true}: refused, {false, false}: waiting, {true, true}: waiting} {
-		n, b, _ := trio(t, func(p *peer) {
-			if !s.announces {
-				p.features &^= wire.AnnouncesClasses
-			}
-		})
-		k, response := n.key("b", "c", slowBucket()), grant(1, 5)
-		response.Overloaded = s.overloaded
-		n.requestIn(k, low, 1, mayQueue)
-		b.respond(response)
-		is(t, "a request that can be challenged", n.requestIn(k, low, 1, yields), want)
-	}
-}
-
-func TestAnOwnerWithoutClassesCountsOnlyTheReserve(t *testing.T) {
-	n, b, _ := trio(t, without(wire.TakesClasses|wire.AnnouncesClasses))
+	n, b, _ := trio(t)
 	k := n.key("b", "c", slowBucket())
-	n.requestIn(k, low, 1, mayQueue)
-	request := one[wire.TokenRequest](b)
-	equal(t, "the class", request.Class, count.Class{})
-	equal(t, "the rule", request.Rule, bucket(40, 100*time.Minute))
+	n.requestIn(k, low, 1, replication.Intent{})
+	challenged := n.requestIn(k, low, 1, yields)
+	b.respond(shortage())
+	equal(t, "a waiting request that can be challenged", challenged.Verdict, replication.Verdict{Retry: time.Second})
+	reports := all[wire.Refusals](b)
+	equal(t, "reported as more than a page", len(reports) == 1 && reports[0].Weight > 128, true)
 }
 
 func TestNoMoreRequestsOfAClassWaitThanTheKeyCanHaveTokens(t *testing.T) {

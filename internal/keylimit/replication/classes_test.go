@@ -89,9 +89,7 @@ func TestAnOverloadedClassLeavesTheWholeReserveOfAHigherOne(t *testing.T) {
 }
 
 func TestOnlyAPageOfRequestsMayJoinALongQueueBeforeAClassIsFlooded(t *testing.T) {
-	n, b, c := trio(t)
-	c.features &^= wire.AnnouncesClasses
-	c.announce()
+	n, b, _ := trio(t)
 	k := n.key("a", "b", slowBucket())
 	id := low.Toggle(k.ID)
 	n.burstIn(k, low)
@@ -110,7 +108,6 @@ func TestOnlyAPageOfRequestsMayJoinALongQueueBeforeAClassIsFlooded(t *testing.T)
 	n.JoinQueue(n.now, id)
 	equal(t, "after more than a page, a request queues", n.requestIn(k, low, 70, mayQueue).Queues, false)
 	equal(t, "after more than a page", b.overloaded(), flooded)
-	none[wire.ClassState](c)
 }
 
 func TestRequestsThatQueueOneAtATimeCauseChallengesButKeepQueueing(t *testing.T) {
@@ -178,7 +175,6 @@ func TestAnOwnerGrantsAClassWhatItHasAndReportsAShortage(t *testing.T) {
 	request.Need = 100
 	got = b.ask(request)
 	equal(t, "tokens", got.Tokens, 60)
-	equal(t, "overloaded", got.Overloaded, true)
 	equal(t, "as another node is told", c.overloaded(), onlyOverloaded)
 	b.inbox = nil
 
@@ -191,28 +187,12 @@ func TestAnOwnerGrantsAClassWhatItHasAndReportsAShortage(t *testing.T) {
 }
 
 func TestTheRefusalsOfAnotherNodeOverloadAClass(t *testing.T) {
-	type scenario struct {
-		announces, refused bool
-		need               int64
-		want               [2]bool
-	}
-	each(t, map[string]scenario{
-		"refusals":                       {announces: true, refused: true, need: 1, want: onlyOverloaded},
-		"an earlier release in calm":     {need: 1, want: calm},
-		"its refusals, which are final":  {refused: true, need: 1, want: flooded},
-		"its shortage, which is as well": {need: 71, want: flooded},
-	}, func(t *testing.T, s scenario) {
-		n, b, c := trio(t)
-		if !s.announces {
-			b.features &^= wire.AnnouncesClasses
-			b.announce()
-		}
-		request := in(low, n.key("a", "b", slowBucket()).needing(s.need, 100))
-		request.Refused = s.refused
-		b.ask(request)
-		equal(t, "state", c.overloaded(), s.want)
-		equal(t, "the requester is sent states", has[wire.ClassState](b), s.announces)
-	})
+	n, b, c := trio(t)
+	request := in(low, n.key("a", "b", slowBucket()).needing(1, 100))
+	request.Refused = true
+	b.ask(request)
+	equal(t, "state", c.overloaded(), onlyOverloaded)
+	equal(t, "the requester is sent states", has[wire.ClassState](b), true)
 }
 
 func TestOnlyTheOwnerCountsReportedRefusals(t *testing.T) {

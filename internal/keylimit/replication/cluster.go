@@ -48,8 +48,6 @@ type peer struct {
 	session  uint64 // changes whenever items sent to the peer may have been lost
 	restarts int    // incremented whenever the peer restarts
 
-	features wire.Features // as announced by the peer's current incarnation
-
 	sentHello wire.Hello // the last hello sent to the peer
 	helloDue  int64
 
@@ -224,21 +222,18 @@ func (c *cluster) sendHello(p *peer, h wire.Hello) {
 	if c.hasGivenUpOn(p) {
 		return
 	}
-	statesSupport := p.features&wire.StatesSupport != 0
-	// sentVersion advances only for a peer that is sent this node's Support. For any other peer, a
-	// newer version would count as a change in every turn.
-	unchanged := h == p.sentHello && (!statesSupport || p.sentVersion >= c.announced)
+	unchanged := h == p.sentHello && p.sentVersion >= c.announced
 	hasNews := p.live && !unchanged // a live peer is sent a change at once
 	if !hasNews && c.now < p.helloDue {
 		return
 	}
 	p.sentHello, p.helloDue = h, c.now+c.heartbeat()
-	features := wire.AllFeatures.Announcement()
-	features.Code(c.begin(wire.KindLeaseReport))
-	if statesSupport {
+	if p.live { // any other peer may drop the packet, and is sent the Support again as soon as it is live
 		p.sentVersion = c.version
-		c.stated.Code(c.begin(wire.KindSupport))
 	}
+	announcement := wire.Announcement()
+	announcement.Code(c.begin(wire.KindLeaseReport))
+	c.stated.Code(c.begin(wire.KindSupport))
 	c.writeReliability(p)
 	h.Code(c.begin(wire.KindHello))
 	c.emit(p, p.link.Header(c.now, 0), c.items.Take())
@@ -280,7 +275,6 @@ func (c *cluster) handleRestart(p *peer) {
 	p.link.MoveFallbacks(c.self.link)
 	p.restarts++
 	c.restored = slices.DeleteFunc(c.restored, func(name string) bool { return name == p.name })
-	p.features = 0
 	p.supporter = supporter{standing: p.standing}
 	p.reliability, p.demote = wire.Reliability{}, false
 	p.hello = wire.Hello{}

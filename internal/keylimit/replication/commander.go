@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/keylimit/count"
-	"github.com/subak-io/subak/internal/keylimit/table"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
@@ -110,7 +109,7 @@ func (cm *commander) submit(call *Call) {
 		call.Receipt = mix(cm.Incarnation+mix(cm.number())) | 1 // so that a retry corrects no cost again
 	}
 	switch {
-	case len(cm.members) == 0 || cm.needsOldOwner(&call.Command):
+	case len(cm.members) == 0:
 		call.finish(nil)
 	case len(cm.calls) >= maxCalls:
 		cm.giveUp(call)
@@ -123,7 +122,7 @@ func (cm *commander) submit(call *Call) {
 }
 
 func (cm *commander) owns(id uint64) bool {
-	to, _ := cm.executor(id)
+	to, _ := cm.route(id)
 	return to == cm.self
 }
 
@@ -137,37 +136,9 @@ func (call *Call) finish(result *wire.Result) {
 	call.Done(&call.result)
 }
 
-func (c *cluster) takesCommands(p *peer) bool {
-	return p == c.self || p.features&wire.TakesCommands != 0
-}
-
-// needsOldOwner reports whether a command would lower a count that a node without commands serves to
-// token requests. Executing it elsewhere would not have that effect.
-func (cm *commander) needsOldOwner(m *wire.Command) bool {
-	to, _ := cm.route(m.Key)
-	lowersCount := m.Op == wire.Reset || m.Op == wire.Refund
-	involvesBan := m.Key != wire.NoBan(m.Key)
-	return lowersCount && !involvesBan && to != nil && !cm.takesCommands(to)
-}
-
-// executor is like route, but skips nodes of releases without commands. The other nodes then agree
-// on the highest-ranked one among themselves.
-func (cm *commander) executor(id uint64) (to *peer, substitute bool) {
-	if to, substitute = cm.route(id); to == nil || cm.takesCommands(to) {
-		return to, substitute
-	}
-	to, _ = topTwo(table.SlotOf(id), slices.DeleteFunc(slices.Clone(cm.peers), func(p *peer) bool {
-		return !cm.takesCommands(p) || !p.live || p.silent || !p.serves()
-	}))
-	if to == nil {
-		to = cm.self
-	}
-	return to, true
-}
-
 // send starts an attempt, unless the key has no owner yet or the link to it is congested.
 func (cm *commander) send(call *Call, forwarded bool) {
-	to, substitute := cm.executor(call.Key)
+	to, substitute := cm.route(call.Key)
 	if p := call.prefer; p != nil && p.live && !p.silent {
 		to, substitute = p, true
 	} else if p != nil && cm.now-call.since < maxWait/2 {
@@ -204,7 +175,7 @@ func (cm *commander) send(call *Call, forwarded bool) {
 // whether it has kept the command.
 func (cm *commander) handleCommand(request pendingRequest) (kept bool) {
 	command := request.command
-	if to, _ := cm.executor(command.Key); (to == cm.self || command.Forwarded) && !cm.awaitsCopies(command) {
+	if to, _ := cm.route(command.Key); (to == cm.self || command.Forwarded) && !cm.awaitsCopies(command) {
 		return cm.owner.handleCommand(request)
 	}
 	cm.relay(request)
@@ -282,7 +253,7 @@ func (c *cluster) sendResult(to *pendingRequest, result *wire.Result) {
 	}
 	result.Number = to.command.Number
 	result.Code(c.begin(wire.KindResult))
-	if len(refunds) > 0 && c.takesAdjustments(to.from) {
+	if len(refunds) > 0 {
 		c.enqueueWithFallback(to.from, refunds...)
 	} else {
 		c.enqueue(to.from)
@@ -327,7 +298,7 @@ func (cm *commander) undo(a *attempt, granted *wire.Result) {
 			p.Actual = p.Cost // the bucket has refilled since, so a refund would go to later requests
 		}
 		// A settlement has no effect at a substitute without a copy of the charge, which would then be invoiced.
-		if left := p.Rule.WindowLeft - time.Duration(cm.now-a.sent); left > 0 && counted(p) && cm.adjustable(a.to, &p.Rule) {
+		if left := p.Rule.WindowLeft - time.Duration(cm.now-a.sent); left > 0 && counted(p) && adjustable(&p.Rule) {
 			cm.adjust(&wire.Adjustment{ID: p.ID, Rule: monthlyRule(left), Units: -p.Cost, Tag: p.Tag, Current: true})
 			p.Actual = p.Cost
 		}
@@ -397,7 +368,7 @@ func (cm *commander) tick() {
 		case call.attempt == nil:
 			cm.send(call, call.relayed)
 		case !call.relayed:
-			if to, _ := cm.executor(call.Key); cm.requester.shouldRetry(&call.attempt.inflightRequest, call.Key, to) {
+			if to, _ := cm.route(call.Key); cm.requester.shouldRetry(&call.attempt.inflightRequest, call.Key, to) {
 				cm.abandon(call)
 				cm.send(call, true)
 			}

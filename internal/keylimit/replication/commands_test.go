@@ -156,12 +156,12 @@ func TestALateResultThatLeftNothingBehindIsIgnored(t *testing.T) {
 		released bool
 	}
 	each(t, map[string]scenario{
-		"a refusal":                       {op: wire.Take, late: 4 * time.Second},
-		"a check":                         {op: wire.Check, ok: true, late: 4 * time.Second},
-		"a repeatable take":               {op: wire.Take, ok: true, receipt: 1, tag: 2, late: 4 * time.Second},
-		"the same, at an earlier release": {op: wire.Take, ok: true, receipt: 1, tag: ownersTag, late: 4 * time.Second, released: true},
-		"a shard that has that tag":       {op: wire.Take, ok: true, tag: 2, late: 4 * time.Second, released: true},
-		"after an hour":                   {op: wire.Take, ok: true, late: 61 * time.Minute},
+		"a refusal":                      {op: wire.Take, late: 4 * time.Second},
+		"a check":                        {op: wire.Check, ok: true, late: 4 * time.Second},
+		"a repeatable take":              {op: wire.Take, ok: true, receipt: 1, tag: 2, late: 4 * time.Second},
+		"the same, in an ordinary shard": {op: wire.Take, ok: true, receipt: 1, tag: ownersTag, late: 4 * time.Second, released: true},
+		"a shard that has that tag":      {op: wire.Take, ok: true, tag: 2, late: 4 * time.Second, released: true},
+		"after an hour":                  {op: wire.Take, ok: true, late: 61 * time.Minute},
 	}, func(t *testing.T, s scenario) {
 		n, b, _ := trio(t)
 		m := command(s.op, n.key("b", "c", hourly(9)).part(1))
@@ -238,40 +238,6 @@ func TestACommandWhoseSenderFailsDuringARecallTakesNothing(t *testing.T) {
 	equal(t, "used", n.used(k), 1)
 }
 
-func TestNodesWithCommandsAgreeOnASubstituteForAnEarlierRelease(t *testing.T) {
-	type scenario struct {
-		change    func(replica *peer)
-		atReplica bool
-	}
-	each(t, map[string]scenario{
-		"the replica":  {func(*peer) {}, true},
-		"it is silent": {(*peer).silence, false},
-		"it is dead":   {(*peer).die, false},
-		"it has left":  {func(p *peer) { p.become(wire.Guest) }, false},
-		"it is as old too": {func(p *peer) {
-			p.features = 0
-			p.announce()
-		}, false},
-	}, func(t *testing.T, s scenario) {
-		n, b, c := trio(t)
-		k := n.key("b", "c", hourly(9))
-		b.features = wire.TakesRights
-		b.announce()
-		s.change(c)
-		r := n.submit(command(wire.Take, k.hold(1)))
-		equal(t, "at the replica, and here", [2]bool{has[wire.Command](c), r.OK}, [2]bool{s.atReplica, !s.atReplica})
-	})
-}
-
-func TestACountThatAnEarlierReleaseServesCannotBeLowered(t *testing.T) {
-	n, _, _ := trio(t, without(wire.TakesCommands))
-	part := n.key("b", "a", hourly(9)).part(1)
-	for _, op := range []wire.Op{wire.Reset, wire.Refund} {
-		equal(t, "a count of token requests", n.submit(command(op, part)).timedOut, true)
-		equal(t, "a count of commands", n.submit(banning(op, part)).OK, true)
-	}
-}
-
 func TestTheNumberOfWaitingCommandsIsBounded(t *testing.T) {
 	n, b, _ := trio(t)
 	b.congest(384)
@@ -292,11 +258,4 @@ func TestACommandStaysMarkedAsRetriedWhileItWaitsForAnotherAttempt(t *testing.T)
 	n.run(5 * tick)
 	n.AbandonCall(n.now, &r.call)
 	equal(t, "has no result, and may have taken effect", [2]bool{r.timedOut, r.call.Retried}, [2]bool{true, true})
-}
-
-func TestAnEarlierReleaseGetsResultsWithoutFallbacks(t *testing.T) {
-	n, b, _ := trio(t, without(wire.TakesAdjustments))
-	b.deaf = true
-	b.send(command(wire.Take, n.key("a", "c", monthly(9)).part(1)))
-	equal(t, "the result has a fallback", n.UnreportedSince() <= n.now, false)
 }

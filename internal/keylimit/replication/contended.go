@@ -77,7 +77,7 @@ func (rq *requester) contended(rk *remoteKey, owner *peer, cost int64) bool {
 	if c == nil || c.refusals < contendedAfter || rq.now >= c.until || rq.now < c.leasingUntil {
 		return false
 	}
-	if cost == 0 || !rq.far(owner) || !rq.takesCommands(owner) {
+	if cost == 0 || !rq.far(owner) {
 		return false
 	}
 	hasRoom := c.calls < maxContendedCalls && rq.contendedCalls < maxCalls/8 && owner.link.Backlog() < backlogBusy

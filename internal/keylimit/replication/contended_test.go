@@ -41,19 +41,15 @@ func TestOnlyAFloodedKeyWithAShortPeriodSendsEachRequestToItsFarOwner(t *testing
 	}
 	second := perSecond(100)
 	each(t, map[string]scenario{
-		"eight refusals": {rule: second, refusals: 8, peers: far, ok: true},
-		"a minute":       {rule: count.Rule{Limit: 100, Period: time.Minute}, refusals: 8, idle: 900 * time.Millisecond, peers: far, ok: true},
-		"seven refusals": {rule: second, refusals: 7, peers: far},
-		"long ago":       {rule: count.Rule{Limit: 100, Period: time.Minute}, refusals: 8, idle: 1100 * time.Millisecond, peers: far},
-		"an hour":        {rule: hourly(100), refusals: 8, peers: far},
-		"strict":         {rule: strict(second), refusals: 8, peers: far},
-		"a sum":          {rule: sum(second), refusals: 8, peers: far},
-		"a check":        {rule: second, refusals: 8, peers: far, free: true},
-		"a near owner":   {rule: second, refusals: 8, idle: farRoundTrip, peers: func(*peer) {}},
-		"an earlier release": {rule: second, refusals: 8, peers: func(p *peer) {
-			far(p)
-			p.features = 0
-		}},
+		"eight refusals":      {rule: second, refusals: 8, peers: far, ok: true},
+		"a minute":            {rule: count.Rule{Limit: 100, Period: time.Minute}, refusals: 8, idle: 900 * time.Millisecond, peers: far, ok: true},
+		"seven refusals":      {rule: second, refusals: 7, peers: far},
+		"long ago":            {rule: count.Rule{Limit: 100, Period: time.Minute}, refusals: 8, idle: 1100 * time.Millisecond, peers: far},
+		"an hour":             {rule: hourly(100), refusals: 8, peers: far},
+		"strict":              {rule: strict(second), refusals: 8, peers: far},
+		"a sum":               {rule: sum(second), refusals: 8, peers: far},
+		"a check":             {rule: second, refusals: 8, peers: far, free: true},
+		"a near owner":        {rule: second, refusals: 8, idle: farRoundTrip, peers: func(*peer) {}},
 		"calls queue":         {rule: second, refusals: 8, peers: far, before: func(n *node, k key) { n.KeepLeasing(n.now, k.ID) }},
 		"the link is crowded": {rule: second, refusals: 8, peers: far, before: func(n *node, _ key) { n.peer("b").congest(128) }},
 	}, func(t *testing.T, s scenario) {

@@ -97,14 +97,13 @@ func (c *cluster) judge() {
 	idle := countOf(c.roll, func(p *peer) bool { return wanted(p) || p.hello.State == wire.Demoted })
 	//mutant:unreliable-owns-nothing/minority set false
 	tooMany := 2*idle >= len(c.members)
-	hasOlderRelease := slices.ContainsFunc(c.roll, c.predatesDemotion)
 
 	givesWay := tooMany && !wanted(c.self)
-	if givesWay || hasOlderRelease || !c.hasOtherOwner() {
+	if givesWay || !c.hasOtherOwner() {
 		c.demotedUntil = 0
 	}
 	//mutant:unreliable-owns-nothing/majority set true at 1
-	decides := reliableLive >= c.majority() && !c.self.unreliable && !tooMany && !hasOlderRelease
+	decides := reliableLive >= c.majority() && !c.self.unreliable && !tooMany
 	// A node that was removed while it was lost still takes itself for an owner when it returns. But a node that is
 	// cut off may have removed all others from its own roster, so the removed nodes must be outnumbered too.
 	wasRemoved := func(p *peer) bool { return !p.member && c.hasFailed(p) }
@@ -167,11 +166,6 @@ func (p *peer) staysOwner() bool {
 	return p.hello.State == wire.Serving || p.hello.State == wire.Joining
 }
 
-// predatesDemotion reports whether a member runs a release that would neither report links nor obey a demotion.
-func (c *cluster) predatesDemotion(p *peer) bool {
-	return p != c.self && p.hello.State != wire.Guest && p.features&wire.TakesDemotions == 0
-}
-
 func countOf(peers []*peer, is func(*peer) bool) (n int) {
 	for _, p := range peers {
 		if is(p) {
@@ -185,7 +179,7 @@ func countOf(peers []*peer, is func(*peer) bool) (n int) {
 func (c *cluster) writeReliability(p *peer) {
 	r := c.reported
 	r.Demotes = p.demote
-	if r != (wire.Reliability{}) && p.features&wire.TakesDemotions != 0 {
+	if r != (wire.Reliability{}) {
 		r.Code(c.begin(wire.KindReliability))
 	}
 }

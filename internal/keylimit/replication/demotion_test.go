@@ -91,32 +91,6 @@ func TestADemotedNodeOwnsNothingAndSendsItsCounts(t *testing.T) {
 	equal(t, "its state after that", c.heard.State, wire.Serving)
 }
 
-func TestNoNodeIsDemotedBesideAnOlderRelease(t *testing.T) {
-	n := quintet(t)
-	b, e := n.peer("b"), n.peer("e")
-	b.demote()
-	equal(t, "its state among new releases", e.heard.State, wire.Demoted)
-
-	b.features &^= wire.TakesDemotions
-	b.restart()
-	e.report(0, 1, 2, 3)
-	n.run(2 * heartbeat)
-	equal(t, "its state after a peer's rollback", b.heard.State, wire.Serving)
-	equal(t, "an unreliable peer is demoted", e.heardReliability.Demotes, false)
-}
-
-func TestAnOlderReleaseOutsideTheRosterSeesADemotedNodeAsJoining(t *testing.T) {
-	n, b, c := trio(t)
-	guest := n.connect("guest", without(wire.TakesDemotions), func(p *peer) { p.hello.State = wire.Guest })
-	c.reliability.LacksParts = true
-	n.run(time.Second)
-	equal(t, "the report that it gets", guest.heardReliability, wire.Reliability{})
-	c.reliability.LacksParts = false
-	n.run(11 * time.Second)
-	b.demote()
-	equal(t, "the state that it sees", guest.heard.State, wire.Joining)
-}
-
 func TestADemotedPeerDelaysNoJoinAndNoLeave(t *testing.T) {
 	n := newNode(t, "a", "b", "c")
 	n.connect("b")

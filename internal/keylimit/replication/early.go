@@ -124,7 +124,7 @@ func (cm *commander) resolveEarly() {
 
 // retryEarly executes a settlement or sends it to the key's owner, and reports whether it could.
 func (cm *commander) retryEarly(e *earlyCorrection) bool {
-	to, _ := cm.executor(e.settlement.Key)
+	to, _ := cm.route(e.settlement.Key)
 	known, _ := cm.owner.counts.KnowsHold(e.ID, e.Ticket)
 	awaitsHold := to == cm.self && !known // this node would execute it, but the hold's copy has not arrived
 	if to == nil || awaitsHold || cm.now-e.at >= maxEarlyAge {

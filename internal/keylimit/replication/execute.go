@@ -199,10 +199,8 @@ func (o *owner) noteHolds(a *pendingRequest, k *count.Key, response *wire.TokenR
 	if !o.fitsWithoutHolds(a.ID, k.Remaining, max(k.Remaining+1, a.Minimum, 1)) {
 		return
 	}
-	// Older releases cannot decode the cause, and a forwarded request may come from one.
-	understood := !a.Forwarded && o.takesCommands(a.from)
 	response.Retry = 0
-	if understood && response.Tokens == 0 && a.Need > 0 {
+	if response.Tokens == 0 && a.Need > 0 {
 		response.Cause = wire.Held
 	}
 }

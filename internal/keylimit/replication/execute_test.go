@@ -117,7 +117,7 @@ func TestACorrectionWithoutAHoldCountsOncePerReceipt(t *testing.T) {
 	})
 }
 
-func TestTheCorrectionsOfAnEarlierReleaseHaveNoReceipts(t *testing.T) {
+func TestACorrectionWithoutAReceiptCountsEachTime(t *testing.T) {
 	n, b, _ := trio(t)
 	k := n.key("a", "b", hourly(100))
 	correction := settling(k.part(0), wire.PartResult{}, 4)
@@ -145,11 +145,7 @@ func TestShortLivedReceiptsTakeASmallPartOfTheTable(t *testing.T) {
 }
 
 func TestARequestThatOnlyHoldsRefuseRetriesSoonAndStartsNoBan(t *testing.T) {
-	n, b, c := trio(t, func(p *peer) {
-		if p.name == "c" {
-			p.features = wire.TakesRights
-		}
-	})
+	n, b, _ := trio(t)
 	k := n.key("a", "b", hourly(10))
 	n.request(k, 4)
 	n.submit(command(wire.Take, k.hold(6)))
@@ -168,8 +164,7 @@ func TestARequestThatOnlyHoldsRefuseRetriesSoonAndStartsNoBan(t *testing.T) {
 	equal(t, "a peer", of(b.ask(k.needing(6, 0))), answer{wire.Held, 0})
 	equal(t, "a peer's larger request", of(b.ask(k.needing(7, 0))), answer{wire.Spent, time.Hour})
 	equal(t, "a peer's check", of(b.ask(k.needing(0, 0))), answer{wire.Spent, 0})
-	equal(t, "a release that lacks the cause", of(c.ask(k.needing(6, 0))), answer{wire.Spent, 0})
-	equal(t, "a request that may come from one", of(b.ask(forwarded)), answer{wire.Spent, 0})
+	equal(t, "a forwarded request", of(b.ask(forwarded)), answer{wire.Held, 0})
 	n.correct(k, -1, count.AnyShard)
 	equal(t, "a grant", of(b.ask(k.needing(1, 0))), answer{wire.Spent, 0})
 }

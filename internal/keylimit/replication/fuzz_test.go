@@ -43,7 +43,7 @@ func newPair() *pair {
 			part := wire.Part{ID: r.ID, Rule: r.Rule, Concurrent: step%3 == 0, Cost: 1, TTL: time.Minute}
 			command := wire.Command{Op: wire.Op(step) % (wire.Block + 1), Key: r.ID ^ 4, Span: time.Millisecond, Parts: []wire.Part{part}}
 			c.Submit(p.now, &Call{Command: command, Done: func(*wire.Result) {}})
-			if step >= 30 { // the nodes have exchanged their features
+			if step >= 30 { // the nodes have met
 				c.Enqueue(p.now, 1, []Want{{ID: queuedKey, Cost: 1}}, queuedKey)
 			}
 			for _, packet := range inbox[i] {

@@ -29,8 +29,8 @@ func (h *hearing) hear(from string, state wire.State, seq uint64) (needsTurn boo
 	head, items := wire.NewWriter(), wire.NewWriter()
 	h.now++
 	(&wire.Header{From: 2, To: 1, Stamp: h.now, Echo: h.now - 1, Seq: seq, Floor: seq}).Code(head)
-	features := wire.AllFeatures.Announcement()
-	features.Code(items.Begin(wire.KindLeaseReport))
+	announcement := wire.Announcement()
+	announcement.Code(items.Begin(wire.KindLeaseReport))
 	(&wire.Hello{State: state}).Code(items.Begin(wire.KindHello))
 	return h.Receive(h.now, from, append(head.Take(), items.Take()...))
 }

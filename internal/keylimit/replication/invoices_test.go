@@ -63,21 +63,11 @@ func TestLastMonthsKeysDoNotKeepAFullTableFromCountingThisMonths(t *testing.T) {
 }
 
 func TestTheFlagsOfAMonthAreReplicatedOnce(t *testing.T) {
-	n := settled(t, []string{"a", "b"}, without(wire.KeepsTotals))
-	n.setMonths(10 * day)
-	n.run(time.Second)
-	equal(t, "copies for two months", len(all[plainCopy](n.peer("b"))), 2)
-}
-
-func TestOnlyALiveMemberOfAnEarlierReleaseFlagsTheEndOfAMonth(t *testing.T) {
-	n, b, _ := trio(t)
-	n.connect("guest", guest, without(wire.ArchivesMonths))
-	b.features &^= wire.ArchivesMonths
-	b.announce()
-	b.die()
+	n := settled(t, []string{"a", "b"})
 	n.setMonths(time.Second)
-	n.run(2 * time.Second)
+	n.run(3 * time.Second)
 	equal(t, "flags", n.flags(thisMonth), replication.MonthArchived)
+	equal(t, "copies", len(all[plainCopy](n.peer("b"))), 1)
 }
 
 func TestTheTotalsOfTwoProcessesAddUp(t *testing.T) {

@@ -161,7 +161,7 @@ func decode(kind wire.Kind, in *wire.Coder) any {
 		request.Expect(kind)
 		return read(in, request)
 	case wire.KindTokenResponse, wire.KindMonthlyResponse, wire.KindOverloadedResponse:
-		return read(in, wire.TokenResponse{Monthly: kind == wire.KindMonthlyResponse, Overloaded: kind == wire.KindOverloadedResponse})
+		return read(in, wire.TokenResponse{Monthly: kind == wire.KindMonthlyResponse})
 	case wire.KindTokenReturn:
 		return read(in, wire.TokenReturn{})
 	case wire.KindAdjustment:

@@ -20,7 +20,7 @@ const maxMarkerIncarnations = 8
 // delete it before that. Restoring a backup can still bring it back, so it is also checked against
 // the peers. Every packet header names the last incarnation of the receiver that the sender knows.
 // If the marker does not list that incarnation, another process has run since, and may have voted.
-// This check needs no additional message, so it works with peers of any release.
+// This check needs no additional message.
 type Marker struct {
 	Roster uint64 `json:"roster"`
 	// Incarnations lists the incarnations whose votes are all included in the saved counts, oldest

@@ -298,34 +298,19 @@ func TestTheTotalOfAMonthHasAllChargesAndRefundsOfItsLimit(t *testing.T) {
 	equal(t, "a month that was not announced at the time", read(nextMonth, 1), [2]int64{7, 0})
 }
 
-func TestAMonthHasNoTotalsIfAReleaseWithoutThemMayHaveCounted(t *testing.T) {
+func TestAMonthHasNoTotalsIfItsCountsWereSavedWithoutThem(t *testing.T) {
 	noTotals := func(n *node, numbers ...int) (flagged [2]bool) {
 		for i, number := range numbers {
 			flagged[i] = n.flags(number)&replication.MonthNoTotals != 0
 		}
 		return flagged
 	}
-	n, b, _ := trio(t)
-	end := n.setMonths(time.Minute)
-	n.skip(2 * time.Minute)
-	b.features = wire.TakesRights
-	b.announce()
-	n.beginNextMonth(end)
-	equal(t, "a peer that came after a month's end", noTotals(n, thisMonth, nextMonth), [2]bool{false, true})
-
-	n, b, c := trio(t, without(wire.KeepsTotals))
+	n, _, _ := trio(t)
 	n.setMonths(10 * day)
-	equal(t, "a peer that was there first", noTotals(n, lastMonth, thisMonth), [2]bool{true, true})
-	b.die()
-	c.die()
-	n.restart()
-	n.setMonths(10 * day)
-	equal(t, "peers that are not live", noTotals(n, lastMonth, thisMonth), [2]bool{})
-
 	n.Import(n.now, replication.Saved{Copy: count.Copy{ID: 3, Tag: 2, Used: 1, TTL: 10 * day}})
-	equal(t, "a disk of this release", noTotals(n, lastMonth, thisMonth), [2]bool{})
+	equal(t, "a disk with totals", noTotals(n, lastMonth, thisMonth), [2]bool{})
 	n.Import(n.now, replication.Saved{Copy: count.Copy{ID: 3, Tag: 2, Used: 1, TTL: 10 * day}, WithoutTotals: true})
-	equal(t, "a disk of an earlier one, whose archive ends with this month", noTotals(n, lastMonth, thisMonth), [2]bool{false, true})
+	equal(t, "a disk without them, whose archive ends with this month", noTotals(n, lastMonth, thisMonth), [2]bool{false, true})
 	n.Import(n.now, replication.Saved{Copy: count.Copy{ID: 5, Tag: 2, Used: 1, TTL: 10*day + time.Hour}, WithoutTotals: true})
 	equal(t, "one with last month's archive", noTotals(n, lastMonth, thisMonth), [2]bool{true, true})
 }
@@ -335,7 +320,7 @@ func TestAStrictMonthBillsWhatWasAdmittedAndNotWhatFailedRoundsHaveCounted(t *te
 	n.setMonths(10 * day)
 	k := n.key("a", "b", strict(monthly(99)))
 	b.send(strictCopy(k.shard(ownersTag, 20)))
-	equal(t, "billed for an earlier release", n.billed(thisMonth, k), 20)
+	equal(t, "billed without a separate bill", n.billed(thisMonth, k), 20)
 	o := n.request(k, 3)
 	b.vote(wire.NoWeight)
 	c.vote(wire.NoWeight)

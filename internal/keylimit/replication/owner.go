@@ -152,7 +152,7 @@ func (o *owner) grant(k *count.Key, a *pendingRequest) {
 		n = min(a.Need, k.Remaining)
 		spare = o.spare(a, k.Remaining-n)
 	}
-	counted, monthly := n+spare, o.adjustable(a.from, &a.Rule)
+	counted, monthly := n+spare, adjustable(&a.Rule)
 	if monthly {
 		counted = n
 		k.Withhold(spare)
@@ -189,7 +189,6 @@ func (c *cluster) respond(to *pendingRequest, a *wire.TokenResponse) {
 		c.undoGrant(a)
 		return
 	}
-	a.Monthly = a.Monthly && c.takesAdjustments(to.from)
 	a.Code(c.begin(a.Kind()))
 	if a.Monthly && a.Counted > 0 {
 		c.enqueueWithFallback(to.from, refundOf(a))

@@ -30,7 +30,6 @@ type peer struct {
 	hello       wire.Hello
 	support     wire.Support
 	reliability wire.Reliability
-	features    wire.Features
 	// roundTrip is what the node measures. The peer backdates its echoes by it, and delays no packet.
 	roundTrip time.Duration
 
@@ -56,12 +55,9 @@ type (
 
 func far(p *peer) { p.roundTrip = farRoundTrip }
 
-// without plays a release that lacks some features.
-func without(f wire.Features) func(*peer) { return func(p *peer) { p.features &^= f } }
-
 // connect adds a peer that serves, has handed its counts over, and has caught up under the node's roster.
 func (n *node) connect(name string, options ...func(*peer)) *peer {
-	p := &peer{n: n, name: name, features: wire.AllFeatures, support: wire.Support{HasPart: true}}
+	p := &peer{n: n, name: name, support: wire.Support{HasPart: true}}
 	p.hello = wire.Hello{
 		State: wire.Serving, HandedOver: true,
 		Weight: wire.CaughtUp, WasCaughtUp: true, TransferDone: true, TransferWeight: wire.CaughtUp,
@@ -112,10 +108,7 @@ func (p *peer) become(state wire.State) {
 }
 
 func (p *peer) beat() {
-	body := encode(p.features.Announcement())
-	if p.features&wire.StatesSupport != 0 {
-		body = append(body, encode(p.support)...)
-	}
+	body := append(encode(wire.Announcement()), encode(p.support)...)
 	if p.reliability != (wire.Reliability{}) {
 		body = append(body, encode(p.reliability)...)
 	}
@@ -186,7 +179,7 @@ func (p *peer) store(item any) {
 	case wire.Support:
 		p.heardSupport = item
 	case wire.LeaseReport:
-		if _, announces := item.Features(); !announces && item.ID != 1 { // FillLink uses the ID 1
+		if item != wire.Announcement() && item.ID != 1 { // FillLink uses the ID 1
 			p.inbox = append(p.inbox, item)
 		}
 	default:

@@ -31,9 +31,7 @@ func (p *peer) listed() string {
 
 func TestEveryNodeGetsAWaitlistOnceASecondAndNodesThatWaitGetEachChange(t *testing.T) {
 	n := quintet(t)
-	b, c, d, e := n.peers[0], n.peers[1], n.peers[2], n.peers[3]
-	d.features &^= wire.TakesWaitlists
-	d.announce()
+	b, c, e := n.peers[0], n.peers[1], n.peers[3]
 	e.congest(128)
 	k := n.key("a", "b", hourly(9))
 	first := n.enqueue(1, k, 2)
@@ -49,7 +47,7 @@ func TestEveryNodeGetsAWaitlistOnceASecondAndNodesThatWaitGetEachChange(t *testi
 	n.run(1100 * time.Millisecond)
 	equal(t, "a second later", c.listed(), "[[1 3]]")
 	e.drain()
-	equal(t, "at an earlier release, and behind a crowded link", d.listed()+e.listed(), "[][]")
+	equal(t, "behind a crowded link", e.listed(), "[]")
 
 	n.Dequeue(second)
 	n.run(10 * time.Second)

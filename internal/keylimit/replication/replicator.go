@@ -289,10 +289,9 @@ func (r *replicator) sweep(slot int) {
 	if o[0] == r.self {
 		r.spreadSlot(slot)
 	}
-	// While the owner runs a release without commands, this node may be executing them in its place.
 	// A stopping node keeps its counts, so that its disk has them if its successors are lost.
 	stores := o.has(r.self) || r.mayOwn(r.self, slot)
-	lost := !r.leaving && o[0] != nil && r.takesCommands(o[0]) && !stores && r.now-r.changedAt > dropAfter && r.done()
+	lost := !r.leaving && o[0] != nil && !stores && r.now-r.changedAt > dropAfter && r.done()
 	switch {
 	case !lost:
 		r.counts.Sweep(r.now, slot)

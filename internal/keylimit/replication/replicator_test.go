@@ -179,7 +179,6 @@ func TestANodeDropsTheCountsOfALostSlotOnceNobodyNeedsThem(t *testing.T) {
 		"one in a full table":  {event: func(n *node, _ *peer) { n.setTableSize(1) }, replica: "c", used: 99, dropped: true},
 		"one at a non-member":  {event: func(n *node, _ *peer) { n.setMembers("b", "c") }, replica: "c", used: 99, dropped: true},
 		"the node is stopping": {event: func(n *node, _ *peer) { n.Leave() }, replica: "c", used: 5},
-		"an earlier release":   {event: func(_ *node, owner *peer) { owner.features = wire.TakesRights }, replica: "c", used: 5},
 		"a handover is stuck": {event: func(_ *node, owner *peer) {
 			owner.withholdsAcks = true
 			owner.die()
@@ -210,11 +209,10 @@ func TestExpiredCountsAreFreedWithinAMinute(t *testing.T) {
 	equal(t, "shards", n.Stats().Shards+n.Stats().StrictShards, 0)
 }
 
-func TestASpentQuotaGoesToEveryMemberThatKeepsThem(t *testing.T) {
+func TestASpentQuotaGoesToEveryMember(t *testing.T) {
 	n := quintet(t)
 	b, c, d, e := n.peers[0], n.peers[1], n.peers[2], n.peers[3]
 	visitor := n.connect("guest", guest)
-	d.features &^= wire.KeepsSpent
 	n.run(untilStable + time.Minute)
 	spent, unspent, short := n.key("a", "b", hourly(16)), n.key("a", "b", hourly(16)), n.key("a", "b", count.Rule{Limit: 16, Period: 59 * time.Minute})
 	e.congest(24)
@@ -225,8 +223,9 @@ func TestASpentQuotaGoesToEveryMemberThatKeepsThem(t *testing.T) {
 	n.request(spent, 15)
 	n.run(heartbeat)
 	equal(t, "the copy", one[spentCopy](c).Used, 15)
+	equal(t, "another copy", one[spentCopy](d).Used, 15)
 	e.drain()
-	for _, p := range []*peer{b, d, e, visitor} {
+	for _, p := range []*peer{b, e, visitor} {
 		none[spentCopy](p)
 	}
 	n.run(2 * time.Minute)
@@ -311,26 +310,18 @@ func TestAReplicaKeepsASpareRightButNotTheOnlyOne(t *testing.T) {
 	}
 }
 
-func TestANodeKeepsItsRightsIfTheNextOwnerCouldNotUseThem(t *testing.T) {
-	each(t, map[string]func(*peer){
-		"an earlier release": func(p *peer) {
-			p.features = 0
-			p.announce()
-		},
-		"it is silent": (*peer).silence,
-	}, func(t *testing.T, change func(*peer)) {
-		n, b, c := trio(t)
-		k := n.key("b", "c", hourly(99))
-		c.send(right(k.shard(2, 20)))
-		change(b)
-		c.become(wire.Leaving)
-		b.reconnect()
-		n.run(heartbeat)
-		none[right](b)
-		request := k.needing(1, 0)
-		request.Forwarded = true
-		equal(t, "the shard that it increments", c.ask(request).Tag, 2)
-	})
+func TestANodeKeepsItsRightsIfTheNextOwnerIsSilent(t *testing.T) {
+	n, b, c := trio(t)
+	k := n.key("b", "c", hourly(99))
+	c.send(right(k.shard(2, 20)))
+	b.silence()
+	c.become(wire.Leaving)
+	b.reconnect()
+	n.run(heartbeat)
+	none[right](b)
+	request := k.needing(1, 0)
+	request.Forwarded = true
+	equal(t, "the shard that it increments", c.ask(request).Tag, 2)
 }
 
 func TestTheOwnerSendsItsSpareRightToTheNodeThatWillNeedItNext(t *testing.T) {

@@ -273,9 +273,6 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 	if !in.Leased && in.Tokens-rk.request.need > in.Remaining/int64(max(1, rq.serving)) {
 		rk.soleUntil = min(usable, now+leaseDuration(&rk.rule, true))
 	}
-	if in.Overloaded && !rq.announces(from) { // an earlier release has only this one state
-		rq.mergeClassState(&wire.ClassState{ID: rk.id, Flooded: time.Duration(stateStep)})
-	}
 	neededByQueue := rk.class != nil && slices.ContainsFunc(rk.waiters, func(w *Waiter) bool { return w.intent.Behind > 0 })
 	rk.request.to, rk.request.debt = nil, 0
 	rk.remaining = in.Remaining
@@ -438,7 +435,7 @@ func (rq *requester) correct(r *Request, tag uint32, current bool) {
 		}
 	default:
 		rk.remaining, rk.refunded = rk.remaining+n, rk.request.to != nil
-		if to, _ := rq.route(r.ID); rq.adjustable(to, &r.Rule) {
+		if to, _ := rq.route(r.ID); to != nil && adjustable(&r.Rule) {
 			rq.adjust(&wire.Adjustment{ID: r.ID, Rule: r.Rule, Units: -n, Tag: tag, Current: current})
 		} else {
 			rq.sendReturn(nil, &wire.TokenReturn{ID: r.ID, Tokens: n, Rule: r.Rule, Tag: tag})
@@ -562,7 +559,7 @@ func (rq *requester) confirmPath(p *peer, since int64) bool {
 		return true
 	}
 	if p.link.Backlog() == 0 {
-		rq.sendLeaseReport(p, new(wire.AllFeatures.Announcement())) // a message that has no effect in any release, but is acknowledged
+		rq.sendLeaseReport(p, new(wire.Announcement())) // a message that has no effect, but is acknowledged
 	}
 	return false
 }

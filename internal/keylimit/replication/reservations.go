@@ -8,12 +8,6 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// TakesReservations reports whether all live nodes respect the margins of reservations. A release
-// without commands sees only what is in the count.
-func (c *Core) TakesReservations() bool {
-	return !slices.ContainsFunc(c.cluster.peers, func(p *peer) bool { return p.live && !c.cluster.takesCommands(p) })
-}
-
 // reserve records a part's reservation, and reports whether the table had space.
 func (o *owner) reserve(p *wire.Part) bool {
 	var k count.Key

@@ -84,14 +84,6 @@ func TestAReservationIsUpdatedOnlyAfterTheOwnerHasTheCostSoFar(t *testing.T) {
 	})
 }
 
-func TestReservationsAreUsedOnceNoLiveNodeLacksCommands(t *testing.T) {
-	n, b, c := trio(t, without(wire.TakesCommands))
-	b.die()
-	equal(t, "beside an earlier release", n.TakesReservations(), false)
-	c.die()
-	equal(t, "without one", n.TakesReservations(), true)
-}
-
 func TestAFullTableEvictsTheHoldsOfAKeyOnlyIfItHasUsedLittle(t *testing.T) {
 	for cost, evicted := range map[int64]int64{1: 2, 9: 0} {
 		n, k := lone(t, hourly(10))

@@ -79,7 +79,7 @@ func (r *rights) send() (more bool) {
 		bit := uint64(1) << (slot % 64)
 		to := r.recipient(slot)
 		//mutant:pass-right set true at 1
-		if *word&bit == 0 || to == nil || to == r.self || !to.live || to.silent || to.features&wire.TakesRights == 0 {
+		if *word&bit == 0 || to == nil || to == r.self || !to.live || to.silent {
 			continue
 		}
 		// All handovers wait for this scan, and the replica of a slot that stays here can do without a right.

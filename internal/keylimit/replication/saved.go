@@ -13,7 +13,7 @@ import (
 type Saved struct {
 	count.Copy
 	Strict bool
-	// WithoutTotals is set if the shard was saved by a release that keeps no monthly totals.
+	// WithoutTotals is set if the shard comes from a file without monthly totals.
 	WithoutTotals bool
 }
 
@@ -129,7 +129,7 @@ func (c *Core) HandedOver() bool {
 func (c *Core) Placement() (holders uint64, rankedAt int64, moving bool) {
 	for slot := range c.cluster.slots {
 		o := &c.cluster.slots[slot]
-		for _, p := range o[:4] { // as earlier releases do, whose digests are compared with this one
+		for _, p := range o[:4] { // peers compare their digests with this one, so its input must not change
 			holders = mix(holders + 1)
 			if p != nil {
 				holders ^= p.hash

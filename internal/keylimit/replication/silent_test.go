@@ -26,8 +26,6 @@ func TestAJoiningNodeThatWasSilentMustAcknowledgeTheCopiesInFlight(t *testing.T)
 	b.become(wire.Joining)
 	n.run(heartbeat)
 	equal(t, "handed over at first", b.heard.HandedOver, true)
-	b.features &^= wire.TakesRights
-	b.announce()
 	b.withholdsAcks, b.mute = true, true
 	n.request(k, 1)
 	n.run(untilSilent + 100*time.Millisecond)

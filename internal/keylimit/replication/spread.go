@@ -83,7 +83,7 @@ func (r *replicator) spreadSlot(slot int) {
 
 // getsSpent reports whether a peer is sent only the spent quotas of a slot.
 func (r *replicator) getsSpent(p *peer, slot int) bool {
-	return p != r.self && p.live && p.member && p.features&wire.KeepsSpent != 0 && !r.slots[slot].has(p)
+	return p != r.self && p.live && p.member && !r.slots[slot].has(p)
 }
 
 func (r *replicator) takeSpent(shard count.Copy) {

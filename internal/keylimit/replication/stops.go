@@ -11,11 +11,7 @@ import (
 // That part goes to the node whose supporters include a majority of the other members, all of which know of the stop.
 // Those are the stop's *witnesses*. Two such groups overlap, so only one node uses the part. When the member starts
 // again, it claims its part once it and the members that no longer list it as stopped are a majority of all members.
-// Every group of witnesses has one of them.
-//
-// A release without wire.SavesStops claims its part with only half of the members, so its stop needs a majority of all
-// members as witnesses. The two rules differ only for an even number of members. For example, of two members the remaining
-// one is enough under the first rule. Such a release also ignores what its peers list, so its stop is never saved.
+// Every group of witnesses has one of them. For example, of two members the remaining one is enough as a witness.
 //
 // Both facts outlast a restart in a [PartRecord] (rule "stops-are-saved"). A missing record only leaves parts unused,
 // but an outdated one could have a part used twice. So a node announces the end of a fact only after the record has lost it:
@@ -86,18 +82,17 @@ func (c *Core) PartRecordSaved(now int64, r PartRecord) {
 	cl.updateSupport()
 }
 
-// knowsStop reports whether a member has stopped as far as this node knows, and whether it has announced wire.SavesStops.
-func (c *cluster) knowsStop(p *peer) (stopped, savesStops bool) {
+// knowsStop reports whether a member has stopped as far as this node knows.
+func (c *cluster) knowsStop(p *peer) bool {
 	if p.hasHello {
-		return p.hello.State == wire.Guest, p.features&wire.SavesStops != 0
+		return p.hello.State == wire.Guest
 	}
-	restored := slices.Contains(c.restored, p.name)
-	return restored, restored
+	return slices.Contains(c.restored, p.name)
 }
 
 // listsAsStopped reports whether this node's hellos name a member as stopped.
 func (c *cluster) listsAsStopped(p *peer) bool {
-	stopped, _ := c.knowsStop(p)
+	stopped := c.knowsStop(p)
 	//mutant:stops-are-saved/return set false at 2
 	return stopped || slices.Contains(c.mayBeSaved.Stopped, p.name)
 }
@@ -114,7 +109,7 @@ func (c *cluster) awaitsStopRecord() bool { return c.hidesStop() && !c.wanted.Ha
 // updateClaim claims this node's part if that is safe, and gives it up when the node stops or is removed.
 func (c *cluster) updateClaim() {
 	met := countOf(c.roll, func(p *peer) bool {
-		knowsOfStart := p.listsNoStop || p.hasStated() && !slices.Contains(p.sawStop, c.self)
+		knowsOfStart := p.listsNoStop || p.hasSupport && !slices.Contains(p.sawStop, c.self)
 		return p == c.self || p.live && knowsOfStart
 	})
 	// Without a stop there are no witnesses, and half of the members show that the node has not been removed.
@@ -134,10 +129,7 @@ func (c *cluster) updateClaim() {
 // mayGivePartAway reports whether some peer would hear of this node's stop, and a majority has not failed. Otherwise
 // nobody could use the part, and this node could not claim it again after its restart.
 func (c *cluster) mayGivePartAway() bool {
-	working := countOf(c.roll, func(p *peer) bool {
-		stopped, _ := c.knowsStop(p)
-		return p.live || stopped
-	})
+	working := countOf(c.roll, func(p *peer) bool { return p.live || c.knowsStop(p) })
 	return c.present > 1 && working >= c.majority()
 }
 
@@ -147,7 +139,7 @@ func (c *cluster) updatePartRecord() {
 	if c.parts.LongestFill > 0 {
 		r.HasPart = c.keptPart
 		for _, p := range c.roll {
-			if stopped, savesStops := c.knowsStop(p); stopped && savesStops {
+			if p != c.self && c.knowsStop(p) {
 				r.Stopped = append(r.Stopped, p.name)
 			}
 		}
@@ -164,14 +156,11 @@ func (c *cluster) updatePartRecord() {
 func (c *cluster) mayUseStopped(stopped *peer, supporters []*peer) bool {
 	witnesses := 0
 	for _, p := range supporters {
-		if p != stopped && (!p.hasSupport || slices.Contains(p.sawStop, stopped)) {
+		if p != stopped && slices.Contains(p.sawStop, stopped) {
 			witnesses++
 		}
 	}
-	needed := c.majority()
-	if _, savesStops := c.knowsStop(stopped); savesStops {
-		needed = (len(c.members)-1)/2 + 1
-	}
+	needed := (len(c.members)-1)/2 + 1 // a majority of the other members
 	//mutant:stopped-part-needs-majority set true
 	return witnesses >= needed
 }

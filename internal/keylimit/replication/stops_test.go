@@ -62,22 +62,20 @@ func TestAPeerThatStillListsTheStopDoesNotCountTowardsAClaim(t *testing.T) {
 	equal(t, "claims it once the peer lists only another stop", b.heardSupport.HasPart, true)
 }
 
-func TestOneOfTwoNodesInheritsAPartOnlyFromAReleaseThatSavesStops(t *testing.T) {
-	for lacks, want := range map[wire.Features]int64{0: 1000, wire.SavesStops: 500} {
-		n := settled(t, []string{"a", "b"}, without(lacks))
-		n.divideEvenly()
-		k := n.conservedKey("a", "b")
-		n.peer("b").become(wire.Guest)
-		n.peer("b").die()
-		equal(t, "after the stop", n.part(k), want)
+func TestOneOfTwoNodesInheritsThePartOfTheOther(t *testing.T) {
+	n := settled(t, []string{"a", "b"})
+	n.divideEvenly()
+	k := n.conservedKey("a", "b")
+	n.peer("b").become(wire.Guest)
+	n.peer("b").die()
+	equal(t, "after the stop", n.part(k), 1000)
 
-		record := n.saveRecord()
-		n.restart()
-		n.UsePartRecord(record, true)
-		n.divideEvenly()
-		n.run(2 * time.Second)
-		equal(t, "after a crash of the other node", n.part(k), want)
-	}
+	record := n.saveRecord()
+	n.restart()
+	n.UsePartRecord(record, true)
+	n.divideEvenly()
+	n.run(2 * time.Second)
+	equal(t, "after a crash of the other node", n.part(k), 1000)
 }
 
 func TestAReturningMemberKeepsItsPartInUseWhileItsStopIsOnDisk(t *testing.T) {
@@ -97,13 +95,6 @@ func TestAReturningMemberKeepsItsPartInUseWhileItsStopIsOnDisk(t *testing.T) {
 	equal(t, "the stops that it reports then", c.heardSupport.Stopped, members())
 	_, differs := n.PartRecordToSave()
 	equal(t, "a further save is needed", differs, false)
-}
-
-// Such a release claims its part once it has met half of the members, whatever they report.
-func TestTheStopOfAnOlderReleaseIsNotSaved(t *testing.T) {
-	n, _, c := weighted(t, without(wire.SavesStops))
-	c.become(wire.Guest)
-	equal(t, "the saved stops", len(n.saveRecord().Stopped), 0)
 }
 
 func TestAStopIsAnnouncedOnlyOnceTheDiskHasLostThePart(t *testing.T) {

@@ -146,16 +146,13 @@ func (c *cluster) holdsPartFor(p *peer) bool {
 	return !p.live && p.serves() && !quietSince(p.returnedAt, p.lostAt) && c.now-p.lostAt < hold
 }
 
-// hasStated reports whether a peer has said where its part goes, or runs a release that never does.
-func (p *peer) hasStated() bool { return p.hasSupport || p.features&wire.StatesSupport == 0 }
-
 func (c *cluster) standingOf(p *peer) standing {
 	s := standing{stopped: p.hasHello && p.hello.State == wire.Guest}
 	current := p.rosterDiffersAt == 0 || c.now-p.rosterDiffersAt < c.deadAfter(p)
 	// A node that keeps stalling declares its peers dead late, but they give their parts to other nodes in time.
 	//mutant:part-follows-route/stall set true at 2
 	inContact := p == c.self || p.link.ContactSince(c.now-c.deadAfter(p))
-	s.supports = p.live && inContact && !s.stopped && current && p.hasStated()
+	s.supports = p.live && inContact && !s.stopped && current && p.hasSupport
 	switch {
 	case !p.live:
 		s.excused = inContact && (s.stopped || quietSince(p.returnedAt, p.lostAt))
@@ -291,12 +288,11 @@ func (c *cluster) sumParts(supporters []*peer) (sum int64) {
 	return min(sum, count.Whole)
 }
 
-// givesPart is true for a release that sends no Support. It cannot adopt a conserved limit, so the limit
-// is still pending. A node that is stopping may use its part while it is the only one that counts.
+// givesPart reports whether a supporter has a part to give.
+// A node that is stopping may use its part while it is the only one that counts.
 func (c *cluster) givesPart(p *peer) bool {
-	isOlderRelease := !p.hasSupport
 	selfIsGuest := p == c.self && c.state() == wire.Guest // as while this node is stopping
-	return p.lastSupport.HasPart || isOlderRelease || selfIsGuest
+	return p.lastSupport.HasPart || selfIsGuest
 }
 
 // reachable returns the members whose parts this node's side has, if all of them reach each other.

@@ -111,12 +111,6 @@ func TestAPeerGivesItsPartOnlyOnceItHasSaidToWhom(t *testing.T) {
 	b.restart()
 	n.run(heartbeat)
 	equal(t, "beside one that has just restarted so", n.part(n.conservedKey("a", "b")), 700)
-
-	n, b, c := weighted(t, without(wire.StatesSupport))
-	equal(t, "beside releases that never say it", n.part(n.conservedKey("a", "b")), 1000)
-	equal(t, "what those are sent", b.heardSupport, wire.Support{})
-	c.become(wire.Guest)
-	equal(t, "after one of them has stopped", n.part(n.conservedKey("a", "b")), 1000)
 }
 
 func TestAStoppedMembersPartNeedsAMajorityThatKnowsOfTheStop(t *testing.T) {

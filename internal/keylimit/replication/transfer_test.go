@@ -161,9 +161,9 @@ func (p *peer) reconnectCongested() {
 	n := p.n
 	p.withholdsAcks = true
 	n.run(time.Millisecond)
-	p.emit(p.link.Header(n.now, 0), encode(p.features.Announcement()))
+	p.emit(p.link.Header(n.now, 0), encode(wire.Announcement()))
 	n.flush()
-	p.emit(p.link.Header(n.now, 0), encode(p.features.Announcement()))
+	p.emit(p.link.Header(n.now, 0), encode(wire.Announcement()))
 	n.flush()
 	n.FillLink(p.name, 384)
 	p.announce()

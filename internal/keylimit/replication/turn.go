@@ -98,7 +98,7 @@ func (c *Core) read(from *peer, sentAt int64) {
 				c.owner.handleAdjustment(from, &a)
 			}
 		case wire.KindTokenResponse, wire.KindMonthlyResponse, wire.KindOverloadedResponse:
-			a := wire.TokenResponse{Monthly: kind == wire.KindMonthlyResponse, Overloaded: kind == wire.KindOverloadedResponse}
+			a := wire.TokenResponse{Monthly: kind == wire.KindMonthlyResponse}
 			a.Code(in)
 			if in.OK() && !c.owner.relay(&a) {
 				c.requester.handleResponse(from, &a)
@@ -132,7 +132,7 @@ func (c *Core) read(from *peer, sentAt int64) {
 			var h wire.LeaseReport
 			h.Code(in)
 			if in.OK() {
-				c.readLeaseReport(from, &h)
+				c.owner.handleLeaseReport(from, &h)
 			}
 		case wire.KindRecall:
 			var r wire.Recall
@@ -203,14 +203,6 @@ func (c *Core) readCommand(from *peer) {
 	request := pendingRequest{from: from, session: from.session, arrived: c.cluster.now, command: c.command}
 	if kept := c.deferRequest(request) || c.commander.handleCommand(request); kept {
 		c.command = nil
-	}
-}
-
-func (c *Core) readLeaseReport(from *peer, h *wire.LeaseReport) {
-	if features, ok := h.Features(); ok {
-		from.features = features
-	} else {
-		c.owner.handleLeaseReport(from, h)
 	}
 }
 
@@ -344,9 +336,6 @@ func (c *Core) helloTo(p *peer) wire.Hello {
 	h := wire.Hello{State: c.cluster.state(), HandedOver: p.hello.State == wire.Joining && c.replicator.handedOver(p)}
 	if c.cluster.hidesStop() {
 		h.State = wire.Demoted // owns no slots either, but its peers do not use its part when it is gone
-	}
-	if h.State == wire.Demoted && p.features&wire.TakesDemotions == 0 {
-		h.State = wire.Joining // the closest state that its release knows
 	}
 	c.voter.describe(p, &h)
 	return h

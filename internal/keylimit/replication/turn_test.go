@@ -29,8 +29,8 @@ func TestANodeTicksOftenOnlyWhileItAwaitsALivePeer(t *testing.T) {
 	equal(t, "with an adjustment for a dead peer", next(), replication.IdleTick)
 }
 
-func TestAChangeOfStateIsAnnouncedAtOnceToAnEarlierRelease(t *testing.T) {
-	n, b, _ := trio(t, without(wire.StatesSupport))
+func TestAChangeOfStateIsAnnouncedAtOnce(t *testing.T) {
+	n, b, _ := trio(t)
 	n.run(tick)
 	n.setMembers("b", "c")
 	equal(t, "the state", b.heard.State, wire.Leaving)

@@ -384,7 +384,7 @@ func TestAVoteHasTheKeysEarlierShardsWithoutTheirRefunds(t *testing.T) {
 	for _, shard := range []count.Copy{k.shard(2, 5), k.shard(3, 1), k.shard(4, 7), k.shard(5, 7), k.shard(6, 2), k.shard(7, 2), ending} {
 		b.send(strictCopy(shard))
 	}
-	b.send(strictCopy{ID: k.ID, Tag: 2}) // an earlier release's deletion must not erase a strict count
+	b.send(strictCopy{ID: k.ID, Tag: 2}) // a deletion must not erase a strict count
 	n.run(tick)
 	v := b.propose(k.shard(6, 3))
 	got := map[uint32]int64{}

@@ -188,7 +188,7 @@ func (ws *waitlists) send(w *waitlist) {
 	}
 	var recipients []*peer
 	for _, p := range ws.peers {
-		canReceive := p.features&wire.TakesWaitlists != 0 && p.link.Backlog() < backlogBusy
+		canReceive := p != ws.self && p.link.Backlog() < backlogBusy
 		// Between refreshes, only the peers with a waitlist for the same key get the changes.
 		if canReceive && (toAll || w.indexOf(p) >= 0) {
 			recipients = append(recipients, p)

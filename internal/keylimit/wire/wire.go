@@ -9,6 +9,7 @@ package wire
 import (
 	"time"
 
+	"github.com/subak-io/subak/internal/base/protocol"
 	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
@@ -59,25 +60,22 @@ const (
 	KindProposal
 	KindVote
 	KindLeaseReport
-	KindRight   // a counter shard and the right to increment it; only for a peer that has announced TakesRights
-	KindCommand // only for a peer that has announced TakesCommands
+	KindRight // a counter shard and the right to increment it
+	KindCommand
 	KindResult
-	// The next three are only for a peer that has announced TakesAdjustments.
 	KindAdjustment
 	KindMonthlyResponse // a TokenResponse with Monthly set
 	// KindExpiring has no fields. It begins a packet that its receiver must ignore if it is old,
 	// because the sender may since have sent the packet's adjustments to another node.
 	KindExpiring
-	// The next two are only for a peer that has announced TakesClasses.
 	KindClassRequest       // a TokenRequest with a Class
-	KindOverloadedResponse // a TokenResponse with Overloaded set
-	KindSpentCopy          // a shard of a spent quota; only for a peer that has announced KeepsSpent
-	// The next two are only for a peer that has announced AnnouncesClasses.
+	KindOverloadedResponse // read like KindTokenResponse, and not sent
+	KindSpentCopy          // a shard of a spent quota
 	KindClassState
 	KindRefusals
-	KindWaitlist    // only for a peer that has announced TakesWaitlists
-	KindSupport     // only for a peer that has announced StatesSupport
-	KindReliability // only for a peer that has announced TakesDemotions
+	KindWaitlist
+	KindSupport
+	KindReliability
 	kinds
 )
 
@@ -90,8 +88,7 @@ const (
 	Joining              // is receiving the counts of its future slots
 	Serving
 	Leaving // still serves, and is handing its counts over
-	// Demoted is a member that owns no slots, because its peers cannot rely on it. It is sent only to a peer
-	// that has announced TakesDemotions.
+	// Demoted is a member that owns no slots, because its peers cannot rely on it.
 	Demoted
 	states
 )
@@ -226,17 +223,12 @@ type TokenResponse struct {
 	// adjustments how many it spends beyond those. The flag is sent as the item's kind.
 	Monthly bool
 	Counted int64
-	// Overloaded is set if the request's class has recently been refused. It is sent as the item's kind.
-	Overloaded bool
 }
 
 // Kind returns the kind of the item.
 func (r *TokenResponse) Kind() Kind {
 	if r.Monthly {
 		return KindMonthlyResponse
-	}
-	if r.Overloaded {
-		return KindOverloadedResponse
 	}
 	return KindTokenResponse
 }
@@ -333,39 +325,11 @@ func (h *LeaseReport) Code(c *Coder) {
 	c.amount(&h.Tokens)
 }
 
-// Features is the set of item kinds that a node supports beyond those of v0.3.0. That release drops
-// the rest of a packet after an unknown kind, yet acknowledges the packet. So a feature may be used
-// only after the peer has announced it.
-type Features int64
+// announcementID cannot collide with the ID of a count, since those are odd.
+const announcementID = 2
 
-// The features.
-const (
-	TakesRights    Features = 1 << iota
-	TakesCommands           // and knows the causes Held and Banned
-	ArchivesMonths          // adds no item, but announces that the node keeps the counts of last month
-	TakesAdjustments
-	KeepsTotals // adds no item, but announces that the node adds what it admits to the monthly totals
-	TakesClasses
-	KeepsSpent
-	AnnouncesClasses
-	TakesWaitlists
-	StatesSupport
-	TakesDemotions
-	SavesStops // adds no item, but announces that the node needs a majority to claim its part after a stop
-
-	AllFeatures = TakesRights | TakesCommands | ArchivesMonths | TakesAdjustments | KeepsTotals | TakesClasses | KeepsSpent | AnnouncesClasses | TakesWaitlists | StatesSupport |
-		TakesDemotions | SavesStops
-)
-
-// featuresID cannot collide with the ID of a count, since those are odd.
-const featuresID = 2
-
-// Announcement returns the message that tells a peer which features this node supports. It is
-// encoded as a report on a nonexistent lease, so that v0.3.0 ignores it.
-func (f Features) Announcement() LeaseReport { return LeaseReport{ID: featuresID, Tokens: int64(f)} }
-
-// Features returns what the item announces, and whether it is an announcement.
-func (h *LeaseReport) Features() (Features, bool) { return Features(h.Tokens), h.ID == featuresID }
+// Announcement returns the item that precedes each hello. It is a report on a lease that does not exist.
+func Announcement() LeaseReport { return LeaseReport{ID: announcementID, Tokens: protocol.KeyFeatures} }
 
 // Recall asks a node to return its unspent tokens of a key. The response is a TokenReturn.
 type Recall struct{ ID uint64 }
