@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/base/atomicfile"
+	"github.com/subak-io/subak/internal/migrate"
 )
 
 // Path patterns of a month's files, relative to the data directory.
@@ -19,15 +20,12 @@ const (
 	recordPath = "records/%s.usage"
 	exportPath = "usage/%s.csv"
 	// The baseline is a copy of the last record file whose counts are all included in the cluster's
-	// replicated usage. Comparing the two shows what an older release has counted since (older.go).
+	// replicated usage. Comparing the two shows what that usage lacks (import.go).
 	baselinePath = "usage-baselines/%s.usage"
-	// The seal is an empty marker file whose presence shows that the record file is up to date. Old
-	// releases count only in the CSV and write no record. They delete the seal, because its name
-	// looks like one of their temporary files.
-	sealPath = "usage/%s.csv.0"
-	// Old releases that count only in the CSV move an unreadable CSV to this path, and restart
-	// counting from 0.
-	damagedPath = "usage/%s.damaged"
+	// The seal is an empty marker file whose presence shows that the record file is up to date.
+	// Without it, a CSV that differs from the record's export may have later counts.
+	sealPath    = "usage/%s.csv.0"
+	damagedPath = migrate.UsageSetAsidePath
 
 	monthLayout = "2006-01"
 	monthsKept  = 13
@@ -89,11 +87,11 @@ func (f *files) load() (b *Totals, exist bool, err error) {
 			f.notifyf(true, "neither %s nor %s is left, so this node counts %s from 0", f.path(recordPath), f.path(exportPath), f.month)
 		}
 	}
-	return f.migrate(b, export, found[damagedPath]), len(found) > 0, nil
+	return f.loadFromCSV(b, export, found[damagedPath]), len(found) > 0, nil
 }
 
 // recordIsCurrent reports whether the record that was just read has all the counts in export, the
-// CSV. An old release counts only in the CSV, and deletes the seal.
+// CSV.
 func (f *files) recordIsCurrent(export []byte, sealed bool) bool {
 	return sealed || export == nil || digest(export) == f.export
 }
@@ -122,11 +120,10 @@ func (f *files) readRecord(data []byte, sealed bool) *Totals {
 	return b
 }
 
-// migrate combines known, the totals from the record file, with the counts that an old release left
-// in CSV files. export is the content of the current CSV, and damaged is that of a CSV which the
-// old release could not read and moved aside. Either may be nil.
-func (f *files) migrate(known *Totals, export, damaged []byte) *Totals {
-	newest := unbounded(f.month)
+// loadFromCSV combines known, the totals from the record file, with the counts that only CSV files
+// have. export and damaged are the contents of exportPath and damagedPath. Either may be nil.
+func (f *files) loadFromCSV(known *Totals, export, damaged []byte) *Totals {
+	found := migrate.UsageFiles[*Totals]{Record: known, CSV: unbounded(f.month), SetAside: unbounded(f.month), CSVPath: f.path(exportPath)}
 	if export != nil {
 		b, warning, err := readSheet(f.month, export)
 		switch {
@@ -135,26 +132,22 @@ func (f *files) migrate(known *Totals, export, damaged []byte) *Totals {
 			return known
 		case warning != nil:
 			f.notifyf(true, "%s: %v; its lines are counted", f.path(exportPath), warning)
-		case bytes.Equal(b.CSV(f.node), export) && b.covers(known):
+		case bytes.Equal(b.CSV(f.node), export) && b.Covers(known):
 			f.export = digest(export) // safe to overwrite: the next export contains everything in this file
 		}
-		newest = b
+		found.CSV = b
 	}
 	if damaged != nil {
-		if b, _, err := readSheet(f.month, damaged); err == nil && b.covers(known) {
-			known = b
+		found.SetAsidePath = f.path(damagedPath)
+		if b, _, err := readSheet(f.month, damaged); err == nil {
+			found.SetAside = b
 		}
-		if !newest.covers(known) {
-			f.notifyf(true, "an older version could not read %s and restarted counting from 0; what can be read of it is added again", f.path(damagedPath))
-			return known.merge(newest)
-		}
-		f.notifyf(true, "an older version could not read %s and restarted counting from 0; unless you have merged that file, it is missing from the totals", f.path(damagedPath))
 	}
-	if !newest.covers(known) {
-		f.notifyf(true, "%s has less than before an older version ran; what that version has counted is missing from the totals", f.path(exportPath))
-		return known
+	totals, loss := migrate.Usage(found)
+	if loss != "" {
+		f.notifyf(true, "%s", loss)
 	}
-	return newest
+	return totals
 }
 
 // changed reports whether another program has modified or removed the CSV since it was written.
@@ -197,7 +190,7 @@ func (f *files) save(b *Totals) error {
 	if kept != "" {
 		f.notifyf(false, "%s was changed by another program; it is kept as %s, and written again", f.path(exportPath), kept)
 	}
-	if to := unusedName(f.path(damagedPath)); os.Rename(f.path(damagedPath), to) == nil { // an older release would overwrite this file
+	if to := unusedName(f.path(damagedPath)); os.Rename(f.path(damagedPath), to) == nil { // its counts are saved, and must not be added again
 		f.notifyf(false, "%s is now %s", f.path(damagedPath), to)
 	}
 	f.prune()

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/protocol"
 )
 
 // This file implements the handover of usage counts from a node that cannot keep them (the sender)
@@ -60,8 +62,7 @@ type Message struct {
 	ToDisk  bool        `json:"to_disk,omitempty"` // in an offer: the receiver must have persistent storage
 	Leaving bool        `json:"leaving,omitempty"` // in a ready message: the receiver is shutting down too
 	Counts  *packed     `json:"counts,omitempty"`
-	// Parts is set in ready and counts messages if the sending node's release also replicates its
-	// usage counts to all nodes (older.go).
+	// Parts is [protocol.ReplicatesUsage] in ready and counts messages. It is never read.
 	Parts bool `json:"parts,omitempty"`
 }
 
@@ -102,10 +103,9 @@ type Offer struct {
 
 // Sender hands the counts of one month over to a peer. It is not safe for concurrent use.
 type Sender struct {
-	Outcome     Outcome
-	Receiver    string  // set once a receiver is chosen
-	Totals      *Totals // the detached counts; set once a receiver is chosen
-	PeerIsOlder bool    // the receiver runs a release that does not replicate usage counts
+	Outcome  Outcome
+	Receiver string  // set once a receiver is chosen
+	Totals   *Totals // the detached counts; set once a receiver is chosen
 
 	offer       Offer
 	send        Send
@@ -155,9 +155,8 @@ func (g *Sender) Handle(now int64, from string, l Message) {
 			g.Receiver = from
 			g.ticket = l.Ticket
 			g.Totals = g.offer.Detach()
-			g.PeerIsOlder = !l.Parts
 			p := g.Totals.pack()
-			g.payload = mustMarshal(Message{Kind: counts, ID: l.ID, Ticket: l.Ticket, Counts: &p, Parts: true})
+			g.payload = mustMarshal(Message{Kind: counts, ID: l.ID, Ticket: l.Ticket, Counts: &p, Parts: protocol.ReplicatesUsage})
 			g.began = now
 			g.next = now
 			g.Step(now)
@@ -229,7 +228,7 @@ func (t *Receiver) Handle(now int64, from string, l Message) {
 			t.tickets[l.ID] = x
 		}
 		x.lastSeen = now
-		t.send(from, mustMarshal(Message{Kind: ready, ID: l.ID, Ticket: x.number, Leaving: leaving, Parts: true}))
+		t.send(from, mustMarshal(Message{Kind: ready, ID: l.ID, Ticket: x.number, Leaving: leaving, Parts: protocol.ReplicatesUsage}))
 	case l.Kind == counts && x != nil && x.number == l.Ticket:
 		x.lastSeen = now
 		if x.response == "" {

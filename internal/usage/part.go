@@ -15,7 +15,7 @@ import (
 //	account  id (8 bytes), name, requests, used, refusals, refused
 //
 // Numbers are signed varints, and strings are prefixed with their length. A count can be negative
-// after a refund, or in a part that cancels totals handed over to an older release.
+// after a refund, or in a part that cancels totals which have moved to another node (import.go).
 const PartFormat = "subak usage part 1\n"
 
 // partBytes limits the encoded size of one process's monthly usage, so that it fits in one RPC and

@@ -22,8 +22,7 @@ type record struct {
 	packed
 	Export string `json:"export"` // digest of the CSV that was written together with this record
 	// Process identifies the process that wrote the record. If it is set, the cluster's replicated
-	// usage includes all counts in the record. Older releases, which do not replicate usage, drop
-	// the field when they rewrite the record.
+	// usage includes all counts in the record.
 	Process uint64 `json:"process,omitempty"`
 }
 

@@ -23,7 +23,7 @@ type Config struct {
 	Names      bool
 	// Notify is called for problems with the files, and for repairs. It must not call the store.
 	Notify func(Notice)
-	// Import, if set, durably records counts that an older release added to the files. It must not
+	// Import, if set, durably records counts in the files that no part includes. It must not
 	// call the store. Process is a random, non-zero ID of this process.
 	Import  func(Import) error
 	Process uint64
@@ -156,11 +156,11 @@ func (s *Store) load(name string, m *month) error {
 		return err
 	}
 	m.files = f
-	m.saved.merge(found)
+	m.saved.Merge(found)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	m.totals.merge(m.saved)
-	m.own.merge(m.saved)
+	m.totals.Merge(m.saved)
+	m.own.Merge(m.saved)
 	m.dirty = m.dirty || exist // rewrite the files, to repair them or to remove tenant names if the configuration hides those
 	return nil
 }
@@ -187,7 +187,7 @@ func (s *Store) save(name string, m *month) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	m.unsaved, m.dirty = unsaved.merge(m.unsaved), true
+	m.unsaved, m.dirty = unsaved.Merge(m.unsaved), true
 	return err
 }
 
@@ -255,8 +255,8 @@ func (s *Store) Attach(b *Totals) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m := s.monthLocked(b.Month)
-	m.totals.merge(b)
-	m.unsaved.merge(b)
+	m.totals.Merge(b)
+	m.unsaved.Merge(b)
 	m.dirty = true
 }
 

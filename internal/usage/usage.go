@@ -2,13 +2,13 @@
 // memory.
 //
 // A [Store] (store.go) saves each month's [Totals] in a record file with a checksum, and exports
-// them as CSV for people (files.go). The CSV is read back only if the record is missing, or if an
-// older release has continued counting in the CSV (csvparse.go). A node that cannot keep its counts
+// them as CSV for people (files.go). The CSV is read back only if the record is missing, or if the
+// CSV may have later counts (csvparse.go). A node that cannot keep its counts
 // hands them over to a peer, at most once (handover.go).
 //
 // The usage of the entire cluster is the sum of one Totals per process, which package parts
-// replicates as "parts". part.go has their encoding, and older.go imports the counts of older
-// releases. Package accounts connects all this to a running node. Bills in money are kept by
+// replicates as "parts". part.go has their encoding, and import.go adds the counts that only
+// the files have. Package accounts connects all this to a running node. Bills in money are kept by
 // package spending.
 package usage
 
@@ -119,8 +119,8 @@ func (b *Totals) classes() []Class {
 	return slices.SortedFunc(maps.Keys(b.Classes), Class.Compare)
 }
 
-// merge adds the accounts of o, and returns b.
-func (b *Totals) merge(o *Totals) *Totals {
+// Merge adds the accounts of o, and returns b.
+func (b *Totals) Merge(o *Totals) *Totals {
 	for c, accounts := range o.Classes {
 		// Sorted, because the order determines which tenants are merged into Other.
 		for _, id := range slices.Sorted(maps.Keys(accounts)) {
@@ -147,9 +147,9 @@ func (b *Totals) Requests() (n int64) {
 	return n
 }
 
-// covers reports whether b could be a later state of o, that is, whether no class has fewer
+// Covers reports whether b could be a later state of o, that is, whether no class has fewer
 // requests or refusals in b.
-func (b *Totals) covers(o *Totals) bool {
+func (b *Totals) Covers(o *Totals) bool {
 	for c, accounts := range o.Classes {
 		if is, was := b.Classes[c].sum(), accounts.sum(); is.Requests < was.Requests || is.Refusals < was.Refusals {
 			return false

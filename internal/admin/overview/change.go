@@ -40,7 +40,6 @@ func findSuspect(t *table) *suspect {
 func lastTightening(r *row, history []api.PastChange) *suspect {
 	replaced := map[string]bool{}
 	for _, c := range history {
-		c.Effects = effectsOf(&c)
 		at := slices.IndexFunc(c.Effects.Limits, func(l api.LimitEffects) bool { return r.Subject == Subject{l.Kind, l.Name} })
 		if at < 0 && c.Effects.Partial { // it may have replaced anything
 			return nil

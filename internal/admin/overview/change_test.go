@@ -1,7 +1,6 @@
 package overview
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -53,43 +52,4 @@ func TestAChangeIsBlamedForAnHourAndShownForADay(t *testing.T) {
 			in.History[0].Undo = nil
 		}), []string{"bad", "", "", "|subak change$"}},
 	})
-}
-
-func TestTheChangeOfAnOlderReleaseIsBlamedOnlyIfItCanRefuseMore(t *testing.T) {
-	for line, blamed := range map[string]bool{
-		"limit 40/s -> 39/s":                     true,
-		"limit 40/s -> 41/s":                     false,
-		"limit 40/10s -> 5/s":                    false,
-		"limit 40/10s -> 3/s":                    true,
-		"limit 40/s -> 50/fortnight":             true,
-		"limit 40/s -> blocked":                  true,
-		"burst 5s -> 1s":                         true,
-		"burst 20 -> 10":                         true,
-		"burst 10 -> 20":                         false,
-		"burst $10 -> $20":                       false,
-		"burst default -> 20":                    true,
-		"shadow yes -> no":                       true,
-		"shadow no -> yes":                       false,
-		"default burst 40 -> 10":                 false,
-		"undoes the 9/s that subak limit set":    false,
-		"classes paid, free -> paid, free, bulk": true,
-	} {
-		in := calm(2)
-		in.flood(2, "free", 60)
-		in.change(time.Minute, "budget api: "+line, "subak apply")
-		if got := Judge(*in).Change; (got != nil) != blamed {
-			t.Errorf("%s: got %+v", line, got)
-		}
-	}
-}
-
-func TestTheChangeOfAnOlderReleaseShowsAllLinesOfTheRefusingLimitAndNoOthers(t *testing.T) {
-	own := []string{"budget api: burst 1s -> 2s", "budget api: limit 40/s -> 4/s"}
-	in := calm(2)
-	in.flood(2, "free", 60)
-	in.change(time.Minute, "budget other: limit 9/s -> 1/s", "subak apply")
-	in.History[0].Changes = append(in.History[0].Changes, own[0], own[1], "key limit api: limit 9/s -> 1/s")
-	if got := Judge(*in).Change; got == nil || !strings.HasSuffix(got.Words, "at n2: "+strings.Join(own, "; ")+".") {
-		t.Errorf("got %+v", got)
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/base/fault"
+	"github.com/subak-io/subak/internal/migrate/journal"
 	"github.com/subak-io/subak/internal/model/api"
 )
 
@@ -73,7 +74,9 @@ func (in *Input) idlePart(node string) {
 }
 
 func (in *Input) change(ago time.Duration, line, undo string) {
-	in.History = append(in.History, api.PastChange{Time: noon().Add(-ago), Node: "n2", By: "reload of the file", Changes: []string{line}, Undo: []string{undo}})
+	c := api.PastChange{Time: noon().Add(-ago), Node: "n2", By: "reload of the file", Changes: []string{line}, Undo: []string{undo}}
+	c.Effects = journal.Effects(c.Changes, c.Undo)
+	in.History = append(in.History, c)
 }
 
 func (in *Input) typedChange(ago time.Duration, e api.SettingEffect) {
@@ -266,7 +269,7 @@ func TestJudge(t *testing.T) {
 			in.refuse(2, keyCell("fp:1", "", 20))
 			in.change(9*time.Hour, "key limit per-key: limit 10/s and 5000/day -> 20/s and 50/day", "deploy the previous release")
 		}, []string{"warn 20/s refused (50 %): key fp:1 of key limit per-key, at n2.", "", "key set", "20/s and 50/day.|If that was a mistake, deploy the previous release.|"}},
-		{"an older release's longer burst is not blamed", func(in *Input) {
+		{"a longer burst is not blamed", func(in *Input) {
 			in.flood(4, "free", 60)
 			in.change(time.Minute, "budget api: burst 1s -> 5s", "subak apply -f PREVIOUS_FILE --revert")
 		}, []string{"warn", "", "60/s"}},

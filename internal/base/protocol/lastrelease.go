@@ -16,3 +16,15 @@ const (
 // ---
 
 // Announcements in calls between nodes, and in epochs.
+const (
+	// ReplicatesUsage is the field Parts of a handover of the tenants' usage. Without it, v0.10.0 adds the counts to
+	// the cluster's usage a second time, or subtracts them.
+	ReplicatesUsage = true
+	// ReadsPins is a flag in the gossip row's field ledger.TagSource. Without it, v0.10.0 refuses to set a pin.
+	ReadsPins = 1
+	// StripsTags is a field of the message with the hash secrets. Without it, v0.10.0 stops tagging the IDs of objects.
+	StripsTags = true
+	// CoversRateLimit is the Refusals of the first part of a node's most refused keys. Without it, v0.10.0 reports that
+	// overrides of ratelimit rules have no effect at that node.
+	CoversRateLimit = 1
+)

@@ -133,14 +133,14 @@ type PastChange struct {
 	// Concurrent is set if the change was merged with others that were made at the same time, so that parts of it
 	// may not be in force.
 	Concurrent bool `json:"concurrent,omitempty"`
-	// Effects is nil for an entry that an older release has written or rewritten.
+	// Effects is set only at the node that has read the history.
 	Effects *Effects `json:"-"`
 }
 
 // ByLimitCommand is the By of a change that no file or program has.
 const ByLimitCommand = "subak limit"
 
-// Effects says what a change means for the limits. Epochs store its JSON, and older releases ignore it.
+// Effects says what a change means for the limits. Epochs store its JSON.
 type Effects struct {
 	Limits []LimitEffects `json:"limits,omitempty"`
 	// Partial is set if more limits have changed than Limits has.

@@ -1,9 +1,10 @@
 package epoch
 
-import "slices"
+import "github.com/subak-io/subak/internal/migrate"
 
-// v0.7.0 knows only one program, and records its limits in Notes.Deployed: the [Declaration].Version of each limit,
-// and an entry for each class. This file converts that record in both directions, for an upgrade and its rollback.
+// While a cluster has one program, Notes.Deployed summarizes that program's declarations: the [Declaration].Version
+// of each limit, and an entry for each class. The epoch's ID covers it, so all nodes must write it alike. It is read
+// only from a stored epoch that has no record of the program in Notes.Sources.
 
 // deployedOf returns Notes.Deployed for a program's declarations.
 func deployedOf(declared Declarations) map[string]uint64 {
@@ -21,23 +22,17 @@ func deployedOf(declared Declarations) map[string]uint64 {
 }
 
 // migrateDeployed returns the declarations that Notes.Deployed stands for, given those of the program's present code.
-// It omits a limit that the code lacks and that has changed since, because an operator has then declared it.
 func (d *Document) migrateDeployed(inCode Declarations) Declarations {
 	out, values := Declarations{}, d.requestedValues()
 	for subject, inCluster := range d.Declarations() {
-		version, deployed := d.Notes.Deployed[subject]
-		if !deployed || !inCode.has(subject) && version != inCluster.Version {
-			continue
+		l := migrate.ProgramLimit{Subject: subject, InCluster: migrate.Declaration(inCluster)}
+		l.InCluster.Values = values[subject]
+		if x, ok := inCode[subject]; ok {
+			l.InCode = new(migrate.Declaration(x))
 		}
-		x := Declaration{Version: version, Values: values[subject]}
-		if version == inCode[subject].Version {
-			x.Values = inCode[subject].Values
+		if x, declared := migrate.ProgramDeclaration(d.Notes.Deployed, l); declared {
+			out[subject] = Declaration(x)
 		}
-		x.Classes = slices.DeleteFunc(inCluster.Classes, func(class string) bool {
-			_, ok := d.Notes.Deployed[subject+"/"+class]
-			return !ok
-		})
-		out[subject] = x
 	}
 	return out
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/migrate"
 	"github.com/subak-io/subak/internal/model/api"
 )
 
@@ -19,7 +20,7 @@ type setting struct {
 	part    part
 }
 
-// part is stored in Notes.Amended, where older releases read it too.
+// part is stored in Notes.Amended, so its values must not change.
 type part string
 
 const (
@@ -29,23 +30,14 @@ const (
 	otherPart      part = "settings"
 )
 
-// nodesSubject stands for the entire list. Older releases look for its first word.
+// nodesSubject stands for the entire list.
 const nodesSubject = "node list"
 
 func (s setting) stored() string { return s.subject + ": " + string(s.part) }
 
-// parseSetting also reads the entries of older releases, which name each node, and each field of a limit.
 func parseSetting(stored string) setting {
-	subject, name, _ := strings.Cut(stored, ": ")
-	switch p := part(name); {
-	case strings.HasPrefix(subject, "node "):
-		return setting{nodesSubject, otherPart}
-	case p == limitPart, p == allowancesPart, p == reservesPart:
-		return setting{subject, p}
-	case strings.HasSuffix(name, ": reservation"):
-		return setting{subject, reservesPart}
-	}
-	return setting{subject, otherPart}
+	subject, name, _ := strings.Cut(migrate.AmendedSetting(stored), ": ")
+	return setting{subject, part(name)}
 }
 
 // settings returns a hash of each setting. It uses sizes instead of d's own, and ignores the nodes' part in a budget.

@@ -29,8 +29,6 @@ type totals struct {
 	// The numbers of client requests whose usage counts were received from peers (taken), sent to
 	// peers (given), or written to the log (logged).
 	taken, given, logged atomic.Int64
-	imports              atomic.Int64 // number of transfers of totals to or from nodes of older releases
-	givenToOlder         atomic.Bool
 }
 
 func (t *totals) failure() error {

@@ -93,18 +93,10 @@ func (c *totalsTransfer) Accepts(offer usage.Message) (yes, leaving bool) {
 
 // Save implements usage.Sink.
 func (c *totalsTransfer) Save(from string, l usage.Message, b *usage.Totals) {
-	if !l.Parts {
-		c.addImport(usage.ImportOfReceived(l.ID, b))
-	}
 	c.totals.store.Attach(b)
 	c.totals.taken.Add(b.Requests())
 	_ = c.totals.flush() // if saving fails, these counts are later transferred together with the node's own
 	c.deps.Log.Info("usage taken over", "from", from, "month", b.Month, "requests", b.Requests(), "handover", handoverName(l.ID))
-}
-
-func (c *totalsTransfer) addImport(x usage.Import) {
-	_ = c.usage.addImport(x) // if saving fails, the counts stay in memory, and an alarm is raised
-	c.totals.imports.Add(1)
 }
 
 func handoverName(id uint64) string { return fmt.Sprintf("%016x", id) }
@@ -184,10 +176,6 @@ func (c *totalsTransfer) give(ctx context.Context, o usage.Offer) usage.Outcome 
 	case g.Totals == nil:
 	case g.Outcome == usage.Taken:
 		c.totals.given.Add(g.Totals.Requests())
-		if g.PeerIsOlder {
-			c.addImport(usage.ImportOfSent(o.ID, g.Totals))
-			c.totals.givenToOlder.Store(true)
-		}
 		c.deps.Log.Info("usage handed over", "to", g.Receiver, "month", o.Month, "requests", g.Totals.Requests(), "handover", handoverName(o.ID))
 	case g.Outcome == usage.Refused:
 		c.totals.store.Attach(g.Totals)

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/durable"
@@ -74,9 +73,7 @@ func (k *usageKind) request(ctx context.Context, to string, q *parts.Request) (*
 	defer cancel()
 	request, _ := json.Marshal(q) // cannot fail: only strings, bytes and integers
 	reply, err := k.accounts.deps.RPC.Call(ctx, to, usageMethod, request)
-	if errors.Is(err, peer.ErrUnsupported) {
-		return nil, parts.ErrUnsupported
-	} else if err != nil {
+	if err != nil {
 		return nil, err
 	}
 	a := &parts.Response{}
@@ -107,9 +104,8 @@ func (k *usageKind) count(c usage.Class, id epoch.TenantID, use usage.Account) {
 	k.parts.Update(now, func(own parts.Content) { own.(*usage.Totals).Add(c, id, use) })
 }
 
-// addImport records a change to this node's local totals that was made by, or exchanged with, an
-// older release, which does not replicate usage. The change is stored as a closed (final)
-// replicated part, so that the cluster-wide sum stays correct.
+// addImport records counts in this node's files that no part includes. They are stored as a closed
+// (final) replicated part, so that the cluster-wide sum is correct.
 func (k *usageKind) addImport(x usage.Import) error {
 	cfg := k.accounts.deps.Config
 	counts := usage.New(x.Counts.Month, tenantsSummed, cfg.Usage.Names)
@@ -131,7 +127,7 @@ func (k *usageKind) Load() (durable.Loaded, error) {
 	}
 	if a := k.accounts; a.deps.hasDisk() {
 		if err := a.totals.store.ImportFiles(); err != nil {
-			a.deps.Log.Warn("cluster.data_dir: `subak usage` may lack the totals of an older release until the next start", "err", err)
+			a.deps.Log.Warn("cluster.data_dir: `subak usage` may lack some counts of the usage files until the next start", "err", err)
 		}
 	}
 	_ = k.accounts.totals.flush()
@@ -167,7 +163,6 @@ func (k *usageKind) Save(final bool) error {
 func (k *usageKind) HandOver(ctx context.Context) error {
 	a := k.accounts
 	a.collect()
-	imports := a.totals.imports.Load()
 	var passing sync.WaitGroup
 	// A transfer in progress must wait for its confirmation, so it uses its own deadlines and
 	// ignores ctx.
@@ -180,12 +175,6 @@ func (k *usageKind) HandOver(ctx context.Context) error {
 	})
 	err := k.Replicator.HandOver(ctx)
 	passing.Wait()
-	if a.totals.imports.Load() != imports {
-		err = k.Replicator.HandOver(ctx)
-	}
-	if a.totals.givenToOlder.Load() && len(a.totals.store.Months(a.totals.volatile())) == 0 {
-		return nil // during a rollback, the remaining nodes run an older release, which needs only the transferred totals
-	}
 	return err
 }
 

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/migrate/journal"
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -35,6 +36,9 @@ func rollbackOf(source epoch.Source) api.Remedy {
 // History returns the latest changes that somebody asked for, newest first.
 func History(t loop.Turn) (history []api.PastChange) {
 	for _, e := range t.Core.Document().Journal {
+		if e.Effects == nil {
+			e.Effects = journal.Effects(e.Changes, e.Undo)
+		}
 		history = append(history, api.PastChange{
 			Time: time.UnixMilli(e.Millis).UTC(), Node: e.Node, By: e.By, Changes: e.Changes, Undo: e.Undo, Concurrent: e.Concurrent, Effects: e.Effects,
 		})

@@ -12,39 +12,21 @@ import (
 )
 
 // Every request is counted in two places: in the process's part (its replicated record), and in the
-// node's local totals, which are the only counts that v0.3.0 supports. The cluster's usage is the
-// sum of the parts alone. So every change that an older release makes to the totals must be
-// recorded as a separate part, called an import. There are three cases:
+// node's local totals. The cluster's usage is the sum of the parts alone. The files may have counts
+// that no part includes: a record without a process ID, or a CSV that is ahead of its record. Those
+// are recorded as a separate part, called an import.
 //
-//   - The older release has counted in this node's files. The import is the difference between the
-//     files and their baseline, a copy of the last record that the parts include. The difference is
-//     negative if the older release handed the totals over to another node, which then imports
-//     them.
-//   - A node with the older release hands its totals over to this node. The import is those totals.
-//   - A node with the older release receives this node's totals. The import is their negation,
-//     since that node may hand them back later.
-//
-// A handover between two nodes of this release changes no part.
+// The import is the difference between the files and their baseline, a copy of the last record that
+// the parts include. It is negative if the totals have moved to the files of another node, which then
+// imports them. A handover (handover.go) changes no part.
 
-// Import is a change that an older release made to a node's usage totals, and that the cluster's
-// replicated usage does not include yet.
+// Import is a change to a node's usage totals that the cluster's replicated usage does not include
+// yet.
 type Import struct {
 	// ID is derived from the event, so that repeating an import after a crash is idempotent. Of two
 	// imports with the same ID, the one with the higher Version replaces the other.
 	ID, Version uint64
 	Counts      *Totals
-}
-
-// ImportOfReceived returns a change that adds b to the cluster's replicated usage. Use it for
-// totals received from a node whose older release does not replicate usage.
-func ImportOfReceived(handover uint64, b *Totals) Import {
-	return Import{ID: handover, Version: 1, Counts: b}
-}
-
-// ImportOfSent returns a change that subtracts b from the cluster's replicated usage. Use it for
-// totals handed over to a node with an older release.
-func ImportOfSent(handover uint64, b *Totals) Import {
-	return Import{ID: handover, Version: 1, Counts: unbounded(b.Month).subtract(b)}
 }
 
 // subtract subtracts the counts of o, drops the accounts that become empty, and returns b.
@@ -70,7 +52,7 @@ func (b *Totals) subtract(o *Totals) *Totals {
 // Empty reports whether all counts of the account are zero.
 func (a Account) Empty() bool { return a == Account{Name: a.Name} }
 
-// ImportFiles finds the counts that an older release added to this node's files, in any month, and
+// ImportFiles finds the counts in this node's files that no part includes, in any month, and
 // passes them to [Config].Import. It does not modify the record files or the CSVs.
 func (s *Store) ImportFiles() (err error) {
 	s.disk.Lock()
@@ -91,7 +73,7 @@ func (s *Store) ImportFiles() (err error) {
 	return err
 }
 
-// unchanged reports whether the month's files show no sign that an older release has modified them:
+// unchanged reports whether the month's files show no sign of counts that the parts lack:
 // the seal file exists, and the record equals its baseline copy. This check avoids decoding every
 // month at startup.
 func (f *files) unchanged() bool {
@@ -101,7 +83,7 @@ func (f *files) unchanged() bool {
 	return err == nil && unsealed == nil && string(record) == string(baseline)
 }
 
-// importFound imports the counts that an older release added to the files. They are the difference
+// importFound imports the counts in the files that no part includes. They are the difference
 // between found, the totals just loaded, and the baseline, the totals that are already replicated.
 // It then saves found as the new baseline.
 func (s *Store) importFound(f *files, found *Totals) error {
@@ -123,8 +105,8 @@ func (s *Store) importFound(f *files, found *Totals) error {
 	}
 	switch {
 	case err != nil || absent && f.recordLost:
-		f.notifyf(true, "%s is missing or damaged, so `subak usage` lacks what an older release may have counted at this node in %s", f.path(baselinePath), f.month)
-	case !f.fromRecord && !found.covers(before):
+		f.notifyf(true, "%s is missing or damaged, so `subak usage` may lack some of what this node has counted in %s", f.path(baselinePath), f.month)
+	case !f.fromRecord && !found.Covers(before):
 		return nil // files were lost, but their counts are already replicated
 	default:
 		difference := found.Clone().subtract(before)
