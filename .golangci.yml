@@ -43,8 +43,8 @@ linters:
           allow: [$gostd, github.com/subak-io/subak/allocator]
           list-mode: strict
         enforce:
-          files: ["**/enforce/*.go", "**/enforce/internal/{admit,bucket,delegation,cause,meter,repeat,tenant}/*.go", "!$test"]
-          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce/internal, github.com/subak-io/subak/enforce/keyed, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/base/paged, github.com/subak-io/subak/internal/base/wide, github.com/subak-io/subak/internal/queue, github.com/subak-io/subak/internal/sharedbucket]
+          files: ["**/enforce/*.go", "**/enforce/{bucket,delegation,meter,tenant}/*.go", "**/enforce/internal/{admit,cause,repeat}/*.go", "!$test"]
+          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce/bucket, github.com/subak-io/subak/enforce/delegation, github.com/subak-io/subak/enforce/tenant, github.com/subak-io/subak/enforce/internal, github.com/subak-io/subak/enforce/keyed, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/base/paged, github.com/subak-io/subak/internal/base/wide, github.com/subak-io/subak/internal/queue, github.com/subak-io/subak/internal/sharedbucket]
           list-mode: strict
         leaves:
           files: ["**/internal/base/glob/*.go", "**/internal/base/paged/*.go", "**/enforce/keyed/*.go", "**/internal/base/wide/*.go", "**/internal/base/textfile/*.go", "!$test"]
@@ -95,7 +95,7 @@ linters:
       - path-except: '(^|/)(allocator|enforce|chaos/(nodes/history|schedule|timed)|internal/sim/(bound|engine)|gossip/wire|internal/(base/(glob|jsonscan|paged|wide)|cluster/lineage|core|gateway/(forecast|llm|objects)|model/epoch|keylimit/(count|overrides|replication|table|wire)|sharedbucket))/'
         linters: [forbidigo]
       # The frontends read clocks and wait.
-      - path: 'enforce/(answer|envoy|gate|internal/(charging|httpclient|httpserver|limitapi|modelcall|proxy|tokenwait|waiting)|limit|seats|tlsfiles)/'
+      - path: 'enforce/(answer|envoy|gate|httpserver|internal/(charging|httpclient|modelcall|tokenwait|waiting)|limit|limitapi|proxy|seats|tlsfiles)/'
         linters: [forbidigo]
       # The goroutine that runs the pure core supplies it with the time.
       - path: 'internal/core/loop/'

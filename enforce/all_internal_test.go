@@ -14,7 +14,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce/internal/admit"
-	"github.com/subak-io/subak/enforce/internal/tenant"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
 // pair is two budgets of two classes each. The reference model of DecideAll is a second pair. That

@@ -3,7 +3,7 @@ package enforce
 import (
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/bucket"
 )
 
 // Allowance caps the units that a limiter admits in long windows, such as a day and a month, in

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/internal/binding"
-	"github.com/subak-io/subak/enforce/internal/bucket"
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/enforce/internal/tenant"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
 // Binding is the most restrictive limit that applies to one request, as it was configured, with the

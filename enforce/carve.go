@@ -2,7 +2,7 @@ package enforce
 
 import (
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce/internal/delegation"
+	"github.com/subak-io/subak/enforce/delegation"
 )
 
 // Hold is a rate of one class that is delegated to a proxy, such as Envoy, until a given time. The

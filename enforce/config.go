@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/bucket"
 )
 
 // MaxClasses is the highest number of classes of one budget.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce/internal/meter"
+	"github.com/subak-io/subak/enforce/meter"
 )
 
 // EstimatorConfig tunes a demand estimate. The zero value means the defaults.

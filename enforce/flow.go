@@ -3,7 +3,7 @@ package enforce
 import (
 	"strings"
 
-	"github.com/subak-io/subak/enforce/internal/tenant"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
 // Priority is the priority that a client requests. It orders the requests of one tenant in a fair

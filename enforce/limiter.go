@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce/bucket"
+	"github.com/subak-io/subak/enforce/delegation"
 	"github.com/subak-io/subak/enforce/internal/admit"
-	"github.com/subak-io/subak/enforce/internal/bucket"
-	"github.com/subak-io/subak/enforce/internal/delegation"
 	"github.com/subak-io/subak/enforce/internal/repeat"
-	"github.com/subak-io/subak/enforce/internal/tenant"
+	"github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/internal/adapt"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )

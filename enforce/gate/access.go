@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/enforce/internal/shadowlog"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/internal/accesslog"
 )
 

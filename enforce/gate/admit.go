@@ -4,11 +4,11 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/subak-io/subak/enforce/httpserver"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/charging"
-	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
-	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/internal/base/forwarding"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 	"github.com/subak-io/subak/internal/queue"

@@ -11,11 +11,11 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/httpserver"
 	"github.com/subak-io/subak/enforce/internal/charging"
-	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/enforce/internal/incoming"
-	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/enforce/orca"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/enforce/route"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/cost"
-	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/enforce/route"
 	"github.com/subak-io/subak/enforce/shed"
 	"github.com/subak-io/subak/internal/accesslog"

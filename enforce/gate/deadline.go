@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/subak-io/subak/enforce/httpserver"
 	"github.com/subak-io/subak/enforce/internal/admit"
-	"github.com/subak-io/subak/enforce/internal/httpserver"
 )
 
 // A proxy that gets no response to a check in time usually admits the request. So the proxy states its

@@ -7,8 +7,8 @@
 // Read these files under enforce/ in this order. The functions that they call elsewhere can be
 // understood from their names.
 //
-//  1. internal/httpserver/server.go accepts the connection. The handler is called by
-//     internal/httpserver/fastpath.go for a simple request, and otherwise by net/http.
+//  1. httpserver/server.go accepts the connection. The handler is called by
+//     httpserver/fastpath.go for a simple request, and otherwise by net/http.
 //  2. gate/serve.go is that handler. It matches and admits, and then forwards or refuses.
 //  3. gate/rules.go finds the charges. internal/match/match.go parses and matches the request.
 //  4. gate/admit.go charges the key limits (package internal/keycheck), and then the budgets,
@@ -16,17 +16,17 @@
 //  5. internal/charging/bill.go creates an admission ticket for each charge, and submits them to
 //     DecideAll in internal/admit/all.go.
 //  6. internal/admit/ticket.go decides one ticket: it resolves the class, takes tokens and counts.
-//  7. internal/tenant/tenant.go finds the tenant, if there is one, and charges its own limits.
-//  8. internal/bucket/take.go takes the tokens from the class and the budget.
+//  7. tenant/tenant.go finds the tenant, if there is one, and charges its own limits.
+//  8. bucket/take.go takes the tokens from the class and the budget.
 //  9. gate/respond.go sends a refusal for the limit from step 11. That ends a refused request.
-//  10. internal/proxy/forward.go and outbound.go build the request for the backend. send in
-//     gate/backends.go then calls internal/proxy/send.go, which tries one backend after another.
+//  10. proxy/forward.go and outbound.go build the request for the backend. send in
+//     gate/backends.go then calls proxy/send.go, which tries one backend after another.
 //  11. internal/admit/binding.go finds the most restrictive limit, for the quota headers.
-//  12. internal/proxy/relay.go relays the response to the client.
+//  12. proxy/relay.go relays the response to the client.
 //
 // Other steps apply only if they are configured:
 //
-//   - Before steps 3 and 4: limits on requests in flight (internal/proxy/concurrency.go, which also
+//   - Before steps 3 and 4: limits on requests in flight (proxy/concurrency.go, which also
 //     refuses CONNECT and loops, and slots.go).
 //   - Before step 3, and in steps 9 and 12: clearances and the pages for browsers (gate/clearance.go).
 //   - In steps 4 to 8: the deadline of a check from another proxy (gate/deadline.go).
@@ -35,11 +35,11 @@
 //   - From step 5 to step 12: costs measured from the response (internal/charging/measure.go).
 //   - In step 6: several tickets, of which all or none are charged (internal/admit/all.go).
 //   - After step 7: in a fair class, the capacity that a tenant must leave for other tenants
-//     (internal/tenant/reserve.go).
+//     (tenant/reserve.go).
 //   - In step 8: a bucket that holds a period (internal/admit/period.go).
 //   - After step 8: a wait for tokens from peers (internal/charging/fetch.go).
 //   - After step 9: a connection with too many refusals is paused (gate/pause.go).
-//   - In step 10: failover between backends with budgets (internal/proxy/failover.go).
+//   - In step 10: failover between backends with budgets (proxy/failover.go).
 //   - In step 12: pacing of the response by an egress budget (internal/charging/egress.go).
 //
 // Calls to language models take further steps, in gate/models.go and package internal/modelcall. A
@@ -53,7 +53,7 @@
 //     (add_headers in the file).
 //   - On refusals, or for quotas: package [answer], called from respond.go. Envoy's headers are in
 //     enforce/envoy/respond.go, and the proxy configurations in docs/guides copy them by name.
-//   - On requests to backends: outbound.header in internal/proxy/outbound.go.
+//   - On requests to backends: outbound.header in proxy/outbound.go.
 //   - On relayed responses: addRelayedHeaders in respond.go, and quotafields.go for a backend's
 //     own quota headers.
 //   - To classify by a header, set [Match].Headers or [TenantSource].Header. The forwarding

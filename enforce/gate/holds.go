@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/httpserver"
+	"github.com/subak-io/subak/enforce/httpserver"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
-	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/enforce/proxy"
 )
 
 // proxiedHolds settles the holds of a proxied request. Each hold is settled before the client can

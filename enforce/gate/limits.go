@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/httpserver"
+	"github.com/subak-io/subak/enforce/httpserver"
 	"github.com/subak-io/subak/enforce/tlsfiles"
 )
 

@@ -5,10 +5,10 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/httpserver"
+	"github.com/subak-io/subak/enforce/httpserver"
 )
 
-// This file reports requests to their connections, for Limits.Refusals. internal/httpserver/pause.go
+// This file reports requests to their connections, for Limits.Refusals. httpserver/pause.go
 // does the pausing.
 
 const (

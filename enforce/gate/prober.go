@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/charging"
-	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/enforce/orca"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/enforce/route"
 	"github.com/subak-io/subak/internal/base/fault"
 )

@@ -5,11 +5,11 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/subak-io/subak/enforce/httpserver"
 	"github.com/subak-io/subak/enforce/internal/charging"
-	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
-	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/enforce/internal/waiting"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/internal/queue"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/enforce/internal/httpserver"
+	"github.com/subak-io/subak/enforce/httpserver"
 	"github.com/subak-io/subak/internal/base/fastpath"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/subak-io/subak/enforce/answer"
-	"github.com/subak-io/subak/enforce/internal/httpserver"
-	"github.com/subak-io/subak/enforce/internal/limitapi"
+	"github.com/subak-io/subak/enforce/httpserver"
+	"github.com/subak-io/subak/enforce/limitapi"
 	"github.com/subak-io/subak/internal/base/capacity"
 )
 

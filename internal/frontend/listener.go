@@ -39,7 +39,7 @@ func (d *listener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // FastPathAwaitsBodies gives the listener the server's fast path, on the same terms as a bare gate.
-// See FastHandler in enforce/internal/httpserver.
+// See FastHandler in enforce/httpserver.
 func (*listener) FastPathAwaitsBodies() bool { return false }
 
 func (d *listener) listen(address string, at int, name string) (l net.Listener, err error) {

@@ -3,7 +3,7 @@ package admit
 import (
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/keyed"
 	"github.com/subak-io/subak/internal/base/wide"

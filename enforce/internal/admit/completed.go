@@ -1,7 +1,7 @@
 package admit
 
 import (
-	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
 

@@ -3,9 +3,9 @@ package admit
 import (
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/enforce/internal/tenant"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
 // A request that finds no token may wait while its node fetches stored tokens from peers. This file has

@@ -3,10 +3,10 @@ package admit
 import (
 	"sync/atomic"
 
-	"github.com/subak-io/subak/enforce/internal/bucket"
-	"github.com/subak-io/subak/enforce/internal/delegation"
+	"github.com/subak-io/subak/enforce/bucket"
+	"github.com/subak-io/subak/enforce/delegation"
 	"github.com/subak-io/subak/enforce/internal/repeat"
-	"github.com/subak-io/subak/enforce/internal/tenant"
+	"github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/internal/adapt"
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/billstate"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
-	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/enforce/internal/tokenwait"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/internal/gateway/forecast"
 	"github.com/subak-io/subak/internal/gateway/llm"
 )

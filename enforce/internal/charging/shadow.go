@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/subak-io/subak/enforce/httpserver"
 	"github.com/subak-io/subak/enforce/internal/admit"
-	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/tokenwait"
 	"github.com/subak-io/subak/enforce/internal/waiting"

@@ -13,7 +13,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/subak-io/subak/enforce/cost"
-	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce/internal/incoming"
-	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/enforce/proxy"
 )
 
 // Several steps of a request may need its body, and each asks for it.

@@ -23,7 +23,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/modelcall"
-	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/internal/base/calendar"
 	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/gateway/forecast"

@@ -10,7 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/subak-io/subak/enforce/internal/incoming"
-	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/internal/base/methodoverride"
 	"github.com/subak-io/subak/internal/gateway/objects"
 )

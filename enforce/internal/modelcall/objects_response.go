@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/enforce/proxy"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/incoming"
-	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 

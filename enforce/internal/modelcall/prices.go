@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/incoming"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
-	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/internal/gateway/jobs"
 	"github.com/subak-io/subak/internal/gateway/llm"
 	"github.com/subak-io/subak/internal/gateway/pricing"

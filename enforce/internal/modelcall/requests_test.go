@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/subak-io/subak/enforce/internal/charging"
-	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/internal/gateway/objects"
 )
 
