@@ -43,7 +43,7 @@ linters:
           allow: [$gostd, github.com/subak-io/subak/allocator]
           list-mode: strict
         enforce:
-          files: ["**/enforce/*.go", "**/enforce/{bucket,delegation,meter,tenant}/*.go", "**/enforce/internal/{admit,cause,repeat}/*.go", "!$test"]
+          files: ["**/enforce/*.go", "**/enforce/{bucket,delegation,meter,tenant}/*.go", "**/enforce/internal/{cause,repeat}/*.go", "!$test"]
           allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce/bucket, github.com/subak-io/subak/enforce/delegation, github.com/subak-io/subak/enforce/tenant, github.com/subak-io/subak/enforce/internal, github.com/subak-io/subak/enforce/keyed, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/base/paged, github.com/subak-io/subak/internal/base/wide, github.com/subak-io/subak/internal/queue, github.com/subak-io/subak/internal/sharedbucket]
           list-mode: strict
         leaves:

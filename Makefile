@@ -46,7 +46,7 @@ test-repeat: ## find tests that fail at random: TIMES=20 shuffled runs; PACKAGES
 	@scripts/test-repeat.sh $(or $(TIMES),20) $(or $(JOBS),1) $(or $(PACKAGES),./...)
 
 # make faults takes the packages of the binary and of the library, unless PACKAGES names others.
-CORE    = ./allocator/... ./gossip/wire ./enforce/bucket ./enforce/internal/{admit,match} ./internal/core/{membership,change,share} \
+CORE    = ./allocator/... ./gossip/wire ./enforce ./enforce/{bucket,internal/match} ./internal/core/{membership,change,share} \
     ./internal/keylimit/{count,replication} ./internal/sharedbucket
 SHIPPED = $$($(GO) list -deps -f '{{if and .Module .Module.Main}}{{.ImportPath}}{{end}}' . ./cmd/subak ./enforce/...)
 

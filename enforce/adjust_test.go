@@ -9,10 +9,10 @@ import (
 
 func TestDebtIsRepaidFirstEvenByASuccessor(t *testing.T) {
 	old, r := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(100)), enforce.Request{Cost: 10}
-	v := old.DecideRequest(1e9, r)
-	old.Adjust(5e9, r, v, 200) // tokens that overflowed in the meantime do not repay the debt
+	v := old.DecideRequest(1e9, &r, nil)
+	restored(old, r, v).Adjust(5e9, 200) // tokens that overflowed in the meantime do not repay the debt
 	l := old.Succeed(5e9, enforce.LimiterConfig{Classes: 2}, []int{-1, 0}, perSecond(0, 100))
-	old.Adjust(5e9, r, v, 100)
+	restored(old, r, v).Adjust(5e9, 100)
 	wantDrain(t, l, 7e9, 1, 0)
 	wantDrain(t, l, 7505*ms, 1, 50)
 	if got := offered(l, 1).Admitted; got != 360 {
@@ -22,9 +22,9 @@ func TestDebtIsRepaidFirstEvenByASuccessor(t *testing.T) {
 
 func TestARefundFillsNoMoreThanTheBucketAndLowersNoCount(t *testing.T) {
 	l, r := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(100)), enforce.Request{Cost: 80}
-	v := l.DecideRequest(2e9, r)
+	v := l.DecideRequest(2e9, &r, nil)
 	before := offered(l, 0)
-	l.Adjust(2500*ms, r, v, -70)
+	restored(l, r, v).Adjust(2500*ms, -70)
 	if offered(l, 0) != before {
 		t.Errorf("counts fell from %+v to %+v", before, offered(l, 0))
 	}
@@ -37,8 +37,8 @@ func TestARefundFillsNoMoreThanTheBucketAndLowersNoCount(t *testing.T) {
 func TestABoundedTenantPaysItsDebt(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1, Tenants: []enforce.TenantConfig{{Rate: allocator.Unit, Keys: 1}}}, perSecond(1000))
 	r := requestOf("a", 1)
-	l.Adjust(1e9, r, l.DecideRequest(1e9, r), 600)
-	if l.DecideRequest(601e9, r).OK || !l.DecideRequest(603e9, r).OK {
+	restored(l, r, l.DecideRequest(1e9, &r, nil)).Adjust(1e9, 600)
+	if l.DecideRequest(601e9, &r, nil).OK || !l.DecideRequest(603e9, &r, nil).OK {
 		t.Error("want a debt of 600 at 1/s to take 600 s")
 	}
 }

@@ -12,13 +12,14 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/base/clock"
 )
 
 func benchLimiter(now int64, perSecond allocator.Rate) *enforce.Limiter {
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, now)
 	r := perSecond * allocator.Unit
-	l.SetSchedule(now-int64(time.Hour), []enforce.Step{{
+	l.Schedule().Set(now-int64(time.Hour), []bucket.Step{{
 		Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r / 2, r / 2},
 	}})
 	return l
@@ -136,6 +137,6 @@ func BenchmarkDecideClient(b *testing.B) {
 	l := benchLimiter(clk.Now(), wide)
 	b.ReportAllocs()
 	for b.Loop() {
-		l.DecideClient(clk.Now(), 0, 1, 12345)
+		l.DecideRequest(clk.Now(), &enforce.Request{Cost: 1, Client: 12345}, nil)
 	}
 }

@@ -1,14 +1,13 @@
 package enforce
 
 import (
-	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/internal/binding"
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/enforce/tenant"
 )
 
 // Binding is the most restrictive limit that applies to one request, as it was configured, with the
@@ -16,53 +15,126 @@ import (
 // Reset, Renews and Cause. Package answer renders it.
 type Binding = binding.Limit
 
-// Cause explains a refusal in more detail than a [Reason]. String returns its name, Words returns a
-// human-readable clause, and Final reports whether a retry can never succeed. The zero value means
-// not refused.
-type Cause = cause.Cause
-
-// Written is a budget's cluster-wide limit as it appears in the configuration. A limiter enforces
-// only its node's share of that limit.
-type Written struct {
-	Limit  allocator.Rate
-	Period time.Duration // the configured period, such as a minute; 0 means a second
-	Unit   string        // requests, bytes or another plural
-	// Most[k] is the maximum part of Limit that class k can get, as a rate. If Most is nil, every
-	// class can get the entire limit.
-	Most []allocator.Rate
-	// ForTenant marks a [TenantRule].Limit that was configured explicitly for its tenant. Such a
-	// limit replaces the class's per-tenant limit, and a Limit of 0 blocks the tenant.
-	ForTenant bool
+// Binding returns the limit to report to the client of a decided ticket: the limit that refused the
+// request, or else the limit that the client will reach first. A new kind of limit must be added to
+// both refusing and tightest.
+func (t *Ticket) Binding(now int64) binding.Limit {
+	switch {
+	case t.OK() || t.why == cause.Sibling:
+		return t.Left(now)
+	case !t.Limiter.Has(t.Request.Class):
+		return binding.Limit{Window: time.Second, Cause: cause.UnknownClass}
+	}
+	return t.refusing(t.Limiter.buckets.At(now))
 }
 
-// SetWritten sets the configured limit that responses report to clients. By default, they report
-// the size of this node's bucket. A limiter created by Succeed does not inherit the setting.
-func (l *Limiter) SetWritten(w Written) {
-	whole := binding.AsWritten(w.Limit, w.Period)
-	classes := make([]binding.Limit, l.Classes())
-	for k := range classes {
-		classes[k] = whole
-		if k < len(w.Most) && w.Most[k] < w.Limit {
-			classes[k] = binding.About(w.Most[k], whole.Window)
-		}
-		classes[k].Unit = w.Unit
+// Left returns the limit that the client will reach first, with its remaining quota. Unlike
+// Binding, it ignores whether the ticket was refused.
+func (t *Ticket) Left(now int64) binding.Limit {
+	l, r := t.Limiter, &t.Request
+	if !l.Has(r.Class) {
+		return binding.Limit{Window: time.Second}
 	}
-	l.buckets.SetWritten(&bucket.Written{Classes: classes, Limit: w.Limit, Most: slices.Clone(w.Most), Own: w.ForTenant, Blocked: w.ForTenant && w.Limit == 0})
+	if table := l.tenants[r.Class]; table != nil && t.valid() {
+		table.AdvanceRound(now)
+		t.refreshTenant(l.markOf(now, r).Repeat())
+	} else {
+		t.tenant.Reset()
+	}
+	return t.tightest(l.buckets.At(now))
+}
+
+// tightest chooses the limit with the fewest units remaining, with one exception. If the class's
+// bucket refills faster than the tenant's and is still half full, the tenant's own limit is chosen,
+// because the tenant will reach that limit first.
+func (t *Ticket) tightest(v bucket.View) binding.Limit {
+	q := t.tenant.Spendable(v, v.Bucket(t.Request.Class))
+	l, rate := t.tenant.Tightest(v)
+	if !l.Exists() || classIsTighter(q, l.Remaining, rate) {
+		l = v.Limit(t.Request.Class, q)
+	}
+	l.Tighten(v.Allowance(0))
+	return l
+}
+
+// classIsTighter reports whether a tenant will exhaust its class's bucket q before its own limit,
+// which has the given remaining units and rate.
+func classIsTighter(q bucket.Quota, remaining int64, rate allocator.Rate) bool {
+	return q.Tokens < remaining && (q.Rate < rate || 2*q.Tokens < q.Cap)
+}
+
+// refusing describes the limit that the ticket's cause names.
+func (t *Ticket) refusing(v bucket.View) (l binding.Limit) {
+	wait := t.StaggeredRetryAfter(v.Now()) // also refreshes the tenant state
+	why := t.why
+	switch {
+	case why == cause.Allowance:
+		l = v.Allowance(t.Request.Cost)
+	case t.why.OfTenant():
+		l = t.tenant.Refusing(v, t.why)
+	}
+	if !l.Exists() {
+		l = v.Limit(t.Request.Class, v.Bucket(t.Request.Class))
+		l.Reset = 0
+	}
+	if l.Renews && l.Remaining >= t.Request.Cost { // the node's allowance balance was refilled after the refusal
+		l.Reset, l.Renews = 0, false
+	}
+	l.Cause = why
+	if !why.Final() {
+		t.preferExhausted(&l, v.Allowance(t.Request.Cost), cause.Allowance)
+		t.preferExhausted(&l, t.tenant.Refusing(v, cause.TenantAllowance), cause.TenantAllowance)
+	}
+	l.Remaining, l.Reset = 0, max(l.Reset, wait)
+	return l
+}
+
+// preferExhausted replaces l by an exhausted allowance if that allowance requires a longer wait.
+func (t *Ticket) preferExhausted(l *binding.Limit, allowance binding.Limit, why cause.Cause) {
+	if allowance.Renews && allowance.Remaining < t.Request.Cost && allowance.Reset > l.Reset {
+		*l = allowance
+		l.Cause = why
+	}
+}
+
+// Binds reports whether limit a rather than b should be reported to the client, where both belong
+// to charges of one request. A limit that refused wins over one that admitted. Of two refusals, a
+// permanent one wins, or else the longer wait. Of two admissions, the limit with fewer remaining
+// requests wins.
+func Binds(a *binding.Limit, costA int64, b *binding.Limit, costB int64) bool {
+	switch {
+	case (a.Cause == cause.None) != (b.Cause == cause.None):
+		return b.Cause == cause.None
+	case a.Cause == cause.None:
+		return a.Remaining/max(costA, 1) < b.Remaining/max(costB, 1)
+	case a.Cause.Final() || b.Cause.Final():
+		return !b.Cause.Final()
+	}
+	return a.Reset > b.Reset
+}
+
+// lastRefusals holds the time of a class's last refusal for each cause, or 0. An entry is written
+// at most once per lastRefusalStep, so that a flood of refusals causes almost no contended writes.
+type lastRefusals [cause.Count]atomic.Int64
+
+const lastRefusalStep = int64(time.Second)
+
+func (l *Limiter) recordRefusal(now int64, class int, why cause.Cause) {
+	if last := &l.lastRefusals[class][why]; last.Load() == 0 || now-last.Load() > lastRefusalStep {
+		last.Store(now | 1)
+	}
 }
 
 // RefusedSince returns the causes for which a class has refused requests since the given time, or
 // would have in shadow mode. It is accurate to one second.
-func (l *Limiter) RefusedSince(since int64, class int) []Cause {
-	if !l.admitter.Has(class) {
+func (l *Limiter) RefusedSince(since int64, class int) (causes []cause.Cause) {
+	if !l.Has(class) {
 		return nil
 	}
-	return l.admitter.RefusedSince(since, class)
+	for why := range cause.Cause(cause.Count) {
+		if last := l.lastRefusals[class][why].Load(); last != 0 && last >= since {
+			causes = append(causes, why)
+		}
+	}
+	return causes
 }
-
-// TenantRefusal is a tenant's most recent refusal at this node. Its fields are Cause and Ago (the
-// time since the refusal).
-type TenantRefusal = tenant.Refusal
-
-// Refusals returns the most recent refusal of each tenant that [Fair.Collect] reports by name,
-// keyed by [TenantLabel].
-func (f *Fair) Refusals(now int64) map[string]TenantRefusal { return f.tenants.Fair().Refusals(now) }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce/bucket"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
 // MaxClasses is the highest number of classes of one budget.
@@ -51,10 +52,10 @@ type LimiterConfig struct {
 	Tenants []TenantConfig
 	// Fair[k] makes the tenants of class k share the class by weight. nil or a nil entry means
 	// first come, first served. A limiter with a fair class ignores CoarseClock.
-	Fair []*FairConfig
+	Fair []*tenant.FairConfig
 	// Allowance, if set, is also charged for every request; its refusals have the reason
 	// BudgetEmpty. The limiter then ignores Cores and CoarseClock.
-	Allowance *Allowance
+	Allowance *bucket.Allowance
 }
 
 // Defaults of LimiterConfig.
@@ -128,32 +129,26 @@ type TenantConfig struct {
 	Rate allocator.Rate
 	// Burst sets the size of a tenant's bucket to its rate x Burst, and at least two requests of
 	// LargestCost. A new tenant starts with rate x Burst tokens. 0 means Period. If Period is 0
-	// too, the limiter's burst applies, with a minimum of DeepRequests in a fair class.
+	// too, the limiter's burst applies, with a minimum of bucket.DeepRequests in a fair class.
 	Burst time.Duration
 	// Period is the period for which Rate was configured, such as a minute; 0 means a second.
 	Period time.Duration
 	// Keys is the number of tenants that the table of tenant buckets is sized for, at 64 bytes
-	// each. 0 means DefaultKeys. Beyond that number, the tenants with the fullest buckets are
+	// each. 0 means tenant.DefaultKeys. Beyond that number, the tenants with the fullest buckets are
 	// evicted, and are treated as new when they return.
 	Keys int
 }
-
-// Bounds of TenantConfig.Keys.
-const (
-	DefaultKeys = 100_000
-	MaxKeys     = 1 << 24
-)
 
 func (c TenantConfig) validate() error {
 	if c == (TenantConfig{}) {
 		return nil
 	}
 	var errs []error
-	if c.Share < 0 || c.Share > 1_000_000 || c.Rate < 0 || c.Rate > MaxRate || (c.Share == 0) == (c.Rate == 0) {
-		errs = append(errs, fmt.Errorf("share %d and rate %d: want one of them, within 1..1000000 or 1..%d", c.Share, c.Rate, MaxRate))
+	if c.Share < 0 || c.Share > 1_000_000 || c.Rate < 0 || c.Rate > bucket.MaxRate || (c.Share == 0) == (c.Rate == 0) {
+		errs = append(errs, fmt.Errorf("share %d and rate %d: want one of them, within 1..1000000 or 1..%d", c.Share, c.Rate, bucket.MaxRate))
 	}
-	if c.Base < 0 || c.Base > MaxRate {
-		errs = append(errs, fmt.Errorf("base %d: want 0..%d", c.Base, MaxRate))
+	if c.Base < 0 || c.Base > bucket.MaxRate {
+		errs = append(errs, fmt.Errorf("base %d: want 0..%d", c.Base, bucket.MaxRate))
 	}
 	if c.Burst < 0 {
 		errs = append(errs, fmt.Errorf("burst %v: want a positive duration", c.Burst))
@@ -161,8 +156,8 @@ func (c TenantConfig) validate() error {
 	if c.Period < 0 || c.Period%time.Second != 0 {
 		errs = append(errs, fmt.Errorf("period %v: want whole seconds", c.Period))
 	}
-	if c.Keys < 0 || c.Keys > MaxKeys {
-		errs = append(errs, fmt.Errorf("keys %d: want 1..%d", c.Keys, MaxKeys))
+	if c.Keys < 0 || c.Keys > tenant.MaxKeys {
+		errs = append(errs, fmt.Errorf("keys %d: want 1..%d", c.Keys, tenant.MaxKeys))
 	}
 	return errors.Join(errs...)
 }
@@ -171,7 +166,7 @@ func (c TenantConfig) validate() error {
 func (c *LimiterConfig) buckets() bucket.Config {
 	b := bucket.Config{
 		Classes: c.Classes, Burst: cmp.Or(c.Burst, DefaultBurst), Largest: max(c.LargestCost, 1),
-		Cores: c.Cores, Coarse: c.CoarseClock, Allowance: (*bucket.Allowance)(c.Allowance),
+		Cores: c.Cores, Coarse: c.CoarseClock, Allowance: c.Allowance,
 	}
 	for k := range c.Classes {
 		t, fair := entry(c.Tenants, k), entry(c.Fair, k) != nil

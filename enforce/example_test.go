@@ -7,6 +7,8 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
+	"github.com/subak-io/subak/enforce/meter"
 )
 
 // A node receives 100 requests/s. Its own base is 20/s, and it has borrowed another 30/s for two
@@ -15,11 +17,11 @@ func Example() {
 	const unit, class = allocator.Unit, 0
 	var now int64 // a real node reads CLOCK_BOOTTIME
 	limiter := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, now)
-	limiter.SetSchedule(now, []enforce.Step{
+	limiter.Schedule().Set(now, []bucket.Step{
 		{Until: int64(2 * time.Second), Total: 50 * unit, Classes: []allocator.Rate{50 * unit}},
 		{Until: math.MaxInt64, Total: 20 * unit, Classes: []allocator.Rate{20 * unit}},
 	})
-	estimator := enforce.NewEstimator(enforce.EstimatorConfig{})
+	estimator := meter.New(meter.Config{})
 	estimator.Update(now, 0)
 
 	counts := make([]enforce.Counts, 1)

@@ -11,42 +11,43 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/internal/base/tier"
 )
 
 func TestFairCollectCountsEveryKindOfDecision(t *testing.T) {
-	l, r := limiter(fairClass(enforce.FairConfig{}), perSecond(100)), requestOf(strings.Repeat("x", 200), 60)
+	l, r := limiter(fairClass(tenant.FairConfig{}), perSecond(100)), requestOf(strings.Repeat("x", 200), 60)
 	r.Client = 7
-	l.Adjust(1e9, r, l.DecideRequest(1e9, r), 5)
-	l.DecideRequest(1e9, r) // refused
-	l.DecideRequest(1e9, r) // a repeat
-	l.Offer(1e9, r)
-	l.Again(1e9, r) // refused, and not counted
-	l.Again(3e9, r)
-	l.RefundRequest(l.DecideRequest(5e9, r), r)
-	var got []enforce.TenantUse
+	restored(l, r, l.DecideRequest(1e9, &r, nil)).Adjust(1e9, 5)
+	l.DecideRequest(1e9, &r, nil) // refused
+	l.DecideRequest(1e9, &r, nil) // a repeat
+	ticket(l, r).Offer(1e9)
+	ticket(l, r).Again(1e9) // refused, and not counted
+	ticket(l, r).Again(3e9)
+	refund(l, r, l.DecideRequest(5e9, &r, nil))
+	var got []tenant.Use
 	for range 2 {
-		l.Fair(0).Collect(func(u enforce.TenantUse) { got = append(got, u) })
+		got = append(got, l.Tenants(0).Fair().Collect()...)
 	}
-	want := enforce.TenantUse{Name: enforce.TenantLabel(r.Name), Requests: 3, Used: 125, Refusals: 2, Refused: 120, Demand: 185}
-	if len(got) != 1 || got[0] != want || len(want.Name) > 64 || want.Name == enforce.TenantLabel(r.Name+"y") {
+	want := tenant.Use{Name: tenant.Label(r.Name), Requests: 3, Used: 125, Refusals: 2, Refused: 120, Demand: 185}
+	if len(got) != 1 || got[0] != want || len(want.Name) > 64 || want.Name == tenant.Label(r.Name+"y") {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 }
 
 func TestFairRulesApplyAtOnceAndSurviveASuccessor(t *testing.T) {
-	g, s := hundred(t, enforce.FairConfig{}), moderateTenants()
+	g, s := hundred(t, tenant.FairConfig{}), moderateTenants()
 	s[0].rate = 200
 	g.run(10, s...)
 	limit := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(10))
-	setRules(t, g.l, map[string]enforce.TenantRule{"a": {Weight: 3000}, "b": {Limit: limit}})
-	g.l = g.l.Succeed(g.now, fairClass(enforce.FairConfig{Weights: map[string]enforce.Weight{"c": 500}}), []int{0}, perSecond(100))
+	setRules(t, g.l, map[string]tenant.Rule{"a": {Weight: 3000}, "b": {Limit: limit.Buckets()}})
+	g.l = g.l.Succeed(g.now, fairClass(tenant.FairConfig{Weights: map[string]tenant.Weight{"c": 500}}), []int{0}, perSecond(100))
 	g.measure(100, s...)
 	for i, part := range []float64{60, 10, 10, 20} {
 		g.gets(part, 1, s[i])
 	}
 	g.between("refused by the limit, a second", float64(offered(g.l, 0).Excess)/110, 28, 32)
-	setRules(t, g.l, map[string]enforce.TenantRule{"a": {Weight: 1}})
+	setRules(t, g.l, map[string]tenant.Rule{"a": {Weight: 1}})
 	g.run(2, s...)
 	setRules(t, g.l, nil) // the tenant got far ahead in the fair order under the tiny weight; that must not persist
 	g.measure(30, s...)
@@ -54,24 +55,24 @@ func TestFairRulesApplyAtOnceAndSurviveASuccessor(t *testing.T) {
 }
 
 func TestFairHeavyTenantsKeepTheirNamesInAFloodOfNames(t *testing.T) {
-	l, sums := limiter(fairClass(enforce.FairConfig{Keys: 10_000}), perSecond(1e9)), used{}
+	l, sums := limiter(fairClass(tenant.FairConfig{Keys: 10_000}), perSecond(1e9)), used{}
 	for i := range 100_000 {
 		name := strconv.Itoa(i)
 		if i%50 == 0 && i >= 10_000 {
 			name = "heavy"
 		}
-		l.DecideRequest(1e9, requestOf(name, 1))
+		l.DecideRequest(1e9, new(requestOf(name, 1)), nil)
 		if i%5000 == 0 {
 			sums.collect(l)
 		}
 	}
-	rules, closed := map[string]enforce.TenantRule{}, enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
-	for i := range enforce.MaxRules {
-		rules[strconv.Itoa(99_000+i)] = enforce.TenantRule{Limit: closed}
+	rules, closed := map[string]tenant.Rule{}, enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
+	for i := range tenant.MaxRules {
+		rules[strconv.Itoa(99_000+i)] = tenant.Rule{Limit: closed.Buckets()}
 	}
 	setRules(t, l, rules)
 	for name := range rules {
-		if v := l.DecideRequest(1e9, requestOf(name, 1)); v.Reason != enforce.TenantEmpty {
+		if v := l.DecideRequest(1e9, new(requestOf(name, 1)), nil); v.Reason != enforce.TenantEmpty {
 			t.Fatalf("%s: %v, although its limit is 0", name, v.Reason)
 		}
 	}
@@ -82,10 +83,10 @@ func TestFairHeavyTenantsKeepTheirNamesInAFloodOfNames(t *testing.T) {
 }
 
 func TestFairBusyTenantIsNotEvictedFromAFullTable(t *testing.T) {
-	g := hundred(t, enforce.FairConfig{Keys: 16})
+	g := hundred(t, tenant.FairConfig{Keys: 16})
 	busy := append(moderateTenants(), &sender{name: "e", rate: 400})
 	visitors := &sender{name: "visitors", rate: 25, decide: func(now int64, _ enforce.Request) bool {
-		return g.l.DecideRequest(now, requestOf(fmt.Sprint(now), 1)).OK
+		return g.l.DecideRequest(now, new(requestOf(fmt.Sprint(now), 1)), nil).OK
 	}}
 	g.measure(200, append(busy, visitors)...)
 	g.gets((100-visitors.got)/5, 1, busy...)
@@ -94,31 +95,32 @@ func TestFairBusyTenantIsNotEvictedFromAFullTable(t *testing.T) {
 func TestFairMillionTenantsFitIn32MB(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	l := limiter(fairClass(enforce.FairConfig{Keys: 1e6}), perSecond(1e9))
+	l := limiter(fairClass(tenant.FairConfig{Keys: 1e6}), perSecond(1e9))
 	runtime.ReadMemStats(&after)
-	g := hundred(t, enforce.FairConfig{})
+	g := hundred(t, tenant.FairConfig{})
 	g.between("MB", float64(after.TotalAlloc-before.TotalAlloc)/1e6, 0, 32)
 	tenants := 1_000_000
 	if !tier.Full() {
 		tenants /= 20
 	}
 	for range tenants {
-		l.DecideRequest(1e9, enforce.Request{Cost: 1, Tenant: g.rng.Uint64()})
+		l.DecideRequest(1e9, &enforce.Request{Cost: 1, Tenant: g.rng.Uint64()}, nil)
 	}
-	g.between("percent evicted", float64(l.TenantCounts(0).Evicted)/1e4, 0, 2)
+	_, evicted := l.Tenants(0).Counts()
+	g.between("percent evicted", float64(evicted)/1e4, 0, 2)
 }
 
 func TestFairDecisionsDoNotAllocate(t *testing.T) {
-	l := limiter(fairClass(enforce.FairConfig{RetryBudget: 2e6}), perSecond(100))
+	l := limiter(fairClass(tenant.FairConfig{RetryBudget: 2e6}), perSecond(100))
 	r, now := requestOf(strings.Repeat("x", 100), 1), int64(0)
-	setRules(t, l, map[string]enforce.TenantRule{r.Name: {Limit: limiter(enforce.LimiterConfig{Classes: 1}, perSecond(90))}})
+	setRules(t, l, map[string]tenant.Rule{r.Name: {Limit: limiter(enforce.LimiterConfig{Classes: 1}, perSecond(90)).Buckets()}})
 	if n := testing.AllocsPerRun(10, func() {
 		for i := range uint64(500) {
 			now += ms
 			r.Client, r.Flow = 1+i%5, enforce.FlowOf(uint64(now), enforce.High)
-			l.Adjust(now, r, l.DecideRequest(now, r), 1)
-			l.StaggeredRetryAfter(now, r)
-			l.DecideRequest(now, enforce.Request{Cost: 1, Tenant: uint64(now), Name: "new"})
+			restored(l, r, l.DecideRequest(now, &r, nil)).Adjust(now, 1)
+			ticket(l, r).StaggeredRetryAfter(now)
+			l.DecideRequest(now, &enforce.Request{Cost: 1, Tenant: uint64(now), Name: "new"}, nil)
 		}
 	}); n != 0 {
 		t.Errorf("%v allocations", n)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
 // BenchmarkFairTwoBudgets simulates a call to a language model. One of 1,000 tenants is charged a
@@ -23,11 +25,11 @@ func BenchmarkFairTwoBudgets(b *testing.B) {
 		rate allocator.Rate // request limit; requests arrive at 100,000 per second
 	}{{"admitted", 400_000}, {"half refused", 50_000}} {
 		b.Run(tc.name, func(b *testing.B) {
-			calls, tokens := enforce.NewLimiter(fairClass(enforce.FairConfig{}), 0), enforce.NewLimiter(fairClass(enforce.FairConfig{}), 0)
+			calls, tokens := enforce.NewLimiter(fairClass(tenant.FairConfig{}), 0), enforce.NewLimiter(fairClass(tenant.FairConfig{}), 0)
 			for l, rate := range map[*enforce.Limiter]allocator.Rate{calls: tc.rate * allocator.Unit, tokens: 1000 * tc.rate * allocator.Unit} {
-				l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
+				l.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
 			}
-			charges, verdicts, costs := []enforce.Charge{{Limiter: calls}, {Limiter: tokens}}, make([]enforce.Verdict, 2), []int64{1, 300}
+			charges, costs := []enforce.Ticket{{Limiter: calls}, {Limiter: tokens}}, []int64{1, 300}
 			now := int64(time.Second)
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
@@ -35,12 +37,12 @@ func BenchmarkFairTwoBudgets(b *testing.B) {
 				r := requests[i*7%len(requests)]
 				charges[0].Request, charges[1].Request = r, r
 				charges[1].Request.Cost = 200
-				if enforce.DecideAll(now, charges, verdicts) {
-					enforce.AdjustAll(now, charges, verdicts, costs)
+				if enforce.DecideAll(now, charges) {
+					enforce.AdjustAll(now, charges, costs)
 				} else {
-					calls.StaggeredRetryAfter(now, r)
+					ticket(calls, r).StaggeredRetryAfter(now)
 				}
-				calls.QuotaRequest(now, r)
+				ticket(calls, r).Quota(now)
 			}
 		})
 	}

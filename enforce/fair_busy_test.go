@@ -6,13 +6,13 @@ package enforce_test
 import (
 	"testing"
 
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
 // atOnce sends n requests of a tenant at one instant, and returns how many are admitted.
 func (g *harness) atOnce(name string, n int) (admitted float64) {
 	for range n {
-		if g.l.DecideRequest(g.now, requestOf(name, 1)).OK {
+		if g.l.DecideRequest(g.now, new(requestOf(name, 1)), nil).OK {
 			admitted++
 		}
 	}
@@ -21,7 +21,7 @@ func (g *harness) atOnce(name string, n int) (admitted float64) {
 
 // filledClass returns a harness whose fair class has a full bucket.
 func filledClass(t *testing.T, rate int64) *harness {
-	g := newHarness(t, fairClass(enforce.FairConfig{}), perSecond(rate))
+	g := newHarness(t, fairClass(tenant.FairConfig{}), perSecond(rate))
 	g.now = 10_000 * ms
 	return g
 }

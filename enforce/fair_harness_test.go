@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
 // sender is a client of a fair class, in virtual time.
@@ -17,8 +19,8 @@ type sender struct {
 	cost   int64   // 0 means 1
 	class  int
 	client uint64
-	flow   func(n int) enforce.Flow // returns the flow of the sender's nth request
-	polite bool                     // the sender waits for the Retry-After, rounded up to whole seconds
+	flow   func(n int) tenant.Flow // returns the flow of the sender's nth request
+	polite bool                    // the sender waits for the Retry-After, rounded up to whole seconds
 	active func(now int64) bool
 	decide func(now int64, r enforce.Request) bool // nil means DecideRequest
 
@@ -33,8 +35,8 @@ func requestOf(name string, cost int64) enforce.Request {
 	return enforce.Request{Cost: cost, Tenant: h.Sum64(), Name: name}
 }
 
-func fixedFlow(key uint64, p enforce.Priority) func(int) enforce.Flow {
-	return func(int) enforce.Flow { return enforce.FlowOf(key, p) }
+func fixedFlow(key uint64, p enforce.Priority) func(int) tenant.Flow {
+	return func(int) tenant.Flow { return enforce.FlowOf(key, p) }
 }
 
 // harness runs simulated senders against one limiter.
@@ -45,19 +47,19 @@ type harness struct {
 	now int64
 }
 
-func fairClass(cfg enforce.FairConfig) enforce.LimiterConfig {
+func fairClass(cfg tenant.FairConfig) enforce.LimiterConfig {
 	if cfg.Keys == 0 {
 		cfg.Keys = 1000
 	}
-	return enforce.LimiterConfig{Classes: 1, Fair: []*enforce.FairConfig{&cfg}}
+	return enforce.LimiterConfig{Classes: 1, Fair: []*tenant.FairConfig{&cfg}}
 }
 
-func newHarness(t *testing.T, cfg enforce.LimiterConfig, steps []enforce.Step) *harness {
+func newHarness(t *testing.T, cfg enforce.LimiterConfig, steps []bucket.Step) *harness {
 	return &harness{T: t, l: limiter(cfg, steps), rng: rand.New(rand.NewPCG(1, 2))}
 }
 
 // hundred returns a harness with a fair class of 100/s.
-func hundred(t *testing.T, cfg enforce.FairConfig) *harness {
+func hundred(t *testing.T, cfg tenant.FairConfig) *harness {
 	return newHarness(t, fairClass(cfg), perSecond(100))
 }
 
@@ -101,10 +103,10 @@ func (g *harness) send(s *sender) {
 	if s.flow != nil {
 		r.Flow = s.flow(s.sent)
 	}
-	if s.decide != nil && s.decide(g.now, r) || s.decide == nil && g.l.DecideRequest(g.now, r).OK {
+	if s.decide != nil && s.decide(g.now, r) || s.decide == nil && g.l.DecideRequest(g.now, &r, nil).OK {
 		s.served++
 	} else if s.polite {
-		s.next = g.now + int64(max(1, math.Ceil(g.l.StaggeredRetryAfter(g.now, r).Seconds()))*1e9)
+		s.next = g.now + int64(max(1, math.Ceil(ticket(g.l, r).StaggeredRetryAfter(g.now).Seconds()))*1e9)
 	}
 }
 
@@ -147,15 +149,15 @@ func moderateTenants() []*sender {
 // twoBudgets returns a decide function that charges an estimate to each limiter, and then corrects
 // it to the actual cost.
 func twoBudgets(a, b *enforce.Limiter, estimate [2]int64, truth func() []int64) func(int64, enforce.Request) bool {
-	charges, verdicts := make([]enforce.Charge, 2), make([]enforce.Verdict, 2)
+	charges := make([]enforce.Ticket, 2)
 	return func(now int64, r enforce.Request) bool {
 		for i, l := range []*enforce.Limiter{a, b} {
 			r.Cost = estimate[i]
-			charges[i] = enforce.Charge{Limiter: l, Request: r}
+			charges[i] = enforce.Ticket{Limiter: l, Request: r}
 		}
-		ok := enforce.DecideAll(now, charges, verdicts)
+		ok := enforce.DecideAll(now, charges)
 		if ok {
-			enforce.AdjustAll(now, charges, verdicts, truth())
+			enforce.AdjustAll(now, charges, truth())
 		}
 		return ok
 	}

@@ -8,17 +8,18 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
-func at(key, address uint64) func(int) enforce.Flow {
-	return func(int) enforce.Flow { return enforce.FlowOf(key, enforce.Normal).From(address) }
+func at(key, address uint64) func(int) tenant.Flow {
+	return func(int) tenant.Flow { return enforce.FlowOf(key, enforce.Normal).From(address) }
 }
 
-func together() enforce.FairConfig {
-	return enforce.FairConfig{Together: true, Weights: map[string]enforce.Weight{"a": 1000, "b": 1000, "c": 1000, "d": 1000}}
+func together() tenant.FairConfig {
+	return tenant.FairConfig{Together: true, Weights: map[string]tenant.Weight{"a": 1000, "b": 1000, "c": 1000, "d": 1000}}
 }
 
-func withEach(t *testing.T, fair enforce.FairConfig, percent int64) *harness {
+func withEach(t *testing.T, fair tenant.FairConfig, percent int64) *harness {
 	cfg := fairClass(fair)
 	cfg.Tenants = []enforce.TenantConfig{{Share: percent * 10_000, Keys: 100}}
 	return newHarness(t, cfg, perSecond(100))
@@ -28,14 +29,14 @@ func withEach(t *testing.T, fair enforce.FairConfig, percent int64) *harness {
 func TestFairTenantOverKeyOverAddress(t *testing.T) {
 	for name, setUp := range map[string]func(*testing.T) (*harness, []*sender){
 		"the class": func(t *testing.T) (*harness, []*sender) {
-			return newHarness(t, fairClass(enforce.FairConfig{}), perSecond(20)), nil
+			return newHarness(t, fairClass(tenant.FairConfig{}), perSecond(20)), nil
 		},
-		"rivals":   func(t *testing.T) (*harness, []*sender) { return hundred(t, enforce.FairConfig{}), moderateTenants() },
+		"rivals":   func(t *testing.T) (*harness, []*sender) { return hundred(t, tenant.FairConfig{}), moderateTenants() },
 		"together": func(t *testing.T) (*harness, []*sender) { return hundred(t, together()), moderateTenants() },
-		"each":     func(t *testing.T) (*harness, []*sender) { return withEach(t, enforce.FairConfig{}, 20), nil },
+		"each":     func(t *testing.T) (*harness, []*sender) { return withEach(t, tenant.FairConfig{}, 20), nil },
 		"its limit": func(t *testing.T) (*harness, []*sender) {
-			g := hundred(t, enforce.FairConfig{})
-			setRules(t, g.l, map[string]enforce.TenantRule{"e": {Limit: limiter(enforce.LimiterConfig{Classes: 1}, perSecond(20))}})
+			g := hundred(t, tenant.FairConfig{})
+			setRules(t, g.l, map[string]tenant.Rule{"e": {Limit: limiter(enforce.LimiterConfig{Classes: 1}, perSecond(20)).Buckets()}})
 			return g, nil
 		},
 	} {
@@ -43,7 +44,7 @@ func TestFairTenantOverKeyOverAddress(t *testing.T) {
 			g, rivals := setUp(t)
 			flood, busy := &sender{name: "e", rate: 200, flow: at(1, 1)}, &sender{name: "e", rate: 10, flow: at(1, 2)}
 			smallAddress, smallKey := &sender{name: "e", rate: 1, client: 1, flow: at(1, 3)}, &sender{name: "e", rate: 1, client: 1, flow: at(2, 1)}
-			roaming := &sender{name: "e", rate: 100, flow: func(n int) enforce.Flow { return at(3, g.rng.Uint64())(n) }}
+			roaming := &sender{name: "e", rate: 100, flow: func(n int) tenant.Flow { return at(3, g.rng.Uint64())(n) }}
 			keyless := &sender{name: "e", rate: 30}
 			g.measure(200, append(rivals, flood, busy, smallAddress, smallKey, roaming, keyless)...)
 			key := (20 - smallKey.got) / 3
@@ -59,7 +60,7 @@ func TestFairAnonymousClientsGainNothingByKeysOrPriority(t *testing.T) {
 	for _, names := range [][2]string{{"", ""}, {"x", "y"}, {"", "y"}} {
 		g := hundred(t, together())
 		modest := &sender{name: names[0], rate: 100, flow: at(0, 1)}
-		pushy := &sender{name: names[1], rate: 400, flow: func(int) enforce.Flow { return enforce.FlowOf(g.rng.Uint64(), enforce.High).From(2) }}
+		pushy := &sender{name: names[1], rate: 400, flow: func(int) tenant.Flow { return enforce.FlowOf(g.rng.Uint64(), enforce.High).From(2) }}
 		g.measure(150, modest, pushy)
 		g.gets(50, 1, modest, pushy)
 	}

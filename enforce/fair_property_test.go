@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
 // For any rate, cost and weight: fairness admits nothing that a plain bucket would refuse, Peek
@@ -17,9 +18,9 @@ import (
 func TestFairOnlyRefusesAndNeverForLong(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rate := rapid.Int64Range(1, 1e11).Draw(t, "rate")
-		weight := func() enforce.Weight { return enforce.Weight(rapid.Int64Range(1, 1e6).Draw(t, "weight")) }
-		cfg := fairClass(enforce.FairConfig{
-			Weights: map[string]enforce.Weight{"a": weight(), "b": weight()}, Together: rapid.Bool().Draw(t, "together"),
+		weight := func() tenant.Weight { return tenant.Weight(rapid.Int64Range(1, 1e6).Draw(t, "weight")) }
+		cfg := fairClass(tenant.FairConfig{
+			Weights: map[string]tenant.Weight{"a": weight(), "b": weight()}, Together: rapid.Bool().Draw(t, "together"),
 			RetryBudget: 2e6 * rapid.Int64Range(0, 2).Draw(t, "retries"),
 		})
 		cfg.Cores = 1 // Peek does not see the part of a bucket that is set aside for per-core leases
@@ -29,13 +30,13 @@ func TestFairOnlyRefusesAndNeverForLong(t *testing.T) {
 			pause := rapid.SampledFrom([]int64{0, 0, 1e6, 1e8, 1e9, 2e10, 1e13}).Draw(t, "pause")
 			now += pause
 			r := requestOf(rapid.SampledFrom([]string{"a", "b", "c", ""}).Draw(t, "name"), rapid.Int64Range(1, rate).Draw(t, "cost"))
-			r.Client, r.Flow = rapid.Uint64Range(0, 2).Draw(t, "client"), enforce.Flow(rapid.Uint64Range(0, 16).Draw(t, "flow"))
-			peeked, v := fair.Peek(now, r), fair.DecideRequest(now, r)
+			r.Client, r.Flow = rapid.Uint64Range(0, 2).Draw(t, "client"), tenant.Flow(rapid.Uint64Range(0, 16).Draw(t, "flow"))
+			peeked, v := peek(fair, now, r), fair.DecideRequest(now, &r, nil)
 			if peeked.OK != v.OK || v.OK && !plain.Decide(now, 0, r.Cost).OK || !v.OK && pause >= 2e10 {
 				t.Fatalf("peeked %+v, decided %+v", peeked, v)
 			}
-			if wait := fair.StaggeredRetryAfter(now, r); !v.OK && (wait < 0 || wait > 4*time.Minute) || fair.QuotaRequest(now, r).Tokens < 0 {
-				t.Fatalf("Retry-After %v, quota %+v", wait, fair.QuotaRequest(now, r))
+			if wait := ticket(fair, r).StaggeredRetryAfter(now); !v.OK && (wait < 0 || wait > 4*time.Minute) || ticket(fair, r).Quota(now).Tokens < 0 {
+				t.Fatalf("Retry-After %v, quota %+v", wait, ticket(fair, r).Quota(now))
 			}
 		}
 	})

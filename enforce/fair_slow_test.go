@@ -13,6 +13,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
 // limitCase is a rate limit under test. Its bucket has the size that an overloaded node uses by
@@ -39,12 +40,12 @@ func forLimits(t *testing.T, property func(*testing.T, limitCase)) {
 
 func (p limitCase) harness(t *testing.T) *harness {
 	rate := allocator.Rate(p.rate * 1e6)
-	cfg := fairClass(enforce.FairConfig{Capacity: rate})
+	cfg := fairClass(tenant.FairConfig{Capacity: rate})
 	cfg.Burst = enforce.DefaultBurstFor(p.period)
 	g := newHarness(t, cfg, nil)
 	g.rng = rand.New(rand.NewPCG(p.seed, 1))
 	g.l.SetLeeway(enforce.Leeway{Deep: p.rate < 5})
-	g.l.SetSchedule(0, forever(rate))
+	g.l.Schedule().Set(0, forever(rate))
 	return g
 }
 
@@ -93,15 +94,15 @@ func TestFairRetryAfterIsNoLongerThanNeededAtAnyRate(t *testing.T) {
 		for range 10 {
 			g.run(p.secondsFor(100), &sender{name: "a", rate: p.rate / 100})
 			for range 5 {
-				for g.l.DecideRequest(g.now, r).OK {
+				for g.l.DecideRequest(g.now, &r, nil).OK {
 				}
 				var told time.Duration
 				for ahead := range 1 + g.rng.IntN(4) {
 					if ahead > 0 {
-						g.l.DecideRequest(g.now, r)
+						g.l.DecideRequest(g.now, &r, nil)
 					}
-					told = g.l.StaggeredRetryAfter(g.now, r)
-					if tokens := g.l.RetryAfterRequest(g.now, r); told < tokens || (told-tokens).Seconds() > float64(ahead)/p.rate {
+					told = ticket(g.l, r).StaggeredRetryAfter(g.now)
+					if tokens := ticket(g.l, r).RetryAfter(g.now); told < tokens || (told-tokens).Seconds() > float64(ahead)/p.rate {
 						t.Fatalf("Retry-After %v, with tokens %v away and %d requests ahead", told, tokens, ahead)
 					}
 				}
@@ -117,8 +118,8 @@ func TestFairParallelCallsToOneURLPassWithTwoRetries(t *testing.T) {
 	var due, refusals [10]int64
 	for second := range int64(60) {
 		for i := range due {
-			if due[i] == second && !g.l.DecideRequest(second*1e9, r).OK {
-				due[i] += int64(max(1, math.Ceil(g.l.StaggeredRetryAfter(second*1e9, r).Seconds())))
+			if due[i] == second && !g.l.DecideRequest(second*1e9, &r, nil).OK {
+				due[i] += int64(max(1, math.Ceil(ticket(g.l, r).StaggeredRetryAfter(second*1e9).Seconds())))
 				refusals[i]++
 			}
 		}

@@ -13,21 +13,22 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/drf"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
 func TestFairTenantsGetEqualSharesUnderAnyClientStrategy(t *testing.T) {
 	for _, s := range []*sender{
 		{name: "more requests"},
-		{name: "ten keys", flow: func(n int) enforce.Flow { return enforce.FlowOf(uint64(1+n%10), enforce.Normal) }},
-		{name: "fresh keys", flow: func(n int) enforce.Flow { return enforce.FlowOf(uint64(n), enforce.Normal) }},
+		{name: "ten keys", flow: func(n int) tenant.Flow { return enforce.FlowOf(uint64(1+n%10), enforce.Normal) }},
+		{name: "fresh keys", flow: func(n int) tenant.Flow { return enforce.FlowOf(uint64(n), enforce.Normal) }},
 		{name: "high priority", flow: fixedFlow(0, enforce.High)},
-		{name: "changing priority", flow: func(n int) enforce.Flow { return enforce.FlowOf(0, enforce.Priority(n%3-1)) }},
+		{name: "changing priority", flow: func(n int) tenant.Flow { return enforce.FlowOf(0, enforce.Priority(n%3-1)) }},
 		{name: "repeats", client: 7},
 		{name: "large requests", cost: 10},
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			s.rate = 400
-			g, all := hundred(t, enforce.FairConfig{}), append(moderateTenants(), s)
+			g, all := hundred(t, tenant.FairConfig{}), append(moderateTenants(), s)
 			g.measure(100, all...)
 			g.gets(20, 1, all...)
 			t.Attr("row", fmt.Sprintf("Four tenants send 40/s. A fifth sends 400/s, and tries %s. | The fifth gets %.1f/s", s.name, s.got))
@@ -36,7 +37,7 @@ func TestFairTenantsGetEqualSharesUnderAnyClientStrategy(t *testing.T) {
 }
 
 func TestFairPartsFollowWeights(t *testing.T) {
-	g, s := hundred(t, enforce.FairConfig{Weights: map[string]enforce.Weight{"a": 500, "c": 2500, "d": 6000}}), moderateTenants()
+	g, s := hundred(t, tenant.FairConfig{Weights: map[string]tenant.Weight{"a": 500, "c": 2500, "d": 6000}}), moderateTenants()
 	s[0].rate, s[3].rate = 500, 120
 	g.measure(100, s...)
 	for i, part := range []float64{5, 10, 25, 60} {
@@ -46,7 +47,7 @@ func TestFairPartsFollowWeights(t *testing.T) {
 }
 
 func TestFairClassIsFullyUsedAndSmallTenantsPass(t *testing.T) {
-	g := hundred(t, enforce.FairConfig{})
+	g := hundred(t, tenant.FairConfig{})
 	greedy, small, rare := &sender{name: "greedy", rate: 500}, &sender{name: "small", rate: 20}, &sender{name: "rare", rate: 0.2}
 	g.measure(200, greedy)
 	g.gets(100, 0.5, greedy)
@@ -57,7 +58,7 @@ func TestFairClassIsFullyUsedAndSmallTenantsPass(t *testing.T) {
 }
 
 func TestFairAmongMoreTenantsThanTheBucketHasTokens(t *testing.T) {
-	g, all := newHarness(t, fairClass(enforce.FairConfig{}), perSecond(20)), []*sender{{name: "small", rate: 0.05}}
+	g, all := newHarness(t, fairClass(tenant.FairConfig{}), perSecond(20)), []*sender{{name: "small", rate: 0.05}}
 	for i := range 100 {
 		all = append(all, &sender{name: fmt.Sprint(i), rate: float64(1 + i%4)})
 	}
@@ -67,7 +68,7 @@ func TestFairAmongMoreTenantsThanTheBucketHasTokens(t *testing.T) {
 }
 
 func TestFairIdleTimeEarnsNoLargeBurst(t *testing.T) {
-	g, others, idle := hundred(t, enforce.FairConfig{}), moderateTenants(), &sender{name: "idle", rate: 2000}
+	g, others, idle := hundred(t, tenant.FairConfig{}), moderateTenants(), &sender{name: "idle", rate: 2000}
 	g.run(1, append(others, idle)...)
 	g.run(100, others...)
 	g.run(10, append(others, idle)...)
@@ -77,7 +78,7 @@ func TestFairIdleTimeEarnsNoLargeBurst(t *testing.T) {
 
 func TestFairKeysShareTheirTenantsPart(t *testing.T) {
 	for part, others := range map[float64][]*sender{20: moderateTenants(), 100: nil} {
-		g := hundred(t, enforce.FairConfig{})
+		g := hundred(t, tenant.FairConfig{})
 		keys := []*sender{{name: "e", rate: 400}, {name: "e", rate: part}, {name: "e", rate: 2}}
 		for i, s := range keys {
 			s.flow = fixedFlow(uint64(1+i), enforce.Normal)
@@ -90,7 +91,7 @@ func TestFairKeysShareTheirTenantsPart(t *testing.T) {
 
 func TestFairPriorityCountsOnlyInsideTheTenant(t *testing.T) {
 	for _, pair := range [][2]enforce.Priority{{enforce.High, enforce.Normal}, {enforce.Normal, enforce.Low}} {
-		g, others := hundred(t, enforce.FairConfig{}), moderateTenants()
+		g, others := hundred(t, tenant.FairConfig{}), moderateTenants()
 		urgent, bulk := &sender{name: "e", rate: 12, flow: fixedFlow(0, pair[0])}, &sender{name: "e", rate: 400, flow: fixedFlow(0, pair[1])}
 		g.measure(100, append(others, urgent, bulk)...)
 		g.passes(0.99, urgent)
@@ -99,18 +100,18 @@ func TestFairPriorityCountsOnlyInsideTheTenant(t *testing.T) {
 }
 
 func TestFairInventedNamesAreOneTenant(t *testing.T) {
-	g := hundred(t, enforce.FairConfig{Together: true, Weights: map[string]enforce.Weight{"a": 1000, "b": 1000, "c": 1000, "d": 1000}})
+	g := hundred(t, tenant.FairConfig{Together: true, Weights: map[string]tenant.Weight{"a": 1000, "b": 1000, "c": 1000, "d": 1000}})
 	all := append(moderateTenants(), &sender{name: "inventor", rate: 400, decide: func(now int64, _ enforce.Request) bool {
-		return g.l.DecideRequest(now, requestOf(fmt.Sprint(now), 1)).OK
+		return g.l.DecideRequest(now, new(requestOf(fmt.Sprint(now), 1)), nil).OK
 	}})
 	g.measure(100, all...)
 	g.gets(20, 1, all...)
 }
 
 func TestFairRequestsWithoutATenantAreOneTenant(t *testing.T) {
-	g := hundred(t, enforce.FairConfig{})
+	g := hundred(t, tenant.FairConfig{})
 	all := append(moderateTenants(), &sender{name: "nobody", rate: 400, decide: func(now int64, _ enforce.Request) bool {
-		return g.l.Decide(now, 0, 1).OK || g.l.DecideClient(now, 0, 1, 7).OK
+		return g.l.Decide(now, 0, 1).OK || g.l.DecideRequest(now, &enforce.Request{Cost: 1, Client: 7}, nil).OK
 	}})
 	g.measure(100, all...)
 	g.gets(20, 1, all...)
@@ -119,7 +120,7 @@ func TestFairRequestsWithoutATenantAreOneTenant(t *testing.T) {
 func TestFairPoliteClientBesideAnImpatientOne(t *testing.T) {
 	for _, workers := range []int{1, 50} {
 		play := func(budget int64, waits bool) (g *harness, polite, other float64) {
-			g = hundred(t, enforce.FairConfig{RetryBudget: budget})
+			g = hundred(t, tenant.FairConfig{RetryBudget: budget})
 			var all []*sender
 			for i := range 2 * workers {
 				all = append(all, &sender{name: fmt.Sprint(i / workers), rate: 1000 / float64(workers), client: uint64(1 + i), polite: i < workers || waits})
@@ -145,7 +146,7 @@ func TestFairPoliteClientBesideAnImpatientOne(t *testing.T) {
 }
 
 func TestFairRetryPenaltyWastesNothingAndExpires(t *testing.T) {
-	g, hammer := hundred(t, enforce.FairConfig{RetryBudget: 2e6}), &sender{name: "hammer", rate: 1000}
+	g, hammer := hundred(t, tenant.FairConfig{RetryBudget: 2e6}), &sender{name: "hammer", rate: 1000}
 	g.measure(100, hammer)
 	g.gets(100, 1, hammer)
 	all := append(moderateTenants(), hammer)
@@ -159,21 +160,21 @@ func TestFairRetryPenaltyWastesNothingAndExpires(t *testing.T) {
 }
 
 func TestFairRetryAfterIsStaggeredAndSufficient(t *testing.T) {
-	g := hundred(t, enforce.FairConfig{})
+	g := hundred(t, tenant.FairConfig{})
 	g.run(20, moderateTenants()...)
 	r, bySecond := requestOf("e", 1), map[float64]float64{}
 	for range 250 {
-		if !g.l.DecideRequest(g.now, r).OK {
-			bySecond[math.Ceil(g.l.StaggeredRetryAfter(g.now, r).Seconds())]++
+		if !g.l.DecideRequest(g.now, &r, nil).OK {
+			bySecond[math.Ceil(ticket(g.l, r).StaggeredRetryAfter(g.now).Seconds())]++
 		}
 	}
 	for second := 1.0; second <= 4; second++ {
 		g.between("retries in one second", bySecond[second], 25, 50)
 	}
-	if q := g.l.QuotaRequest(g.now, r); q.Tokens != 0 {
+	if q := ticket(g.l, r).Quota(g.now); q.Tokens != 0 {
 		t.Errorf("a refused tenant is shown %d tokens", q.Tokens)
 	}
-	if wait := int64(g.l.RetryAfterRequest(g.now, r)); g.l.Peek(g.now+wait-ms, r).OK || !g.l.Peek(g.now+wait, r).OK {
+	if wait := int64(ticket(g.l, r).RetryAfter(g.now)); peek(g.l, g.now+wait-ms, r).OK || !peek(g.l, g.now+wait, r).OK {
 		t.Errorf("%v is not when the request passes", time.Duration(wait))
 	}
 }
@@ -182,7 +183,7 @@ func TestFairRetryAfterIsStaggeredAndSufficient(t *testing.T) {
 func TestFairByDominantResource(t *testing.T) {
 	for name, declared := range map[string][2]int64{"truthful": {1, 4}, "understated": {1, 1}, "padded": {3, 8}} {
 		t.Run(name, func(t *testing.T) {
-			cfg := fairClass(enforce.FairConfig{})
+			cfg := fairClass(tenant.FairConfig{})
 			cfg.Burst = 4 * time.Second
 			g, memory := newHarness(t, cfg, perSecond(9)), limiter(cfg, perSecond(18))
 			a := &sender{name: "a", rate: 30, decide: twoBudgets(g.l, memory, declared, func() []int64 { return []int64{1, 4} })}
@@ -198,14 +199,14 @@ func TestFairByDominantResource(t *testing.T) {
 // minute. The actual costs are known only after admission.
 func TestFairAtSlowRatesWithLargeCosts(t *testing.T) {
 	slow := func(perMinute allocator.Rate, largest int64) *enforce.Limiter {
-		cfg := fairClass(enforce.FairConfig{})
+		cfg := fairClass(tenant.FairConfig{})
 		cfg.Burst, cfg.LargestCost = 3*time.Second, largest
 		l := enforce.NewLimiter(cfg, 0)
 		l.SetLeeway(enforce.Leeway{Deep: true})
-		l.SetSchedule(0, forever(perMinute*allocator.Unit/180))
+		l.Schedule().Set(0, forever(perMinute*allocator.Unit/180))
 		return l
 	}
-	g, calls, tokens, used := hundred(t, enforce.FairConfig{}), slow(60, 1), slow(100_000, 3000), map[string]float64{}
+	g, calls, tokens, used := hundred(t, tenant.FairConfig{}), slow(60, 1), slow(100_000, 3000), map[string]float64{}
 	team := func(name string, rate float64, mean int64) *sender {
 		return &sender{name: name, rate: rate, decide: twoBudgets(calls, tokens, [2]int64{1, 3000}, func() []int64 {
 			cost := mean/2 + g.rng.Int64N(mean)
@@ -226,7 +227,7 @@ func TestFairAtSlowRatesWithLargeCosts(t *testing.T) {
 }
 
 func TestFairWithABucketOfOneRequest(t *testing.T) {
-	g := newHarness(t, fairClass(enforce.FairConfig{}), forever(allocator.Unit/3))
+	g := newHarness(t, fairClass(tenant.FairConfig{}), forever(allocator.Unit/3))
 	greedy, polite := &sender{name: "greedy", rate: 20}, &sender{name: "polite", rate: 20, polite: true}
 	g.measure(3000, greedy, polite)
 	g.between("polite to greedy", polite.got/greedy.got, 0.98, 1.02)
@@ -234,7 +235,7 @@ func TestFairWithABucketOfOneRequest(t *testing.T) {
 }
 
 func TestFairClassKeepsItsReservationAndBorrows(t *testing.T) {
-	g := newHarness(t, enforce.LimiterConfig{Classes: 2, Revocable: true, Fair: []*enforce.FairConfig{{Keys: 10}, nil}}, perSecond(100, 50))
+	g := newHarness(t, enforce.LimiterConfig{Classes: 2, Revocable: true, Fair: []*tenant.FairConfig{{Keys: 10}, nil}}, perSecond(100, 50))
 	all, other := append(moderateTenants(), &sender{name: "e", rate: 400}), &sender{name: "other class", class: 1, rate: 400}
 	g.measure(100, append(all, other)...)
 	g.gets(20, 1, all...)
@@ -245,7 +246,7 @@ func TestFairClassKeepsItsReservationAndBorrows(t *testing.T) {
 }
 
 func TestFairWithABoundOnEachTenant(t *testing.T) {
-	cfg := fairClass(enforce.FairConfig{})
+	cfg := fairClass(tenant.FairConfig{})
 	cfg.Tenants = []enforce.TenantConfig{{Share: 500_000, Keys: 10}}
 	g, greedy := newHarness(t, cfg, perSecond(100)), &sender{name: "greedy", rate: 400}
 	g.measure(30, greedy)
@@ -257,17 +258,17 @@ func TestFairWithABoundOnEachTenant(t *testing.T) {
 func TestFairAdmissionConvergesToDivisibleDRF(t *testing.T) {
 	worst := 0.0
 	for seed := range uint64(20) {
-		rng, weights := rand.New(rand.NewPCG(seed, 3)), map[string]enforce.Weight{}
+		rng, weights := rand.New(rand.NewPCG(seed, 3)), map[string]tenant.Weight{}
 		capacity, tenants := []int64{200 + rng.Int64N(200), 2000 + rng.Int64N(2000)}, make([]drf.Tenant, 2+rng.IntN(4))
 		for i := range tenants {
 			tenants[i] = drf.Tenant{Cost: []int64{1 + rng.Int64N(9), 1 + rng.Int64N(99)}, Weight: 1 + rng.Int64N(4)}
-			weights[fmt.Sprint(i)] = enforce.Weight(tenants[i].Weight) * enforce.UnitWeight
+			weights[fmt.Sprint(i)] = tenant.Weight(tenants[i].Weight) * tenant.UnitWeight
 		}
 		exact, err := drf.Divisible(capacity, tenants)
 		if err != nil {
 			t.Fatal(err)
 		}
-		cfg := fairClass(enforce.FairConfig{Weights: weights})
+		cfg := fairClass(tenant.FairConfig{Weights: weights})
 		g, second := newHarness(t, cfg, perSecond(capacity[0])), limiter(cfg, perSecond(capacity[1]))
 		all, want := make([]*sender, len(tenants)), make([]float64, len(tenants))
 		for i, tenant := range tenants {

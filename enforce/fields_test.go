@@ -2,7 +2,6 @@ package enforce
 
 import (
 	"testing"
-	"time"
 
 	"github.com/subak-io/subak/internal/base/fieldtest"
 )
@@ -11,7 +10,7 @@ func TestEveryFieldOfTheConfigurationReachesTheLimiter(t *testing.T) {
 	parts := func(c LimiterConfig) []any {
 		c.Revocable = c.Revocable || c.Lends != nil || c.Borrows != nil
 		c.Classes = max(c.Classes, 1)
-		return []any{c.buckets(), entry(c.Fair, 0).withDefaults(time.Second)}
+		return []any{c.buckets(), entry(c.Fair, 0)}
 	}
 	readByNewLimiter := []string{"Shadow", "Clients", "Tenants.Keys"}
 	fieldtest.ExpectUsed(t, "the limiter", parts, readByNewLimiter...)

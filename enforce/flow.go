@@ -34,15 +34,7 @@ func ParsePriority(s string) Priority {
 	return p
 }
 
-// Flow identifies a request's sender within its tenant: a key, an address and a priority. The keys
-// of a tenant divide its fair share equally, and so do the addresses of a key. The zero value is no
-// key and no address at Normal priority.
-type Flow uint64
-
 // FlowOf returns the Flow for a key and a priority. key is the key's hash, or 0 for none.
-func FlowOf(key uint64, p Priority) Flow {
-	return Flow(tenant.FlowOf(key, int8(min(max(p, Low), High))))
+func FlowOf(key uint64, p Priority) tenant.Flow {
+	return tenant.FlowOf(key, int8(min(max(p, Low), High)))
 }
-
-// From returns f with the client's address added. address is a hash, or 0 for none.
-func (f Flow) From(address uint64) Flow { return Flow(tenant.FlowFrom(uint64(f), address)) }

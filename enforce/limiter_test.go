@@ -10,6 +10,8 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
+	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/internal/sim/bound"
 )
 
@@ -20,16 +22,16 @@ const (
 
 // forever returns a schedule with a single, endless step. The arguments are the classes' rates in
 // micro-units per second.
-func forever(classes ...allocator.Rate) []enforce.Step {
+func forever(classes ...allocator.Rate) []bucket.Step {
 	var total allocator.Rate
 	for _, r := range classes {
 		total += r
 	}
-	return []enforce.Step{{Until: math.MaxInt64, Total: total, Classes: classes}}
+	return []bucket.Step{{Until: math.MaxInt64, Total: total, Classes: classes}}
 }
 
 // perSecond is like the function forever, but takes the rates in whole units per second.
-func perSecond(units ...int64) []enforce.Step {
+func perSecond(units ...int64) []bucket.Step {
 	rates := make([]allocator.Rate, len(units))
 	for k, u := range units {
 		rates[k] = allocator.Rate(u) * allocator.Unit
@@ -37,10 +39,32 @@ func perSecond(units ...int64) []enforce.Step {
 	return forever(rates...)
 }
 
-func limiter(cfg enforce.LimiterConfig, steps []enforce.Step) *enforce.Limiter {
+func limiter(cfg enforce.LimiterConfig, steps []bucket.Step) *enforce.Limiter {
 	l := enforce.NewLimiter(cfg, 0)
-	l.SetSchedule(0, steps)
+	l.Schedule().Set(0, steps)
 	return l
+}
+
+func ticket(l *enforce.Limiter, r enforce.Request) *enforce.Ticket {
+	return &enforce.Ticket{Limiter: l, Request: r}
+}
+
+// peek returns the verdict that a request would get.
+func peek(l *enforce.Limiter, now int64, r enforce.Request) enforce.Verdict {
+	t := ticket(l, r)
+	t.Check(now, nil)
+	return t.Verdict()
+}
+
+// restored returns the ticket of a request that was decided without one.
+func restored(l *enforce.Limiter, r enforce.Request, v enforce.Verdict) *enforce.Ticket {
+	t := ticket(l, r)
+	t.Restore(v.Cause, int(v.From))
+	return t
+}
+
+func refund(l *enforce.Limiter, r enforce.Request, v enforce.Verdict) {
+	enforce.RefundAll([]enforce.Ticket{*restored(l, r, v)})
 }
 
 // drain takes single units until the class refuses, and returns how many.
@@ -81,7 +105,7 @@ func TestTenChangesASecondAdmitTheSameAsNone(t *testing.T) {
 		l := limiter(enforce.LimiterConfig{Classes: 2, Revocable: true}, perSecond(700, 300))
 		for now := int64(0); now < 30*sec; now += ms / 4 {
 			if every > 0 && now%every == 0 {
-				l.SetSchedule(now, perSecond(700, 300))
+				l.Schedule().Set(now, perSecond(700, 300))
 			}
 			for class := range 2 {
 				if l.Decide(now, class, 1).OK {
@@ -102,21 +126,21 @@ func TestTenChangesASecondAdmitTheSameAsNone(t *testing.T) {
 
 func TestRuleNoFreshBurst_RaiseCarriesTokensOverAndTopsNothingUp(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(10))
-	l.SetSchedule(100*sec, perSecond(1000)) // 10 tokens stored, not 1000
+	l.Schedule().Set(100*sec, perSecond(1000)) // 10 tokens stored, not 1000
 	wantDrain(t, l, 100*sec, 0, 10)
 }
 
 func TestRuleScaledBurst_LoweringClampsTokensPermanently(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(1000))
-	l.SetSchedule(100*sec, perSecond(10))
-	l.SetSchedule(100*sec, perSecond(1000))
+	l.Schedule().Set(100*sec, perSecond(10))
+	l.Schedule().Set(100*sec, perSecond(1000))
 	wantDrain(t, l, 100*sec, 0, 10)
 }
 
 func TestDebtAtALoweringIsPaidBack(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(100))
 	wantDrain(t, l, 10*sec, 0, 100)
-	l.SetSchedule(9*sec, perSecond(10)) // a stale time: the schedule was computed a second ago
+	l.Schedule().Set(9*sec, perSecond(10)) // a stale time: the schedule was computed a second ago
 	wantDrain(t, l, 10*sec, 0, 0)
 	wantDrain(t, l, 19*sec, 0, 0)
 	wantDrain(t, l, 20*sec+ms, 0, 10)
@@ -124,20 +148,20 @@ func TestDebtAtALoweringIsPaidBack(t *testing.T) {
 
 func TestZeroRateAdmitsNothingNew(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 2, Revocable: true}, perSecond(10, 10))
-	l.SetSchedule(5*sec, perSecond(0, 20))
+	l.Schedule().Set(5*sec, perSecond(0, 20))
 	if v := l.Decide(5*sec, 0, 1); v.OK || v.Reason != enforce.NoShare {
 		t.Fatalf("got %+v, want no-share", v)
 	}
 	if v := l.Decide(6*sec, 0, 1); !v.OK || v.From != 1 {
 		t.Fatalf("a class without a share may borrow: got %+v", v)
 	}
-	l.SetSchedule(6*sec, perSecond(0, 0))
+	l.Schedule().Set(6*sec, perSecond(0, 0))
 	for _, now := range []int64{6 * sec, 5000 * sec} {
 		if v := l.Decide(now, 1, 1); v.OK || v.Reason != enforce.NoShare {
 			t.Fatalf("at %d: %+v, want no-share", now, v)
 		}
 	}
-	if got := l.RetryAfter(6*sec, 1, 1); got != enforce.NoToken {
+	if got := ticket(l, enforce.Request{Class: 1, Cost: 1}).RetryAfter(6 * sec); got != enforce.NoToken {
 		t.Fatalf("retry after %v, want %v", got, enforce.NoToken)
 	}
 }
@@ -149,15 +173,15 @@ func TestRefundGivesBackExactlyWhatWasTaken(t *testing.T) {
 	if !v.OK || v.From != 0 {
 		t.Fatalf("got %+v", v)
 	}
-	l.Refund(v, 5)
-	l.Refund(enforce.Verdict{Reason: enforce.ClassEmpty, From: -1}, 5) // nothing was paid
+	refund(l, enforce.Request{Class: int(v.From), Cost: 5}, v)
+	refund(l, enforce.Request{Cost: 5}, refusedBy(cause.Class)) // nothing was paid
 	if q := l.Quota(sec+500*ms+2000, 0); q.Tokens != 5 {
 		t.Fatalf("%d tokens after the refund, want 5", q.Tokens)
 	}
 	if q := l.Quota(100*sec, 0); q.Tokens != 10 {
 		t.Fatalf("%d tokens when full, want 10", q.Tokens)
 	}
-	l.Refund(v, 5) // a bucket never exceeds its size, even if a refund is repeated
+	refund(l, enforce.Request{Class: int(v.From), Cost: 5}, v) // a bucket never exceeds its size, even if a refund is repeated
 	if q := l.Quota(100*sec, 0); q.Tokens != 10 {
 		t.Fatalf("%d tokens, want 10", q.Tokens)
 	}
@@ -170,14 +194,14 @@ func TestClockStepNeitherGrantsNorLocksOut(t *testing.T) {
 	run := func(step int64) (n int64) {
 		l := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(rate))
 		base := 2 * 3600 * sec
-		l.SetSchedule(base, perSecond(rate))
+		l.Schedule().Set(base, perSecond(rate))
 		for real := int64(0); real < length; real += ms / 2 {
 			now := base + real
 			if real >= length/2 {
 				now += step
 			}
 			if real%(200*ms) == 0 {
-				l.SetSchedule(now, perSecond(rate)) // the control loop's tick
+				l.Schedule().Set(now, perSecond(rate)) // the control loop's tick
 			}
 			if l.Decide(now, 0, 1).OK {
 				n++
@@ -197,17 +221,17 @@ func TestClockStepNeitherGrantsNorLocksOut(t *testing.T) {
 func TestSharesSetWithStaleTimestampsAddNoTokens(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(10))
 	for _, now := range []int64{10, 4, 5, 11, 7, 12} {
-		l.SetSchedule(now*sec, perSecond(10))
+		l.Schedule().Set(now*sec, perSecond(10))
 	}
 	wantDrain(t, l, 12*sec, 0, 10)
-	l.SetSchedule(4*sec, perSecond(10))
+	l.Schedule().Set(4*sec, perSecond(10))
 	wantDrain(t, l, 12*sec, 0, 0)
 	wantDrain(t, l, 12*sec+500*ms, 0, 5)
 }
 
 func TestSlightlyStaleTimestampsNeitherGainNorLose(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(1000))
-	l.SetSchedule(10*sec, perSecond(1000))
+	l.Schedule().Set(10*sec, perSecond(1000))
 	var n int64
 	for now := 10 * sec; now < 20*sec; now += ms {
 		if l.Decide(now-7*ms, 0, 1).OK {
@@ -254,7 +278,7 @@ func TestRefusalByTheBudgetLeavesTheClassUntouched(t *testing.T) {
 		}
 	}
 	steps[0].Total = 20 * allocator.Unit
-	l.SetSchedule(sec, steps)
+	l.Schedule().Set(sec, steps)
 	wantDrain(t, l, sec+500*ms, 1, 10) // class 1 still has its ten tokens, and the budget earned as many in half a second
 }
 
@@ -344,10 +368,10 @@ func equal(a, b []int8) bool {
 	return true
 }
 
-// Tests rule "self-expiry": the schedule steps down although SetSchedule is not called again.
+// Tests rule "self-expiry": the schedule steps down although Schedule.Set is not called again.
 func TestRuleSelfExpiry_ScheduleStepsDownWhileTheControlLoopIsPaused(t *testing.T) {
 	unit := allocator.Unit
-	l := limiter(enforce.LimiterConfig{Classes: 1}, []enforce.Step{
+	l := limiter(enforce.LimiterConfig{Classes: 1}, []bucket.Step{
 		{Until: 2 * sec, Total: 1000 * unit, Classes: []allocator.Rate{1000 * unit}},
 		{Until: 4 * sec, Total: 100 * unit, Classes: []allocator.Rate{100 * unit}},
 		{Until: math.MaxInt64, Total: 10 * unit, Classes: []allocator.Rate{10 * unit}},
@@ -366,7 +390,7 @@ func TestRuleSelfExpiry_ScheduleStepsDownWhileTheControlLoopIsPaused(t *testing.
 	}
 	// A process that was paused for the entire schedule resumes with the bucket size of the last
 	// step.
-	l.SetSchedule(6*sec, []enforce.Step{
+	l.Schedule().Set(6*sec, []bucket.Step{
 		{Until: 8 * sec, Total: 1000 * unit, Classes: []allocator.Rate{1000 * unit}},
 		{Until: math.MaxInt64, Total: 10 * unit, Classes: []allocator.Rate{10 * unit}},
 	})
@@ -375,7 +399,7 @@ func TestRuleSelfExpiry_ScheduleStepsDownWhileTheControlLoopIsPaused(t *testing.
 
 func TestCreditOverAPauseIsTheIntegralOfTheSchedule(t *testing.T) {
 	unit := allocator.Unit
-	l := limiter(enforce.LimiterConfig{Classes: 1, Burst: 100 * time.Second}, []enforce.Step{
+	l := limiter(enforce.LimiterConfig{Classes: 1, Burst: 100 * time.Second}, []bucket.Step{
 		{Until: sec, Total: 30 * unit, Classes: []allocator.Rate{30 * unit}},
 		{Until: 3 * sec, Total: 7 * unit, Classes: []allocator.Rate{7 * unit}},
 		{Until: math.MaxInt64, Total: 1 * unit, Classes: []allocator.Rate{1 * unit}},
@@ -393,20 +417,20 @@ func TestScheduleThatEndsGrantsNothingMore(t *testing.T) {
 }
 
 func TestScheduleTakesHostileSteps(t *testing.T) {
-	l := limiter(enforce.LimiterConfig{Classes: 2}, []enforce.Step{
+	l := limiter(enforce.LimiterConfig{Classes: 2}, []bucket.Step{
 		{Until: -5, Total: 1e12, Classes: []allocator.Rate{1e12, 1e12}},
 		{Until: sec, Total: -1, Classes: []allocator.Rate{-1}},
 		{Until: ms, Total: 1e12},
 		{Until: 2 * sec, Total: math.MaxInt64, Classes: []allocator.Rate{math.MaxInt64, 0, 7}},
 	})
 	wantDrain(t, l, sec-20_000, 0, 0)
-	if total := l.Share(sec, nil); total != enforce.MaxRate {
-		t.Fatalf("share %d, want %d", total, enforce.MaxRate)
+	if total := l.Schedule().Share(sec, nil); total != bucket.MaxRate {
+		t.Fatalf("share %d, want %d", total, bucket.MaxRate)
 	}
 	if v := l.Decide(2*sec-1, 0, enforce.MaxCost); v.OK {
 		t.Fatalf("got %+v", v)
 	}
-	if total := l.Share(2*sec, nil); total != 0 {
+	if total := l.Schedule().Share(2*sec, nil); total != 0 {
 		t.Fatalf("share %d past the end, want 0", total)
 	}
 }
@@ -428,7 +452,7 @@ func TestFractionalRateCarriesOver(t *testing.T) {
 		step := tc.for_ / 50_000
 		for now := int64(0); now <= tc.for_; now += step {
 			if now%(1000*step) == 0 {
-				l.SetSchedule(now, forever(tc.micro)) // schedule updates must not lose fractional tokens either
+				l.Schedule().Set(now, forever(tc.micro)) // schedule updates must not lose fractional tokens either
 			}
 			if l.Decide(now, 0, 1).OK {
 				n++
@@ -467,7 +491,7 @@ func TestBadArgumentsAreRefusedAndCountNothing(t *testing.T) {
 		{0, -5, enforce.BadCost},
 		{0, math.MinInt64, enforce.BadCost},
 	} {
-		if v := l.DecideClient(sec, tc.class, tc.cost, 9); v.OK || v.Reason != tc.want || v.From != -1 {
+		if v := l.DecideRequest(sec, &enforce.Request{Class: tc.class, Cost: tc.cost, Client: 9}, nil); v.OK || v.Reason != tc.want || v.From != -1 {
 			t.Errorf("class %d cost %d: %+v, want %v", tc.class, tc.cost, v, tc.want)
 		}
 	}
@@ -505,10 +529,10 @@ func TestShadowDecidesAndCountsAndLetsEverythingPass(t *testing.T) {
 // rate, the credit counter wraps around every three minutes.
 func TestIdleNeverMisreadsTheWrappingCredit(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		rate := allocator.Rate(rapid.SampledFrom([]int64{1, 1e6, 2e10, 1e15, int64(enforce.MaxRate)}).Draw(t, "rate"))
+		rate := allocator.Rate(rapid.SampledFrom([]int64{1, 1e6, 2e10, 1e15, int64(bucket.MaxRate)}).Draw(t, "rate"))
 		now := rapid.Int64Range(0, 1e15).Draw(t, "boot")
 		l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, now)
-		l.SetSchedule(now, forever(rate))
+		l.Schedule().Set(now, forever(rate))
 		cost := max(int64(rate/allocator.Unit), 1)
 		for range rapid.IntRange(1, 6).Draw(t, "pauses") {
 			// Long enough to fill up even the slowest bucket.
@@ -525,9 +549,9 @@ func TestIdleNeverMisreadsTheWrappingCredit(t *testing.T) {
 
 func TestMaximumTimestampIsSafe(t *testing.T) {
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, math.MaxInt64-10*sec)
-	l.SetSchedule(math.MaxInt64-10*sec, perSecond(10))
+	l.Schedule().Set(math.MaxInt64-10*sec, perSecond(10))
 	wantDrain(t, l, math.MaxInt64, 0, 10)
-	l.SetSchedule(math.MaxInt64, perSecond(10))
+	l.Schedule().Set(math.MaxInt64, perSecond(10))
 	wantDrain(t, l, math.MaxInt64, 0, 0)
 }
 
@@ -544,7 +568,7 @@ func TestRetryAfterIsTheEarliestTimeThatAdmits(t *testing.T) {
 			l.Decide(now, class, rapid.Int64Range(1, 100).Draw(t, "cost"))
 		}
 		cost := rapid.SampledFrom([]int64{1, 2, 50, 5000}).Draw(t, "cost")
-		wait := l.RetryAfter(now, class, cost)
+		wait := ticket(l, enforce.Request{Class: class, Cost: cost}).RetryAfter(now)
 		if wait == enforce.NoToken || wait == time.Hour {
 			return
 		}
@@ -567,14 +591,14 @@ func TestRetryAfterIsTheEarliestTimeThatAdmits(t *testing.T) {
 
 func TestRetryAfterLooksThroughTheSchedule(t *testing.T) {
 	unit := allocator.Unit
-	l := limiter(enforce.LimiterConfig{Classes: 1, LargestCost: 10}, []enforce.Step{
+	l := limiter(enforce.LimiterConfig{Classes: 1, LargestCost: 10}, []bucket.Step{
 		{Until: sec, Total: 5 * unit, Classes: []allocator.Rate{5 * unit}},
 		{Until: math.MaxInt64, Total: unit, Classes: []allocator.Rate{unit}},
 	})
-	if got, want := l.RetryAfter(0, 0, 8).Round(time.Millisecond), 4*time.Second; got != want {
+	if got, want := ticket(l, enforce.Request{Cost: 8}).RetryAfter(0).Round(time.Millisecond), 4*time.Second; got != want {
 		t.Fatalf("retry after %v, want %v", got, want)
 	}
-	if got := l.RetryAfter(0, 0, 11); got != enforce.NoToken {
+	if got := ticket(l, enforce.Request{Cost: 11}).RetryAfter(0); got != enforce.NoToken {
 		t.Fatalf("cost above the bucket: %v, want %v", got, enforce.NoToken)
 	}
 }
@@ -582,7 +606,7 @@ func TestRetryAfterLooksThroughTheSchedule(t *testing.T) {
 func TestShareAndQuotaReportTheCurrentShare(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 2}, perSecond(30, 10))
 	dst := make([]allocator.Rate, 2)
-	if total := l.Share(0, dst); total != 40*allocator.Unit || dst[0] != 30*allocator.Unit || dst[1] != 10*allocator.Unit {
+	if total := l.Schedule().Share(0, dst); total != 40*allocator.Unit || dst[0] != 30*allocator.Unit || dst[1] != 10*allocator.Unit {
 		t.Fatalf("share %d %v", total, dst)
 	}
 	got := l.Quota(500*ms+1000, 0)
@@ -630,7 +654,7 @@ func TestSharesMovingBetweenNodesKeepTheBound(t *testing.T) {
 			a := rapid.Int64Range(0, limit).Draw(t, "a")
 			b := rapid.Int64Range(0, limit-a).Draw(t, "b")
 			for i, share := range []int64{a, b, limit - a - b} {
-				ls[i].SetSchedule(at, perSecond(share))
+				ls[i].Schedule().Set(at, perSecond(share))
 			}
 			busy := rapid.IntRange(0, 7).Draw(t, "busy")
 			for now := at; now < at+200*ms; now += 5 * ms {

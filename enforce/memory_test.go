@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
 func allocatedBy(f func()) uint64 {
@@ -20,7 +21,7 @@ func allocatedBy(f func()) uint64 {
 
 // This test is not parallel, because it measures the allocations of the entire process.
 func TestTheMemoryOfTenantsFollowsUse(t *testing.T) {
-	cfg := fairClass(enforce.FairConfig{RetryBudget: 2e6})
+	cfg := fairClass(tenant.FairConfig{RetryBudget: 2e6})
 	cfg.Tenants, cfg.Cores = []enforce.TenantConfig{{Rate: perSecond(10)[0].Total}}, 1
 	for _, c := range []struct{ tenants, maxKiB uint64 }{{0, 16}, {3, 128}, {100, 3 << 10}, {200_000, 13 << 10}} {
 		requests := make([]enforce.Request, c.tenants)
@@ -31,7 +32,7 @@ func TestTheMemoryOfTenantsFollowsUse(t *testing.T) {
 		got := allocatedBy(func() {
 			l := limiter(cfg, perSecond(100))
 			for i := range 2 * len(requests) {
-				l.DecideRequest(1e9, requests[i/2])
+				l.DecideRequest(1e9, new(requests[i/2]), nil)
 			}
 		})
 		t.Logf("%d tenants: %d KiB", c.tenants, got>>10)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 )
 
 // model is a slow reference implementation that keeps tokens as exact rationals and advances time
@@ -18,7 +19,7 @@ import (
 type model struct {
 	burst     time.Duration
 	revocable bool
-	steps     []enforce.Step
+	steps     []bucket.Step
 	now       int64
 	tokens    []*big.Rat // [0] the budget, [1+k] class k; in units
 	// loss is the tolerance for rounding: the limiter may hold this many units fewer than the
@@ -100,7 +101,7 @@ func (m *model) clamp(b int) {
 	}
 }
 
-func (m *model) set(now int64, steps []enforce.Step) {
+func (m *model) set(now int64, steps []bucket.Step) {
 	m.advance(now)
 	m.steps = steps
 	for b := range m.tokens {
@@ -138,16 +139,16 @@ func (m *model) backdate(age int64, from int) {
 func (m *model) half(b int) *big.Rat { return new(big.Rat).Mul(m.cap(b), big.NewRat(1, 2)) }
 
 // drawSteps draws a schedule of falling totals, split over the classes.
-func drawSteps(t *rapid.T, now int64, classes int) []enforce.Step {
+func drawSteps(t *rapid.T, now int64, classes int) []bucket.Step {
 	total := allocator.Rate(rapid.SampledFrom([]int64{0, 1, 300_000, 7_000_000, 1e9, 2e10, 3e15}).Draw(t, "total"))
-	var steps []enforce.Step
+	var steps []bucket.Step
 	until := now
 	for n := rapid.IntRange(1, 3).Draw(t, "steps"); n > 0; n-- {
 		until += rapid.Int64Range(1, 5e9).Draw(t, "length")
 		if n == 1 {
 			until = math.MaxInt64
 		}
-		st := enforce.Step{Until: until, Total: total, Classes: make([]allocator.Rate, classes)}
+		st := bucket.Step{Until: until, Total: total, Classes: make([]allocator.Rate, classes)}
 		left := total
 		for k := range st.Classes {
 			r := allocator.Rate(rapid.Int64Range(0, int64(left)).Draw(t, "class rate"))
@@ -182,7 +183,7 @@ func TestLimiterNeverAdmitsMoreThanTheModelAndRoundsByLittle(t *testing.T) {
 			},
 			"set": func(t *rapid.T) {
 				steps := drawSteps(t, now, classes)
-				l.SetSchedule(now, steps)
+				l.Schedule().Set(now, steps)
 				m.set(now, steps)
 			},
 			"decide": func(t *rapid.T) {
@@ -197,7 +198,7 @@ func TestLimiterNeverAdmitsMoreThanTheModelAndRoundsByLittle(t *testing.T) {
 			"decide with an old reading": func(t *rapid.T) {
 				class := rapid.IntRange(0, classes-1).Draw(t, "class")
 				age := rapid.Int64Range(0, 1e10).Draw(t, "age")
-				l.Share(now, nil) // simulates another caller with a newer timestamp
+				l.Schedule().Share(now, nil) // simulates another caller with a newer timestamp
 				v := l.Decide(now-age, class, 1)
 				m.check(t, now, class, 1, v, false)
 				if v.OK {
@@ -213,7 +214,7 @@ func TestLimiterNeverAdmitsMoreThanTheModelAndRoundsByLittle(t *testing.T) {
 				// The model clamps its tokens at the time of the refund, so advance its clock
 				// first.
 				m.advance(now)
-				l.Refund(p.v, p.cost)
+				refund(l, enforce.Request{Class: int(p.v.From), Cost: p.cost}, p.v)
 				m.add(0, p.cost)
 				m.add(1+int(p.v.From), p.cost)
 			},

@@ -26,7 +26,7 @@ func runConcurrently(l *enforce.Limiter, clock *atomic.Int64, goroutines, each i
 			for range each {
 				now := clock.Add(step)
 				class, cost := rng.IntN(l.Classes()), 1+rng.Int64N(3)
-				if l.DecideClient(now, class, cost, rng.Uint64N(50)).OK {
+				if l.DecideRequest(now, &enforce.Request{Class: class, Cost: cost, Client: rng.Uint64N(50)}, nil).OK {
 					mine = append(mine, bound.Admission{At: now, Cost: cost})
 				}
 				worst = max(worst, clock.Load()-now)
@@ -80,7 +80,7 @@ func TestConcurrentDecisionsKeepTheBoundWhileSharesChange(t *testing.T) {
 			steps := perSecond(first, total-first)
 			steps[0].Until = now + rng.Int64N(10*ms)
 			steps = append(steps, perSecond(first/2, (total-first)/2)...)
-			l.SetSchedule(now, steps)
+			l.Schedule().Set(now, steps)
 		}
 	})
 	all, skew := runConcurrently(l, &clock, 6, 10_000, 7*int64(time.Microsecond))
@@ -97,7 +97,7 @@ func TestConcurrentDecisionsKeepTheBoundWhileSharesChange(t *testing.T) {
 	}
 }
 
-// Tests rule "lower-first": a decision that starts after SetSchedule has returned obeys the new
+// Tests rule "lower-first": a decision that starts after Schedule.Set has returned obeys the new
 // schedule.
 func TestLoweringIsInForceWhenSetScheduleReturns(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1, Clients: -1}, perSecond(1e6))
@@ -121,13 +121,13 @@ func TestLoweringIsInForceWhenSetScheduleReturns(t *testing.T) {
 		})
 	}
 	for range 300 {
-		l.SetSchedule(clock.Add(1000), perSecond(0))
+		l.Schedule().Set(clock.Add(1000), perSecond(0))
 		lowered.Store(true)
 		for range 20 {
 			l.Decide(clock.Add(1000), 0, 1)
 		}
 		lowered.Store(false)
-		l.SetSchedule(clock.Add(1000), perSecond(1e6))
+		l.Schedule().Set(clock.Add(1000), perSecond(1e6))
 	}
 	close(done)
 	wg.Wait()

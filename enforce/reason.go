@@ -2,6 +2,11 @@ package enforce
 
 import "github.com/subak-io/subak/enforce/internal/cause"
 
+// Cause explains a refusal in more detail than a [Reason]. String returns its name, Words returns a
+// human-readable clause, and Final reports whether a retry can never succeed. The zero value means
+// not refused.
+type Cause = cause.Cause
+
 // Reason says why a request was refused, or would have been in shadow mode.
 type Reason uint8
 

@@ -7,20 +7,21 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
 func TestTheMostRefusedTenantKeepsItsCountAmongInventedNames(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1, Tenants: []enforce.TenantConfig{{Rate: perSecond(2)[0].Total}}}, perSecond(50))
 	now, refusals := int64(1e9), int64(0)
 	for i := range 20_000 {
-		if now += ms; i%10 == 0 && !l.DecideRequest(now, requestOf("greedy", 1)).OK {
+		if now += ms; i%10 == 0 && !l.DecideRequest(now, new(requestOf("greedy", 1)), nil).OK {
 			refusals++
 		}
-		l.DecideRequest(now, requestOf(fmt.Sprint("invented-", i), 1))
+		l.DecideRequest(now, new(requestOf(fmt.Sprint("invented-", i), 1)), nil)
 	}
-	greedy := func(at int64) enforce.RefusedTenant {
-		list, _ := l.MostRefused(at, 0)
-		i := slices.IndexFunc(list, func(x enforce.RefusedTenant) bool { return x.Name == "greedy" })
+	greedy := func(at int64) tenant.Refused {
+		list, _ := l.Tenants(0).MostRefused(at)
+		i := slices.IndexFunc(list, func(x tenant.Refused) bool { return x.Name == "greedy" })
 		if i < 0 || len(list) > 256 {
 			t.Fatalf("greedy is at %d of %d tenants", i, len(list))
 		}

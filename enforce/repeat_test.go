@@ -4,19 +4,23 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 )
 
 func TestRepeatsGetOnlyTheTokensThatNewRequestsLeave(t *testing.T) {
 	inACall := func(l *enforce.Limiter, now int64, r enforce.Request) enforce.Verdict {
-		verdicts := make([]enforce.Verdict, 2)
-		enforce.DecideAll(now, []enforce.Charge{{Limiter: l, Request: r, Peek: true}, {Limiter: l, Request: r}}, verdicts)
-		return verdicts[1]
+		call := []enforce.Ticket{{Limiter: l, Request: r, Peek: true}, {Limiter: l, Request: r}}
+		enforce.DecideAll(now, call)
+		return call[1].Verdict()
+	}
+	alone := func(l *enforce.Limiter, now int64, r enforce.Request) enforce.Verdict {
+		return l.DecideRequest(now, &r, nil)
 	}
 	for _, c := range []struct {
 		name   string
 		tenant uint64
 		decide func(*enforce.Limiter, int64, enforce.Request) enforce.Verdict
-	}{{"alone", 0, (*enforce.Limiter).DecideRequest}, {"of a tenant", 5, (*enforce.Limiter).DecideRequest}, {"in a call", 0, inACall}} {
+	}{{"alone", 0, alone}, {"of a tenant", 5, alone}, {"in a call", 0, inACall}} {
 		t.Run(c.name, func(t *testing.T) {
 			cfg := enforce.LimiterConfig{Classes: 2, Revocable: true, Tenants: []enforce.TenantConfig{{Share: 1e6, Keys: 8}, {}}}
 			l := limiter(cfg, perSecond(80, 20))
@@ -44,9 +48,9 @@ func TestRepeatsGetOnlyTheTokensThatNewRequestsLeave(t *testing.T) {
 
 func TestWorkThatWaitedIsNoRepeat(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(10))
-	l.DecideClient(0, 0, 2, 7)
-	l.DecideClient(0, 0, 2, 7)
-	if !l.Again(sec, enforce.Request{Cost: 3}).OK || l.Repeats(0) != 2 {
+	l.DecideRequest(0, &enforce.Request{Cost: 2, Client: 7}, nil)
+	l.DecideRequest(0, &enforce.Request{Cost: 2, Client: 7}, nil)
+	if !ticket(l, enforce.Request{Cost: 3}).Again(sec) || l.Repeats(0) != 2 {
 		t.Errorf("%d repeats, want 2", l.Repeats(0))
 	}
 }
@@ -57,10 +61,10 @@ func TestADeepBucketEarnsItsTokensAndLosesThemWithTheLeeway(t *testing.T) {
 		at     int64
 		deep   bool
 		tokens int64
-	}{{10, true, 1}, {13, true, 4}, {60, true, enforce.DeepRequests}, {61, false, 1}} {
+	}{{10, true, 1}, {13, true, 4}, {60, true, bucket.DeepRequests}, {61, false, 1}} {
 		now := c.at*sec + c.at*ms
 		l.SetLeeway(enforce.Leeway{Deep: c.deep})
-		l.SetSchedule(now, perSecond(1))
+		l.Schedule().Set(now, perSecond(1))
 		if got := l.Quota(now, 0).Tokens; got != c.tokens {
 			t.Errorf("at %d s: %d tokens, want %d", c.at, got, c.tokens)
 		}
@@ -71,6 +75,6 @@ func BenchmarkRefusedRepeat(b *testing.B) {
 	l := limiter(enforce.LimiterConfig{Classes: 2, Revocable: true}, perSecond(300, 200))
 	b.ReportAllocs()
 	for now := sec; b.Loop(); now += 1000 {
-		l.DecideClient(now, 0, 1, 7)
+		l.DecideRequest(now, &enforce.Request{Cost: 1, Client: 7}, nil)
 	}
 }

@@ -5,103 +5,103 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
-func offered(l *enforce.Limiter, class int) enforce.Counts {
-	dst := make([]enforce.Counts, l.Classes())
-	l.Counts(dst)
-	return dst[class]
-}
-
-func TestRetriesInsideRetryAfterAreNotDemand(t *testing.T) {
-	l := limiter(enforce.LimiterConfig{Classes: 2}, perSecond(1, 1))
-	const alice, bob = 111, 222
-	now := sec + 1000
-	l.DecideClient(now, 0, 1, alice) // admitted, the bucket is empty now
-	for range 50 {
-		l.DecideClient(now, 0, 3, bob) // refused: the cost exceeds the bucket's size
-	}
-	if c := offered(l, 0); c.Offered != 4 || c.Refused != 150 || c.Retries != 147 {
-		t.Fatalf("hammering counted as demand: %+v", c)
-	}
-	// The client's Retry-After was NoToken. Its requests count as retries for that long, and then
-	// as new again.
-	l.DecideClient(now+int64(enforce.NoToken)-sec, 0, 3, bob)
-	if c := offered(l, 0); c.Offered != 4 {
-		t.Fatalf("inside Retry-After: %+v", c)
-	}
-	l.DecideClient(now+int64(enforce.NoToken)+sec, 0, 3, bob)
-	if c := offered(l, 0); c.Offered != 7 {
-		t.Fatalf("after Retry-After: %+v", c)
-	}
-	// Another class, another client, an unknown client: all new.
-	l.DecideClient(now, 1, 3, bob)
-	l.DecideClient(now, 1, 3, alice)
-	l.DecideClient(now, 1, 3, 0)
-	l.DecideClient(now, 1, 3, 0)
-	if c := offered(l, 1); c.Offered != 12 {
-		t.Fatalf("new requests: %+v", c)
-	}
-}
-
-func TestAdmittedRetryUsesTheMarkUp(t *testing.T) {
-	l := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(2))
-	const carol = 333
-	l.DecideClient(0, 0, 1, carol) // refused: empty at the start
-	if v := l.DecideClient(600*ms, 0, 1, carol); !v.OK {
-		t.Fatalf("got %+v", v)
-	}
-	if c := offered(l, 0); c.Offered != 1 || c.Admitted != 1 || c.Retries != 1 {
-		t.Fatalf("one request sent twice: %+v", c)
-	}
-	l.DecideClient(601*ms, 0, 1, carol)
-	if c := offered(l, 0); c.Offered != 2 {
-		t.Fatalf("her next request is new: %+v", c)
-	}
-}
-
-func TestEvictedClientCountsAsNewAndMemoryIsBounded(t *testing.T) {
-	l := limiter(enforce.LimiterConfig{Classes: 1, Clients: 64}, perSecond(0))
-	for client := range uint64(100_000) {
-		l.DecideClient(0, 0, 1, client+1)
-	}
-	if c := offered(l, 0); c.Offered != 100_000 {
-		t.Fatalf("distinct clients: %+v", c)
-	}
-	l.DecideClient(0, 0, 1, 1) // evicted long ago
-	if c := offered(l, 0); c.Offered != 100_001 {
-		t.Fatalf("evicted client: %+v", c)
-	}
-	l.DecideClient(0, 0, 1, 1)
-	if c := offered(l, 0); c.Offered != 100_001 {
-		t.Fatalf("tracked client: %+v", c)
-	}
-}
-
-func TestRepeatTableRetainsMostClientsAtItsConfiguredSize(t *testing.T) {
-	const clients = 1 << 12
-	l := limiter(enforce.LimiterConfig{Classes: 1, Clients: 2 * clients}, perSecond(0))
-	for range 2 {
-		for client := range uint64(clients) {
-			l.DecideClient(0, 0, 1, client+1)
+// The bucket is refilled just after a shortage, so only the backoff can refuse a request.
+func TestAShortageStopsOnlyPersistentRetriesOfOneUnitForAtMostAMillisecond(t *testing.T) {
+	const ms = int64(time.Millisecond)
+	for name, c := range map[string]struct {
+		burst         time.Duration
+		tries, before int64 // the refused requests of client 9, and their cost
+		client        uint64
+		cost, after   int64
+		want          bool
+	}{
+		"a persistent retry":       {time.Second, 3, 1, 9, 1, ms - 1, false},
+		"a millisecond later":      {time.Second, 3, 1, 9, 1, ms, true},
+		"with a long burst":        {time.Minute, 3, 1, 9, 1, ms - 1, false},
+		"with a short burst":       {time.Second / 10, 3, 1, 9, 1, ms / 10, true},
+		"a higher cost":            {time.Second, 3, 1, 9, 2, 0, true},
+		"after a higher cost":      {time.Second, 3, 2, 9, 1, 0, true},
+		"after one early retry":    {time.Second, 2, 1, 9, 1, 0, true},
+		"another client's retry":   {time.Second, 3, 1, 8, 1, 0, true},
+		"another client's request": {time.Second, 3, 1, 7, 1, 0, true},
+	} {
+		for _, byTicket := range []bool{false, true} {
+			l := oneClass(enforce.LimiterConfig{Burst: c.burst}, 100, 100)
+			decide := func(at int64, client uint64, cost int64) bool {
+				ticket := enforce.Ticket{Limiter: l, Request: enforce.Request{Cost: cost, Client: client}}
+				if byTicket {
+					return ticket.Decide(at)
+				}
+				return ticket.Limiter.DecideRequest(at, &ticket.Request, nil).OK
+			}
+			setTokens(l, 0)
+			decide(now, 8, 1)
+			for range c.tries {
+				setTokens(l, 0) // ends the buckets' own cached refusal
+				decide(now, 9, c.before)
+			}
+			setTokens(l, 100)
+			if got := decide(now+c.after, c.client, c.cost); got != c.want {
+				t.Errorf("%s, with a ticket %t: got %t", name, byTicket, got)
+			}
 		}
 	}
-	if c := offered(l, 0); c.Retries < clients*75/100 {
-		t.Fatalf("%d of %d retries recognised", c.Retries, clients)
+}
+
+func TestAnAdmissionEndsTheRecordOfASingleRefusal(t *testing.T) {
+	l, r := plain(100, 100), enforce.Request{Cost: 1, Client: 9}
+	setTokens(l, 0)
+	l.DecideRequest(now, &r, nil)
+	setTokens(l, 100)
+	l.DecideRequest(now, &r, nil)
+	l.DecideRequest(now, &r, nil)
+	if got := l.Repeats(0); got != 1 {
+		t.Errorf("got %d early retries, want 1", got)
 	}
 }
 
-func TestMarkDoesNotReviveWhenTheGrainCounterWraps(t *testing.T) {
-	l := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(0))
-	l.DecideClient(5*sec, 0, 1, 7)
-	wrap := int64(1<<32) * int64(10*time.Millisecond)
-	for _, later := range []int64{wrap / 2, wrap / 4, wrap - 7200*sec} {
-		before := offered(l, 0).Offered
-		l.DecideClient(5*sec+later, 0, 1, 7)
-		if got := offered(l, 0).Offered; got != before+1 {
-			t.Fatalf("a mark of %v ago still counts", time.Duration(later))
+func TestACallThatPaysOneClassTwiceIsAnEarlyRetryTheSecondTime(t *testing.T) {
+	l := plain(0, 0)
+	ticket := enforce.Ticket{Limiter: l, Request: enforce.Request{Cost: 1, Client: 9}}
+	enforce.DecideAll(now, []enforce.Ticket{ticket, ticket})
+	if got := countsOf(l, 0); got.Offered != 1 || got.Refused != 2 {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestARetryKeepsTheCauseThatNoTokenCouldChange(t *testing.T) {
+	for want, l := range map[cause.Cause]*enforce.Limiter{cause.NoShare: plain(0, 0), cause.TooLarge: plain(10, 10)} {
+		ticket := enforce.Ticket{Limiter: l, Request: enforce.Request{Cost: 11, Client: 9}}
+		for i := range 3 {
+			if ticket.Decide(now) || ticket.Cause() != want {
+				t.Errorf("request %d: got %v, want %v", i, ticket.Cause(), want)
+			}
 		}
-		l = limiter(enforce.LimiterConfig{Classes: 1}, perSecond(0))
-		l.DecideClient(5*sec, 0, 1, 7)
+	}
+}
+
+func TestTheRefusedRequestsOfATenantGetSuccessiveRetryTimes(t *testing.T) {
+	ticket := ticketOf(fair(enforce.LimiterConfig{}, nil), 10)
+	for range 40 {
+		ticket.Decide(now)
+	}
+	if first, staggered := ticket.RetryAfter(now), ticket.StaggeredRetryAfter(now); staggered < first+time.Second {
+		t.Errorf("got %v, although the first of 30 refused requests can pass after %v", staggered, first)
+	}
+}
+
+// Ten units wait, and the class earns a hundred a second.
+func TestOnlyARequestThatIsStillWaitingIgnoresTheOthersInItsRetryAfter(t *testing.T) {
+	l := drained(plain(100, 100))
+	heading(false, ticketOf(l, 10))
+	for mode, want := range map[enforce.Mode]time.Duration{{}: 110, {Waits: true}: 110, {Queued: true}: 110, {Waits: true, Queued: true}: 10} {
+		ts := []enforce.Ticket{ticketOf(l, 1)}
+		mode.Apply(ts)
+		if got := ts[0].RetryAfter(now).Round(time.Millisecond); got != want*time.Millisecond {
+			t.Errorf("%+v: got %v", mode, got)
+		}
 	}
 }

@@ -35,7 +35,7 @@ func TestThePredecessorRefusesEverything(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(100))
 	v := l.Decide(sec, 0, 10)
 	l.Succeed(sec, enforce.LimiterConfig{Classes: 1}, []int{0}, perSecond(100))
-	l.Refund(v, 10)
+	refund(l, enforce.Request{Class: int(v.From), Cost: 10}, v)
 	wantDrain(t, l, sec, 0, 0)
 	wantDrain(t, l, 100*sec, 0, 0)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/keyed"
+	"github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/internal/base/clock"
 )
 
@@ -66,23 +67,25 @@ func BenchmarkTenants(b *testing.B) {
 	}
 	clk := clock.NewBoot()
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2, Tenants: []enforce.TenantConfig{{Share: 500_000}, {}}}, clk.Now())
-	l.SetSchedule(clk.Now(), perSecond(wide, wide))
+	l.Schedule().Set(clk.Now(), perSecond(wide, wide))
 	for l.Quota(clk.Now(), 0).Full > 0 { // let the buckets fill
 	}
 	seed := maphash.MakeSeed()
-	handles := make([]*enforce.Handle, tenants)
-	for i := range handles {
-		handles[i] = l.Hold(0, keyed.Hash(seed, names[i]))
+	hashes, places := make([]uint64, tenants), make([]keyed.Place, tenants)
+	for i := range hashes {
+		hashes[i] = keyed.Hash(seed, names[i])
 	}
 	m := &lockedMap{m: map[string]*rate.Limiter{}}
 	run("xtimerate", func(t int32) bool { return m.allow(names[t]) })
 	run("named", func(t int32) bool {
-		return l.DecideRequest(clk.Relaxed(), enforce.Request{Cost: 1, Tenant: keyed.Hash(seed, names[t])}).OK
+		return l.DecideRequest(clk.Relaxed(), &enforce.Request{Cost: 1, Tenant: keyed.Hash(seed, names[t])}, nil).OK
 	})
-	fair := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2, Fair: []*enforce.FairConfig{{}, nil}}, 0)
-	fair.SetSchedule(0, perSecond(wide, wide))
+	fair := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2, Fair: []*tenant.FairConfig{{}, nil}}, 0)
+	fair.Schedule().Set(0, perSecond(wide, wide))
 	run("fair", func(t int32) bool {
-		return fair.DecideRequest(clk.Relaxed(), enforce.Request{Cost: 1, Tenant: keyed.Hash(seed, names[t]), Name: names[t]}).OK
+		return fair.DecideRequest(clk.Relaxed(), &enforce.Request{Cost: 1, Tenant: keyed.Hash(seed, names[t]), Name: names[t]}, nil).OK
 	})
-	run("held", func(t int32) bool { return handles[t].Decide(clk.Relaxed(), 1).OK })
+	run("held", func(t int32) bool {
+		return l.DecideRequest(clk.Relaxed(), &enforce.Request{Cost: 1, Tenant: hashes[t]}, &places[t]).OK
+	})
 }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
+	"github.com/subak-io/subak/enforce/keyed"
 	"github.com/subak-io/subak/internal/sim/bound"
 )
 
@@ -86,7 +88,7 @@ func TestTenantBucketMatchesTheReferenceModel(t *testing.T) {
 		class := allocator.Rate(0)
 		set := func(r allocator.Rate) {
 			class = r
-			l.SetSchedule(now, forever(r))
+			l.Schedule().Set(now, forever(r))
 		}
 		set(allocator.Rate(rapid.Int64Range(1, 100_000).Draw(t, "rate")) * 1000)
 		models := map[uint64]*tenantModel{}
@@ -103,7 +105,7 @@ func TestTenantBucketMatchesTheReferenceModel(t *testing.T) {
 			case "ask":
 				r := enforce.Request{Tenant: rapid.Uint64Range(2, 4).Draw(t, "tenant"), Cost: rapid.Int64Range(1, 3).Draw(t, "cost")}
 				m, cost := models[r.Tenant], big.NewRat(r.Cost, 1)
-				v := l.DecideRequest(now, r)
+				v := l.DecideRequest(now, &r, nil)
 				if m == nil {
 					m = &tenantModel{cfg: cfg, loss: new(big.Rat)}
 					m.begin(class, own, cost)
@@ -131,40 +133,11 @@ func TestTenantBucketMatchesTheReferenceModel(t *testing.T) {
 	})
 }
 
-func TestAHandleDecidesAsItsTenantDoes(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		cfg := enforce.LimiterConfig{Classes: 2, Revocable: rapid.Bool().Draw(t, "revocable"), Tenants: tenths(2)}
-		a, b := limiter(cfg, perSecond(50, 10)), limiter(cfg, perSecond(50, 10))
-		handles := map[uint64]*enforce.Handle{}
-		now := int64(0)
-		for range 60 {
-			now += rapid.Int64Range(0, sec).Draw(t, "ns")
-			r := enforce.Request{
-				Class: rapid.IntRange(0, 2).Draw(t, "class"), Tenant: rapid.Uint64Range(0, 4).Draw(t, "tenant"),
-				Cost: rapid.Int64Range(-1, 9).Draw(t, "cost"),
-			}
-			key := r.Tenant<<8 | uint64(r.Class)
-			if handles[key] == nil {
-				handles[key] = b.Hold(r.Class, r.Tenant)
-			}
-			if got, want := handles[key].Decide(now, r.Cost), a.DecideRequest(now, r); got != want {
-				t.Fatalf("%+v: %+v, want %+v", r, got, want)
-			}
-		}
-		var ca, cb [2]enforce.Counts
-		a.Counts(ca[:])
-		b.Counts(cb[:])
-		if ca != cb {
-			t.Fatalf("counts %+v, want %+v", cb, ca)
-		}
-	})
-}
-
-func TestDecideAtChargesTheRightTenantWithAnyPlace(t *testing.T) {
+func TestDecideRequestChargesTheRightTenantWithAnyPlace(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := enforce.LimiterConfig{Classes: 2, Revocable: rapid.Bool().Draw(t, "revocable"), Cores: rapid.IntRange(1, 2).Draw(t, "cores"), Tenants: tenths(2)}
 		a, b := limiter(cfg, perSecond(90_000, 40_000)), limiter(cfg, perSecond(90_000, 40_000))
-		places := make([]enforce.Place, 3)
+		places := make([]keyed.Place, 3)
 		elsewhere := limiter(cfg, perSecond(50, 10))
 		now := int64(0)
 		for range 60 {
@@ -175,10 +148,10 @@ func TestDecideAtChargesTheRightTenantWithAnyPlace(t *testing.T) {
 			}
 			p := &places[rapid.IntRange(0, len(places)-1).Draw(t, "place")]
 			if rapid.IntRange(0, 9).Draw(t, "elsewhere") == 0 {
-				elsewhere.DecideAt(now, r, p)
+				elsewhere.DecideRequest(now, &r, p)
 			}
 			p.Fetch()
-			if got, want := b.DecideAt(now, r, p), a.DecideRequest(now, r); got != want {
+			if got, want := b.DecideRequest(now, &r, p), a.DecideRequest(now, &r, nil); got != want {
 				t.Fatalf("%+v: %+v, want %+v", r, got, want)
 			}
 		}
@@ -194,13 +167,13 @@ func TestDecideAtChargesTheRightTenantWithAnyPlace(t *testing.T) {
 func TestATenantThatIsRefusedTakesNothingFromOthersAndIsNoDemand(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 2, Tenants: tenths(2)}, perSecond(100, 10))
 	now := 10 * sec
-	for l.DecideRequest(now, enforce.Request{Tenant: 7, Cost: 1}).OK {
+	for l.DecideRequest(now, &enforce.Request{Tenant: 7, Cost: 1}, nil).OK {
 	}
 	before := l.Quota(now, 0)
 	var c, then [2]enforce.Counts
 	l.Counts(then[:])
 	for range 1000 {
-		if v := l.DecideRequest(now, enforce.Request{Tenant: 7, Cost: 1, Client: 3}); v.Reason != enforce.TenantEmpty || v.OK || v.From != -1 {
+		if v := l.DecideRequest(now, &enforce.Request{Tenant: 7, Cost: 1, Client: 3}, nil); v.Reason != enforce.TenantEmpty || v.OK || v.From != -1 {
 			t.Fatalf("%+v", v)
 		}
 	}
@@ -211,7 +184,7 @@ func TestATenantThatIsRefusedTakesNothingFromOthersAndIsNoDemand(t *testing.T) {
 	if c[0].Offered != then[0].Offered || c[0].Refused != then[0].Refused+1000 || c[0].Excess != then[0].Excess+1000 {
 		t.Errorf("counts %+v, before %+v: want 1000 more refused, and no demand", c[0], then[0])
 	}
-	if !l.DecideRequest(now, enforce.Request{Tenant: 8, Cost: 1}).OK || !l.Decide(now, 0, 1).OK {
+	if !l.DecideRequest(now, &enforce.Request{Tenant: 8, Cost: 1}, nil).OK || !l.Decide(now, 0, 1).OK {
 		t.Error("others are refused")
 	}
 }
@@ -220,9 +193,9 @@ func TestATenantThatIsRefusedTakesNothingFromOthersAndIsNoDemand(t *testing.T) {
 // must not count as demand, because they would be refused however large the class's share were.
 func TestAStarvedTenantIsDemandUpToItsOwnRate(t *testing.T) {
 	cfg := enforce.LimiterConfig{Classes: 1, Tenants: []enforce.TenantConfig{{Rate: 50 * allocator.Unit}}}
-	l := limiter(cfg, []enforce.Step{{Until: math.MaxInt64, Total: allocator.Unit / 2, Classes: []allocator.Rate{allocator.Unit / 2}}})
+	l := limiter(cfg, []bucket.Step{{Until: math.MaxInt64, Total: allocator.Unit / 2, Classes: []allocator.Rate{allocator.Unit / 2}}})
 	for i := range int64(100_000) { // 1000 a second for 100 s
-		l.DecideRequest(i*sec/1000, enforce.Request{Tenant: 7, Cost: 1})
+		l.DecideRequest(i*sec/1000, &enforce.Request{Tenant: 7, Cost: 1}, nil)
 	}
 	var c [1]enforce.Counts
 	l.Counts(c[:])
@@ -234,23 +207,23 @@ func TestAStarvedTenantIsDemandUpToItsOwnRate(t *testing.T) {
 func TestARefundGivesTheTenantItsTokensBackToo(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 2, Tenants: tenths(2)}, perSecond(100, 10))
 	r := enforce.Request{Tenant: 7, Cost: 10}
-	l.DecideRequest(0, enforce.Request{Tenant: 7, Cost: 1})
+	l.DecideRequest(0, &enforce.Request{Tenant: 7, Cost: 1}, nil)
 	now := 5 * sec
-	v := l.DecideRequest(now, r)
-	if !v.OK || l.DecideRequest(now, r).OK {
+	v := l.DecideRequest(now, &r, nil)
+	if !v.OK || l.DecideRequest(now, &r, nil).OK {
 		t.Fatal("the bucket is not what the test is about")
 	}
-	l.RefundRequest(v, r)
-	if got := l.QuotaRequest(now, r); got.Tokens != 10 || got.Cap != 10 || got.Rate != 10*allocator.Unit || got.Full != 0 {
+	refund(l, r, v)
+	if got := ticket(l, r).Quota(now); got.Tokens != 10 || got.Cap != 10 || got.Rate != 10*allocator.Unit || got.Full != 0 {
 		t.Errorf("%+v: want all 10 tokens of 10/s back", got)
 	}
-	if !l.DecideRequest(now, r).OK || l.DecideRequest(now, r).OK {
+	if !l.DecideRequest(now, &r, nil).OK || l.DecideRequest(now, &r, nil).OK {
 		t.Error("a refund is worth one request of its cost")
 	}
 }
 
 func TestTheRetryAfterOfATenantIsKeptAndNotTooLong(t *testing.T) {
-	steps := []enforce.Step{
+	steps := []bucket.Step{
 		{Until: 20 * sec, Total: 100 * allocator.Unit, Classes: []allocator.Rate{100 * allocator.Unit}},
 		{Until: math.MaxInt64, Total: 20 * allocator.Unit, Classes: []allocator.Rate{20 * allocator.Unit}},
 	}
@@ -260,21 +233,21 @@ func TestTheRetryAfterOfATenantIsKeptAndNotTooLong(t *testing.T) {
 		for _, at := range []int64{18 * sec, 19*sec + sec/2, 30 * sec} {
 			l := limiter(enforce.LimiterConfig{Classes: 1, Tenants: []enforce.TenantConfig{cfg}}, steps)
 			r := enforce.Request{Tenant: 7, Cost: 5}
-			for l.DecideRequest(at, r).OK {
+			for l.DecideRequest(at, &r, nil).OK {
 			}
-			wait := int64(l.RetryAfterRequest(at, r))
-			if wait <= 0 || l.Peek(at+wait-10_000, r).OK || !l.Peek(at+wait, r).OK {
-				t.Errorf("%s at %d: Retry-After %d ns; before: %v, then: %v", name, at, wait, l.Peek(at+wait-10_000, r), l.Peek(at+wait, r))
+			wait := int64(ticket(l, r).RetryAfter(at))
+			if wait <= 0 || peek(l, at+wait-10_000, r).OK || !peek(l, at+wait, r).OK {
+				t.Errorf("%s at %d: Retry-After %d ns; before: %v, then: %v", name, at, wait, peek(l, at+wait-10_000, r), peek(l, at+wait, r))
 			}
 		}
 	}
 	l := limiter(enforce.LimiterConfig{Classes: 1, Tenants: []enforce.TenantConfig{{Share: 100_000}}}, perSecond(100))
-	if got := l.RetryAfterRequest(sec, enforce.Request{Tenant: 7, Cost: 11}); got != enforce.NoToken {
+	if got := ticket(l, enforce.Request{Tenant: 7, Cost: 11}).RetryAfter(sec); got != enforce.NoToken {
 		t.Errorf("more than the bucket can hold: %v, want NoToken", got)
 	}
-	l.SetSchedule(2*sec, perSecond(0))
-	l.DecideRequest(2*sec, enforce.Request{Tenant: 7, Cost: 1})
-	if got := l.RetryAfterRequest(2*sec, enforce.Request{Tenant: 7, Cost: 1}); got != enforce.NoToken {
+	l.Schedule().Set(2*sec, perSecond(0))
+	l.DecideRequest(2*sec, &enforce.Request{Tenant: 7, Cost: 1}, nil)
+	if got := ticket(l, enforce.Request{Tenant: 7, Cost: 1}).RetryAfter(2 * sec); got != enforce.NoToken {
 		t.Errorf("without a share: %v, want NoToken", got)
 	}
 }
@@ -285,30 +258,30 @@ func TestTenantBucketsSurviveAChangeOfLimiter(t *testing.T) {
 			cfg := enforce.LimiterConfig{Classes: 2, Tenants: []enforce.TenantConfig{tenants, {}}}
 			l := limiter(cfg, perSecond(100, 10))
 			spent, saved := enforce.Request{Tenant: 7, Cost: 1}, enforce.Request{Tenant: 8, Cost: 1}
-			l.DecideRequest(0, spent)
-			l.DecideRequest(0, saved)
+			l.DecideRequest(0, &spent, nil)
+			l.DecideRequest(0, &saved, nil)
 			now := 10 * sec
-			for l.DecideRequest(now, spent).OK {
+			for l.DecideRequest(now, &spent, nil).OK {
 			}
-			held := l.Hold(0, 8)
+			held := saved
 			cfg.LargestCost, cfg.Tenants = 2, []enforce.TenantConfig{{}, tenants}
 			next := l.Succeed(now, cfg, []int{1, 0}, perSecond(10, 100)) // the classes change places
 			spent.Class, saved.Class = 1, 1
-			if v := next.DecideRequest(now, spent); v.Reason != enforce.TenantEmpty {
+			if v := next.DecideRequest(now, &spent, nil); v.Reason != enforce.TenantEmpty {
 				t.Errorf("a tenant that had spent its tokens: %+v", v)
 			}
-			if got := next.QuotaRequest(now, saved).Tokens; got != 10 {
+			if got := ticket(next, saved).Quota(now).Tokens; got != 10 {
 				t.Errorf("a tenant that had stored 10 has %d", got)
 			}
-			if v := held.Decide(now, 1); v.OK {
-				t.Errorf("a handle of the limiter before: %+v", v)
+			if v := l.DecideRequest(now, &held, new(keyed.Place)); v.OK {
+				t.Errorf("the limiter before: %+v", v)
 			}
-			if got := next.QuotaRequest(now, saved).Tokens; got != 10 {
+			if got := ticket(next, saved).Quota(now).Tokens; got != 10 {
 				t.Errorf("after a refusal by the limiter before, %d tokens of 10", got)
 			}
 			now += sec/2 + 1000 // rates round down
 			n := 0
-			for next.DecideRequest(now, spent).OK {
+			for next.DecideRequest(now, &spent, nil).OK {
 				n++
 			}
 			if n != 5 {
@@ -317,7 +290,7 @@ func TestTenantBucketsSurviveAChangeOfLimiter(t *testing.T) {
 			// With a different per-tenant limit, every tenant starts over with the new burst.
 			cfg.Tenants = []enforce.TenantConfig{{}, {Share: 200_000}}
 			other := next.Succeed(now, cfg, []int{0, 1}, perSecond(10, 100))
-			if got := other.QuotaRequest(now, spent).Tokens; got != 20 {
+			if got := ticket(other, spent).Quota(now).Tokens; got != 20 {
 				t.Errorf("a tenant under new bounds has %d, want a fifth of 100", got)
 			}
 		})
@@ -328,10 +301,10 @@ func TestAChangeOfTheBoundLowersNoCount(t *testing.T) {
 	cfg := enforce.LimiterConfig{Classes: 1, Tenants: []enforce.TenantConfig{{Rate: allocator.Unit, Keys: 4}}}
 	l := limiter(cfg, perSecond(100))
 	for range 10 {
-		l.DecideRequest(5e9, enforce.Request{Cost: 1, Tenant: 7})
+		l.DecideRequest(5e9, &enforce.Request{Cost: 1, Tenant: 7}, nil)
 	}
 	cfg.Tenants = []enforce.TenantConfig{{Rate: 2 * allocator.Unit, Keys: 4}}
-	if got := l.Succeed(5e9, cfg, []int{0}, perSecond(100)).TenantCounts(0).Refused; got != 9 {
+	if got, _ := l.Succeed(5e9, cfg, []int{0}, perSecond(100)).Tenants(0).Counts(); got != 9 {
 		t.Errorf("%d units over the bound, want the 9 of before", got)
 	}
 }
@@ -340,12 +313,12 @@ func TestShadowCountsWhatATenantIsRefusedAndLetsItPass(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1, Shadow: true, Tenants: tenths(1)}, perSecond(100))
 	r := enforce.Request{Tenant: 7, Cost: 1}
 	for range 10 {
-		l.DecideRequest(sec, r)
+		l.DecideRequest(sec, &r, nil)
 	}
-	if v := l.DecideRequest(sec, r); !v.OK || v.Reason != enforce.TenantEmpty || v.From != -1 {
+	if v := l.DecideRequest(sec, &r, nil); !v.OK || v.Reason != enforce.TenantEmpty || v.From != -1 {
 		t.Errorf("%+v", v)
 	}
-	if got := l.TenantCounts(0); got.Refused != 1 {
+	if got, _ := l.Tenants(0).Counts(); got != 1 {
 		t.Errorf("%+v", got)
 	}
 }
@@ -370,7 +343,7 @@ func runConcurrentTenants(t *testing.T, start int64, goroutines int, largest, re
 	// If two callers insert a new tenant concurrently, one may pay from a bucket that is then
 	// dropped.
 	for i := range admitted {
-		if l.DecideRequest(start, enforce.Request{Tenant: 2 + uint64(i), Cost: 1}).OK {
+		if l.DecideRequest(start, &enforce.Request{Tenant: 2 + uint64(i), Cost: 1}, nil).OK {
 			admitted[i] = []bound.Admission{{At: start, Cost: 1}}
 		}
 	}
@@ -382,7 +355,7 @@ func runConcurrentTenants(t *testing.T, start int64, goroutines int, largest, re
 			for range each {
 				now := clock.Add(7 * int64(time.Microsecond))
 				r := enforce.Request{Tenant: 2 + rng.Uint64N(tenants), Cost: 1 + rng.Int64N(largest)}
-				if l.DecideRequest(now, r).OK {
+				if l.DecideRequest(now, &r, nil).OK {
 					mine[r.Tenant-2] = append(mine[r.Tenant-2], bound.Admission{At: now, Cost: r.Cost})
 				}
 			}
@@ -411,13 +384,16 @@ func runConcurrentTenants(t *testing.T, start int64, goroutines int, largest, re
 func TestTenantsAllocateNothing(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1, Tenants: tenths(1)}, perSecond(1_000_000))
 	now, tenant := sec, uint64(2)
-	held := l.Hold(0, 5)
-	held.Decide(now, 1)
+	held, place := enforce.Request{Tenant: 5, Cost: 1}, new(keyed.Place)
+	l.DecideRequest(now, &held, place)
 	for name, f := range map[string]func(){
-		"one":     func() { l.DecideRequest(now, enforce.Request{Tenant: 3, Cost: 1}) },
-		"many":    func() { tenant += 1 << 50; l.DecideRequest(now, enforce.Request{Tenant: tenant, Cost: 1, Client: 9}) },
-		"handle":  func() { now += 1000; held.Decide(now, 1) },
-		"refused": func() { held.Decide(sec, 1) },
+		"one": func() { l.DecideRequest(now, &enforce.Request{Tenant: 3, Cost: 1}, nil) },
+		"many": func() {
+			tenant += 1 << 50
+			l.DecideRequest(now, &enforce.Request{Tenant: tenant, Cost: 1, Client: 9}, nil)
+		},
+		"cached":  func() { now += 1000; l.DecideRequest(now, &held, place) },
+		"refused": func() { l.DecideRequest(sec, &held, place) },
 	} {
 		if n := testing.AllocsPerRun(1000, f); n != 0 {
 			t.Errorf("%s: %v allocations", name, n)

@@ -111,7 +111,7 @@ func (p *process) share(b int) allocator.Rate {
 	if !p.Up || !p.frontendsOpen || b >= len(p.Core.Budgets()) {
 		return 0
 	}
-	return p.Core.Budgets()[b].Limiter.Share(p.Reading(), nil)
+	return p.Core.Budgets()[b].Limiter.Schedule().Share(p.Reading(), nil)
 }
 
 // enforced returns the rate of a budget that the processes and proxies of a lineage may admit.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/delegation"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -34,7 +35,7 @@ func (p *process) serve() {
 		all := p.Core.Budgets()
 		for i := range n {
 			for tenant := range all {
-				if (tenant == api || i%2 == 0) && limiter.DecideRequest(now, requests[tenant]).OK {
+				if (tenant == api || i%2 == 0) && limiter.DecideRequest(now, new(requests[tenant]), nil).OK {
 					p.traffic.admittedAt[tenant] = p.w.Now
 					p.charge(api, cost)
 					if tenant == acme {
@@ -55,14 +56,14 @@ func (p *process) serve() {
 // (rates with an expiry) that its node assigns. It outlives the node's process, and never receives
 // a revocation.
 type proxy struct {
-	profile []enforce.Hold  // the quotas that the current core has recorded
-	quotas  []assignedQuota // the quotas assigned by all cores, including earlier ones
+	profile []delegation.Quota // the quotas that the current core has recorded
+	quotas  []assignedQuota    // the quotas assigned by all cores, including earlier ones
 }
 
 // assignedQuota is a quota of a proxy, with the node incarnation and the cluster lineage that
 // assigned it.
 type assignedQuota struct {
-	enforce.Hold
+	delegation.Quota
 	incarnation uint64
 	lineage     *lineageState
 }
@@ -73,12 +74,12 @@ func (w *world) quotaLasts() time.Duration { return w.plan.term * 3 / 4 }
 
 // assignQuota gives the proxy a quota of half the rate that the node's limiter could delegate.
 func (p *process) assignQuota(now int64, limiter *enforce.Limiter) {
-	h := enforce.Hold{Until: now + int64(p.w.quotaLasts())}
-	if h.Rate = limiter.Carvable(now, 0, "proxy", h.Until) / 2; h.Rate == 0 {
+	h := delegation.Quota{Until: now + int64(p.w.quotaLasts())}
+	if h.Rate = limiter.Schedule().Delegable(now, 0, "proxy", h.Until) / 2; h.Rate == 0 {
 		return
 	}
-	profile := slices.DeleteFunc(slices.Clone(p.proxy.profile), func(x enforce.Hold) bool { return x.Until <= now || x.Rate <= h.Rate })
-	if profile = append(profile, h); limiter.Carve(now, 0, "proxy", profile) {
+	profile := slices.DeleteFunc(slices.Clone(p.proxy.profile), func(x delegation.Quota) bool { return x.Until <= now || x.Rate <= h.Rate })
+	if profile = append(profile, h); limiter.Schedule().Delegate(now, 0, "proxy", profile) {
 		p.proxy.profile = profile
 		p.proxy.quotas = append(p.proxy.quotas, assignedQuota{h, p.cores, p.lineage})
 		p.w.checkSum()
@@ -121,7 +122,7 @@ func (m *machine) spendQuota() {
 	if p != nil && p.Runs() && p.stopping == nil && h.incarnation == m.cores {
 		now, limiter := p.Reading(), p.Core.Budgets()[api].Limiter
 		limiter.Report(0, units, 0)
-		if limiter.Carvable(now, 0, "proxy", now+1) > 0 { // the node's local allowance balance covered the units
+		if limiter.Schedule().Delegable(now, 0, "proxy", now+1) > 0 { // the node's local allowance balance covered the units
 			p.traffic.admittedAt[api] = m.w.Now
 			p.charge(api, units)
 			return

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/delegation"
 	"github.com/subak-io/subak/internal/adapt"
 	"github.com/subak-io/subak/internal/admin/status"
 	"github.com/subak-io/subak/internal/core"
@@ -239,7 +239,7 @@ func TestQuotasFallWithTheFactor(t *testing.T) {
 	t.Parallel()
 	w := idleAdaptWorld(t, nil, adaptSize)
 	w.offered[0] = 0
-	proxy, h := &envoys{h: w.hosts[0], rng: w.rng, promised: map[promise][]enforce.Hold{}, greedy: true}, w.hosts[0]
+	proxy, h := &envoys{h: w.hosts[0], rng: w.rng, promised: map[promise][]delegation.Quota{}, greedy: true}, w.hosts[0]
 	w.during, w.lenient = proxy.assign, true // the engine's checker does not account for quotas
 	w.capacity = 2 * adaptLimit
 	w.run(9 * time.Second) // a quota service that is added to a running node starts after two terms
@@ -247,7 +247,7 @@ func TestQuotasFallWithTheFactor(t *testing.T) {
 	w.capacity = 200
 	w.run(10 * time.Second)
 	after, factor := proxy.spending("origin"), allocator.Rate(h.adapted().Factor)
-	if after == 0 || factor > adapt.One/2 || after > before/adapt.One*factor*12/10 || h.Budget("origin").Limiter.CarveShort() > 0 {
+	if after == 0 || factor > adapt.One/2 || after > before/adapt.One*factor*12/10 || h.Budget("origin").Limiter.Schedule().Short() > 0 {
 		t.Errorf("a quota of %d has become %d at a factor of %d", before, after, factor)
 	}
 }

@@ -152,5 +152,5 @@ func (h *host) refusal() (enforce.Cause, time.Duration) {
 	for l.Decide(h.Reading(), 1, 1).OK {
 	}
 	causes := l.RefusedSince(h.Reading()-int64(time.Second), 1)
-	return causes[len(causes)-1], l.RetryAfter(h.Reading(), 1, 1)
+	return causes[len(causes)-1], (&enforce.Ticket{Limiter: l, Request: enforce.Request{Class: 1, Cost: 1}}).RetryAfter(h.Reading())
 }

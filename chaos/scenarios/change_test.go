@@ -189,14 +189,14 @@ func TestABudgetThatIsGoneAdmitsNothingAndANewOneBegins(t *testing.T) {
 	if c.Budgets()[0].Name != "budget-001" || c.Budgets()[1].Name != "zulu" || c.Budgets()[0].Limiter != kept {
 		t.Errorf("budgets are %s and %s", c.Budgets()[0].Name, c.Budgets()[1].Name)
 	}
-	if gone.Limiter.Decide(w.Now, 0, 1).OK || gone.Limiter.Share(w.Now, nil) != 0 {
+	if gone.Limiter.Decide(w.Now, 0, 1).OK || gone.Limiter.Schedule().Share(w.Now, nil) != 0 {
 		t.Error("the budget that is gone still admits")
 	}
 	gone.Plane.TakeOver(w.Now, func() bool { return true })
-	if gone.Limiter.Share(w.Now, nil) != 0 {
+	if gone.Limiter.Schedule().Share(w.Now, nil) != 0 {
 		t.Error("the watchdog revived a budget that is gone")
 	}
-	if got := c.Budgets()[1].Limiter.Share(w.Now, nil); got < w.limit/10 {
+	if got := c.Budgets()[1].Limiter.Schedule().Share(w.Now, nil); got < w.limit/10 {
 		t.Errorf("the new budget has a share of %d", got)
 	}
 	if len(installed) != 1 || &installed[0][0] != &c.Budgets()[0] {
@@ -230,7 +230,7 @@ func TestAChangeOfClassesGrantsNoFreshBurst(t *testing.T) {
 	if n := drain(); n != 0 {
 		t.Errorf("%d requests admitted on a fresh burst", n)
 	}
-	if old.Share(w.Now, nil) != 0 {
+	if old.Schedule().Share(w.Now, nil) != 0 {
 		t.Error("the old limiter still has a share")
 	}
 }

@@ -90,7 +90,7 @@ func (w *tenantWorld) sendClass(k int, on func(second int64) bool, nodes ...int)
 	name := fmt.Sprint("c", k)
 	w.every(800, func() {
 		h := w.Hosts[nodes[w.random.IntN(len(nodes))]]
-		if on(w.Now/1e9) && h.Up && h.Budget("b0").Limiter.DecideRequest(h.Reading(), enforce.Request{Class: k, Cost: 1}).OK {
+		if on(w.Now/1e9) && h.Up && h.Budget("b0").Limiter.DecideRequest(h.Reading(), &enforce.Request{Class: k, Cost: 1}, nil).OK {
 			w.got[name]++
 		}
 	})

@@ -30,7 +30,7 @@ func (h *host) send(perSecond float64, r enforce.Request) *client {
 			return
 		}
 		c.sent++
-		if h.Core.Budgets()[0].Limiter.DecideRequest(h.Reading(), r).OK {
+		if h.Core.Budgets()[0].Limiter.DecideRequest(h.Reading(), &r, nil).OK {
 			c.served++
 			if c.onServed != nil {
 				c.onServed()

@@ -18,20 +18,20 @@ type caller struct {
 func (w *tenantWorld) call(name string, perSecond float64, c caller) {
 	w.every(perSecond, func() {
 		h := w.Hosts[c.nodes[w.random.IntN(len(c.nodes))]]
-		var charges []enforce.Charge
+		var charges []enforce.Ticket
 		for b, cost := range c.cost {
 			if c.estimate != nil {
 				cost = c.estimate[b]
 			}
 			if cost > 0 {
 				r := enforce.Request{Cost: cost, Tenant: uint64(epoch.IDOf(name)), Name: name}
-				charges = append(charges, enforce.Charge{Limiter: h.Core.Budgets()[b].Limiter, Request: r})
+				charges = append(charges, enforce.Ticket{Limiter: h.Core.Budgets()[b].Limiter, Request: r})
 			}
 		}
-		if verdicts := make([]enforce.Verdict, len(charges)); enforce.DecideAll(h.Reading(), charges, verdicts) {
+		if enforce.DecideAll(h.Reading(), charges) {
 			w.got[name]++
 			if c.estimate != nil {
-				enforce.AdjustAll(h.Reading(), charges, verdicts, c.cost)
+				enforce.AdjustAll(h.Reading(), charges, c.cost)
 			}
 		}
 	})

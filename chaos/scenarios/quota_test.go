@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/delegation"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -18,7 +18,7 @@ import (
 type envoys struct {
 	h        *host
 	rng      *rand.Rand
-	promised map[promise][]enforce.Hold
+	promised map[promise][]delegation.Quota
 	next     int64
 	granted  int // number of quota increases
 	greedy   bool
@@ -44,7 +44,7 @@ func (e *envoys) assign() {
 			p := promise{b.Name, k, e.h.incarnation}
 			// Round the expiry to a multiple of 50 ms, so that quota profiles stay short.
 			until := (now + envoyHold/(1+e.rng.Int64N(2))) / 50e6 * 50e6
-			want := b.Limiter.Carvable(now, k, "test", until)
+			want := b.Limiter.Schedule().Delegable(now, k, "test", until)
 			if !e.greedy && e.rng.IntN(3) == 0 {
 				want = want * allocator.Rate(e.rng.IntN(5)) / 4
 			}
@@ -52,8 +52,8 @@ func (e *envoys) assign() {
 			for len(had) > 0 && had[0].Until <= now {
 				had = had[1:]
 			}
-			fresh := added(had, enforce.Hold{Until: until, Rate: want})
-			if b.Limiter.Carve(now, k, "test", fresh) {
+			fresh := added(had, delegation.Quota{Until: until, Rate: want})
+			if b.Limiter.Schedule().Delegate(now, k, "test", fresh) {
 				if len(had) == 0 && want > 0 || len(had) > 0 && want > had[0].Rate {
 					e.granted++
 				}
@@ -63,7 +63,7 @@ func (e *envoys) assign() {
 	}
 }
 
-func added(had []enforce.Hold, h enforce.Hold) (out []enforce.Hold) {
+func added(had []delegation.Quota, h delegation.Quota) (out []delegation.Quota) {
 	for _, x := range had {
 		if x.Rate > h.Rate && x.Until < h.Until {
 			out = append(out, x)
@@ -105,7 +105,7 @@ type population struct {
 func populate(w *world, seed uint64) *population {
 	p := &population{w: w}
 	for i, h := range w.hosts {
-		p.all = append(p.all, &envoys{h: h, rng: rand.New(rand.NewPCG(seed, uint64(i))), promised: map[promise][]enforce.Hold{}})
+		p.all = append(p.all, &envoys{h: h, rng: rand.New(rand.NewPCG(seed, uint64(i))), promised: map[promise][]delegation.Quota{}})
 	}
 	w.lenient = true // population checks the sum itself, including the Envoys
 	w.alter = func(c *core.Config) {
@@ -130,14 +130,14 @@ func (p *population) check() {
 				continue
 			}
 			if b := h.Budget(name); b != nil {
-				own += b.Limiter.Share(h.Reading(), make([]allocator.Rate, 2))
+				own += b.Limiter.Schedule().Share(h.Reading(), make([]allocator.Rate, 2))
 			}
 		}
 		if limit := p.w.boundOf(name); own+theirs > limit {
 			for i, h := range p.w.hosts {
 				s := h.Core.Ledger().Steps(h.Reading(), 0, nil)
 				p.w.t.Logf("%s up %v own %d carved %d promised %d steps %v epoch %v active %v", h.Name, h.Up, h.share(),
-					h.Core.Budgets()[0].Limiter.Carved(h.Reading(), nil), p.all[i].spending(name), s, h.Core.Epoch().ID, h.Core.Active())
+					h.Core.Budgets()[0].Limiter.Schedule().Delegated(h.Reading(), nil), p.all[i].spending(name), s, h.Core.Epoch().ID, h.Core.Active())
 			}
 			p.w.t.Fatalf("at %v: nodes %d and Envoys %d of %s exceed %d", time.Duration(p.w.Now), own, theirs, name, limit)
 		}
@@ -151,7 +151,7 @@ func (p *population) shorts() (n int64) {
 	for _, h := range p.w.hosts {
 		if h.Up {
 			for _, b := range h.Core.Budgets() {
-				n += b.Limiter.CarveShort()
+				n += b.Limiter.Schedule().Short()
 			}
 		}
 	}
@@ -365,7 +365,7 @@ func TestANodeWithEnvoysLendsTheRestSteadily(t *testing.T) {
 	for range 50 {
 		w.run(100 * time.Millisecond)
 		now := w.hosts[0].Reading()
-		if got := busy.Limiter.Carvable(now, 0, "test", now+envoyHold); got < 8500*allocator.Unit {
+		if got := busy.Limiter.Schedule().Delegable(now, 0, "test", now+envoyHold); got < 8500*allocator.Unit {
 			t.Fatalf("the busy node can assign %d, want about 9000/s", got)
 		}
 	}

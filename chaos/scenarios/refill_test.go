@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
@@ -63,7 +64,7 @@ func (w *refillWorld) afterAbout(d time.Duration, do func()) {
 func (w *refillWorld) call(node int, tokens int64) bool {
 	h := w.Hosts[node]
 	bill := cost.Bill{
-		Charges: []enforce.Charge{{Limiter: h.Budget("tokens").Limiter, Request: enforce.Request{Tenant: uint64(1+node) << 50, Name: fmt.Sprint(node)}}},
+		Tickets: []enforce.Ticket{{Limiter: h.Budget("tokens").Limiter, Request: enforce.Request{Tenant: uint64(1+node) << 50, Name: fmt.Sprint(node)}}},
 		Tariffs: []*cost.Tariff{cost.NewTariff(cost.Rule{Cost: typicalCost, Measure: cost.Bytes, Max: typicalCost})},
 	}
 	if !bill.Admit(h.Reading(), 0) {
@@ -108,7 +109,7 @@ func TestNodesWithSmallCallsLeaveTheRestOfTheLimitToABatch(t *testing.T) {
 			w.used = 0
 			w.Run(2 * time.Minute)
 			t.Logf("%.1f %% of the limit; %d small calls refused", 50*float64(w.used)/float64(c.limit), w.smallRefused)
-			const buckets = 3 * enforce.DeepRequests * typicalCost
+			const buckets = 3 * bucket.DeepRequests * typicalCost
 			if err := w.Err(); err != nil || w.used < 2*c.limit*95/100 || w.used > 2*c.limit+buckets || w.smallRefused > 0 {
 				t.Errorf("want at least 95 %%, at most the bound, and no refusal; error: %v", err)
 			}

@@ -27,8 +27,8 @@ func TestALenderRenewsItsOwnQuotasWhileItsOldLoanRunsOut(t *testing.T) {
 			w.run(8 * time.Second)
 			old, l := promise{"origin", 0, h.incarnation}, h.Core.Budgets()[0].Limiter
 			holds := e.promised[old]
-			rate := min(holds[len(holds)-1].Rate, l.Lasting())
-			former := map[string]core.FormerQuotas{"origin": {Delegated: l.Carved(h.Reading(), nil), Own: rate}, "second": {Delegated: e.spending("second")}}
+			rate := min(holds[len(holds)-1].Rate, l.Schedule().Lasting())
+			former := map[string]core.FormerQuotas{"origin": {Delegated: l.Schedule().Delegated(h.Reading(), nil), Own: rate}, "second": {Delegated: e.spending("second")}}
 			h.Kill()
 			h.cut = alone
 			h.Start(false)
@@ -38,7 +38,7 @@ func TestALenderRenewsItsOwnQuotasWhileItsOldLoanRunsOut(t *testing.T) {
 				t.Fatalf("the test needs a quarantine and a quota; the quota is %d", rate)
 			}
 			l = h.Core.Budgets()[0].Limiter
-			if _, ok := l.TakeOver(h.Reading(), 0, "test", rate); ok == alone {
+			if _, ok := l.Schedule().TakeOver(h.Reading(), 0, "test", rate); ok == alone {
 				t.Fatalf("taken over: %v; only a node that its peers have confirmed may", ok)
 			}
 			if alone {
@@ -68,7 +68,7 @@ func TestAResumedQuotaCanBeRenewedBeforeItsDemandIsMeasured(t *testing.T) {
 	h.Start(false)
 	rate, l := h.base()*9/10, h.Core.Budgets()[0].Limiter
 	h.Core.ReserveKnown(h.Reading(), map[string]core.FormerQuotas{"origin": {Delegated: rate, Own: rate}}, 10*time.Second)
-	accepts := func() bool { _, ok := l.TakeOver(h.Reading(), 0, "test", rate); return ok }
+	accepts := func() bool { _, ok := l.Schedule().TakeOver(h.Reading(), 0, "test", rate); return ok }
 	if accepts() {
 		t.Fatal("taken over before peers confirmed the restart")
 	}
@@ -77,7 +77,7 @@ func TestAResumedQuotaCanBeRenewedBeforeItsDemandIsMeasured(t *testing.T) {
 		t.Fatal("taken over twice")
 	}
 	w.run(time.Second)
-	if got := l.Carvable(h.Reading(), 0, "test", h.Reading()+int64(10*time.Second)); got < rate {
+	if got := l.Schedule().Delegable(h.Reading(), 0, "test", h.Reading()+int64(10*time.Second)); got < rate {
 		t.Errorf("%d of %d can be renewed", got, rate)
 	}
 }

@@ -27,7 +27,7 @@ type smallProvider struct {
 // of a usual call.
 func (p *smallProvider) answer(w *sharedBucketWorld, h *engine.Host, bill *cost.Bill, first, tokens int64) bool {
 	p.missing, p.at = max(p.missing-time.Duration(w.Now-p.at).Minutes()*p.accepts, 0), w.Now
-	charge := bill.Charges[1]
+	charge := &bill.Tickets[1]
 	origin := charge.Limiter.Origin()
 	origin.Follow(first) // any other admitted tokens would count as calls whose responses were not observed
 	out := adapt.Outcome{Verdict: adapt.Served, Latency: 20 * time.Millisecond, Cost: tokens, CallerHash: adapt.HashCaller(charge.Request.Name, "")}
@@ -43,7 +43,7 @@ func (p *smallProvider) answer(w *sharedBucketWorld, h *engine.Host, bill *cost.
 		if origin.Lowered() {
 			kept = cmp.Or(origin.UsualCost(), tokens)
 		}
-		charge.Limiter.Adjust(h.Reading(), charge.Request, bill.Verdicts[1], kept-tokens)
+		charge.Adjust(h.Reading(), kept-tokens)
 	}
 	origin.Begin().End(out)
 	return out.Verdict == adapt.Served

@@ -105,7 +105,7 @@ func (w *sharedBucketWorld) admit(node int, name string, tokens int64) bool {
 	many, typical := one, min(tokens, 1000)
 	many.Class = w.team(name).class
 	bill := cost.Bill{
-		Charges: []enforce.Charge{{Limiter: h.Budget("calls").Limiter, Request: one}, {Limiter: h.Budget("tokens").Limiter, Request: many}},
+		Tickets: []enforce.Ticket{{Limiter: h.Budget("calls").Limiter, Request: one}, {Limiter: h.Budget("tokens").Limiter, Request: many}},
 		Tariffs: []*cost.Tariff{nil, cost.NewTariff(cost.Rule{Cost: typical, Estimate: cost.ByBody, BytesPerUnit: 1, Max: tokens})},
 	}
 	if !bill.Admit(h.Reading(), tokens-typical) {

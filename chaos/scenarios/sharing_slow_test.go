@@ -104,7 +104,7 @@ func TestMoreBudgetsThanFitOneDatagramAreShared(t *testing.T) {
 		w.run(5 * time.Millisecond)
 	}
 	for _, b := range wanted {
-		share := busy.Core.Budgets()[b].Limiter.Share(w.Now, make([]allocator.Rate, 2))
+		share := busy.Core.Budgets()[b].Limiter.Schedule().Share(w.Now, make([]allocator.Rate, 2))
 		if share < w.limit*995/1000 {
 			t.Errorf("budget %d: the only busy node enforces %d of %d", b, share, w.limit)
 		}
@@ -124,7 +124,7 @@ func TestMoreBudgetsThanFitOneDatagramAreShared(t *testing.T) {
 	busy.Start(false)
 	w.until(4*time.Second, "after a restart every budget is served", func() bool {
 		for b := range busy.Core.Budgets() {
-			if busy.Core.Budgets()[b].Limiter.Share(w.Now, make([]allocator.Rate, 2)) == 0 {
+			if busy.Core.Budgets()[b].Limiter.Schedule().Share(w.Now, make([]allocator.Rate, 2)) == 0 {
 				return false
 			}
 		}

@@ -147,7 +147,7 @@ func TestAQuietClassThatWakesGetsItsReservationBack(t *testing.T) {
 	w.until(3*time.Second+testTick, "the waking class has its reservation", func() bool {
 		var sum allocator.Rate
 		for _, h := range w.hosts {
-			h.Core.Budgets()[0].Limiter.Share(w.Now, classes)
+			h.Core.Budgets()[0].Limiter.Schedule().Share(w.Now, classes)
 			sum += classes[0]
 		}
 		return sum >= w.limit*6/10*99/100

@@ -37,7 +37,7 @@ func TestTenantsThatGetAPartOfAClassGetItOfItsBaseToo(t *testing.T) {
 	for range 2000 {
 		w.run(5 * time.Millisecond)
 		for range 10 {
-			if b.Limiter.DecideRequest(w.Now, enforce.Request{Class: 1, Cost: 1, Tenant: 7}).OK {
+			if b.Limiter.DecideRequest(w.Now, &enforce.Request{Class: 1, Cost: 1, Tenant: 7}, nil).OK {
 				admitted++
 			}
 		}

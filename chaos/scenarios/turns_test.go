@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -96,7 +97,7 @@ func TestANodeThatWaitsForItsTurnKeepsItsRequestAndNamesAFairWait(t *testing.T) 
 		t.Errorf("the nodes passed %v, want what each had saved", w.at)
 	}
 	h := w.hosts[1]
-	if wait := h.Core.Budgets()[0].Limiter.RetryAfter(h.Reading(), 0, 1); wait < time.Minute || wait > 2*time.Minute {
+	if wait := (&enforce.Ticket{Limiter: h.Core.Budgets()[0].Limiter, Request: enforce.Request{Cost: 1}}).RetryAfter(h.Reading()); wait < time.Minute || wait > 2*time.Minute {
 		t.Errorf("the second in the queue names a wait of %v", wait)
 	}
 }

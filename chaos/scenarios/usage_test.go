@@ -90,7 +90,7 @@ func (w *tenantWorld) sendTo(name string, perSecond float64, node func() int) {
 	w.every(perSecond, func() {
 		if i := node(); i >= 0 {
 			w.asked[name]++
-			if h := w.Hosts[i]; h.Up && h.Budget("b0").Limiter.DecideRequest(h.Reading(), r).OK {
+			if h := w.Hosts[i]; h.Up && h.Budget("b0").Limiter.DecideRequest(h.Reading(), &r, nil).OK {
 				w.got[name]++
 			}
 		}
@@ -229,7 +229,7 @@ func TestATenantsSpentAllowanceLeavesTheClassToOthers(t *testing.T) {
 	}
 	h := w.Hosts[0]
 	r := enforce.Request{Cost: 1, Tenant: uint64(epoch.IDOf("acme")), Name: "acme"}
-	if wait := h.Budget("b0").Limiter.RetryAfterRequest(h.Reading(), r); wait.Round(time.Second) != 90*time.Second {
+	if wait := (&enforce.Ticket{Limiter: h.Budget("b0").Limiter, Request: r}).RetryAfter(h.Reading()); wait.Round(time.Second) != 90*time.Second {
 		t.Errorf("90 s before midnight, acme is to wait %v", wait)
 	}
 	w.expect(10, 0.02, map[string]float64{"other": 300})

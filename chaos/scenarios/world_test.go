@@ -298,7 +298,7 @@ func (h *host) t() testing.TB { return h.w.t }
 func (h *host) share() allocator.Rate { return h.shareOf(0) }
 
 func (h *host) shareOf(b int) allocator.Rate {
-	return h.Core.Budgets()[b].Limiter.Share(h.Reading(), nil)
+	return h.Core.Budgets()[b].Limiter.Schedule().Share(h.Reading(), nil)
 }
 
 // poisson returns a Poisson-distributed number of arrivals with the given mean.

@@ -178,7 +178,7 @@ func (w *world) logShares(i int) {
 		h.Logf("at epoch %v, active %v, position %d, %+v, duplicate %+v", h.Core.Epoch().ID, h.Ledger.Active(), h.Core.Position(), h.Ledger.Standing(), h.Core.Duplicate())
 		if b := h.Budget(s.Name); b != nil && h.Core.Position() >= 0 {
 			classes := make([]allocator.Rate, b.Classes())
-			share := b.Limiter.Share(h.Reading(), classes)
+			share := b.Limiter.Schedule().Share(h.Reading(), classes)
 			h.Logf("%s: enforces %d %v, target %d of %v, load %v, demand %v", s.Name, share, classes, b.Total[h.Core.Position()], b.Target, h.Load[i], b.Demand)
 		}
 	}

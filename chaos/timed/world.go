@@ -129,9 +129,9 @@ func (w *world) watch(h *host, i int) {
 	h.CheckExpiry()
 	for _, s := range w.Budgets {
 		if b := h.Budget(s.Name); b != nil {
-			before := b.Limiter.Share(h.Reading(), nil)
+			before := b.Limiter.Schedule().Share(h.Reading(), nil)
 			b.Plane.TakeOver(h.Reading(), func() bool { return true })
-			if b.Limiter.Share(h.Reading(), nil) > before {
+			if b.Limiter.Schedule().Share(h.Reading(), nil) > before {
 				w.seen.TookOver++
 				h.Logf("the watchdog gives back the base of %s", s.Name)
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/bucket"
 )
 
 // roundedUp returns n/d rounded up, and at least 1.
@@ -41,7 +42,7 @@ func TestAWindowEarnsTheWholeBucket(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		q := enforce.Quota{
 			Cap:  rapid.Int64Range(0, 1<<62/int64(allocator.Unit)).Draw(t, "cap"),
-			Rate: allocator.Rate(rapid.Int64Range(0, int64(enforce.MaxRate)).Draw(t, "rate")),
+			Rate: allocator.Rate(rapid.Int64Range(0, int64(bucket.MaxRate)).Draw(t, "rate")),
 		}
 		want := int64(1) // a rate of zero has no window, but w must be at least 1
 		if q.Rate > 0 {
@@ -57,7 +58,7 @@ func TestWhatRemainsIsNotPromisedFasterThanThePolicy(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		q := enforce.Quota{
 			Cap:  rapid.Int64Range(1, 1<<62/int64(allocator.Unit)).Draw(t, "cap"),
-			Rate: allocator.Rate(rapid.Int64Range(0, int64(enforce.MaxRate)).Draw(t, "rate")),
+			Rate: allocator.Rate(rapid.Int64Range(0, int64(bucket.MaxRate)).Draw(t, "rate")),
 			Full: time.Duration(rapid.Int64Range(0, int64(time.Hour)).Draw(t, "full")),
 		}
 		q.Tokens = rapid.Int64Range(0, q.Cap).Draw(t, "tokens")

@@ -7,17 +7,20 @@ import (
 	"time"
 )
 
-// Allowance implements enforce.Allowance: a request is charged to the node's local balance (a
-// Purse) in each long window. A nil Allowance refuses nothing.
+// Allowance caps the units that a limiter admits in long windows, such as a day and a month, in
+// addition to the rate limit. A request is charged to one [Purse] (a node-local balance) per
+// window, and a control loop refills the purses. The zero value refuses all requests, and a nil
+// Allowance refuses none. It is safe for concurrent use.
 type Allowance struct{ windows atomic.Pointer[[]Window] }
 
 // Window holds two consecutive allowance periods of the same length, such as today and tomorrow.
+// Decisions automatically switch to the second period at the first period's Until time.
 type Window [2]struct {
 	Purse *Purse
 	Until int64
 }
 
-// Set replaces the allowance's windows. The caller must not change the slice afterwards.
+// Set replaces the allowance's windows.
 func (a *Allowance) Set(windows []Window) { a.windows.Store(&windows) }
 
 // purse returns the balance of the period that contains now, or nil if both periods have ended.
@@ -141,7 +144,7 @@ func (g *Group) Open(now int64) bool { return g.allowance.wait(now, 1) == 0 }
 const untimed = math.MinInt64
 
 // Purse is a node's local balance for one allowance window: the units that the node may spend
-// without contacting its peers.
+// without contacting its peers. It is safe for concurrent use.
 type Purse struct {
 	left               atomic.Int64 // negative if overdrawn
 	denied, lastDenied atomic.Int64 // the sum of the refused costs, and the last of them

@@ -1,10 +1,9 @@
 package bucket
 
-// These helpers are exported for the lease tests that go through package admit.
+// These helpers are exported for the lease tests that go through package enforce.
 
 var (
-	NewGroup        = newGroup
-	PrepaidOf       = prepaidOf
+	Prepay          = prepay
 	SharesOf        = sharesOf
 	RunConcurrently = runConcurrently
 	Set             = (*Group).set

@@ -3,8 +3,9 @@ package bucket
 import "testing"
 
 // prepaidOf returns a group in which every core holds leased tokens of class 0.
-func prepaidOf(coarse bool) *Group {
-	g := newGroup(Config{Classes: 2, Coarse: coarse}, 0)
+func prepaidOf(coarse bool) *Group { return prepay(newGroup(Config{Classes: 2, Coarse: coarse}, 0)) }
+
+func prepay(g *Group) *Group {
 	g.set(0, sharesOf(1000, 1000))
 	g.leaseNow(sec, 0)
 	for core := range g.shape.cores {

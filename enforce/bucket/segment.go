@@ -9,11 +9,15 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// Step mirrors enforce.Step. Only package delegation reads Carvable.
+// Step is one interval of a step-down schedule: the rates that apply until the time Until (lease
+// clock, exclusive). Total limits the node and Classes[k] limits class k; the classes normally add
+// up to Total.
 type Step struct {
-	Until    int64
-	Total    allocator.Rate
-	Classes  []allocator.Rate
+	Until   int64
+	Total   allocator.Rate
+	Classes []allocator.Rate
+	// Carvable[k], if set, replaces Classes[k] as the maximum rate of class k that may be delegated
+	// to proxies.
 	Carvable []allocator.Rate
 	// ended marks the step that [Clean] appends to a schedule. The node's right to its part of the
 	// budget has then expired, so its buckets store nothing, whatever their capacity.

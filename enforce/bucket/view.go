@@ -76,11 +76,12 @@ func (g *Group) NearlyFull(now int64, class int, cost int64) bool {
 // reports whether the caller should retry its decision.
 func (v View) Recall(class int) bool { return v.g.recall(v.now, v.s, 1<<class) }
 
-// Quota is enforce.Quota.
+// Quota describes a class's bucket at this node.
 type Quota struct {
-	Rate        allocator.Rate
-	Cap, Tokens int64 // whole units
-	Full        time.Duration
+	Rate   allocator.Rate // the class's rate
+	Cap    int64          // capacity of the bucket, in units
+	Tokens int64          // units available now, limited by the budget's bucket
+	Full   time.Duration  // time until the bucket is full; NoToken if it never will be
 }
 
 // Bucket returns the state of a class's bucket.

@@ -99,14 +99,16 @@ func (v View) Allowance(cost int64) (tightest binding.Limit) {
 	return tightest
 }
 
-// Whole mirrors enforce.Whole: the cluster-wide daily or monthly total, of which a Purse holds this
-// node's part.
+// Whole describes the cluster-wide allowance that a purse belongs to, for use in responses to
+// clients.
 type Whole struct {
-	Per     string
-	Amount  int64
-	Length  time.Duration
+	Per    string // day or month
+	Amount int64
+	Length time.Duration // length of the window
+	// Outside is the number of units that no node has spent and that are not in this purse.
 	Outside int64
-	Sure    bool
+	// Sure means that Outside is an upper bound, because every node has reported its spending.
+	Sure bool
 }
 
 // SetWhole stores w if it differs from the current value.

@@ -2,28 +2,40 @@ package cost
 
 import (
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/internal/admit"
-	"github.com/subak-io/subak/enforce/internal/billstate"
+	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 // Bill holds all charges of one request. They are corrected together, because a tenant's dominant
 // resource (for fair sharing) depends on all of them. A Bill and its meters are not safe for
 // concurrent use.
 type Bill struct {
-	Charges []enforce.Charge
+	// Tickets has one entry per charge.
+	Tickets []enforce.Ticket
 	// Tariffs has one entry per charge. A nil entry means that the charge has a fixed cost.
 	Tariffs []*Tariff
+	// Meters is set by Admit, with one entry per charge. A meter is non-nil only if the request was
+	// admitted and the charge has a tariff.
+	Meters []*Meter
+	Call   Call
 
-	// Admit sets Verdicts and Meters, with one entry per charge. A meter is non-nil only if the
-	// request was admitted and the charge has a tariff.
-	Verdicts []enforce.Verdict
-	Meters   []*Meter
-
-	tickets // admission tickets, built from Charges or supplied directly by the HTTP frontend
-	paid    []int64
+	paid []int64
 }
 
-type tickets = billstate.State
+// Call holds the data that the HTTP frontend and the meters of a bill exchange.
+type Call struct {
+	// Request is nil unless the frontend has parsed the request as a language model call.
+	Request *llm.Request
+	// Interrupted is set if the response broke off while the client was still connected.
+	Interrupted bool
+	// SoFar has the tokens that the response has stated or shown, as of the last Progress.
+	SoFar llm.Tally
+
+	// The remaining fields are set by the meter that ended last. In a WebSocket session, Usage
+	// grows with each turn.
+	Spent  int64 // the part of the meter's charge that the caller actually used
+	Usage  llm.Usage
+	Outage bool // the backend failed before producing any output
+}
 
 // Admit charges the estimated costs to all budgets or to none, and reports whether the request is
 // admitted. bodyBytes is negative if the size is unknown.
@@ -32,26 +44,21 @@ type tickets = billstate.State
 // request is too large for a node's share of the budget. The exception is a budget with a shared
 // bucket (one bucket divided among the nodes), which must hold the entire estimate.
 func (b *Bill) Admit(now, bodyBytes int64) bool {
-	ts := b.writeTickets()
-	b.Verdicts = make([]enforce.Verdict, len(b.Charges))
+	ts := b.Tickets
 	b.Meters = make([]*Meter, len(ts))
 	b.paid = make([]int64, len(ts))
 	for i, t := range b.Tariffs {
 		r := &ts[i].Request
 		b.paid[i] = r.Cost
 		if t != nil {
-			ask := billstate.CallOf(&b.tickets).Request
+			ask := b.Call.Request
 			b.paid[i] = t.estimate(r.Tenant, bodyBytes, ask)
 			r.Cost = min(b.paid[i], t.rule.Cost)
 			ts[i].Extra = b.paid[i] - r.Cost
 			t.markGuesses(&ts[i], ask)
 		}
 	}
-	admitted := admit.DecideAll(now, ts)
-	for i := range b.Charges {
-		v := ts[i].Verdict()
-		b.Verdicts[i], b.Charges[i].Request.Cost = enforce.Verdict{OK: v.OK, Reason: enforce.Reason(v.Cause.Reason()), From: v.From}, ts[i].Request.Cost
-	}
+	admitted := enforce.DecideAll(now, ts)
 	for i, t := range b.Tariffs {
 		if admitted && t != nil {
 			m := &Meter{tariff: t, bill: b, index: i, ticket: &ts[i], start: now, estimate: b.paid[i]}
@@ -63,27 +70,10 @@ func (b *Bill) Admit(now, bodyBytes int64) bool {
 	return admitted
 }
 
-func (b *Bill) writeTickets() []admit.Ticket {
-	ts := billstate.Tickets(&b.tickets)
-	if b.Charges != nil {
-		*ts = make([]admit.Ticket, len(b.Charges))
-	}
-	for i, c := range b.Charges {
-		t, r := &(*ts)[i], c.Request
-		t.Limiter, t.Peek = admit.Of(c.Limiter), c.Peek
-		t.Request = admit.Request{Class: r.Class, Cost: r.Cost, Tenant: r.Tenant, Client: r.Client, Name: r.Name, Flow: uint64(r.Flow)}
-	}
-	return *ts
-}
-
 // pay sets the total cost of one charge, and adjusts the token buckets by the difference.
 func (b *Bill) pay(now int64, index int, cost int64) {
 	b.paid[index] = cost
-	ts := *billstate.Tickets(&b.tickets)
-	admit.AdjustAll(now, ts, b.paid)
-	for i := range b.Charges {
-		b.Charges[i].Request.Cost = ts[i].Request.Cost
-	}
+	enforce.AdjustAll(now, b.Tickets, b.paid)
 }
 
 // Paid returns the amount charged by this meter so far.

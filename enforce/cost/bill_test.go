@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/subak-io/subak/enforce"
 )
 
 func finish(now int64, m *Meter, cost int64) {
@@ -26,7 +28,7 @@ func TestAnEstimateAboveTheBucketPassesAsADebt(t *testing.T) {
 	if admitted(start, l, NewTariff(Rule{Cost: 100, Max: 5000, Estimate: ByBody}), 0, 3600) == nil {
 		t.Fatal("refused")
 	}
-	if wait := l.RetryAfter(start, 0, 100).Round(time.Second); wait != 10*time.Second {
+	if wait := (&enforce.Ticket{Limiter: l, Request: enforce.Request{Cost: 100}}).RetryAfter(start).Round(time.Second); wait != 10*time.Second {
 		t.Errorf("the next request waits %v, want 10s", wait)
 	}
 }

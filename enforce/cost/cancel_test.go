@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/internal/billstate"
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
@@ -35,10 +34,10 @@ func TestACancelledStreamPaysWhatItStatedAndAnEstimateForTheRest(t *testing.T) {
 		{"the operator's minimum", sse(opening, delta), time.Second, 0, 8000, [3]int64{20, 90_000, 7980}},
 	} {
 		b := &Bill{
-			Charges: []enforce.Charge{{Limiter: limiter(bucket, 1)}},
+			Tickets: []enforce.Ticket{{Limiter: limiter(bucket, 1)}},
 			Tariffs: []*Tariff{NewTariff(Rule{Cost: 1000, Max: bucket, Estimate: ByModel, Measure: Tokens, Unreported: tc.unreported})},
 		}
-		call := billstate.CallOf(b)
+		call := &b.Call
 		call.Request = &llm.Request{API: llm.Chat, Prompt: 100_000, MaxOutput: tc.maxOutput}
 		b.Admit(start, 0)
 		m := b.Meters[0]
@@ -64,8 +63,8 @@ func TestACancelledStreamPaysForItsForecast(t *testing.T) {
 		"no text for an hour":    {"", true, 800},
 		"no stream":              {"", false, 800},
 	} {
-		b := &Bill{Charges: []enforce.Charge{{Limiter: limiter(bucket, 1)}}, Tariffs: []*Tariff{byModel(bucket)}}
-		call := billstate.CallOf(b)
+		b := &Bill{Tickets: []enforce.Ticket{{Limiter: limiter(bucket, 1)}}, Tariffs: []*Tariff{byModel(bucket)}}
+		call := &b.Call
 		call.Request = &llm.Request{API: llm.Chat, Stream: tc.stream, Prompt: 100_000, Forecast: forecast}
 		b.Admit(start, 0)
 		m := b.Meters[0]
@@ -81,8 +80,8 @@ func TestACancelledStreamPaysForItsForecast(t *testing.T) {
 
 // cancel returns the usage of a stream that sends each event at its time, and is cancelled after ten seconds.
 func cancel(req *llm.Request, events map[time.Duration]string) llm.Usage {
-	b := &Bill{Charges: []enforce.Charge{{Limiter: limiter(bucket, 1)}}, Tariffs: []*Tariff{byModel(bucket)}}
-	call := billstate.CallOf(b)
+	b := &Bill{Tickets: []enforce.Ticket{{Limiter: limiter(bucket, 1)}}, Tariffs: []*Tariff{byModel(bucket)}}
+	call := &b.Call
 	call.Request = req
 	b.Admit(start, 0)
 	m := b.Meters[0]
@@ -163,8 +162,8 @@ func TestACancelledGeminiStreamPaysForItsForecastUnlessItHasShownItsCachedPart(t
 func TestTheFirstEventOfAStreamCorrectsThePrompt(t *testing.T) {
 	const opening = `{"type":"message_start","message":{"usage":{"input_tokens":20,"cache_read_input_tokens":90000,"cache_creation_input_tokens":9980,"output_tokens":1}}}`
 	for cached, want := range map[int64]int64{0: 100_500, 99_000: 1500} {
-		b := &Bill{Charges: []enforce.Charge{{Limiter: limiter(bucket, 1)}}, Tariffs: []*Tariff{byModel(bucket)}}
-		billstate.CallOf(b).Request = &llm.Request{API: llm.Messages, Prompt: 100_000, Forecast: llm.Forecast{Cached: cached}}
+		b := &Bill{Tickets: []enforce.Ticket{{Limiter: limiter(bucket, 1)}}, Tariffs: []*Tariff{byModel(bucket)}}
+		b.Call.Request = &llm.Request{API: llm.Messages, Prompt: 100_000, Forecast: llm.Forecast{Cached: cached}}
 		b.Admit(start, 0)
 		m := b.Meters[0]
 		reserved := m.Paid()

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/internal/billstate"
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
@@ -20,8 +19,8 @@ func TestJSONEscapesChangeNoEstimate(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			b := &Bill{Charges: []enforce.Charge{{Limiter: limiter(bucket, 1)}}, Tariffs: []*Tariff{NewTariff(Rule{Max: bucket, Estimate: estimate, Measure: Tokens})}}
-			billstate.CallOf(b).Request = &req
+			b := &Bill{Tickets: []enforce.Ticket{{Limiter: limiter(bucket, 1)}}, Tariffs: []*Tariff{NewTariff(Rule{Max: bucket, Estimate: estimate, Measure: Tokens})}}
+			b.Call.Request = &req
 			b.Admit(start, int64(len(body)))
 			m, prompt := b.Meters[0], new(Prompt)
 			all[0] = m.Paid()

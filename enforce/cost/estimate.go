@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"sync/atomic"
 
-	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
@@ -72,7 +72,7 @@ func (t *Tariff) byModel(req *llm.Request, input int64) int64 {
 }
 
 // markGuesses tells admission how far it may trust the estimate of a prompt. req may be nil.
-func (t *Tariff) markGuesses(ticket *admit.Ticket, req *llm.Request) {
+func (t *Tariff) markGuesses(ticket *enforce.Ticket, req *llm.Request) {
 	if req == nil || t.rule.Estimate != ByModel || t.rule.Measure == OutputTokens {
 		return
 	}

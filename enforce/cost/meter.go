@@ -4,8 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/admit"
-	"github.com/subak-io/subak/enforce/internal/billstate"
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/base/jsonscan"
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
@@ -15,8 +14,8 @@ import (
 type Meter struct {
 	tariff   *Tariff
 	bill     *Bill
-	index    int           // index of the meter's charge in the bill
-	ticket   *admit.Ticket // admission ticket of that charge
+	index    int             // index of the meter's charge in the bill
+	ticket   *enforce.Ticket // admission ticket of that charge
 	start    int64
 	estimate int64
 	paid     int64
@@ -86,7 +85,7 @@ func (m *Meter) Write(p []byte) {
 func (m *Meter) Progress(now int64) bool {
 	rule, cost := &m.tariff.rule, m.running(now)
 	if m.response != nil && m.status == http.StatusSwitchingProtocols && m.response.HasUsage() {
-		billstate.CallOf(&m.bill.tickets).Usage = m.response.Reported().Usage
+		m.bill.Call.Usage = m.response.Reported().Usage
 	}
 	least := m.paid
 	if m.revise() {
@@ -124,7 +123,7 @@ func (m *Meter) running(now int64) int64 {
 		return (now - m.start + int64(time.Millisecond) - 1) / int64(time.Millisecond)
 	case Tokens, InputTokens, OutputTokens:
 		t := m.response.Estimate(0)
-		billstate.CallOf(&m.bill.tickets).SoFar = t
+		m.bill.Call.SoFar = t
 		if t.Output > m.output {
 			m.output, m.outputAt = t.Output, now
 		}
@@ -167,7 +166,7 @@ func (o Outcome) String() string {
 // End makes the final charge, and returns its amount and outcome. Call it exactly once.
 func (m *Meter) End(now int64, e Ending) (paid int64, o Outcome) {
 	if m.tariff.rule.Estimate == ByBody { // the size of a chunked request body was unknown at admission
-		m.estimate = max(m.estimate, m.tariff.byBody(e.RequestBytes, billstate.CallOf(&m.bill.tickets).Request))
+		m.estimate = max(m.estimate, m.tariff.byBody(e.RequestBytes, m.bill.Call.Request))
 	}
 	var cost, spent int64
 	if m.response != nil {
@@ -180,7 +179,7 @@ func (m *Meter) End(now int64, e Ending) (paid int64, o Outcome) {
 		o = Capped
 	}
 	m.pay(now, cost)
-	billstate.CallOf(&m.bill.tickets).Spent = min(spent, m.paid)
+	m.bill.Call.Spent = min(spent, m.paid)
 	if o != Unserved && m.tariff.rule.Estimate == ByRecent {
 		m.tariff.updateMean(m.ticket.Request.Tenant, m.paid)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	buckets "github.com/subak-io/subak/enforce/bucket"
 )
 
 const (
@@ -23,13 +24,13 @@ const (
 func limiter(perSecond, largest int64) *enforce.Limiter {
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Cores: 1, Clients: -1, LargestCost: largest}, 0)
 	r := allocator.Rate(perSecond) * allocator.Unit
-	l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r}}})
+	l.Schedule().Set(0, []buckets.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r}}})
 	return l
 }
 
 // admitted submits a request and returns its meter, or nil if the request is refused.
 func admitted(now int64, l *enforce.Limiter, t *Tariff, tenant uint64, bodyBytes int64) *Meter {
-	b := Bill{Charges: []enforce.Charge{{Limiter: l, Request: enforce.Request{Tenant: tenant}}}, Tariffs: []*Tariff{t}}
+	b := Bill{Tickets: []enforce.Ticket{{Limiter: l, Request: enforce.Request{Tenant: tenant}}}, Tariffs: []*Tariff{t}}
 	b.Admit(now, bodyBytes)
 	return b.Meters[0]
 }

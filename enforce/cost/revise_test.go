@@ -6,14 +6,13 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/internal/billstate"
 	"github.com/subak-io/subak/internal/gateway/llm"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 func billFor(l *enforce.Limiter, rule Rule, req *llm.Request) *Bill {
-	b := &Bill{Charges: []enforce.Charge{{Limiter: l}}, Tariffs: []*Tariff{NewTariff(rule)}}
-	billstate.CallOf(b).Request = req
+	b := &Bill{Tickets: []enforce.Ticket{{Limiter: l}}, Tariffs: []*Tariff{NewTariff(rule)}}
+	b.Call.Request = req
 	return b
 }
 
@@ -59,7 +58,7 @@ func TestACallIsNotRefusedForGoodBecauseOfAGuessAboutItsPrompt(t *testing.T) {
 		l.Savings().Advise(0, sharedbucket.Advice{Whole: 1000e6, Period: time.Minute, Most: 1000e6})
 		b := billFor(l, Rule{Cost: 10, Max: bucket, Estimate: ByModel, Measure: c.measure}, &llm.Request{API: llm.Chat, Prompt: 1500, Forecast: c.forecast})
 		if got := b.Admit(start, 0); got != c.want {
-			t.Errorf("%s: got %+v", name, b.Verdicts[0])
+			t.Errorf("%s: got %+v", name, b.Tickets[0].Verdict())
 		}
 	}
 }

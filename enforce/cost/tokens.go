@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/billstate"
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
@@ -31,13 +30,13 @@ func (m *Meter) llmRequest() *llm.Request {
 	if m.tariff.rule.Estimate != ByModel {
 		return nil
 	}
-	return billstate.CallOf(&m.bill.tickets).Request
+	return m.bill.Call.Request
 }
 
 // revise replaces the estimated prompt by the stated one, and reports whether it has just done so.
 // Anthropic states it in the first event of a stream, long before the end.
 func (m *Meter) revise() bool {
-	req, t := m.llmRequest(), &billstate.CallOf(&m.bill.tickets).SoFar
+	req, t := m.llmRequest(), &m.bill.Call.SoFar
 	if req == nil || m.revised || !t.Usage.InputStated || req.API == llm.Session {
 		return false
 	}
@@ -49,7 +48,7 @@ func (m *Meter) revise() bool {
 func (m *Meter) endTokens(now int64, e Ending) (paid, spent int64, o Outcome) {
 	rule := &m.tariff.rule
 	a := m.response
-	call := billstate.CallOf(&m.bill.tickets)
+	call := &m.bill.Call
 	a.Trailer(e.Trailer)
 	complete := e.Whole || a.Ended() && m.status != 0
 	if unserved, outage := m.unserved(e.Sent, complete); unserved {
@@ -113,7 +112,7 @@ func (m *Meter) unserved(sent, complete bool) (is, outage bool) {
 // the start of a stream, but OpenAI only at the end, so a cancelled OpenAI stream pays for the
 // prompt of its forecast. Only received text can exceed the request's max_tokens.
 func (m *Meter) estimateUsage(now int64, e Ending, complete bool) llm.Tally {
-	req := billstate.CallOf(&m.bill.tickets).Request
+	req := m.bill.Call.Request
 	if req == nil {
 		t := m.response.Estimate(m.tariff.rule.unitsOf(e.RequestBytes - e.OpaqueBytes))
 		t.Usage.Estimated = true
@@ -177,7 +176,7 @@ func (m *Meter) hiddenOutput(req *llm.Request, t *llm.Tally) (tokens int64) {
 	switch {
 	case req.API == llm.Session: // a session is charged turn by turn
 		return 0
-	case billstate.CallOf(&m.bill.tickets).Interrupted: // the response broke off, and the client did not leave
+	case m.bill.Call.Interrupted: // the response broke off, and the client did not leave
 		return 0
 	case stated && m.response.HasText(): // the usage arrived in time, so no output is hidden
 		return 0

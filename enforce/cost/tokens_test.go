@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/internal/billstate"
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
@@ -26,7 +25,7 @@ type exchange struct {
 }
 
 type result struct {
-	billstate.Call
+	Call
 	reserved, paid int64
 	outcome        Outcome
 	cut            bool
@@ -53,8 +52,8 @@ func (x exchange) run(piece int) (r result) {
 		x.req = &llm.Request{API: llm.Chat, Prompt: 10}
 	}
 	l := limiter(bucket, 1)
-	b := &Bill{Charges: []enforce.Charge{{Limiter: l, Request: enforce.Request{Tenant: 1 << 50}}}, Tariffs: []*Tariff{x.tariff}}
-	*billstate.CallOf(b) = billstate.Call{Request: x.req, Interrupted: x.stranded}
+	b := &Bill{Tickets: []enforce.Ticket{{Limiter: l, Request: enforce.Request{Tenant: 1 << 50}}}, Tariffs: []*Tariff{x.tariff}}
+	b.Call = Call{Request: x.req, Interrupted: x.stranded}
 	b.Admit(start, 0)
 	m := b.Meters[0]
 	r.reserved = bucket - l.Quota(start, 0).Tokens
@@ -67,7 +66,7 @@ func (x exchange) run(piece int) (r result) {
 		r.cut = !m.Progress(start) || r.cut
 	}
 	_, r.outcome = m.End(start, Ending{Sent: true, Whole: x.whole})
-	r.Call, r.paid = *billstate.CallOf(b), bucket-l.Quota(start, 0).Tokens
+	r.Call, r.paid = b.Call, bucket-l.Quota(start, 0).Tokens
 	return r
 }
 

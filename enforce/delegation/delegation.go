@@ -45,15 +45,29 @@ func New(buckets *bucket.Group) *Schedule { return &Schedule{buckets: buckets} }
 // Buckets returns the buckets that the schedule controls.
 func (c *Schedule) Buckets() *bucket.Group { return c.buckets }
 
-// Set replaces the schedule.
+// Set applies a new share from now on. It returns once every later decision obeys that share,
+// so the node may then publish a gossip row that lends the difference to a peer (rule
+// "lower-first"). Tokens carry over and are clamped, never topped up. Totals should not rise from
+// step to step. Expired steps are skipped, rates are clamped to [0, bucket.MaxRate], and after the last
+// step nothing is granted.
+//
+// A time earlier than that of a previous call is treated as stale and replaced by the newest time,
+// so that the interval is not credited twice. Three such calls in a row mean that the clock stepped
+// back; credit then continues from the new time, with no gain. CLOCK_BOOTTIME never steps back.
 func (c *Schedule) Set(now int64, steps []bucket.Step) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.buckets.SetSchedule(now, c.store(now, bucket.Clean(now, steps, c.buckets.Classes())))
 }
 
-// Delegate replaces the rates over time (profile) that a class delegates to a proxy. It fails if
-// the node's schedule does not have enough capacity for them.
+// Delegate delegates part of a class's share to the named proxy. profile gives the delegated
+// rate over time, and replaces that proxy's previous profile. From one entry to the next, Until
+// must increase and Rate must decrease. When Delegate returns true, the delegated rates have been
+// subtracted from the refill rates of the local buckets.
+//
+// Delegate changes nothing and returns false if the profile grows beyond the rate that the schedule
+// guarantees, is out of order or longer than QuotasMax, or if the class is unknown. The caller must
+// not remove a rate that the proxy may still be using, because the limit could then be exceeded.
 func (c *Schedule) Delegate(now int64, class int, proxy string, profile []Quota) bool {
 	if uint(class) >= uint(c.buckets.Classes()) || !ordered(profile) {
 		return false
@@ -73,7 +87,8 @@ func (c *Schedule) Delegate(now int64, class int, proxy string, profile []Quota)
 	return true
 }
 
-// Delegable returns the highest rate that can be delegated to a proxy from now to until.
+// Delegable returns the highest rate of a class that can be delegated to the named proxy from
+// now to until, given the schedule and the rates delegated to other proxies.
 func (c *Schedule) Delegable(now int64, class int, proxy string, until int64) allocator.Rate {
 	if uint(class) >= uint(c.buckets.Classes()) || !c.buckets.Open(now) {
 		return 0
@@ -107,10 +122,11 @@ func (c *Schedule) turnOn() {
 	c.buckets.Notify()
 }
 
-// Delegating reports whether delegation is in use.
+// Delegating reports whether delegation to proxies is in use. Schedules should then set Step.Carvable.
 func (c *Schedule) Delegating() bool { return c.on.Load() }
 
-// Delegated fills dst with each class's delegated rate and returns the total.
+// Delegated fills dst with the rate that each class has delegated to proxies, and returns the total,
+// which includes removed classes.
 func (c *Schedule) Delegated(now int64, dst []allocator.Rate) (total allocator.Rate) {
 	clear(dst)
 	if !c.Delegating() {
@@ -135,7 +151,8 @@ func (c *Schedule) Share(now int64, dst []allocator.Rate) allocator.Rate {
 	return v.Rate(bucket.Budget)
 }
 
-// ShareWithDelegated is Share plus the rates that existing classes have delegated to proxies.
+// ShareWithDelegated is [Schedule.Share] plus the rates that proxies enforce on behalf of the node. It
+// excludes any rate that [Schedule.Reserve] withholds after a restart.
 func (c *Schedule) ShareWithDelegated(now int64, dst []allocator.Rate) allocator.Rate {
 	if !c.Delegating() {
 		return c.Share(now, dst)
@@ -156,7 +173,9 @@ func (c *Schedule) ShareWithDelegated(now int64, dst []allocator.Rate) allocator
 	return total
 }
 
-// Pin returns the total delegated rate and prevents it from growing.
+// Pin returns the total rate delegated to proxies, and prevents that total from growing until the
+// next Set or Unpin. Call Pin before computing a lower schedule, which must still cover the
+// total.
 func (c *Schedule) Pin(now int64) (total allocator.Rate) {
 	if !c.Delegating() {
 		return 0
@@ -167,7 +186,7 @@ func (c *Schedule) Pin(now int64) (total allocator.Rate) {
 	return c.sum(now)
 }
 
-// Unpin ends a Pin.
+// Unpin ends a Pin without changing the schedule.
 func (c *Schedule) Unpin() {
 	if !c.Delegating() {
 		return
@@ -177,8 +196,8 @@ func (c *Schedule) Unpin() {
 	c.pinned = false
 }
 
-// Lapsed reports whether a delegated rate has expired but has not yet been returned to the local
-// buckets.
+// Lapsed reports whether a rate delegated to a proxy has expired but has not yet been returned to
+// the local buckets. To return the rate, call Set again with the same schedule.
 func (c *Schedule) Lapsed(now int64) bool {
 	if !c.Delegating() {
 		return false
@@ -195,7 +214,7 @@ func (c *Schedule) Lapsed(now int64) bool {
 	return false
 }
 
-// DelegatedProfile returns the sum of the rate profiles of all proxies.
+// DelegatedProfile returns the total rate delegated to all proxies, as steps over time.
 func (c *Schedule) DelegatedProfile(now int64) []Quota {
 	if !c.Delegating() {
 		return nil
@@ -220,15 +239,17 @@ func (c *Schedule) DelegatedProfile(now int64) []Quota {
 }
 
 // Cover permits, until the given time, schedules whose total is below the rate delegated to
-// proxies. Short does not count them.
+// proxies. The caller guarantees that the node owns the missing rate, although the schedule does
+// not show it.
 func (c *Schedule) Cover(until int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.covers = max(c.covers, until)
 }
 
-// Reserve withholds a rate from the local buckets, because the node may have delegated that rate to
-// proxies before it restarted.
+// Reserve withholds a rate from the local buckets until the given time. It is used after a restart,
+// when proxies may still be using rates that the node delegated before the restart. It also enables
+// delegation (see Delegating).
 func (c *Schedule) Reserve(now int64, rate allocator.Rate, until int64) {
 	c.turnOn()
 	c.mu.Lock()
@@ -237,7 +258,10 @@ func (c *Schedule) Reserve(now int64, rate allocator.Rate, until int64) {
 	c.reinstall(now)
 }
 
-// TakeOver assigns to a proxy part of the rate that Reserve withheld after a restart.
+// TakeOver assigns to a proxy part of the rate that Reserve withheld after a restart, once that
+// proxy is known to be using it. It returns the time at which the rate expires. The delegated total
+// does not change. TakeOver fails if less than rate is reserved, or if the schedule does not cover
+// the reserved rate because the node may not use its base share yet.
 func (c *Schedule) TakeOver(now int64, class int, proxy string, rate allocator.Rate) (until int64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -275,7 +299,7 @@ func (c *Schedule) Lasting() allocator.Rate {
 	return 0
 }
 
-// Short returns the number of schedules whose total was below the delegated rate.
+// Short returns the number of schedules whose total was below the rate delegated to proxies.
 func (c *Schedule) Short() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

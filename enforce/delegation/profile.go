@@ -9,9 +9,11 @@ import (
 	"github.com/subak-io/subak/enforce/bucket"
 )
 
-// Quota is a rate that a proxy may spend until a given time; see enforce.Hold.
+// Quota is a rate of one class that is delegated to a proxy, such as Envoy, until a given time. The
+// rate is subtracted from the node's share, so delegated and local rates together never
+// exceed that share. The caller of [Schedule.Set] must not set a total below the delegated rate.
 type Quota struct {
-	Until int64
+	Until int64 // lease clock, exclusive
 	Rate  allocator.Rate
 }
 

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/internal/admit"
 )
 
 // checkHits is the largest number of hits that CostsAfterwards treats as a check before a request.
@@ -44,14 +43,14 @@ func (s *Service) chargeReported(c *call) {
 		}
 		t := &c.tickets[j.ticket]
 		if j.done > 0 {
-			c.reported = append(c.reported, admit.Ticket{Limiter: t.Limiter, Request: t.Request})
+			c.reported = append(c.reported, enforce.Ticket{Limiter: t.Limiter, Request: t.Request})
 			r := &c.reported[len(c.reported)-1].Request
 			r.Cost, r.Client = j.done, 0
 		} else if c.decided {
 			t.CountCheck(c.now)
 		}
 	}
-	admit.ChargeCompleted(c.now, c.reported, s.cfg.Shadow)
+	enforce.ChargeCompleted(c.now, c.reported, s.cfg.Shadow)
 	c.keyCheck.ChargeCompleted()
 }
 

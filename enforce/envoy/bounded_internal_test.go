@@ -15,6 +15,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/base/tier"
 )
@@ -23,7 +24,7 @@ import (
 func boundedService(t testing.TB, change func(*Config)) *Service {
 	lim := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2, Tenants: []enforce.TenantConfig{{Rate: 50 * allocator.Unit, Keys: 10_000}, {}}}, 0)
 	r := 1e9 * allocator.Unit
-	lim.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: 2 * r, Classes: []allocator.Rate{r, r}}})
+	lim.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: 2 * r, Classes: []allocator.Rate{r, r}}})
 	now := int64(time.Second)
 	cfg := Config{
 		Name: "envoys", Client: "remote_address", Default: Target{Budget: "b", Class: "low"},

@@ -8,7 +8,6 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/tokenwait"
@@ -19,8 +18,8 @@ type call struct {
 	request
 	pool     *Door    // the frontend whose pool this call returns to
 	results  []result // by descriptor
-	tickets  []admit.Ticket
-	reported []admit.Ticket // tickets for the costs of completed work that the call reports
+	tickets  []enforce.Ticket
+	reported []enforce.Ticket // tickets for the costs of completed work that the call reports
 	// decided is set once the budgets have decided this call's charges (tickets). Until then, the
 	// tickets' outcomes are left over from the pooled object's previous use.
 	decided bool
@@ -180,7 +179,7 @@ func (s *Service) classify(c *call, d *descriptor) result {
 	return j
 }
 
-func (s *Service) fill(t *admit.Ticket, c *call, d *descriptor, p boundTarget, asked uint64) {
+func (s *Service) fill(t *enforce.Ticket, c *call, d *descriptor, p boundTarget, asked uint64) {
 	pairs := c.pairs[d.from:d.to]
 	hits, peek := max(asked, 1), asked == 0
 	cost := int64(enforce.MaxCost + 1) // a cost that every bucket refuses
@@ -188,7 +187,7 @@ func (s *Service) fill(t *admit.Ticket, c *call, d *descriptor, p boundTarget, a
 		cost = int64(hits) * p.cost
 	}
 	t.Limiter, t.Peek = p.class.limiter, peek
-	t.Request = admit.Request{Class: p.class.index, Cost: cost, Client: s.client(c.domain, pairs)}
+	t.Request = enforce.Request{Class: p.class.index, Cost: cost, Client: s.client(c.domain, pairs)}
 	s.identifyTenant(pairs, p.tenant, &t.Request)
 	if t.Limiter.Fair(p.class.index) {
 		s.identifyAddress(pairs, &t.Request)

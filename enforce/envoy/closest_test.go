@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/keylimit"
@@ -45,7 +45,7 @@ func TestAKeysRefusalNamesAClassThatRefusesForLonger(t *testing.T) {
 	s := w.keyed(rules(), keylimittest.New(t, true, keylimittest.Limit(1)))
 	const rate = allocator.Unit / 200
 	wantCodes(t, ask(t, s, edge(key("a"))), "+ +")
-	w.lim.SetSchedule(w.now.Load(), []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}})
+	w.lim.Schedule().Set(w.now.Load(), []bucket.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}})
 	var byClass *response
 	for i := range 6 {
 		byClass = ask(t, s, edge(key(fmt.Sprint(i))))
@@ -79,7 +79,7 @@ func TestATreesRefusalNamesAClassThatRefusesForLonger(t *testing.T) {
 	s := w.treedFor(t, rules(), n, tree.RateLimit{Unit: "second", Requests: 1})
 	const rate = allocator.Unit / 200
 	wantCodes(t, ask(t, s, edge(vip(), web())), "+ ++")
-	w.lim.SetSchedule(w.now.Load(), []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}})
+	w.lim.Schedule().Set(w.now.Load(), []bucket.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}})
 	var byClass *response
 	for range 6 {
 		byClass = ask(t, s, edge(web()))

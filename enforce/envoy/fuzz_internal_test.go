@@ -11,6 +11,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
 )
 
@@ -18,7 +19,7 @@ import (
 // response enabled.
 func fuzzService(t testing.TB) *Service {
 	lim := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2, Tenants: []enforce.TenantConfig{{Share: 500_000, Keys: 64}, {}}}, 0)
-	lim.SetSchedule(0, []enforce.Step{{Until: 1 << 62, Total: 3e6, Classes: []allocator.Rate{1e6, 2e6}}})
+	lim.Schedule().Set(0, []bucket.Step{{Until: 1 << 62, Total: 3e6, Classes: []allocator.Rate{1e6, 2e6}}})
 	now := int64(0)
 	s, err := New(Config{
 		Name: "fuzz", Metadata: true, Client: "remote_address", Default: Target{Budget: "b", Class: "low"},

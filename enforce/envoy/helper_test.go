@@ -14,6 +14,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
 )
@@ -47,7 +48,7 @@ func newFixture(t testing.TB, high, low int64) *fixture {
 func newFixtureOf(t testing.TB, cfg enforce.LimiterConfig, high, low int64) *fixture {
 	w := &fixture{t: t, lim: enforce.NewLimiter(cfg, 0)}
 	h, l := allocator.Rate(high)*allocator.Unit, allocator.Rate(low)*allocator.Unit
-	w.lim.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: h + l, Classes: []allocator.Rate{h, l}}})
+	w.lim.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: h + l, Classes: []allocator.Rate{h, l}}})
 	w.now.Store(int64(100 * time.Second))
 	w.limits = gate.Budgets{{Name: "origin", Classes: []string{"high", "low"}, Limiter: w.lim}}
 	return w

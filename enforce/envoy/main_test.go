@@ -15,6 +15,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
 )
@@ -72,7 +73,7 @@ func benchConfig() envoy.Config {
 func benchDeps() envoy.Deps {
 	lim := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, 0)
 	r := allocator.Rate(1e9) * allocator.Unit
-	lim.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: 2 * r, Classes: []allocator.Rate{r, r}}})
+	lim.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: 2 * r, Classes: []allocator.Rate{r, r}}})
 	start := time.Now()
 	return envoy.Deps{
 		Limits: gate.Budgets{{Name: "origin", Classes: []string{"high", "low"}, Limiter: lim}},

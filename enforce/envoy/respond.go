@@ -11,7 +11,6 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/binding"
 )
 
@@ -92,7 +91,7 @@ func (c *call) findBindings() {
 			continue
 		}
 		if j.ticket < 0 { // the descriptor's negative hits were ignored
-			t := admit.Ticket{Limiter: j.class.limiter, Request: admit.Request{Class: j.class.index}}
+			t := enforce.Ticket{Limiter: j.class.limiter, Request: enforce.Request{Class: j.class.index}}
 			j.limit = t.Left(c.now)
 			continue
 		}
@@ -127,7 +126,7 @@ func (j *result) binds(other *result) bool {
 		// permanent.
 		return j.ok == (other.answers == nil)
 	}
-	return admit.Binds(&j.limit, j.cost, &other.limit, other.cost)
+	return enforce.Binds(&j.limit, j.cost, &other.limit, other.cost)
 }
 
 // never reports whether the descriptor would be refused after any wait.

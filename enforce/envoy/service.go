@@ -12,7 +12,6 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/keyed"
@@ -53,7 +52,7 @@ type boundTarget struct {
 type class struct {
 	budget, name string
 	label        string // budget/name
-	limiter      *admit.Limiter
+	limiter      *enforce.Limiter
 	index        int
 	answers      *answer.Class
 	counts       *cause.Counts // of descriptors
@@ -142,7 +141,7 @@ func (s *Service) class(to *Target) (*class, error) {
 	}
 	c := &class{
 		budget: to.Budget, name: to.Class, label: to.Budget + "/" + to.Class,
-		limiter: admit.Of(lim), index: k, answers: answer.NewClass(to.Budget, to.Class), counts: n,
+		limiter: lim, index: k, answers: answer.NewClass(to.Budget, to.Class), counts: n,
 	}
 	s.classes = append(s.classes, c)
 	return c, nil

@@ -3,21 +3,21 @@ package envoy
 import (
 	"context"
 
-	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/tokenwait"
 )
 
 // payInShadow replaces payOrFetch at a service in shadow mode.
 func (s *Service) payInShadow(ctx context.Context, c *call) (admitted bool) {
-	admit.Mode{Waits: true}.Apply(c.tickets)
-	if admit.DecideAll(c.now, c.tickets) {
-		return !s.predict(ctx, c, (*admit.Ticket).Deferred)
+	enforce.Mode{Waits: true}.Apply(c.tickets)
+	if enforce.DecideAll(c.now, c.tickets) {
+		return !s.predict(ctx, c, (*enforce.Ticket).Deferred)
 	}
-	return !s.predict(ctx, c, func(*admit.Ticket) bool { return true })
+	return !s.predict(ctx, c, func(*enforce.Ticket) bool { return true })
 }
 
 // predict lets the uncounted tickets wait without their call, and reports whether they were refused on arrival.
-func (s *Service) predict(ctx context.Context, c *call, uncounted func(*admit.Ticket) bool) (refused bool) {
+func (s *Service) predict(ctx context.Context, c *call, uncounted func(*enforce.Ticket) bool) (refused bool) {
 	for i := range c.results {
 		j := &c.results[i]
 		if j.predicted = j.ticket >= 0 && uncounted(&c.tickets[j.ticket]); !j.predicted {

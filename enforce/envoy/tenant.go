@@ -4,7 +4,6 @@ import (
 	"net/netip"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
@@ -12,7 +11,7 @@ import (
 // tenant, and its priority; "" means none.
 type tenantKeys struct{ name, key, priority string }
 
-func (s *Service) identifyTenant(pairs []Pair, by *tenantKeys, r *admit.Request) {
+func (s *Service) identifyTenant(pairs []Pair, by *tenantKeys, r *enforce.Request) {
 	if name, ok := firstValue(pairs, by.name); ok {
 		name = normalValue(by.name, name)
 		r.Tenant, r.Name = s.deps.Hash(name), name
@@ -24,14 +23,14 @@ func (s *Service) identifyTenant(pairs []Pair, by *tenantKeys, r *admit.Request)
 	if asked, ok := firstValue(pairs, by.priority); ok {
 		priority = enforce.ParsePriority(asked)
 	}
-	r.Flow = uint64(enforce.FlowOf(key, priority))
+	r.Flow = enforce.FlowOf(key, priority)
 }
 
 // identifyAddress reads the entry that Envoy's remote_address action adds to a descriptor.
-func (s *Service) identifyAddress(pairs []Pair, r *admit.Request) {
+func (s *Service) identifyAddress(pairs []Pair, r *enforce.Request) {
 	if text, ok := firstValue(pairs, "remote_address"); ok {
 		address, _ := netip.ParseAddr(text) // a value that is not an IP address is treated as no address
-		r.Flow = uint64(enforce.Flow(r.Flow).From(keyed.HashAddress(s.deps.Hash(""), address)))
+		r.Flow = r.Flow.From(keyed.HashAddress(s.deps.Hash(""), address))
 	}
 }
 

@@ -4,18 +4,18 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
 func TestADescriptorNamesTenantKeyAndPriority(t *testing.T) {
 	s := &Service{deps: Deps{Hash: func(name string) uint64 { return uint64(len(name)) }}}
 	pairs := []Pair{{"", "empty"}, {"p", "u=6"}, {"team", "acme"}, {"key", "secret"}, {"team", "second"}}
-	for by, want := range map[tenantKeys]admit.Request{
+	for by, want := range map[tenantKeys]enforce.Request{
 		{}:                   {},
-		{"team", "key", "p"}: {Tenant: 4, Name: "acme", Flow: uint64(enforce.FlowOf(6, enforce.Low))},
-		{"x", "key", "y"}:    {Flow: uint64(enforce.FlowOf(6, enforce.Normal))},
+		{"team", "key", "p"}: {Tenant: 4, Name: "acme", Flow: enforce.FlowOf(6, enforce.Low)},
+		{"x", "key", "y"}:    {Flow: enforce.FlowOf(6, enforce.Normal)},
 	} {
-		var got admit.Request
+		var got enforce.Request
 		s.identifyTenant(pairs, &by, &got)
 		if got != want {
 			t.Errorf("%v: %+v, want %+v", by, got, want)
@@ -25,14 +25,14 @@ func TestADescriptorNamesTenantKeyAndPriority(t *testing.T) {
 
 func TestRemoteAddressIsTheAddressInAFairClass(t *testing.T) {
 	s := &Service{deps: Deps{Hash: func(name string) uint64 { return uint64(len(name)) }}}
-	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Fair: []*enforce.FairConfig{{Keys: 1}}}, 0)
-	flow := func(address string) enforce.Flow {
-		to := boundTarget{&class{limiter: admit.Of(l)}, 1, &tenantKeys{key: "key"}}
+	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Fair: []*tenant.FairConfig{{Keys: 1}}}, 0)
+	flow := func(address string) tenant.Flow {
+		to := boundTarget{&class{limiter: l}, 1, &tenantKeys{key: "key"}}
 		var c call
-		var ticket admit.Ticket
+		var ticket enforce.Ticket
 		c.pairs = []Pair{{"key", "secret"}, {"remote_address", address}}
 		s.fill(&ticket, &c, &descriptor{to: 2}, to, 1)
-		return enforce.Flow(ticket.Request.Flow)
+		return tenant.Flow(ticket.Request.Flow)
 	}
 	a, b, none := flow("192.0.2.1"), flow("192.0.2.2"), flow("no address")
 	if a == b || a.From(0) != none || none != enforce.FlowOf(6, enforce.Normal) {

@@ -5,7 +5,7 @@ import (
 	"hash/maphash"
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/tokenwait"
 )
 
@@ -18,20 +18,20 @@ func (s *Service) pay(ctx context.Context, c *call) (admitted bool) {
 	}
 	switch {
 	case !mayWait:
-		admit.Mode{}.Apply(c.tickets)
-		return admit.DecideAll(c.now, c.tickets)
+		enforce.Mode{}.Apply(c.tickets)
+		return enforce.DecideAll(c.now, c.tickets)
 	case s.cfg.Shadow:
 		return s.payInShadow(ctx, c)
 	}
 	admitted = s.payOrFetch(ctx, c)
-	s.predict(ctx, c, (*admit.Ticket).Deferred)
+	s.predict(ctx, c, (*enforce.Ticket).Deferred)
 	return admitted
 }
 
 // payOrFetch waits within the call's deadline if the budgets lack tokens that peers may have. The call
 // keeps the charges to its keys meanwhile.
 func (s *Service) payOrFetch(ctx context.Context, c *call) (admitted bool) {
-	var wait admit.Wait
+	var wait enforce.Wait
 	most := func() time.Duration { return tokenwait.BeforeResponse(ctx) }
 	admitted, done := wait.Decide(c.now, c.tickets, most)
 	if done {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/queue"
 )
@@ -88,7 +89,7 @@ func TestRequestsWaitForTheFirstShareAndAreDemandOnce(t *testing.T) {
 			t.Errorf("the limiter says that %d requests wait", got)
 		}
 		const rate = 100 * allocator.Unit
-		c.limiter.SetSchedule(c.now(), []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
+		c.limiter.Schedule().Set(c.now(), []bucket.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
 		c.clients.Wait()
 		c.want(t, "with a share", 20, 0, 20)
 		if took := time.Since(c.began) - time.Second; took < 200*time.Millisecond || took > 350*time.Millisecond {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/httpserver"
-	"github.com/subak-io/subak/enforce/internal/admit"
 )
 
 // A proxy that gets no response to a check in time usually admits the request. So the proxy states its
@@ -73,9 +73,9 @@ func timeoutIn(query string) (parameter string, timeout time.Duration) {
 func (d *checkDeadline) fetchWait(configured time.Duration) time.Duration {
 	byDefault := unstatedFetchWait
 	if d.stated {
-		byDefault = admit.FetchWaitMax
+		byDefault = enforce.FetchWaitMax
 	}
-	most := min(cmp.Or(configured, byDefault), admit.FetchWaitMax)
+	most := min(cmp.Or(configured, byDefault), enforce.FetchWaitMax)
 	if d.until.IsZero() {
 		return most
 	}

@@ -14,14 +14,14 @@
 //  4. gate/admit.go charges the key limits (package internal/keycheck), and then the budgets,
 //     through payOrFetch in gate/wait.go and pay in gate/backends.go.
 //  5. internal/charging/bill.go creates an admission ticket for each charge, and submits them to
-//     DecideAll in internal/admit/all.go.
-//  6. internal/admit/ticket.go decides one ticket: it resolves the class, takes tokens and counts.
+//     DecideAll in enforce/all.go.
+//  6. enforce/ticket.go decides one ticket: it resolves the class, takes tokens and counts.
 //  7. tenant/tenant.go finds the tenant, if there is one, and charges its own limits.
 //  8. bucket/take.go takes the tokens from the class and the budget.
 //  9. gate/respond.go sends a refusal for the limit from step 11. That ends a refused request.
 //  10. proxy/forward.go and outbound.go build the request for the backend. send in
 //     gate/backends.go then calls proxy/send.go, which tries one backend after another.
-//  11. internal/admit/binding.go finds the most restrictive limit, for the quota headers.
+//  11. enforce/binding.go finds the most restrictive limit, for the quota headers.
 //  12. proxy/relay.go relays the response to the client.
 //
 // Other steps apply only if they are configured:
@@ -33,10 +33,10 @@
 //   - After step 4: a refused request may wait (gate/wait.go). internal/waiting/waiting.go then
 //     repeats steps 4 to 8, through gate/queued.go.
 //   - From step 5 to step 12: costs measured from the response (internal/charging/measure.go).
-//   - In step 6: several tickets, of which all or none are charged (internal/admit/all.go).
+//   - In step 6: several tickets, of which all or none are charged (enforce/all.go).
 //   - After step 7: in a fair class, the capacity that a tenant must leave for other tenants
 //     (tenant/reserve.go).
-//   - In step 8: a bucket that holds a period (internal/admit/period.go).
+//   - In step 8: a bucket that holds a period (enforce/period.go).
 //   - After step 8: a wait for tokens from peers (internal/charging/fetch.go).
 //   - After step 9: a connection with too many refusals is paused (gate/pause.go).
 //   - In step 10: failover between backends with budgets (proxy/failover.go).

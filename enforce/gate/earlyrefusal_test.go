@@ -13,6 +13,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
 )
 
@@ -53,11 +54,11 @@ func flood(t *testing.T, g *gate.Gate, gap time.Duration, passes, retryAfter int
 }
 
 func TestRequestsThatCannotGetTheirBudgetInTimeAreRefusedAtOnce(t *testing.T) {
-	allowanceOf := func(units int64) *enforce.Allowance {
-		allowance, purse := &enforce.Allowance{}, &enforce.Purse{}
-		purse.SetWhole(enforce.Whole{Per: "day", Amount: 100, Length: 24 * time.Hour, Sure: true})
+	allowanceOf := func(units int64) *bucket.Allowance {
+		allowance, purse := &bucket.Allowance{}, &bucket.Purse{}
+		purse.SetWhole(bucket.Whole{Per: "day", Amount: 100, Length: 24 * time.Hour, Sure: true})
 		purse.Add(units)
-		allowance.Set([]enforce.Window{{{Until: int64(time.Hour), Purse: purse}}})
+		allowance.Set([]bucket.Window{{{Until: int64(time.Hour), Purse: purse}}})
 		return allowance
 	}
 	for name, row := range map[string]struct {
@@ -89,7 +90,7 @@ func TestARequestWaitsIfALargerShareCouldServeItInTime(t *testing.T) {
 		p.limiter.SetWritten(enforce.Written{Limit: 30 * allocator.Unit})
 		time.AfterFunc(time.Second, func() {
 			const rate = 30 * allocator.Unit
-			p.limiter.SetSchedule(p.now(), []enforce.Step{{Until: int64(time.Hour), Total: rate, Classes: []allocator.Rate{rate}}})
+			p.limiter.Schedule().Set(p.now(), []bucket.Step{{Until: int64(time.Hour), Total: rate, Classes: []allocator.Rate{rate}}})
 		})
 		flood(t, p.Gate, 0, 100, 0)
 	})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
 )
 
@@ -20,7 +21,7 @@ func egressGate(t *testing.T, rate allocator.Rate, lim gate.Limits, h http.Handl
 	w = newFixture(t, 100, 100)
 	out = enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
 	rate *= allocator.Unit
-	out.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
+	out.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
 	w.limits = append(w.limits, gate.Budget{Name: "out", Classes: []string{"all"}, Limiter: out})
 	return w, w.gate(gate.Config{Backends: to(serve(t, h)), Limits: lim, Egress: gate.Target{Budget: "out", Class: "all"}}), out
 }

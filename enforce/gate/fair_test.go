@@ -12,7 +12,9 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
 // A flood of 100 requests/s and a client that sends 20 requests/s compete for a limit of 20
@@ -35,8 +37,8 @@ func TestAFairClassFindsTenantKeyAndPriority(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, rate := newFixture(t, 1, 1), 20*allocator.Unit
-			w.lim = enforce.NewLimiter(enforce.LimiterConfig{Classes: 2, Fair: []*enforce.FairConfig{nil, {Weights: map[string]enforce.Weight{"acme": 3000}}}}, 0)
-			w.lim.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}})
+			w.lim = enforce.NewLimiter(enforce.LimiterConfig{Classes: 2, Fair: []*tenant.FairConfig{nil, {Weights: map[string]tenant.Weight{"acme": 3000}}}}, 0)
+			w.lim.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}})
 			w.limits[0].Limiter = w.lim
 			g := w.gate(gate.Config{Tenant: c.source, Backends: to(serve(t, http.NotFoundHandler()))})
 			passes := func(f from, i int) bool {

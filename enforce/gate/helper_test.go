@@ -18,6 +18,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
 )
 
@@ -36,7 +37,7 @@ type fixture struct {
 func newFixture(t testing.TB, high, low int64) *fixture {
 	w := &fixture{t: t, lim: enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, 0)}
 	h, l := allocator.Rate(high)*allocator.Unit, allocator.Rate(low)*allocator.Unit
-	w.lim.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: h + l, Classes: []allocator.Rate{h, l}}})
+	w.lim.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: h + l, Classes: []allocator.Rate{h, l}}})
 	w.now.Store(int64(100 * time.Second))
 	w.limits = gate.Budgets{{Name: "origin", Classes: []string{"high", "low"}, Limiter: w.lim}}
 	return w
@@ -223,7 +224,7 @@ func raw(t testing.TB, u *url.URL, text string) (net.Conn, *bufio.Reader) {
 
 // setMicro gives class low a rate in micro-units per second.
 func setMicro(w *fixture, low allocator.Rate) {
-	w.lim.SetSchedule(w.now.Load(), []enforce.Step{{
+	w.lim.Schedule().Set(w.now.Load(), []bucket.Step{{
 		Until: math.MaxInt64, Total: 2 * low, Classes: []allocator.Rate{low, low},
 	}})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 	"github.com/subak-io/subak/internal/keylimit/policy"
@@ -34,7 +35,7 @@ func TestAKeysRefusalNamesABudgetThatRefusesForLonger(t *testing.T) {
 		k := newKeyed(t, gate.Config{}, keylimittest.Limit(1))
 		wantStatus(t, k.do(path), 200)
 		const rate = allocator.Unit / 200
-		k.lim.SetSchedule(k.fixture.now.Load(), []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}})
+		k.lim.Schedule().Set(k.fixture.now.Load(), []bucket.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}})
 		wantHeader(t, k.do(path), "Retry-After", "60") // the budget still has a token
 		var byBudget response
 		for _, key := range strings.Fields("a b c d e f") {
@@ -48,7 +49,7 @@ func TestAKeysRefusalNamesABudgetThatRefusesForLonger(t *testing.T) {
 			t.Errorf("Retry-After is %s, and the budget's counts went from %+v to %+v", wait, before, k.counts(1))
 		}
 
-		k.lim.SetSchedule(k.fixture.now.Load(), []enforce.Step{{Until: math.MaxInt64, Classes: []allocator.Rate{0, 0}}})
+		k.lim.Schedule().Set(k.fixture.now.Load(), []bucket.Step{{Until: math.MaxInt64, Classes: []allocator.Rate{0, 0}}})
 		k.Advance(58 * time.Second)
 		// The wait is short, because the node's share of the budget grows again once there is
 		// demand.
@@ -58,10 +59,10 @@ func TestAKeysRefusalNamesABudgetThatRefusesForLonger(t *testing.T) {
 
 func TestATenantOverItsBoundIsToldOfASpentAllowance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		allowance, purse := &enforce.Allowance{}, &enforce.Purse{}
-		purse.SetWhole(enforce.Whole{Per: "day", Amount: 1, Length: 24 * time.Hour, Sure: true})
+		allowance, purse := &bucket.Allowance{}, &bucket.Purse{}
+		purse.SetWhole(bucket.Whole{Per: "day", Amount: 1, Length: 24 * time.Hour, Sure: true})
 		purse.Add(1)
-		allowance.Set([]enforce.Window{{{Until: int64(5 * time.Hour), Purse: purse}}})
+		allowance.Set([]bucket.Window{{{Until: int64(5 * time.Hour), Purse: purse}}})
 		each := []enforce.TenantConfig{{Rate: allocator.Unit / 50, Keys: 64}}
 		p := newWaitingGate(t, enforce.LimiterConfig{Allowance: allowance, Tenants: each}, gate.Config{})
 		time.Sleep(time.Minute)

@@ -14,7 +14,7 @@ import (
 func TestLimitCollectorReportsTheLimitersFigures(t *testing.T) {
 	w := newFixture(t, 10, 2)
 	for range 5 {
-		w.lim.DecideRequest(w.now.Load(), enforce.Request{Class: 1, Cost: 1, Client: 7})
+		w.lim.DecideRequest(w.now.Load(), &enforce.Request{Class: 1, Cost: 1, Client: 7}, nil)
 	}
 	c := gate.NewLimitCollector(func() gate.Budgets { return w.limits })
 	for name, want := range map[string]float64{

@@ -15,6 +15,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/base/calendar"
@@ -31,21 +32,21 @@ type allowed struct {
 	gate          *gate.Gate
 	url           *url.URL
 	bucket        *fixture
-	calls, tokens enforce.Purse
+	calls, tokens bucket.Purse
 }
 
 func newAllowed(t *testing.T, backend http.HandlerFunc, changes ...func(*gate.Config)) *allowed {
 	a := &allowed{bucket: newFixture(t, 0, 0)}
-	budget := func(name string, purse *enforce.Purse) {
-		allowance, rate := &enforce.Allowance{}, 10_000*allocator.Unit
-		allowance.Set([]enforce.Window{{{Purse: purse, Until: math.MaxInt64}}})
+	budget := func(name string, purse *bucket.Purse) {
+		allowance, rate := &bucket.Allowance{}, 10_000*allocator.Unit
+		allowance.Set([]bucket.Window{{{Purse: purse, Until: math.MaxInt64}}})
 		purse.Add(100_000)
 		a.bucket.lim = enforce.NewLimiter(enforce.LimiterConfig{Classes: 2, Allowance: allowance}, 0)
-		a.bucket.lim.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}})
+		a.bucket.lim.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}})
 		a.bucket.limits = append(a.bucket.limits, gate.Budgets{{Name: name, Classes: []string{"high", "low"}, Limiter: a.bucket.lim}}...)
 	}
 	budget("calls", &a.calls)
-	budget("of-backend", new(enforce.Purse))
+	budget("of-backend", new(bucket.Purse))
 	budget("tokens", &a.tokens)
 	calls, tokens := keylimittest.Limit(0), keylimittest.Limit(0)
 	calls.Default.Amounts = []policy.Amount{{Units: monthlyCalls, Calendar: calendar.Month}}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/proxy"
@@ -67,7 +68,7 @@ func (q *queueing) replaceLimiter(t *testing.T, cfg enforce.LimiterConfig) {
 }
 
 func (q *queueing) share(rate allocator.Rate) {
-	q.limiter.SetSchedule(virtualNow(), []enforce.Step{{Until: math.MaxInt64, Total: rate * allocator.Unit, Classes: []allocator.Rate{rate * allocator.Unit}}})
+	q.limiter.Schedule().Set(virtualNow(), []bucket.Step{{Until: math.MaxInt64, Total: rate * allocator.Unit, Classes: []allocator.Rate{rate * allocator.Unit}}})
 }
 
 // outcome is a response and the time until it was complete, to a tenth of a second.
@@ -287,10 +288,10 @@ func TestAWaitingRequestIsUnknownOnlyOnce(t *testing.T) {
 
 func TestARequestDoesNotWaitForItsKeyIfItsAllowanceIsSpentForLonger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q, allowance, purse := newQueueing(t, gate.Config{Wait: 2 * time.Minute}, keylimittest.Limit(1)), &enforce.Allowance{}, &enforce.Purse{}
-		purse.SetWhole(enforce.Whole{Per: "day", Amount: 1, Length: 24 * time.Hour, Sure: true})
+		q, allowance, purse := newQueueing(t, gate.Config{Wait: 2 * time.Minute}, keylimittest.Limit(1)), &bucket.Allowance{}, &bucket.Purse{}
+		purse.SetWhole(bucket.Whole{Per: "day", Amount: 1, Length: 24 * time.Hour, Sure: true})
 		purse.Add(1)
-		allowance.Set([]enforce.Window{{{Until: virtualNow() + int64(time.Hour), Purse: purse}}})
+		allowance.Set([]bucket.Window{{{Until: virtualNow() + int64(time.Hour), Purse: purse}}})
 		q.replaceLimiter(t, enforce.LimiterConfig{Classes: 1, Allowance: allowance})
 		q.share(10)
 		q.start(requestOf("GET /"))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/shed"
@@ -185,7 +186,7 @@ func TestRequestsUnderWayFollowTheirLimiterToItsSuccessor(t *testing.T) {
 			}
 			rate := 10_000 * allocator.Unit
 			w.lim = w.lim.Succeed(w.now.Load(), enforce.LimiterConfig{Classes: 2}, tc.from,
-				[]enforce.Step{{Until: math.MaxInt64, Total: 2 * rate, Classes: []allocator.Rate{rate, rate}}})
+				[]bucket.Step{{Until: math.MaxInt64, Total: 2 * rate, Classes: []allocator.Rate{rate, rate}}})
 			clients.Wait()
 			if got := w.counts(0).Admitted; second.Code != tc.status || got != tc.admitted {
 				t.Errorf("%s: status %d with %d admitted, want %d with %d", name, second.Code, got, tc.status, tc.admitted)

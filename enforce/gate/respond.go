@@ -8,7 +8,6 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/enforce/proxy"
@@ -66,7 +65,7 @@ func (c *call) binding(now int64) keyapi.Result {
 	return binding
 }
 
-func reasonOf(t *admit.Ticket) enforce.Reason { return enforce.Reason(t.Cause().Reason()) }
+func reasonOf(t *enforce.Ticket) enforce.Reason { return enforce.Reason(t.Cause().Reason()) }
 
 // addRelayedHeaders completes h, the headers of a backend's response res.
 func (rs *responder) addRelayedHeaders(h http.Header, r *http.Request, res *http.Response, c *call) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
 )
 
@@ -20,7 +21,7 @@ func tenantFixture(t testing.TB) *fixture {
 	w := newFixture(t, 100, 100)
 	w.lim = enforce.NewLimiter(enforce.LimiterConfig{Classes: 2, Tenants: []enforce.TenantConfig{{}, {Share: 100_000}}}, 0)
 	r := 100 * allocator.Unit
-	w.lim.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: 2 * r, Classes: []allocator.Rate{r, r}}})
+	w.lim.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: 2 * r, Classes: []allocator.Rate{r, r}}})
 	w.limits[0].Limiter = w.lim
 	return w
 }

@@ -11,8 +11,10 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/internal/base/calendar"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
@@ -27,18 +29,18 @@ type invoiced struct {
 	*gate.Gate
 	keys      *keylimittest.Node
 	limiters  []*enforce.Limiter
-	allowance enforce.Purse
+	allowance bucket.Purse
 }
 
 func newInvoiced(t *testing.T, cfg gate.Config, keysPerMinute, tenantsPerSecond int64) *invoiced {
 	v, w := &invoiced{}, newFixture(t, 0, 0)
 	v.allowance.Add(invoicedUnits)
 	for _, name := range []string{"calls", "work", "of-backend"} {
-		allowance, rate := &enforce.Allowance{}, 10_000*allocator.Unit
-		allowance.Set([]enforce.Window{{{Purse: &v.allowance, Until: math.MaxInt64}}})
+		allowance, rate := &bucket.Allowance{}, 10_000*allocator.Unit
+		allowance.Set([]bucket.Window{{{Purse: &v.allowance, Until: math.MaxInt64}}})
 		tenants := enforce.TenantConfig{Rate: allocator.Rate(tenantsPerSecond) * allocator.Unit, Keys: 64}
-		l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Allowance: allowance, Tenants: []enforce.TenantConfig{tenants}, Fair: []*enforce.FairConfig{{Keys: 64}}}, 0)
-		l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
+		l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Allowance: allowance, Tenants: []enforce.TenantConfig{tenants}, Fair: []*tenant.FairConfig{{Keys: 64}}}, 0)
+		l.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
 		v.limiters = append(v.limiters, l)
 		w.limits = append(w.limits, gate.Budgets{{Name: name, Classes: []string{"all"}, Limiter: l}}...)
 	}
@@ -90,7 +92,9 @@ func (v *invoiced) wantBilled(t *testing.T, requests, units int64) {
 	}
 	var used int64
 	for _, l := range v.limiters {
-		l.Fair(0).Collect(func(u enforce.TenantUse) { used += u.Used })
+		for _, u := range l.Tenants(0).Fair().Collect() {
+			used += u.Used
+		}
 	}
 	if spent := invoicedUnits - v.allowance.Left(); spent != units || used != units {
 		t.Errorf("the allowance has spent %d, and tenants have used %d, want %d", spent, used, units)

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/httpserver"
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/tokenwait"
@@ -56,7 +56,7 @@ func (a *admitter) payOrFetch(ctx context.Context, c *call, proxied *http.Reques
 	if forbidden || c.wait.attempt.Kind != keycheck.Only || !c.bill.MayFetch() {
 		return c.pay(a.biller, proxied)
 	}
-	w := charging.FetchWait{Queue: a.queue, Most: admit.FetchWaitMax, Waiting: &a.counters.waits.current, ForClient: proxied != nil}
+	w := charging.FetchWait{Queue: a.queue, Most: enforce.FetchWaitMax, Waiting: &a.counters.waits.current, ForClient: proxied != nil}
 	if proxied == nil {
 		w.Most = c.deadline.fetchWait(c.wait.limit)
 	}

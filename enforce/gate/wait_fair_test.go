@@ -9,8 +9,10 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
@@ -21,9 +23,9 @@ func TestABatchThatDrainsAFairBucketHoldsUpNoSmallTeamBesideAPlainBudget(t *test
 	synctest.Test(t, func(t *testing.T) {
 		const rate, capacity, each = 333 * allocator.Unit, 57 * 333 * int64(allocator.Unit), 100
 		p := newWaitingGate(t, enforce.LimiterConfig{Burst: time.Second}, gate.Config{Wait: time.Hour})
-		tokens := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Cores: 1, LargestCost: 1000, Fair: []*enforce.FairConfig{{}}}, 0)
+		tokens := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Cores: 1, LargestCost: 1000, Fair: []*tenant.FairConfig{{}}}, 0)
 		for _, l := range []*enforce.Limiter{p.limiter, tokens} {
-			l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
+			l.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
 		}
 		s := tokens.Savings()
 		s.SetRoom(0, &sharedbucket.Capacity{Own: capacity, Parts: []int64{capacity}})

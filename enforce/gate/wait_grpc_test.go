@@ -14,6 +14,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
 )
 
@@ -36,7 +37,7 @@ func TestAQueuedCallLeavesHalfOfItsGRPCTimeoutToTheBackend(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			began, rate := time.Now(), 10*allocator.Unit
 			limiter := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Cores: 1}, 0)
-			limiter.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
+			limiter.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
 			var backend timedBackend
 			g, err := gate.New(gate.Config{
 				Name: "edge", Backends: to(&url.URL{Scheme: "http", Host: "backend"}), Default: gate.Target{Budget: "origin", Class: "all"}, Wait: time.Minute,

@@ -13,6 +13,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
@@ -46,9 +47,9 @@ func (p *waitingGate) chat(t *testing.T, team string, maxTokens int) time.Durati
 }
 
 func TestALargeCallWaitingForASharedBucketBlocksNoSmallOne(t *testing.T) {
-	for _, fair := range []*enforce.FairConfig{nil, {}} {
+	for _, fair := range []*tenant.FairConfig{nil, {}} {
 		synctest.Test(t, func(t *testing.T) {
-			p := newModelWaitingGate(t, enforce.LimiterConfig{Fair: []*enforce.FairConfig{fair}})
+			p := newModelWaitingGate(t, enforce.LimiterConfig{Fair: []*tenant.FairConfig{fair}})
 			p.join(100)
 			p.clients.Go(func() {
 				if took := p.chat(t, "docs", 400); took < 20*time.Second || took > time.Minute {

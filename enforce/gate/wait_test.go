@@ -17,7 +17,9 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/base/calendar"
 	"github.com/subak-io/subak/internal/keylimit"
@@ -63,7 +65,7 @@ func (p *waitingGate) budgets() gate.Budgets {
 
 func (p *waitingGate) share() {
 	const rate = 10 * allocator.Unit
-	p.limiter.SetSchedule(p.now(), []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
+	p.limiter.Schedule().Set(p.now(), []bucket.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
 }
 
 func (p *waitingGate) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -106,7 +108,7 @@ func TestABatchWaitsInOrderAtTheFullRateWhileASmallTeamPasses(t *testing.T) {
 		limit   time.Duration
 	}{
 		"a plain class": {enforce.LimiterConfig{}, 200 * time.Millisecond},
-		"a fair class":  {enforce.LimiterConfig{Burst: time.Second, Fair: []*enforce.FairConfig{{}}}, 0},
+		"a fair class":  {enforce.LimiterConfig{Burst: time.Second, Fair: []*tenant.FairConfig{{}}}, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := newWaitingGate(t, tc.limiter, gate.Config{Wait: 2 * time.Minute, Limits: gate.Limits{InFlight: 5}, Concurrency: gate.Concurrency{PerTenant: 2}})
@@ -142,7 +144,7 @@ func TestAWaitEndsWithItsTimeOrItsClientAndARuleHasItsOwn(t *testing.T) {
 			return gate.Rule{Match: gate.Match{Path: path}, Target: gate.Target{Budget: "origin", Class: "all"}, Wait: wait}
 		}
 		p := newWaitingGate(t, enforce.LimiterConfig{}, gate.Config{Wait: time.Minute, Rules: []gate.Rule{rule("/chat", -1), rule("/brief", time.Second), rule("/usual", 0)}})
-		p.limiter.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Classes: []allocator.Rate{0}}})
+		p.limiter.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Classes: []allocator.Rate{0}}})
 		for path, want := range map[string]time.Duration{"/chat": 0, "/brief": time.Second, "/usual": time.Minute, "/": time.Minute} {
 			if status, took := p.do(t.Context(), p.Gate, "a", path); status != http.StatusTooManyRequests || took != want {
 				t.Errorf("%s: %d after %v", path, status, took)
@@ -227,13 +229,13 @@ func TestNobodyWaitsForALimitThatRenewsTooLate(t *testing.T) {
 }
 
 func TestASpentAllowanceIsNamedAtOnceEvenWithoutAShare(t *testing.T) {
-	for _, fair := range []*enforce.FairConfig{nil, {}} {
+	for _, fair := range []*tenant.FairConfig{nil, {}} {
 		synctest.Test(t, func(t *testing.T) {
-			allowance, purse := &enforce.Allowance{}, &enforce.Purse{}
-			purse.SetWhole(enforce.Whole{Per: "day", Amount: 100, Length: 24 * time.Hour, Sure: true})
-			allowance.Set([]enforce.Window{{{Until: int64(5 * time.Hour), Purse: purse}}})
-			p := newWaitingGate(t, enforce.LimiterConfig{Allowance: allowance, Fair: []*enforce.FairConfig{fair}}, gate.Config{Wait: time.Hour})
-			p.limiter.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Classes: []allocator.Rate{0}}})
+			allowance, purse := &bucket.Allowance{}, &bucket.Purse{}
+			purse.SetWhole(bucket.Whole{Per: "day", Amount: 100, Length: 24 * time.Hour, Sure: true})
+			allowance.Set([]bucket.Window{{{Until: int64(5 * time.Hour), Purse: purse}}})
+			p := newWaitingGate(t, enforce.LimiterConfig{Allowance: allowance, Fair: []*tenant.FairConfig{fair}}, gate.Config{Wait: time.Hour})
+			p.limiter.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Classes: []allocator.Rate{0}}})
 			w := httptest.NewRecorder()
 			p.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
 			if !strings.Contains(w.Body.String(), "has spent its allowance of 100/day; it renews in 5h") || p.now() != 0 {

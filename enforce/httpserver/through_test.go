@@ -13,6 +13,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/httpserver"
 	"github.com/subak-io/subak/enforce/internal/match"
@@ -47,7 +48,7 @@ func FuzzRequestHead(f *testing.F) {
 	}
 	lim := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, 0)
 	rate := 1_000_000 * allocator.Unit
-	lim.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: 2 * rate, Classes: []allocator.Rate{rate, rate}}})
+	lim.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: 2 * rate, Classes: []allocator.Rate{rate, rate}}})
 	back := &wire{}
 	now := int64(1e9)
 	high := gate.Target{Budget: "b", Class: "high"}

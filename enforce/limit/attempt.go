@@ -51,7 +51,7 @@ type Answer struct {
 }
 
 // Adapts reports whether the budget currently has the adapt setting.
-func (c *Class) Adapts() bool { return c.target.Load().admitter.Origin().Adapts() }
+func (c *Class) Adapts() bool { return c.target.Load().limiter.Origin().Adapts() }
 
 // Begin records that an admitted call is being sent to the origin. It charges nothing. Call
 // [Attempt.End] exactly once afterwards. Only Cost, Tenant and Key of call are used. Tenant and Key
@@ -64,7 +64,7 @@ func (c *Class) Begin(call Call) Attempt { return c.BeginRequest(call, Request{}
 // credentials or routes.
 func (c *Class) BeginRequest(call Call, r Request) Attempt {
 	target := c.target.Load()
-	origin := target.admitter.Origin()
+	origin := target.limiter.Origin()
 	a := Attempt{call: origin.Begin(), index: target.class, cost: max(call.Cost, 1)}
 	if origin.Adapts() {
 		origin.Follow(a.cost)

@@ -11,7 +11,7 @@ import (
 // costs nothing.
 func BenchmarkAllow(b *testing.B) {
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
-	l.SetSchedule(0, rate(1_000_000_000))
+	l.Schedule().Set(0, rate(1_000_000_000))
 	o := &one{}
 	o.limiter.Store(l)
 	var at int64

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/binding"
 	"github.com/subak-io/subak/enforce/internal/tokenwait"
 	"github.com/subak-io/subak/enforce/keyed"
@@ -40,13 +39,13 @@ func (c *Class) Err() error { return c.target.Load().err }
 // Fair reports whether the class's tenants share it by weight.
 func (c *Class) Fair() bool {
 	b := c.target.Load()
-	return b.admitter.Fair(b.class)
+	return b.limiter.Fair(b.class)
 }
 
 // Quota returns the current state of the class's bucket on this node.
 func (c *Class) Quota() enforce.Quota {
 	b := c.target.Load()
-	return enforce.Quota(b.admitter.Quota(c.now(), b.class))
+	return b.limiter.Quota(c.now(), b.class)
 }
 
 // Allow reports whether one unit of work may be done now, and charges it if so.
@@ -60,7 +59,7 @@ func (c *Class) AllowN(n int64) bool {
 		return false
 	}
 	b := c.target.Load()
-	if b.admitter.Prepaid(b.class, n) || b.admitter.Decide(c.now(), b.class, n).OK {
+	if b.limiter.Prepaid(b.class, n) || b.limiter.Decide(c.now(), b.class, n).OK {
 		return true
 	}
 	return c.moved(b) && c.AllowN(n) // a replaced limiter refuses everything, so ask its successor
@@ -116,12 +115,11 @@ func (c *Class) Address(a netip.Addr) uint64 { return keyed.HashAddress(c.set.cf
 // Decision is the result of a [Call].
 type Decision struct {
 	enforce.Verdict
-	// These fields let methods rebuild the request's admit.Ticket on demand. A ticket is too large
+	// These fields let methods rebuild the request's enforce.Ticket on demand. A ticket is too large
 	// to return by value on the fast path, and few callers need one.
-	admitter *admit.Limiter
-	request  admit.Request
-	now      int64
-	why      enforce.Cause
+	limiter *enforce.Limiter
+	request enforce.Request
+	now     int64
 	keySlot
 }
 
@@ -129,7 +127,7 @@ type keySlot = binding.KeySlot
 
 // fill copies a call into an empty request, except for the class. That is faster than returning a
 // request by value.
-func (c *Class) fill(r *admit.Request, call *Call) {
+func (c *Class) fill(r *enforce.Request, call *Call) {
 	if call.Tenant != "" {
 		r.Tenant = c.set.cfg.Tenant(call.Tenant)
 	}
@@ -140,9 +138,9 @@ func (c *Class) fill(r *admit.Request, call *Call) {
 		r.Cost = 1
 	}
 	if call.Key != "" {
-		r.Flow = uint64(enforce.FlowOf(c.set.cfg.Tenant(call.Key), call.Priority).From(call.Address))
+		r.Flow = enforce.FlowOf(c.set.cfg.Tenant(call.Key), call.Priority).From(call.Address)
 	} else if call.Address|uint64(call.Priority) != 0 {
-		r.Flow = uint64(enforce.FlowOf(0, call.Priority).From(call.Address))
+		r.Flow = enforce.FlowOf(0, call.Priority).From(call.Address)
 	}
 }
 
@@ -154,11 +152,11 @@ func (c *Class) Decide(call Call) (d Decision) {
 	for {
 		b := c.target.Load()
 		r.Class = b.class
-		b.admitter.Tenants(b.class).Fetch(r.Tenant)
-		d.admitter, d.now = b.admitter, c.now()
-		v := b.admitter.DecideRequest(d.now, r, nil)
+		b.limiter.Tenants(b.class).Fetch(r.Tenant)
+		d.limiter, d.now = b.limiter, c.now()
+		v := b.limiter.DecideRequest(d.now, r, nil)
 		if v.OK || !c.moved(b) {
-			d.Verdict, d.why = enforce.Verdict{OK: v.OK, Reason: enforce.Reason(v.Cause.Reason()), From: v.From}, v.Cause
+			d.Verdict = v
 			return d
 		}
 	}
@@ -172,11 +170,12 @@ func (c *Class) Probe(call Call) (d Decision) {
 	b := c.target.Load()
 	c.fill(&d.request, &call)
 	d.request.Class = b.class
-	d.admitter = b.admitter
+	d.limiter = b.limiter
 	d.now = c.now()
-	t := admit.Ticket{Limiter: d.admitter, Request: d.request}
+	t := enforce.Ticket{Limiter: d.limiter, Request: d.request}
 	t.Probe(d.now, nil)
-	d.Verdict, d.why = enforce.Verdict{OK: t.OK(), Reason: enforce.Reason(t.Cause().Reason()), From: -1}, t.Cause()
+	d.Verdict = t.Verdict()
+	d.From = -1
 	return d
 }
 
@@ -187,7 +186,7 @@ func (d Decision) RetryAfter() time.Duration {
 	if key := binding.KeyRefusalIn(d.keySlot); key != nil {
 		return key.Limit.Reset
 	}
-	return (&admit.Ticket{Limiter: d.admitter, Request: d.request}).StaggeredRetryAfter(d.now)
+	return (&enforce.Ticket{Limiter: d.limiter, Request: d.request}).StaggeredRetryAfter(d.now)
 }
 
 // Cause returns which limit refused the call, or would have in shadow mode.
@@ -195,7 +194,7 @@ func (d Decision) Cause() enforce.Cause {
 	if key := binding.KeyRefusalIn(d.keySlot); key != nil {
 		return key.Limit.Cause
 	}
-	return d.why
+	return d.Verdict.Cause
 }
 
 // KeyLimit returns the name of the key limit that refused a request in middleware, or "".
@@ -212,23 +211,23 @@ func (d Decision) Binding() enforce.Binding {
 	if key := binding.KeyRefusalIn(d.keySlot); key != nil {
 		return key.Limit
 	}
-	t := admit.Ticket{Limiter: d.admitter, Request: d.request}
-	t.Restore(d.why, int(d.From))
+	t := enforce.Ticket{Limiter: d.limiter, Request: d.request}
+	t.Restore(d.Verdict.Cause, int(d.From))
 	return t.Binding(d.now)
 }
 
 // Quota returns the state of the class's bucket on this node just after the decision, without
 // regard to the call's tenant. It is zero if a key limit refused the call.
 func (d Decision) Quota() enforce.Quota {
-	if d.admitter == nil {
+	if d.limiter == nil {
 		return enforce.Quota{}
 	}
-	return enforce.Quota(d.admitter.Quota(d.now, d.request.Class))
+	return d.limiter.Quota(d.now, d.request.Class)
 }
 
-func (c *Class) at() (*target, admit.Request) {
+func (c *Class) at() (*target, enforce.Request) {
 	b := c.target.Load()
-	return b, admit.Request{Class: b.class}
+	return b, enforce.Request{Class: b.class}
 }
 
 func (c *Class) readClock() int64 { return c.now() }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/limit"
 )
 
@@ -27,7 +28,7 @@ func newSet() *limit.Set {
 		Classes: 1, Tenants: []enforce.TenantConfig{{Share: 100_000}}, // each tenant gets a tenth of the rate
 	}, now())
 	r := 100 * allocator.Unit
-	l.SetSchedule(now(), []enforce.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r}}})
+	l.Schedule().Set(now(), []bucket.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r}}})
 	start = start.Add(-2 * time.Second) // advance the clock by two seconds, so that the bucket is full
 	return limit.NewSet(limit.Config{Limits: budgets{"origin": l}, Now: now})
 }

@@ -15,9 +15,11 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/enforce/limit/grpclimit"
 	"github.com/subak-io/subak/enforce/limit/httplimit"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
 type fairLimits struct{ l *enforce.Limiter }
@@ -26,8 +28,8 @@ func (f fairLimits) Limiter(_, _ string) (*enforce.Limiter, int, bool) { return 
 
 func fairClass(t *testing.T, now *int64) (*limit.Class, *enforce.Limiter) {
 	rate := 100 * allocator.Unit
-	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Fair: []*enforce.FairConfig{{Weights: map[string]enforce.Weight{"a": 2000, "b": 3000, "c": 4000}}}}, 0)
-	l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
+	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Fair: []*tenant.FairConfig{{Weights: map[string]tenant.Weight{"a": 2000, "b": 3000, "c": 4000}}}}, 0)
+	l.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
 	class, err := limit.NewSet(limit.Config{Limits: fairLimits{l}, Now: func() int64 { return *now }}).Class("", "")
 	if err != nil {
 		t.Fatal(err)
@@ -94,7 +96,9 @@ func TestAClientsRequestIsChargedToItsTenant(t *testing.T) {
 	}
 	res.Body.Close()
 	used := map[string]int64{}
-	l.Fair(0).Collect(func(u enforce.TenantUse) { used[u.Name] += u.Used })
+	for _, u := range l.Tenants(0).Fair().Collect() {
+		used[u.Name] += u.Used
+	}
 	if used["a"] != 3 {
 		t.Errorf("got %v", used)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/internal/tokenwait"
 	"github.com/subak-io/subak/enforce/limit"
@@ -23,7 +24,7 @@ func fetching(t *testing.T) (class *limit.Class, l *enforce.Limiter, now func() 
 	now = func() int64 { return int64(time.Since(began)) }
 	l = enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
 	rate := allocator.Unit / 60
-	l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
+	l.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
 	l.Savings().AllowWaiting(0, sharedbucket.WaitLimit{All: 100})
 	set := limit.NewSet(limit.Config{Limits: gate.Budgets{{Name: "b", Classes: []string{"c"}, Limiter: l}}, Now: now})
 	class, err := set.Class("b", "c")
@@ -124,7 +125,7 @@ func newOpenClass(t *testing.T, now func() int64) (*limit.Class, *limit.Set) {
 
 func openClassOf(t *testing.T, l *enforce.Limiter, now func() int64) (*limit.Class, *limit.Set) {
 	rate := 10 * allocator.Unit
-	l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
+	l.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
 	l.Savings().AllowWaiting(0, sharedbucket.WaitLimit{All: 100})
 	set := limit.NewSet(limit.Config{Limits: gate.Budgets{{Name: "b", Classes: []string{"c"}, Limiter: l}}, Now: now})
 	class, err := set.Class("b", "c")

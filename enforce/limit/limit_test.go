@@ -16,6 +16,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 )
 
 // one is a stub node with one budget of one class.
@@ -34,7 +35,7 @@ func steady(perSecond int64, burst time.Duration, more ...func(*Config)) (*Class
 	start := time.Now()
 	now := func() int64 { return int64(time.Since(start)) }
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Burst: burst}, now())
-	l.SetSchedule(now(), rate(perSecond))
+	l.Schedule().Set(now(), rate(perSecond))
 	o.limiter.Store(l)
 	cfg := Config{Limits: o, Now: now}
 	for _, m := range more {
@@ -48,9 +49,9 @@ func steady(perSecond int64, burst time.Duration, more ...func(*Config)) (*Class
 	return c, o, s
 }
 
-func rate(perSecond int64) []enforce.Step {
+func rate(perSecond int64) []bucket.Step {
 	r := allocator.Rate(perSecond) * allocator.Unit
-	return []enforce.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r}}}
+	return []bucket.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r}}}
 }
 
 func (c *Class) counts() enforce.Counts {
@@ -279,7 +280,7 @@ func TestAWaiterNoticesARisingShare(t *testing.T) {
 		start := time.Now()
 		go func() { served <- c.Wait(t.Context()) }()
 		time.Sleep(5 * time.Second)
-		o.limiter.Load().SetSchedule(c.now(), rate(10))
+		o.limiter.Load().Schedule().Set(c.now(), rate(10))
 		if err := <-served; err != nil {
 			t.Error(err)
 		}
@@ -538,7 +539,7 @@ func TestLimitersAreSucceededUnderLoad(t *testing.T) {
 }
 
 // tenanted configures a class in which each tenant is limited to the given units per second.
-func tenanted(each int64) (enforce.LimiterConfig, []enforce.Step) {
+func tenanted(each int64) (enforce.LimiterConfig, []bucket.Step) {
 	t := enforce.TenantConfig{Rate: allocator.Rate(each) * allocator.Unit, Keys: 100}
 	return enforce.LimiterConfig{Classes: 1, Burst: time.Second, Tenants: []enforce.TenantConfig{t}}, rate(1_000_000)
 }
@@ -644,8 +645,8 @@ func TestALaterCallerOfAHandleDoesNotOvertakeAWaiter(t *testing.T) {
 }
 
 func TestAHandleIsHalfACacheLine(t *testing.T) {
-	if tenant, handle := unsafe.Sizeof(Tenant{}), unsafe.Sizeof(enforce.Handle{}); tenant > 32 || handle > 32 { //nolint:staticcheck // released programs still use Handle
-		t.Errorf("%d and %d bytes, want at most 32", tenant, handle)
+	if size := unsafe.Sizeof(Tenant{}); size > 32 {
+		t.Errorf("%d bytes, want at most 32", size)
 	}
 }
 

@@ -4,12 +4,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce"
 )
 
 // Reservation is the result of [Class.Reserve].
 type Reservation struct {
-	ticket   [1]admit.Ticket
+	ticket   [1]enforce.Ticket
 	ok       bool
 	delay    time.Duration
 	returned atomic.Bool
@@ -44,6 +44,6 @@ func (r *Reservation) Delay() time.Duration { return r.delay }
 // calls do nothing. The tokens are lost if a configuration change has replaced the limiter.
 func (r *Reservation) Cancel() {
 	if r.ok && !r.returned.Swap(true) {
-		admit.RefundAll(r.ticket[:])
+		enforce.RefundAll(r.ticket[:])
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/tokenwait"
 	"github.com/subak-io/subak/internal/queue"
 )
@@ -117,23 +116,23 @@ func (s *Set) rebind() {
 // find looks up a class among the current limiters. s.mu must be held.
 func (s *Set) find(key [2]string) *target {
 	if s.limits == nil {
-		return &target{admitter: refuseAll(), err: ErrClosed}
+		return &target{limiter: refuseAll(), err: ErrClosed}
 	}
 	if l, k, ok := s.limits.Limiter(key[0], key[1]); ok && l != nil {
-		return &target{admitter: admit.Of(l), class: k, typical: l.LargestCost()}
+		return &target{limiter: l, class: k, typical: l.LargestCost()}
 	}
-	return &target{admitter: refuseAll(), err: ErrUnknown}
+	return &target{limiter: refuseAll(), err: ErrUnknown}
 }
 
 // target is a handle's current limiter and class. It is immutable.
 type target struct {
-	admitter *admit.Limiter
-	class    int
-	typical  int64 // the limiter's LargestCost, which every bucket can hold
-	err      error // why the class is unavailable; admitter then refuses everything
+	limiter *enforce.Limiter
+	class   int
+	typical int64 // the limiter's LargestCost, which every bucket can hold
+	err     error // why the class is unavailable; limiter then refuses everything
 }
 
 // refuseAll returns a limiter without a schedule, which refuses every request.
-func refuseAll() *admit.Limiter {
-	return admit.Of(enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Clients: -1}, 0))
+func refuseAll() *enforce.Limiter {
+	return enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Clients: -1}, 0)
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
-	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
@@ -48,11 +48,11 @@ func (t *Tenant) AllowN(n int64) bool {
 	t.place.Fetch()
 	now := t.class.now()
 	b := t.class.target.Load()
-	return b.admitter.Tenants(b.class).TryAt(now, n, t.key, &t.place) || t.decide(b, now, n)
+	return b.limiter.Tenants(b.class).TryAt(now, n, t.key, &t.place) || t.decide(b, now, n)
 }
 
 func (t *Tenant) decide(b *target, now, n int64) bool {
-	v := b.admitter.DecideRequest(now, &admit.Request{Class: b.class, Cost: n, Tenant: t.key, Name: t.name}, &t.place)
+	v := b.limiter.DecideRequest(now, &enforce.Request{Class: b.class, Cost: n, Tenant: t.key, Name: t.name}, &t.place)
 	return v.OK || t.class.moved(b) && t.AllowN(n)
 }
 
@@ -76,9 +76,9 @@ func (t *Tenant) waitN(ctx context.Context, n int64, allowed patience) error {
 // Reserve is [Class.Reserve] for the tenant.
 func (t *Tenant) Reserve(n int64) *Reservation { return reserve(t, n, t.hasWaiters()) }
 
-func (t *Tenant) at() (*target, admit.Request) {
+func (t *Tenant) at() (*target, enforce.Request) {
 	b := t.class.target.Load()
-	return b, admit.Request{Class: b.class, Tenant: t.key, Name: t.name}
+	return b, enforce.Request{Class: b.class, Tenant: t.key, Name: t.name}
 }
 
 func (t *Tenant) readClock() int64 { return t.class.now() }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/tokenwait"
 	"github.com/subak-io/subak/internal/queue"
@@ -30,7 +29,7 @@ var (
 )
 
 // permanentError returns an error if waiting cannot help a ticket.
-func (b *target) permanentError(t *admit.Ticket) error {
+func (b *target) permanentError(t *enforce.Ticket) error {
 	switch why := t.Cause(); {
 	case t.OK():
 		return nil
@@ -66,7 +65,7 @@ func (c *Class) waitN(ctx context.Context, t handle, waiters *atomic.Int64, n in
 	if n < 1 || n > enforce.MaxCost {
 		return ErrCost
 	}
-	var tickets [1]admit.Ticket
+	var tickets [1]enforce.Ticket
 	ticketOf(&tickets[0], t, n)
 	tickets[0].Waits = true
 	if c.set.explicit.Empty() && tickets[0].Decide(c.now()) { // for speed only
@@ -76,9 +75,9 @@ func (c *Class) waitN(ctx context.Context, t handle, waiters *atomic.Int64, n in
 }
 
 // await blocks until a ticket for each use is admitted. waiters may be nil.
-func await(ctx context.Context, uses []Use, tickets []admit.Ticket, waiters *atomic.Int64, allowed patience) error {
+func await(ctx context.Context, uses []Use, tickets []enforce.Ticket, waiters *atomic.Int64, allowed patience) error {
 	set := uses[0].Class.set
-	w := waiting{uses: uses, tickets: tickets, Wait: &admit.Wait{Explicit: true}}
+	w := waiting{uses: uses, tickets: tickets, Wait: &enforce.Wait{Explicit: true}}
 	left := func() time.Duration { return allowed(ctx) }
 	if !set.explicit.Empty() && set.explicit.Ahead(w.call().LaneKey) && w.mayFollow() {
 		w.Follow(set.cfg.Now(), left())
@@ -93,7 +92,7 @@ func await(ctx context.Context, uses []Use, tickets []admit.Ticket, waiters *ato
 		}
 	}
 	call := w.call()
-	call.Needs = admit.Needs(tickets)
+	call.Needs = enforce.Needs(tickets)
 	ending := tokenwait.Block(ctx, &set.explicit, call, w.Wait, func() bool { return w.try(left) })
 	switch {
 	case ending == queue.Canceled, ending == queue.Infeasible:
@@ -124,22 +123,22 @@ func timeLeft(ctx context.Context) time.Duration {
 
 // waiting is the wait of one call, which has a ticket for each use.
 type waiting struct {
-	*admit.Wait // by value, it would move the tickets to the heap
-	uses        []Use
-	tickets     []admit.Ticket
-	admitted    bool
-	at          int64 // the time of the latest attempt
+	*enforce.Wait // by value, it would move the tickets to the heap
+	uses          []Use
+	tickets       []enforce.Ticket
+	admitted      bool
+	at            int64 // the time of the latest attempt
 }
 
 // call describes the call to the queue.
 func (w *waiting) call() queue.Call {
 	var pool uint64
 	for _, u := range w.uses {
-		pool = pool*31 + u.Class.pool() // admit.Needs depends on the order
+		pool = pool*31 + u.Class.pool() // enforce.Needs depends on the order
 	}
 	call := tokenwait.Call(pool, w.tickets)
 	if w.Explicit { // one key's backlog must not delay the other keys of its tenant
-		call.Keys = w.tickets[0].Request.Flow
+		call.Keys = uint64(w.tickets[0].Request.Flow)
 	}
 	return call
 }
@@ -160,7 +159,7 @@ func (w *waiting) mayFollow() bool {
 func (w *waiting) try(left func() time.Duration) (done bool) {
 	for i, u := range w.uses {
 		b := u.Class.target.Load()
-		w.tickets[i].Limiter, w.tickets[i].Request.Class = b.admitter, b.class
+		w.tickets[i].Limiter, w.tickets[i].Request.Class = b.limiter, b.class
 		if b.err != nil {
 			w.GiveUp()
 		}

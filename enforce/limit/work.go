@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/internal/admit"
 )
 
 // Use is the expected cost of a piece of work in one class.
@@ -25,7 +24,7 @@ type Work struct {
 	delay time.Duration
 
 	mu      sync.Mutex // guards what follows
-	tickets []admit.Ticket
+	tickets []enforce.Ticket
 	costs   []int64
 }
 
@@ -36,12 +35,12 @@ func Try(call Call, uses ...Use) *Work {
 	if len(uses) > 0 {
 		now = uses[0].Class.now()
 	}
-	if w.ok = admit.DecideAll(now, w.tickets); w.ok {
-		admit.AdjustAll(now, w.tickets, w.costs)
+	if w.ok = enforce.DecideAll(now, w.tickets); w.ok {
+		enforce.AdjustAll(now, w.tickets, w.costs)
 		return w
 	}
 	for i, u := range uses {
-		if u.Class.target.Load().admitter != w.tickets[i].Limiter { // a replaced limiter refuses everything
+		if u.Class.target.Load().limiter != w.tickets[i].Limiter { // a replaced limiter refuses everything
 			return Try(call, uses...)
 		}
 		w.delay = max(w.delay, w.tickets[i].StaggeredRetryAfter(now))
@@ -52,11 +51,11 @@ func Try(call Call, uses ...Use) *Work {
 // newWork returns work that has not been decided yet.
 func newWork(call Call, uses []Use) *Work {
 	n := len(uses)
-	w := &Work{uses: append([]Use(nil), uses...), tickets: make([]admit.Ticket, n), costs: make([]int64, n)}
+	w := &Work{uses: append([]Use(nil), uses...), tickets: make([]enforce.Ticket, n), costs: make([]int64, n)}
 	for i, u := range uses {
 		b := u.Class.target.Load()
 		call.Cost = u.Estimate
-		w.tickets[i].Limiter = b.admitter
+		w.tickets[i].Limiter = b.limiter
 		r := &w.tickets[i].Request
 		u.Class.fill(r, &call)
 		r.Class = b.class
@@ -84,7 +83,7 @@ func Await(ctx context.Context, call Call, uses ...Use) (*Work, error) {
 		return nil, err
 	}
 	w.ok = true
-	admit.AdjustAll(uses[0].Class.now(), w.tickets, w.costs)
+	enforce.AdjustAll(uses[0].Class.now(), w.tickets, w.costs)
 	return w, nil
 }
 
@@ -106,7 +105,7 @@ func (w *Work) SetCost(c *Class, cost int64) {
 	for i, u := range w.uses {
 		if u.Class == c && w.ok && cost >= 0 {
 			w.costs[i] = min(cost, enforce.MaxCost)
-			admit.AdjustAll(c.now(), w.tickets, w.costs)
+			enforce.AdjustAll(c.now(), w.tickets, w.costs)
 			return
 		}
 	}

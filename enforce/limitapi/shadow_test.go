@@ -8,6 +8,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/queue"
 	"github.com/subak-io/subak/internal/sharedbucket"
@@ -19,7 +20,7 @@ func TestShadowModeCountsWhatACallsWaitWouldAdmit(t *testing.T) {
 			const rate = 9 * allocator.Unit
 			began := time.Now()
 			n := &testNode{t: t, limiter: enforce.NewLimiter(enforce.LimiterConfig{Classes: 2, Shadow: true}, 0)}
-			n.limiter.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate, 0}}})
+			n.limiter.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate, 0}}})
 			n.limiter.Savings().AllowWaiting(0, sharedbucket.WaitLimit{All: 100})
 			n.Handler = New(Deps{Node: n, Now: func() int64 { return int64(time.Since(began)) }, Keys: &keylimit.Service{}, Queue: &queue.Queue{}})
 			for range 20 {

@@ -10,14 +10,14 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/httpserver"
 )
 
 // earning returns one node of a cluster, whose class high earns one unit a second. Call it in a synctest bubble.
 func earning(t *testing.T) *testNode {
 	n, began := three(t)[0], time.Now()
-	n.limiter.SetSchedule(1, []enforce.Step{{Until: math.MaxInt64, Total: allocator.Unit, Classes: []allocator.Rate{allocator.Unit}}})
+	n.limiter.Schedule().Set(1, []bucket.Step{{Until: math.MaxInt64, Total: allocator.Unit, Classes: []allocator.Rate{allocator.Unit}}})
 	deps := n.deps
 	deps.Now = func() int64 { return 1 + int64(time.Since(began)) }
 	n.Handler = New(deps)

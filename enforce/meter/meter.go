@@ -1,6 +1,6 @@
 // Package meter estimates demand from counts of offered work. The estimate is a moving average that
 // follows large changes immediately and is otherwise stable. It uses only integers, so it is
-// deterministic. enforce.Estimator is its public wrapper.
+// deterministic.
 //
 // A jump is a change that exceeds both 4 sigma and JumpPPM over the last 1, 4 or 16 intervals. A
 // large step shows in one interval; a small step needs more counts to stand out from noise. Sigma
@@ -21,10 +21,22 @@ import (
 	"github.com/subak-io/subak/internal/base/wide"
 )
 
-// Config mirrors enforce.EstimatorConfig.
+// Config tunes a demand estimate. The zero value means the defaults.
 type Config struct {
-	Tick                                                 time.Duration
-	SmoothTicks, JumpPPM, BandPPM, StaleTicks, HalfTicks int64
+	// Tick is the length of the allocation cycle; 0 means 200 ms. Update is normally called several
+	// times per tick. The durations below are multiples of Tick.
+	Tick time.Duration
+	// SmoothTicks is the time constant of the moving average, in ticks. 0 means 10. A higher value
+	// gives a steadier estimate that follows small changes more slowly.
+	SmoothTicks int64
+	// JumpPPM is the minimum relative change, in parts per million, that is adopted immediately
+	// instead of being smoothed, provided that it also exceeds 4 sigma of the noise. 0 means
+	// 50,000.
+	JumpPPM int64
+	// BandPPM is how far, in parts per million, the estimate must move from the published value
+	// before that value changes. 0 means 20,000. A higher value saves messages and reduces
+	// accuracy.
+	BandPPM int64
 }
 
 func (c Config) withDefaults() Config {
@@ -39,8 +51,6 @@ func (c Config) withDefaults() Config {
 	set(&c.SmoothTicks, 10)
 	set(&c.JumpPPM, 50_000)
 	set(&c.BandPPM, 20_000)
-	set(&c.StaleTicks, 5)
-	set(&c.HalfTicks, 10)
 	return c
 }
 
@@ -92,11 +102,14 @@ type Meter struct {
 type interval struct{ units, ns int64 }
 
 // New returns a meter without any samples.
-func New(cfg Config) Meter {
-	return Meter{cfg: cfg.withDefaults(), disp: ppm}
+func New(cfg Config) *Meter {
+	return &Meter{cfg: cfg.withDefaults(), disp: ppm}
 }
 
-// Update takes the units offered since the last call; see enforce.Estimator.Update.
+// Update takes the units offered since the last call. It returns the demand to publish, and whether
+// the demand jumped and should be sent to peers at once. A jump is published one Update after it
+// first appears, when its full size is known, so a spike within a single interval is never
+// published as a jump. The first call only starts the clock. Negative counts are treated as 0.
 func (m *Meter) Update(now, offered int64) (demand allocator.Rate, jumped bool) {
 	offered = min(max(offered, 0), offeredMax)
 	if !m.started {
@@ -326,19 +339,6 @@ func (m *Meter) publish(jump bool) (allocator.Rate, bool) {
 	}
 	m.published = allocator.Rate(est)
 	return m.published, jump
-}
-
-// Started reports whether Update has been called.
-func (m *Meter) Started() bool { return m.started }
-
-// Demand returns the demand to act on at now, and whether updates have stopped. Without updates,
-// the last value stays valid for StaleTicks ticks, and then halves every HalfTicks ticks.
-func (m *Meter) Demand(now int64) (demand allocator.Rate, stale bool) {
-	tick := int64(m.cfg.Tick)
-	if silent := now - m.last - tick*m.cfg.StaleTicks; silent > 0 {
-		return m.published >> min(silent/(tick*m.cfg.HalfTicks), 63), true
-	}
-	return m.published, false
 }
 
 // rateOf returns an interval's rate in micro-units per second, at most MaxRate.

@@ -12,12 +12,12 @@ import (
 	"github.com/subak-io/subak/enforce/meter"
 )
 
-// These tests have exact counts. Those of enforce.Estimator measure the accuracy with random arrivals.
+// These tests have exact counts. Those in traffic_test.go measure the accuracy with random arrivals.
 
 const interval = int64(50 * time.Millisecond)
 
 type feeder struct {
-	meter.Meter
+	*meter.Meter
 	now int64
 }
 
@@ -136,15 +136,6 @@ func TestCountsOfShortIntervalsAddUp(t *testing.T) {
 	}
 	if got != 100_000*allocator.Unit {
 		t.Errorf("got %d", got)
-	}
-}
-
-func TestWithoutUpdatesTheDemandLastsAndThenHalves(t *testing.T) {
-	f := settled(meter.Config{}, 100)
-	for silent, want := range map[time.Duration]allocator.Rate{time.Second: 2000, 2 * time.Second: 2000, 3 * time.Second: 1000, 5 * time.Second: 500, time.Hour: 0} {
-		if got, stale := f.Demand(f.now + int64(silent)); got != want*allocator.Unit || stale != (silent > time.Second) {
-			t.Errorf("after %v: got %d, stale %t", silent, got, stale)
-		}
 	}
 }
 

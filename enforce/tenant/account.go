@@ -69,7 +69,7 @@ type usage struct {
 	refused  atomic.Int64 // units
 	repeated atomic.Int64 // units that were decided but had already counted as demand
 
-	blocked, surcharge atomic.Int64 // see Blocked and Surcharge in enforce.TenantUse
+	blocked, surcharge atomic.Int64 // see Blocked and Surcharge in Use
 }
 
 func (u *usage) admit(cost int64) {
@@ -220,11 +220,19 @@ func (a *account) tenant() string {
 	return a.name
 }
 
-// Use is enforce.TenantUse.
+// Use is a tenant's usage at this node since the last [Fair.Collect].
 type Use struct {
-	Name                                                          string
-	Rest                                                          bool
-	Requests, Used, Refusals, Refused, Demand, Blocked, Surcharge int64
+	Name     string // its [Label]; "" for anonymous requests
+	Rest     bool   // this entry is the sum of all tenants that are not tracked by name
+	Requests int64  // number of admitted requests
+	Used     int64  // admitted units, including corrections; negative if refunds outweigh them
+	Refusals int64
+	Refused  int64 // units of the refused requests
+	Demand   int64 // units offered, excluding early retries
+	Blocked  int64 // the part of Refused that failed only because another charge of the same DecideAll call was refused
+	// Surcharge is the extra cost, beyond Used, that dominant resource fairness charged to the
+	// tenant, in micro-units.
+	Surcharge int64
 }
 
 func (u *usage) drainTo(use *Use) {
@@ -245,8 +253,10 @@ func (u *usage) drainTo(use *Use) {
 	use.Demand += used + refused - drain(&u.repeated)
 }
 
-// Collect returns each tenant's usage since the last call, and frees the accounts of the least
-// active tenants.
+// Collect returns each tenant's usage since the last call; a name may be reported more than once.
+// It also frees the accounts of tenants with little traffic, so call it about once a second. Counts
+// are exact by name for up to 3,071 tenants. Beyond that, only the heaviest tenants are reported by
+// name.
 func (f *Fair) Collect() (uses []Use) {
 	b := f.registry
 	b.mu.Lock()

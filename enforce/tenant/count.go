@@ -182,8 +182,10 @@ func (t *Tenant) Unbill(units int64) {
 	}
 }
 
-// Report adds a tenant's usage at an external proxy, which made the decisions itself, to the
-// tenant's account. The class must be fair.
+// Report adds a tenant's usage at an external proxy, which made the decisions itself, to the next
+// [Fair.Collect]. key is the hash of the tenant's name, as in Request.Tenant. Report changes
+// neither the tenant's position in the fair order nor the counts of the class; use.Demand is
+// ignored.
 func (tb *Table) Report(key uint64, use Use) {
 	var t Tenant
 	if !use.Rest {

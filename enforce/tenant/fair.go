@@ -2,31 +2,10 @@ package tenant
 
 import (
 	"cmp"
-	"time"
 
-	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/keyed"
 )
-
-// Weight is a tenant's weight in thousandths.
-type Weight int64
-
-// The default weight of a tenant, and the maximum weight.
-const (
-	UnitWeight Weight = 1000
-	MaxWeight         = 1000 * UnitWeight
-)
-
-// FairConfig is a valid enforce.FairConfig with the defaults filled in, and Weights by [Label].
-type FairConfig struct {
-	Weights     map[string]Weight
-	Together    bool
-	RetryBudget int64
-	Burst       time.Duration
-	Keys        int
-	Capacity    allocator.Rate
-}
 
 // Fair divides one class among its tenants by weighted max-min fairness. The package comment
 // explains the algorithm.

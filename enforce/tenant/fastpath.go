@@ -6,7 +6,7 @@ import (
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
-// This file has the fast paths. Each either admits a request exactly as admit.Ticket would, or
+// This file has the fast paths. Each either admits a request exactly as enforce.Ticket would, or
 // takes nothing.
 
 // TryAt admits a request of a class that is not fair, in the most common case: p points at the
@@ -96,7 +96,7 @@ func (f *Fair) Try(now int64, r *Request) bool {
 		return false
 	}
 	// Only the slow path merges and limits tenants, tracks clients and flows, and begins a new round.
-	if !f.plain || r.Client|r.Flow != 0 || now-v.began.Load() >= int64(f.cfg.Burst) {
+	if !f.plain || r.Client|uint64(r.Flow) != 0 || now-v.began.Load() >= int64(f.cfg.Burst) {
 		return false
 	}
 	if v.earmark.inForce(now) || !g.NearlyFull(now, f.class, r.Cost) {

@@ -12,9 +12,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/bucket"
-	"github.com/subak-io/subak/enforce/delegation"
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/repeat"
 	"github.com/subak-io/subak/enforce/keyed"
 	"github.com/subak-io/subak/enforce/tenant"
@@ -24,15 +23,18 @@ const sec = int64(time.Second)
 
 // class is one class with two cores, and the limiter that decides on its requests.
 type class struct {
-	*admit.Limiter
+	*enforce.Limiter
 	buckets *bucket.Group
 	tenants *tenant.Table
 }
 
 func newClass(each bucket.TenantRateConfig, fair *tenant.FairConfig) class {
-	g := bucket.New(bucket.Config{Classes: 1, Cores: 2, Burst: time.Second, Largest: 1, TenantRates: []bucket.TenantRateConfig{each}}, 0)
-	table := tenant.NewTable(g, 0, 4, fair, 0)
-	return class{admit.New(delegation.New(g), []*tenant.Table{table}, nil, false), g, table}
+	cfg := enforce.LimiterConfig{Classes: 1, Cores: 2, Clients: -1, Fair: []*tenant.FairConfig{fair}}
+	if each.Share != 0 || each.Rate != 0 {
+		cfg.Tenants = []enforce.TenantConfig{{Share: each.Share, Base: each.Base, Rate: each.Rate, Burst: each.Burst, Period: each.Period, Keys: 4}}
+	}
+	l := enforce.NewLimiter(cfg, 0)
+	return class{l, l.Buckets(), l.Tenants(0)}
 }
 
 func (c class) set(now, thousands int64) {
@@ -60,11 +62,11 @@ func TestFairFastPathGivesTheSameTagsAndCounts(t *testing.T) {
 		}
 		for i := range 40_000 {
 			n := rng.IntN(1 + rng.IntN(8000))
-			r := admit.Request{Cost: 1 + rng.Int64N(3), Tenant: uint64(2 + n), Name: strconv.Itoa(n)}
+			r := enforce.Request{Cost: 1 + rng.Int64N(3), Tenant: uint64(2 + n), Name: strconv.Itoa(n)}
 			if quick && f.Try(2*sec, &r) {
 				hits++
 			} else {
-				(&admit.Ticket{Limiter: c.Limiter, Request: r}).Decide(2 * sec)
+				(&enforce.Ticket{Limiter: c.Limiter, Request: r}).Decide(2 * sec)
 			}
 			tags = append(tags, f.TagOf(r.Tenant))
 			if i%10_000 == 9999 {
@@ -100,10 +102,10 @@ func TestTryDecidesAsATicket(t *testing.T) {
 						c.lease(now)
 					}
 				}
-				r := admit.Request{Cost: rng.Int64N(5), Tenant: repeat.Mix(uint64(k), 0)}
+				r := enforce.Request{Cost: rng.Int64N(5), Tenant: repeat.Mix(uint64(k), 0)}
 				switch {
 				case !try:
-					admitted = append(admitted, (&admit.Ticket{Limiter: c.Limiter, Request: r}).Decide(now))
+					admitted = append(admitted, (&enforce.Ticket{Limiter: c.Limiter, Request: r}).Decide(now))
 				case c.tenants.TryAt(now, r.Cost, r.Tenant, &places[k]):
 					admitted, hits = append(admitted, true), hits+1
 				default:
@@ -130,7 +132,7 @@ func TestTryGrantsATenantNothingOfALoanThatHasEnded(t *testing.T) {
 			{Until: 2 * sec, Total: 1000e6, Classes: []allocator.Rate{1000e6}},
 			{Until: math.MaxInt64, Total: 10e6, Classes: []allocator.Rate{10e6}},
 		})
-		decide := func(now, cost int64) bool { return c.DecideRequest(now, &admit.Request{Cost: cost, Tenant: 7}, p).OK }
+		decide := func(now, cost int64) bool { return c.DecideRequest(now, &enforce.Request{Cost: cost, Tenant: 7}, p).OK }
 		if !decide(sec, 1) {
 			t.Fatalf("%s: refused during the loan", name)
 		}

@@ -14,9 +14,10 @@ import (
 // The requests of the anonymous tenant come from unrelated clients, so it has one more level on
 // top: the names that FairConfig.Together has merged, and the addresses of requests without a name.
 
-// flow identifies a request's sender within its tenant. The lowest bits hold the priority, then
-// come the key and the address.
-type flow uint64
+// Flow identifies a request's sender within its tenant: a key, an address and a priority. The keys
+// of a tenant divide its fair share equally, and so do the addresses of a key. The zero value is no
+// key and no address at normal priority. The lowest bits hold the priority, then come the key and the address.
+type Flow uint64
 
 const (
 	keyShift, addressShift = 2, 33
@@ -24,18 +25,18 @@ const (
 )
 
 // FlowOf returns the flow for a key and a priority. key is a hash, and priority is -1, 0 or 1.
-func FlowOf(key uint64, priority int8) uint64 { return key&keyMask<<keyShift | uint64(priority)&3 }
+func FlowOf(key uint64, priority int8) Flow { return Flow(key&keyMask<<keyShift | uint64(priority)&3) }
 
-// FlowFrom returns flow f with its client address set to the given hash.
-func FlowFrom(f, address uint64) uint64 { return f&(1<<addressShift-1) | address<<addressShift }
+// From returns f with the client's address added. address is a hash, or 0 for none.
+func (f Flow) From(address uint64) Flow { return f&(1<<addressShift-1) | Flow(address<<addressShift) }
 
-func (f flow) place() uint64 { return uint64(f >> keyShift) }
+func (f Flow) place() uint64 { return uint64(f >> keyShift) }
 
-func (f flow) key() uint64 { return f.place() & keyMask }
+func (f Flow) key() uint64 { return f.place() & keyMask }
 
-func (f flow) address() uint64 { return uint64(f >> addressShift) }
+func (f Flow) address() uint64 { return uint64(f >> addressShift) }
 
-func (f flow) priority() int64 { return int64(int8(f<<6) >> 6) }
+func (f Flow) priority() int64 { return int64(int8(f<<6) >> 6) }
 
 // nest is a request's position in the fair order within its tenant.
 type nest struct {
@@ -52,7 +53,7 @@ type level struct {
 }
 
 // senderOf hashes a request's tenant, key and address into one sender ID.
-func senderOf(r *Request) uint64 { return repeat.Mix(r.Tenant^repeat.Mix(flow(r.Flow).place(), 0), 0) }
+func senderOf(r *Request) uint64 { return repeat.Mix(r.Tenant^repeat.Mix(r.Flow.place(), 0), 0) }
 
 // manyFlows is the value of account.flow once the tenant has used more than one flow (combination
 // of key and client address).
@@ -65,7 +66,7 @@ func (a *account) hasSeveralFlows(r *Request) bool {
 	if first == manyFlows {
 		return true
 	}
-	own := repeat.Mix(r.Tenant, 0) + r.Flow
+	own := repeat.Mix(r.Tenant, 0) + uint64(r.Flow)
 	if first == own || first == 0 && a.flow.CompareAndSwap(0, own) {
 		return false
 	}
@@ -76,7 +77,7 @@ func (a *account) hasSeveralFlows(r *Request) bool {
 // rank sets st.bonus, an offset to the tenant's position in the fair order, which ranks the
 // requests of one tenant by key, address and priority.
 func (f *Fair) rank(st *position, r *Request, again bool) {
-	priority, n := flow(r.Flow).priority()*st.window, &st.nest
+	priority, n := r.Flow.priority()*st.window, &st.nest
 	n.depth, n.lag = 0, 0
 	if st.account == nil || !st.account.hasSeveralFlows(r) {
 		st.bonus = priority / priorityParts
@@ -90,11 +91,11 @@ func (f *Fair) rank(st *position, r *Request, again bool) {
 	}
 	unrelated, parent := st.key == anonymous || r.Name == "", st.key
 	if r.Name == "" {
-		parent = n.descend(parent, flow(r.Flow).address())
+		parent = n.descend(parent, r.Flow.address())
 	} else if unrelated {
 		parent = n.descend(parent, r.Tenant)
 	}
-	n.descend(n.descend(parent, flow(r.Flow).key()), flow(r.Flow).address())
+	n.descend(n.descend(parent, r.Flow.key()), r.Flow.address())
 	for i := n.depth - 1; i >= 0; i-- {
 		if i == 0 && unrelated { // a priority must not give an advantage over unrelated anonymous clients
 			n.lag = n.lag + priority/2

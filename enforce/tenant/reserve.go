@@ -77,7 +77,7 @@ func (f *Fair) required(st *position, now, size, need int64) int64 {
 // classWait returns the time until the class's bucket holds the request's cost plus its reserve.
 func (f *Fair) classWait(st *position, v bucket.View, cost int64) (wait time.Duration) {
 	size, need := v.Size(f.class), cost*bucket.Unit
-	if f.buckets.HoldsPeriod() { // admit.Ticket estimates the wait instead, because a shared bucket also gets tokens from peers
+	if f.buckets.HoldsPeriod() { // enforce.Ticket estimates the wait instead, because a shared bucket also gets tokens from peers
 		return 0
 	}
 	required := f.required(st, v.Now(), size, need)

@@ -2,6 +2,7 @@ package tenant
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -9,20 +10,30 @@ import (
 	"github.com/subak-io/subak/enforce/bucket"
 )
 
-// Rule is enforce.TenantRule.
+// Rule holds the settings for one tenant at this node that are derived from cluster-wide
+// state.
 type Rule struct {
+	// Weight replaces the configured weight, unless it is 0.
 	Weight Weight
-	Limit  *bucket.Group // a group with one class, or nil
+	// Limit, if not nil, has the buckets of a single-class limiter that the tenant's requests must also pass. It is
+	// charged, refunded and adjusted together with the class, and counts all of the tenant's
+	// requests.
+	Limit *bucket.Group
 }
 
-// SetRules replaces the rules of all tenants, keyed by [Label]. Each name with a rule or a weight
-// permanently occupies an account, and at least freeAccounts+1 accounts must be left for other
-// tenants.
-func (f *Fair) SetRules(rules map[string]Rule) {
+// SetRules replaces the rules of all tenants, by name. They are in force when it returns, also for
+// tenants that have sent nothing yet. Each name with a rule or a weight permanently occupies an
+// account, so their number is bounded to leave at least freeAccounts+1 for other tenants.
+func (f *Fair) SetRules(rules map[string]Rule) error {
+	if len(rules) > MaxRules {
+		return fmt.Errorf("rules for %d tenants: want at most %d", len(rules), MaxRules)
+	}
+	rules = byLabel(rules)
 	f.registry.mu.Lock()
 	defer f.registry.mu.Unlock()
 	f.registry.rules = rules
 	f.registry.pin()
+	return nil
 }
 
 func (f *Fair) hasLimits() bool {

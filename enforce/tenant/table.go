@@ -1,6 +1,7 @@
 package tenant
 
 import (
+	"cmp"
 	"sync/atomic"
 
 	"github.com/subak-io/subak/enforce/bucket"
@@ -8,13 +9,23 @@ import (
 	"github.com/subak-io/subak/internal/base/paged"
 )
 
-// Request is enforce.Request.
+// Request describes one piece of work that a frontend wants admitted.
 type Request struct {
-	Class          int
-	Cost           int64
-	Tenant, Client uint64
-	Name           string
-	Flow           uint64 // see FlowOf
+	Class int
+	Cost  int64 // units, 1..bucket.MaxCost
+	// Tenant is the hash of the tenant's name, or 0 for none.
+	Tenant uint64
+	// Client is a hash of the sender and the request, or 0 for none. It identifies early retries
+	// ("repeats"): a refused request that is sent again before its Retry-After is counted separately
+	// and gets only the tokens that new requests leave. The table of refusals is bounded, and an
+	// evicted client counts as new.
+	Client uint64
+	// Name is the tenant's name. A fair class uses it to look up the tenant's weight and to report
+	// usage. The limiter keeps no reference to the string.
+	Name string
+	// Flow identifies the sender within its tenant, by key and client address, and carries the
+	// request's priority. Only a fair class uses it.
+	Flow Flow
 }
 
 // Table holds the tenants of one class. Its memory grows with use up to a fixed maximum, however
@@ -33,14 +44,15 @@ type Table struct {
 }
 
 // NewTable returns the tenant table of a class, or nil if the class has no [bucket.TenantRate] and
-// is not fair. keys is the number of per-tenant buckets that the table is sized for.
+// is not fair. keys is the number of per-tenant buckets that the table is sized for; 0 means
+// DefaultKeys. fair must be valid, or nil.
 func NewTable(buckets *bucket.Group, class, keys int, fair *FairConfig, now int64) *Table {
 	tb := &Table{buckets: buckets, class: class, tenantRate: buckets.TenantRate(class)}
 	if tb.tenantRate != nil {
-		tb.bounds = keyed.New(keys)
+		tb.bounds = keyed.New(cmp.Or(keys, DefaultKeys))
 	}
 	if fair != nil {
-		tb.fair = newFair(buckets, class, *fair, now)
+		tb.fair = newFair(buckets, class, fair.withDefaults(buckets.Burst()), now)
 		return tb
 	}
 	if tb.tenantRate == nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 )
@@ -48,11 +49,11 @@ func newFrontend(t *testing.T, limits, listener string) *frontend {
 	}
 	var budgets gate.Budgets
 	for _, b := range f.cfg.Budgets {
-		limiter, step := enforce.NewLimiter(enforce.LimiterConfig{Classes: len(b.Classes)}, 0), enforce.Step{Until: math.MaxInt64}
+		limiter, step := enforce.NewLimiter(enforce.LimiterConfig{Classes: len(b.Classes)}, 0), bucket.Step{Until: math.MaxInt64}
 		for range b.Classes {
 			step.Total, step.Classes = step.Total+2*allocator.Unit, append(step.Classes, 2*allocator.Unit)
 		}
-		limiter.SetSchedule(0, []enforce.Step{step})
+		limiter.Schedule().Set(0, []bucket.Step{step})
 		budgets = append(budgets, gate.Budget{Name: b.Name, Classes: namesOf(b.Classes), Limiter: limiter})
 	}
 	gc, err := f.cfg.Listeners[0].Gate()

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -72,14 +72,14 @@ func (k *checker) fairTenants(path string, t *Tenants) {
 		}
 		t.Fair = true
 	}
-	if at := path + ".retry_budget"; k.Given(at) && (t.RetryBudget < enforce.MinRetryBudget || t.RetryBudget > enforce.MaxRetryBudget) {
+	if at := path + ".retry_budget"; k.Given(at) && (t.RetryBudget < tenant.MinRetryBudget || t.RetryBudget > tenant.MaxRetryBudget) {
 		k.Fault(at, fmt.Sprintf("%v is not between 200%% and 10000%%", t.RetryBudget), "write 200%, which clients that obey Retry-After stay below, or remove it")
 	}
-	if t.Credits != 0 && t.Credits < minCredits || t.Credits > enforce.MaxCredits {
+	if t.Credits != 0 && t.Credits < minCredits || t.Credits > tenant.MaxCredits {
 		k.Fault(path+".credits", fmt.Sprintf("%v is not between 10s and 24h", t.Credits), "write 5m, or remove it")
 	}
-	if len(t.Named) > enforce.MaxNamed {
-		k.Fault(path+".named", fmt.Sprintf("lists %d tenants; a class can name at most %d", len(t.Named), enforce.MaxNamed), "list only those that differ from the default")
+	if len(t.Named) > tenant.MaxNamed {
+		k.Fault(path+".named", fmt.Sprintf("lists %d tenants; a class can name at most %d", len(t.Named), tenant.MaxNamed), "list only those that differ from the default")
 		return
 	}
 	first := map[string]int{}
@@ -96,10 +96,10 @@ func (k *checker) fairTenants(path string, t *Tenants) {
 func (k *checker) namedTenant(path string, t *NamedTenant) {
 	if t.Name == "" {
 		k.Fault(path+".name", "is missing", "write the tenant as requests name it, such as acme")
-	} else if enforce.TenantLabel(t.Name) != t.Name {
+	} else if tenant.Label(t.Name) != t.Name {
 		k.Fault(path+".name", "is longer than 64 bytes", "identify tenants by a shorter value, such as an account's name")
 	}
-	between(k.Report, path+".weight", t.Weight, 1, int64(enforce.MaxWeight/enforce.UnitWeight), "write 2 for twice the part of a tenant that is not named")
+	between(k.Report, path+".weight", t.Weight, 1, int64(tenant.MaxWeight/tenant.UnitWeight), "write 2 for twice the part of a tenant that is not named")
 }
 
 // EpochTenants returns the cluster-wide tenant settings of each class.
@@ -126,7 +126,7 @@ func (t *Tenants) epochFair() *epoch.Fair {
 	}
 	f := &epoch.Fair{Together: t.Unnamed == Together, RetryBudgetPPM: int64(t.RetryBudget), Credits: t.Credits}
 	for _, n := range t.Named {
-		f.Named = append(f.Named, epoch.NamedTenant{Name: n.Name, Weight: enforce.Weight(n.Weight) * enforce.UnitWeight})
+		f.Named = append(f.Named, epoch.NamedTenant{Name: n.Name, Weight: tenant.Weight(n.Weight) * tenant.UnitWeight})
 	}
 	slices.SortFunc(f.Named, func(a, b epoch.NamedTenant) int { return cmp.Compare(a.Name, b.Name) })
 	return f

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
@@ -39,7 +39,7 @@ func (u Unit) noun() string {
 
 // MaxRate is the largest configurable rate, 10^11 units per second, which is the maximum that a
 // bucket can enforce. Sums over nodes and classes stay far from overflow.
-const MaxRate = enforce.MaxRate
+const MaxRate = bucket.MaxRate
 
 // Amount is a rate with the unit it was written in, such as 20000/s or 5MB/s.
 type Amount struct {

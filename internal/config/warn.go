@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -185,7 +185,7 @@ func (c *Config) warnBudget(b *Budget, size epoch.Size, warnf func(string, ...an
 	mean := Amount{b.Limit.Rate / allocator.Rate(len(c.Nodes)), b.Limit.Unit}
 	if len(c.Nodes) > 1 && b.Limit.Unit == Requests && unitsIn(mean.Rate, c.Gossip.Tick) < 1 {
 		if b.Burst == 0 {
-			warnf("budget %s: %v over %d nodes is %v each; while nodes refuse requests, each may save up %d of them, which can be more than its burst; write a burst to rule that out", b.Name, b.Limit, len(c.Nodes), mean, enforce.DeepRequests)
+			warnf("budget %s: %v over %d nodes is %v each; while nodes refuse requests, each may save up %d of them, which can be more than its burst; write a burst to rule that out", b.Name, b.Limit, len(c.Nodes), mean, bucket.DeepRequests)
 			return
 		}
 		warnf("budget %s: %v over %d nodes is %v each, under one request per tick of %v; busy nodes work on loans, and each bucket may admit one request more than its share", b.Name, b.Limit, len(c.Nodes), mean, c.Gossip.Tick)
@@ -198,7 +198,7 @@ func (c *Config) warnStoredTokens(b *Budget, typicalCost int64, warnf func(strin
 	if typicalCost == 0 || b.Limit.Period == 0 || b.Burst != 0 {
 		return false
 	}
-	nodes, each := len(c.Nodes), enforce.DeepRequests*typicalCost
+	nodes, each := len(c.Nodes), bucket.DeepRequests*typicalCost
 	if c.Nodes.Auto() {
 		nodes = c.Membership.MaxNodes
 	}
@@ -207,7 +207,7 @@ func (c *Config) warnStoredTokens(b *Budget, typicalCost int64, warnf func(strin
 		return false
 	}
 	warnf("budget %s: each node saves up %d requests of cost %d, so %d or more nodes can send more at once than %v allows in a whole period; write burst: %v in the budget",
-		b.Name, enforce.DeepRequests, typicalCost, fit+1, b.Limit, b.BurstInForce())
+		b.Name, bucket.DeepRequests, typicalCost, fit+1, b.Limit, b.BurstInForce())
 	return true
 }
 

@@ -99,7 +99,7 @@ func TestMalformedPacketsChangeNothing(t *testing.T) {
 		}
 	}
 	for tick := range 51 {
-		if got := p.boxes[0].core.Budgets()[0].Limiter.Share(p.now, nil); got < 1980*allocator.Unit {
+		if got := p.boxes[0].core.Budgets()[0].Limiter.Schedule().Share(p.now, nil); got < 1980*allocator.Unit {
 			t.Fatalf("%d ticks later the busy node enforces %d, want 99 %% of 2000/s", tick, got)
 		}
 		p.ticks(1)

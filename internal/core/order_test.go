@@ -85,7 +85,7 @@ func TestOrderARowLeavesAfterTheLimitersAreLoweredAndTheStateIsSaved(t *testing.
 	b.sending = func() {
 		for i, budget := range b.core.Budgets() {
 			lent = lent || led.Lent(p.now, i, 1) > 0
-			if got, maxRate := budget.Limiter.Share(p.now, nil), led.Steps(p.now, i, nil)[0].Rate; got > maxRate {
+			if got, maxRate := budget.Limiter.Schedule().Share(p.now, nil), led.Steps(p.now, i, nil)[0].Rate; got > maxRate {
 				t.Fatalf("the limiter enforces %d of %d: step 7 must come between steps 6 and 9", got, maxRate)
 			}
 		}

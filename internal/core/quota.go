@@ -8,6 +8,8 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
+	"github.com/subak-io/subak/enforce/delegation"
 	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/sharedbucket"
@@ -85,7 +87,7 @@ func (g *quotaGuard) own(now int64, b *share.Budget) allocator.Rate {
 
 // Floor implements [share.Quotas].
 func (g *quotaGuard) Floor(now int64, b *share.Budget) allocator.Rate {
-	keep := b.Limiter.Pin(now)
+	keep := b.Limiter.Schedule().Pin(now)
 	if keep == 0 || g.node.Pos < 0 {
 		return 0
 	}
@@ -98,7 +100,7 @@ func (g *quotaGuard) Floor(now int64, b *share.Budget) allocator.Rate {
 	// capacity). So raise the floor above the ceiling by as much borrowed capacity as the quotas
 	// need.
 	if borrowed := steps[0].Rate - steps[len(steps)-1].Rate; borrowed > 0 {
-		keep = ceiling + borrowed - spareAboveQuotas(now, steps, b.Limiter.CarvedProfile(now))
+		keep = ceiling + borrowed - spareAboveQuotas(now, steps, b.Limiter.Schedule().DelegatedProfile(now))
 	}
 	return keep + roundingMargin(b, ceiling)
 }
@@ -111,7 +113,7 @@ func roundingMargin(b *share.Budget, ceiling allocator.Rate) allocator.Rate {
 
 // spareAboveQuotas returns the largest rate that could be subtracted from every step of the
 // limiter's schedule without falling below the quotas that are delegated to proxies.
-func spareAboveQuotas(now int64, steps []ledger.Step, profile []enforce.Hold) allocator.Rate {
+func spareAboveQuotas(now int64, steps []ledger.Step, profile []delegation.Quota) allocator.Rate {
 	minSpare, from := allocator.Rate(math.MaxInt64), now
 	for _, s := range steps { // quotas only shrink over time, so a step's margin is smallest at its start
 		minSpare = min(minSpare, s.Rate-delegatedAt(profile, from))
@@ -120,7 +122,7 @@ func spareAboveQuotas(now int64, steps []ledger.Step, profile []enforce.Hold) al
 	return max(0, minSpare)
 }
 
-func delegatedAt(profile []enforce.Hold, t int64) allocator.Rate {
+func delegatedAt(profile []delegation.Quota, t int64) allocator.Rate {
 	for _, h := range profile {
 		if t < h.Until {
 			return h.Rate
@@ -130,8 +132,8 @@ func delegatedAt(profile []enforce.Hold, t int64) allocator.Rate {
 }
 
 // Entitle implements [share.Quotas].
-func (g *quotaGuard) Entitle(now int64, b *share.Budget, plan []enforce.Step) {
-	if !b.Limiter.Carving() {
+func (g *quotaGuard) Entitle(now int64, b *share.Budget, plan []bucket.Step) {
+	if !b.Limiter.Schedule().Delegating() {
 		for i := range plan {
 			plan[i].Carvable = nil
 		}
@@ -177,7 +179,7 @@ func (g *quotaGuard) Replace(now int64, old, budgets []*share.Budget) {
 			// The previous incarnation may have delegated its base and any borrowed capacity to
 			// proxies. Lenders do not reuse the borrowed capacity until their loans expire, so only
 			// the base must be reserved here.
-			b.Limiter.Reserve(now, g.node.Base(b.Index), g.formerEnd)
+			b.Limiter.Schedule().Reserve(now, g.node.Base(b.Index), g.formerEnd)
 		}
 	}
 }
@@ -185,10 +187,10 @@ func (g *quotaGuard) Replace(now int64, old, budgets []*share.Budget) {
 // deferAck delays the acknowledgement of the epoch until the delegated quotas have shrunk to rate
 // (rule "recall-before-ack").
 func (g *quotaGuard) deferAck(now int64, l *enforce.Limiter, rate allocator.Rate) {
-	for _, delegated := range slices.Backward(l.CarvedProfile(now)) {
+	for _, delegated := range slices.Backward(l.Schedule().DelegatedProfile(now)) {
 		if delegated.Rate > rate {
 			g.node.Ledger.DeferAck(delegated.Until)
-			l.Cover(delegated.Until)
+			l.Schedule().Cover(delegated.Until)
 			return
 		}
 	}

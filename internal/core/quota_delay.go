@@ -25,7 +25,7 @@ func (g *quotaGuard) shouldDelay(now int64, row *ledger.Row, packet []byte, set 
 	}
 	delete(g.delayed, row.Node)
 	for _, b := range set.Awake() {
-		if b.Limiter.Carving() && g.recallsDelegated(now, b, row) {
+		if b.Limiter.Schedule().Delegating() && g.recallsDelegated(now, b, row) {
 			g.delayed[row.Node] = delayedRow{row, slices.Clone(packet)}
 			set.Mark(b.Index)
 			return true
@@ -62,10 +62,10 @@ func (g *quotaGuard) advance(now int64, set *share.Set, merge func(now int64, ro
 		set.MarkAll()
 	}
 	for _, b := range set.Awake() {
-		if b.Limiter.Carving() {
+		if b.Limiter.Schedule().Delegating() {
 			set.Mark(b.Index)
 			g.awaitQuotas(now, b)
-			if b.Doc.TakeoverPPM != nil && b.Limiter.Carved(now, nil) > 0 {
+			if b.Doc.TakeoverPPM != nil && b.Limiter.Schedule().Delegated(now, nil) > 0 {
 				g.node.Ledger.RenewOften(now)
 			}
 		}
@@ -77,7 +77,7 @@ func (g *quotaGuard) needsLoans(now int64) bool {
 		if g.hasVotes(now, b) {
 			return g.exceedsFrozenShare(now, b)
 		}
-		return b.Limiter.Carving() && g.own(now, b) < b.Limiter.Pin(now)
+		return b.Limiter.Schedule().Delegating() && g.own(now, b) < b.Limiter.Schedule().Pin(now)
 	})
 }
 
@@ -89,9 +89,9 @@ func (g *quotaGuard) recallsDelegated(now int64, b *share.Budget, row *ledger.Ro
 		return false
 	}
 	if after.Amount < before.Amount || after.End < before.End {
-		b.Limiter.Pin(now) // the limiter's schedule still includes the recalled loan, so stop quotas from growing
+		b.Limiter.Schedule().Pin(now) // the limiter's schedule still includes the recalled loan, so stop quotas from growing
 	}
-	profile := b.Limiter.CarvedProfile(now)
+	profile := b.Limiter.Schedule().DelegatedProfile(now)
 	if len(profile) == 0 {
 		return false
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/core/share"
 )
 
@@ -49,7 +49,7 @@ func (g *quotaGuard) reserveKnown(now int64, former map[string]FormerQuotas, ttl
 		f.Own = max(0, min(f.Own, f.Delegated))
 		r.former[b.Name] = f
 		own[b.Name] = f.Own
-		b.Limiter.Reserve(now, f.Delegated, r.until)
+		b.Limiter.Schedule().Reserve(now, f.Delegated, r.until)
 	}
 	g.resumed = r
 	g.node.Ledger.DeferPortions(r.until)
@@ -87,9 +87,9 @@ func (g *quotaGuard) Extend(now int64, b *share.Budget, steps []ledger.Step) []l
 
 // keepDelegated lets Envoys renew their current quotas, up to the node's share without borrowed
 // capacity.
-func keepDelegated(now int64, b *share.Budget, plan []enforce.Step) {
+func keepDelegated(now int64, b *share.Budget, plan []bucket.Step) {
 	delegated := make([]allocator.Rate, b.Classes())
-	b.Limiter.Carved(now, delegated)
+	b.Limiter.Schedule().Delegated(now, delegated)
 	own := plan[len(plan)-1].Total
 	for k, rate := range delegated {
 		rate = min(rate, own)

@@ -5,7 +5,8 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
+	"github.com/subak-io/subak/enforce/delegation"
 	"github.com/subak-io/subak/internal/core/share"
 )
 
@@ -27,12 +28,12 @@ func (g *quotaGuard) hasVotes(now int64, b *share.Budget) bool {
 func (g *quotaGuard) awaitQuotas(now int64, b *share.Budget) {
 	led := g.node.Ledger
 	if led.AwaitsVotes() {
-		b.Limiter.Pin(now)
+		b.Limiter.Schedule().Pin(now)
 		g.deferAck(now, b.Limiter, 0)
 	}
 	if g.handsOver(now, b) {
-		b.Limiter.Pin(now)
-		for _, delegated := range b.Limiter.CarvedProfile(now) {
+		b.Limiter.Schedule().Pin(now)
+		for _, delegated := range b.Limiter.Schedule().DelegatedProfile(now) {
 			led.DeferHandover(delegated.Until)
 		}
 	}
@@ -46,7 +47,7 @@ func (g *quotaGuard) handsOver(now int64, b *share.Budget) bool {
 // schedule that a quota lasts into, because a new loan lowers all steps. A late step may contain
 // only the hard part of the base, which needs no votes.
 func (g *quotaGuard) floorWithVotes(now int64, b *share.Budget) allocator.Rate {
-	steps, profile := g.allowed(now, b), b.Limiter.CarvedProfile(now)
+	steps, profile := g.allowed(now, b), b.Limiter.Schedule().DelegatedProfile(now)
 	ceiling, keep := g.node.Ledger.Own(now, b.Index)
 	if borrowed := steps[0].Rate - keep; borrowed > 0 {
 		keep = ceiling + borrowed
@@ -64,8 +65,8 @@ func (g *quotaGuard) frozenShare(now, at int64, b *share.Budget) allocator.Rate 
 }
 
 func (g *quotaGuard) exceedsFrozenShare(now int64, b *share.Budget) bool {
-	b.Limiter.Pin(now)
-	return slices.ContainsFunc(b.Limiter.CarvedProfile(now), func(h enforce.Hold) bool {
+	b.Limiter.Schedule().Pin(now)
+	return slices.ContainsFunc(b.Limiter.Schedule().DelegatedProfile(now), func(h delegation.Quota) bool {
 		return h.Rate > g.frozenShare(now, h.Until-1, b)
 	})
 }
@@ -73,7 +74,7 @@ func (g *quotaGuard) exceedsFrozenShare(now int64, b *share.Budget) bool {
 // delegableWithVotes returns how much of a schedule step may be delegated to proxies as quotas, up
 // to maxRate. It subtracts the capacity that the node should lend but has not lent yet. Otherwise,
 // long quotas could occupy that capacity and block the loan forever.
-func (g *quotaGuard) delegableWithVotes(now int64, b *share.Budget, st *enforce.Step, maxRate allocator.Rate) allocator.Rate {
+func (g *quotaGuard) delegableWithVotes(now int64, b *share.Budget, st *bucket.Step, maxRate allocator.Rate) allocator.Rate {
 	switch {
 	case g.handsOver(now, b):
 		return 0

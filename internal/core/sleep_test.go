@@ -99,7 +99,7 @@ func (s *scenario) event(b *testNode) {
 		class, requests := s.random.IntN(budget().Classes()), 1+s.random.IntN(6)
 		s.activities = append(s.activities, activity{s.after(8 * time.Second), func() {
 			for i := range requests {
-				s.note(budget().Limiter.DecideRequest(s.now, enforce.Request{Class: class, Cost: 1, Tenant: uint64(1 + i%2), Name: fmt.Sprint(i % 2)}))
+				s.note(budget().Limiter.DecideRequest(s.now, &enforce.Request{Class: class, Cost: 1, Tenant: uint64(1 + i%2), Name: fmt.Sprint(i % 2)}, nil))
 			}
 		}})
 	case 4, 5, 6, 7: // a page, whose requests may wait for the tokens of peers
@@ -130,7 +130,7 @@ func (s *scenario) event(b *testNode) {
 		b.full = true
 		s.later(3*time.Second, func() { b.full = false })
 	case 17:
-		s.note(budget().Limiter.Carvable(s.now, 0, "proxy", s.now+int64(time.Second)))
+		s.note(budget().Limiter.Schedule().Delegable(s.now, 0, "proxy", s.now+int64(time.Second)))
 	case 18:
 		budget().Shed(60 * allocator.Unit)
 		s.later(3*time.Second, func() { budget().Shed(0) })

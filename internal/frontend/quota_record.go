@@ -196,8 +196,8 @@ func (q *quotaRecorder) record(name string, list []quota.Assignment) bool {
 	a.At, a.Wall = q.deps.Now(), time.Now()
 	a.Delegated, a.Own = map[string]allocator.Rate{}, map[string]allocator.Rate{}
 	for _, b := range q.deps.Budgets() {
-		if rate := b.Limiter.Carved(a.At, nil); rate > 0 {
-			a.Delegated[b.Name], a.Own[b.Name] = rate, b.Limiter.Lasting()
+		if rate := b.Limiter.Schedule().Delegated(a.At, nil); rate > 0 {
+			a.Delegated[b.Name], a.Own[b.Name] = rate, b.Limiter.Schedule().Lasting()
 		}
 	}
 	err := q.write(a)
@@ -221,7 +221,7 @@ func (q *quotaRecorder) record(name string, list []quota.Assignment) bool {
 // node need not wait for any to expire. The frontends must have been drained.
 func (q *quotaRecorder) recordNone() {
 	now := q.deps.Now()
-	delegated := func(b gate.Budget) bool { return b.Limiter.Carved(now, nil) > 0 }
+	delegated := func(b gate.Budget) bool { return b.Limiter.Schedule().Delegated(now, nil) > 0 }
 	if q.path == "" || now < q.formerEnd || slices.ContainsFunc(q.deps.Budgets(), delegated) {
 		return
 	}

@@ -79,7 +79,7 @@ func (m *Manager) isWarm() bool {
 	}
 	now, budgets := m.deps.Now(), m.deps.Budgets()
 	for _, b := range budgets {
-		if b.Limiter.Share(now, make([]allocator.Rate, len(b.Classes))) > 0 {
+		if b.Limiter.Schedule().Share(now, make([]allocator.Rate, len(b.Classes))) > 0 {
 			return true
 		}
 	}

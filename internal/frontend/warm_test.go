@@ -9,6 +9,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/queue"
 )
@@ -19,7 +20,7 @@ func TestRequestsMayWaitForTwiceAsLongAsTheFirstShareTook(t *testing.T) {
 			start, l := time.Now(), enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
 			m := &Manager{deps: Deps{Now: func() int64 { return 0 }, waitQueue: new(queue.Queue), Budgets: func() gate.Budgets {
 				if time.Since(start) >= shareAt {
-					l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: allocator.Unit, Classes: []allocator.Rate{allocator.Unit}}})
+					l.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: allocator.Unit, Classes: []allocator.Rate{allocator.Unit}}})
 				}
 				return gate.Budgets{{Classes: []string{"default"}, Limiter: l}}
 			}}}

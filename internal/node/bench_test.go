@@ -33,7 +33,7 @@ func BenchmarkDemandStep(b *testing.B) {
 		start := time.Now()
 		shares := make([]allocator.Rate, 2)
 		for {
-			share := nodes[busy].core.Budgets()[0].Limiter.Share(nodes[busy].clock.Now(), shares)
+			share := nodes[busy].core.Budgets()[0].Limiter.Schedule().Share(nodes[busy].clock.Now(), shares)
 			if share >= 10_000*allocator.Unit*99/100 {
 				break
 			}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
@@ -75,7 +76,7 @@ func (w *cluster) start(n *node) {
 }
 
 func (w *cluster) setRate(n *node, rate int64) {
-	n.limiter.SetSchedule(w.now, []enforce.Step{{Until: math.MaxInt64, Total: allocator.Rate(rate), Classes: []allocator.Rate{allocator.Rate(rate)}}})
+	n.limiter.Schedule().Set(w.now, []bucket.Step{{Until: math.MaxInt64, Total: allocator.Rate(rate), Classes: []allocator.Rate{allocator.Rate(rate)}}})
 }
 
 func (w *cluster) configure(n *node, own int64) {
@@ -144,7 +145,7 @@ func (w *cluster) run(d time.Duration, each func()) {
 // many bytes.
 func billOf(n *node, tokens int64) *cost.Bill {
 	return &cost.Bill{
-		Charges: []enforce.Charge{{Limiter: n.limiter}},
+		Tickets: []enforce.Ticket{{Limiter: n.limiter}},
 		Tariffs: []*cost.Tariff{cost.NewTariff(cost.Rule{Cost: min(tokens, 100), Estimate: cost.ByBody, BytesPerUnit: 1, Max: tokens})},
 	}
 }

@@ -254,7 +254,7 @@ func TestTheInitialFillCoversEachPartOfTheCapacityOnce(t *testing.T) {
 func TestARestartedNodeGetsNoMoreThanItsCheckpoint(t *testing.T) {
 	s := newPeriodNode(t, 2)
 	saved := []int64{4000 * unit, 12_000 * unit}
-	s.limiter.SetSchedule(s.now, nil)
+	s.limiter.Schedule().Set(s.now, nil)
 	wantEqual(t, "filled before the node has a rate", s.account.Fill(s.now, saved), false)
 	s.setRate(0)
 	wantEqual(t, "filled", s.account.Fill(s.now, saved), true)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
@@ -99,13 +100,13 @@ func (s *scripted) configure() { s.account.Configure(s.now, s.config) }
 // setRate divides a rate equally among the classes. Each gets one more micro-unit per second, because a
 // bucket that holds a period stores nothing without a rate.
 func (s *scripted) setRate(units int64) {
-	step := enforce.Step{Until: math.MaxInt64}
+	step := bucket.Step{Until: math.MaxInt64}
 	for range s.config.Classes {
 		rate := allocator.Rate(units*unit/int64(len(s.config.Classes)) + 1)
 		step.Total += rate
 		step.Classes = append(step.Classes, rate)
 	}
-	s.limiter.SetSchedule(s.now, []enforce.Step{step})
+	s.limiter.Schedule().Set(s.now, []bucket.Step{step})
 }
 
 // setPeers replaces the peers by n others that are equally near.

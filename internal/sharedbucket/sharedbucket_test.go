@@ -10,6 +10,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
@@ -156,7 +157,7 @@ func TestARefundThatDoesNotFitGoesToThePeers(t *testing.T) {
 	w.freeze()
 	bill := w.await(w.nodes[0], 30_000, time.Second)
 	w.run(time.Second, nil)
-	enforce.AdjustAll(w.now, bill.Charges, bill.Verdicts, []int64{0})
+	enforce.AdjustAll(w.now, bill.Tickets, []int64{0})
 	w.run(5*time.Second, nil)
 	tokens, _ := w.sums()
 	w.wantTokens("after the refund", tokens, 3*capacity)
@@ -254,19 +255,19 @@ func TestACallAboveThePeriodLimitIsRefusedPermanentlyAndFetchesNothing(t *testin
 		return nil
 	}
 	bill := billOf(w.nodes[0], 60_001)
-	if bill.Admit(w.now, 60_001) || bill.Verdicts[0].Reason != enforce.CostOverBurst {
-		t.Errorf("got %+v", bill.Verdicts[0])
+	if bill.Admit(w.now, 60_001) || bill.Tickets[0].Verdict().Reason != enforce.CostOverBurst {
+		t.Errorf("got %+v", bill.Tickets[0].Verdict())
 	}
 	w.run(time.Second, nil)
 }
 
 func TestTokensOfAPeerDoNotPassAnAllowance(t *testing.T) {
 	w := newCluster(t, 0, 3)
-	n, allowance, purse := w.nodes[0], &enforce.Allowance{}, &enforce.Purse{}
+	n, allowance, purse := w.nodes[0], &bucket.Allowance{}, &bucket.Purse{}
 	purse.Add(25_000)
-	allowance.Set([]enforce.Window{{{Purse: purse, Until: math.MaxInt64}}})
+	allowance.Set([]bucket.Window{{{Purse: purse, Until: math.MaxInt64}}})
 	n.limiter = n.limiter.Succeed(w.now, enforce.LimiterConfig{Classes: 1, LargestCost: 100, Allowance: allowance}, []int{0},
-		[]enforce.Step{{Until: math.MaxInt64, Total: 1, Classes: []allocator.Rate{1}}})
+		[]bucket.Step{{Until: math.MaxInt64, Total: 1, Classes: []allocator.Rate{1}}})
 	w.configure(n, base)
 	for w.await(n, 5000, time.Second) != nil {
 	}

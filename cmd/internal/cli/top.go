@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -101,7 +101,7 @@ func explainTenants(cmd *cobra.Command, a *nodeCommand) {
 		case len(args) > 2 || flags.Changed("tenant") && flags.Changed("tenant-id"):
 			return errors.New("expected one of --tenant and --tenant-id, and the arguments [BUDGET [CLASS]]")
 		case flags.Changed("tenant"):
-			*id = epoch.IDOf(enforce.TenantLabel(*name)).String()
+			*id = epoch.IDOf(tenant.Label(*name)).String()
 		case !isID:
 			return errors.New("--tenant-id must be 16 hexadecimal digits; give a name with --tenant")
 		}

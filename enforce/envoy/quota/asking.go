@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
@@ -68,7 +67,7 @@ func (s *sub) decidesAlone() bool { return s.poll != nil && !s.stream.asks }
 
 // askingDemand returns the demand of a proxy that asks.
 func (p *pool) askingDemand(now int64, s *sub) allocator.Rate {
-	l, t := admit.Of(p.limiter), &s.poll.traffic
+	l, t := p.limiter, &s.poll.traffic
 	switch {
 	case l.NeedsNode(now, p.class):
 		return 0
@@ -100,7 +99,7 @@ func (p *pool) ownDemand(live []*sub, demand []allocator.Rate) allocator.Rate {
 // drains a bucket that nothing refills. So proxies ask for borrowed tokens as far as that is cheap. At low
 // limits the lender keeps its whole reserve, and at high ones a margin. No rate is lost either way.
 func (p *pool) leftToLenders(now int64, live []*sub) allocator.Rate {
-	left := admit.Of(p.limiter).Schedule().Revocable(now, p.class)
+	left := p.limiter.Schedule().Revocable(now, p.class)
 	for _, s := range live {
 		if !s.asks() {
 			return 0
@@ -149,7 +148,7 @@ func (p *pool) fitAskers(now int64, live []*sub, demand, share []allocator.Rate,
 		}
 		spare -= share[i]
 	}
-	if l := admit.Of(p.limiter); l.NeedsNode(now, p.class) || !l.Stocked(now, p.class) {
+	if l := p.limiter; l.NeedsNode(now, p.class) || !l.Stocked(now, p.class) {
 		return
 	}
 	gains := make([]allocator.Rate, len(live))

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
@@ -24,7 +24,7 @@ func (a *asker) poll(requests uint64) bucketQuota {
 		a.step()
 	}
 	if a.borrows {
-		a.limiter.SetSchedule(a.now, []enforce.Step{{Until: math.MaxInt64, Total: a.share, Classes: []allocator.Rate{0, a.share}, Carvable: []allocator.Rate{a.share, 0}}})
+		a.limiter.Schedule().Set(a.now, []bucket.Step{{Until: math.MaxInt64, Total: a.share, Classes: []allocator.Rate{0, a.share}, Carvable: []allocator.Rate{a.share, 0}}})
 	}
 	admitted := min(requests, uint64(a.rate/4))
 	asked := min(requests, 250) - admitted // the node admits the rest of the class's rate, and then marks a flood

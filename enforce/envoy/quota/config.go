@@ -103,7 +103,7 @@ type Deps struct {
 	Note func([]Assignment) bool
 	// Former holds the assignments that were last passed to Note before the node restarted, and
 	// FormerAt is the time of that call on the lease clock. The limiters must reserve the rates of
-	// these assignments (enforce.Limiter.Reserve).
+	// these assignments (delegation.Schedule.Reserve).
 	Former   []Assignment
 	FormerAt int64
 	// AnswerFrom is the time by which all quotas issued before the node's restart have expired.

@@ -13,7 +13,7 @@
 // and gets an assignment for each: a token bucket that it enforces until the assignment's time to
 // live (TTL) expires, unless it is renewed. A bucket id is matched like a descriptor of the rate
 // limit service, and belongs to one class of one budget. All buckets of a class form a pool.
-// Assigned rates are delegated out of the class's share (enforce.Limiter.Carve), so Envoys and the
+// Assigned rates are delegated out of the class's share (delegation.Schedule.Delegate), so Envoys and the
 // node's other frontends together never exceed the share.
 //
 // # What a data plane may be spending

@@ -13,6 +13,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/base/tier"
@@ -106,7 +107,7 @@ func newFleet(t testing.TB, seed uint64, n int, share allocator.Rate) *fleet {
 			interval: 5 * sec, due: math.MaxInt64,
 		})
 	}
-	f.limiter.Carvable(f.now, 0, "", f.now) // enables delegation, as a node with this frontend does
+	f.limiter.Schedule().Delegable(f.now, 0, "", f.now) // enables delegation, as a node with this frontend does
 	f.schedule()
 	return f
 }
@@ -115,24 +116,24 @@ func newFleet(t testing.TB, seed uint64, n int, share allocator.Rate) *fleet {
 // the rate that is delegated to Envoys.
 func (f *fleet) schedule() {
 	f.limit = max(f.limit, f.share)
-	delegated := f.limiter.Carved(f.now, nil)
+	delegated := f.limiter.Schedule().Delegated(f.now, nil)
 	total := max(f.share, delegated)
 	entitled := []allocator.Rate{f.share, 0}
-	steps := []enforce.Step{{Until: math.MaxInt64, Total: total, Classes: []allocator.Rate{total, 0}, Carvable: entitled}}
+	steps := []bucket.Step{{Until: math.MaxInt64, Total: total, Classes: []allocator.Rate{total, 0}, Carvable: entitled}}
 	if f.lease > 0 && f.base < f.share {
-		steps = []enforce.Step{
+		steps = []bucket.Step{
 			{Until: f.now + f.lease, Total: total, Classes: []allocator.Rate{total, 0}, Carvable: entitled},
 			{Until: math.MaxInt64, Total: f.base, Classes: []allocator.Rate{f.base, 0}},
 		}
 	}
-	f.limiter.SetSchedule(f.now, steps)
+	f.limiter.Schedule().Set(f.now, steps)
 	f.share = min(f.share, total)
 }
 
 // inForce returns the rate that the entire node may currently admit, including delegated rate.
 func (f *fleet) inForce() float64 {
 	var own [2]allocator.Rate
-	total := f.limiter.Share(f.now, own[:]) + f.limiter.Carved(f.now, nil)
+	total := f.limiter.Schedule().Share(f.now, own[:]) + f.limiter.Schedule().Delegated(f.now, nil)
 	return float64(total) / 1e6
 }
 
@@ -277,7 +278,7 @@ func (f *fleet) check() {
 	}
 	envoys := f.enforced()
 	var own [2]allocator.Rate
-	mine := f.limiter.Share(f.now, own[:])
+	mine := f.limiter.Schedule().Share(f.now, own[:])
 	may := f.inForce()
 	if sum := envoys + float64(mine)/1e6; sum > may+1e-6 {
 		f.t.Fatalf("at %v: Envoys and node enforce %.3f of %.3f", time.Duration(f.now), sum, may)
@@ -366,8 +367,8 @@ func TestAFleetNeverExceedsAShareThatMovesUnderFaults(t *testing.T) {
 			if limit := float64(highest/allocator.Unit)/4 + float64(n); f.worst > limit {
 				t.Errorf("%.0f above the share in a window, a quarter of the burst and one request each are %.0f", f.worst, limit)
 			}
-			if f.limiter.CarveShort() > 0 {
-				t.Errorf("%d schedules below the delegated rate", f.limiter.CarveShort())
+			if f.limiter.Schedule().Short() > 0 {
+				t.Errorf("%d schedules below the delegated rate", f.limiter.Schedule().Short())
 			}
 			t.Logf("worst %.0f of %v peak %.4f mean %.4f", f.worst, highest, f.peak, f.admitted/f.integral)
 		})

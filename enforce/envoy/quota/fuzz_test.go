@@ -9,6 +9,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 )
 
 // FuzzReports feeds arbitrary usage reports to a planner with small limits, between planning turns.
@@ -32,7 +33,7 @@ func FuzzReports(f *testing.F) {
 			return
 		}
 		l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, sec)
-		l.SetSchedule(sec, []enforce.Step{{Until: math.MaxInt64, Total: 100 * allocator.Unit, Classes: []allocator.Rate{60 * allocator.Unit, 40 * allocator.Unit}}})
+		l.Schedule().Set(sec, []bucket.Step{{Until: math.MaxInt64, Total: 100 * allocator.Unit, Classes: []allocator.Rate{60 * allocator.Unit, 40 * allocator.Unit}}})
 		p := newPlanner(Config{Name: "test", Matcher: m, Streams: 2, Buckets: 8, AllBuckets: 12}.withDefaults(), onlyLimits{l})
 		now := sec
 		for i := range int64(1 + turns%16) {
@@ -47,7 +48,7 @@ func FuzzReports(f *testing.F) {
 				t.Fatalf("%d buckets of %d streams in %d pools", p.buckets, len(p.streams), len(p.pools))
 			}
 			var own [2]allocator.Rate
-			if sum := l.Share(now, own[:]) + p.outstanding(now); sum > 100*allocator.Unit {
+			if sum := l.Schedule().Share(now, own[:]) + p.outstanding(now); sum > 100*allocator.Unit {
 				t.Fatalf("%d handed out of 100/s", sum)
 			}
 			now += int64(gap) * ms

@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 )
 
 func TestRatesAreWholeTokensPerWholeSeconds(t *testing.T) {
@@ -36,7 +36,7 @@ func TestRatesAreWholeTokensPerWholeSeconds(t *testing.T) {
 func TestAGrantIsAtMostTheRateAndCloseToIt(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cost := rapid.SampledFrom([]int64{1, 2, 7, 1000}).Draw(t, "cost")
-		rate := allocator.Rate(rapid.Int64Range(0, int64(enforce.MaxRate)).Draw(t, "rate")) >> rapid.IntRange(0, 50).Draw(t, "shift")
+		rate := allocator.Rate(rapid.Int64Range(0, int64(bucket.MaxRate)).Draw(t, "rate")) >> rapid.IntRange(0, 50).Draw(t, "shift")
 		g := grantFor(rate, cost)
 		if g.rate(cost) > rate {
 			t.Fatalf("%d became %d per %d s: %d", rate, g.fill, g.seconds, g.rate(cost))

@@ -101,7 +101,7 @@ func TestALostStreamCostsAnEnvoyNothing(t *testing.T) {
 // restart kills the node. The new incarnation loads the persisted assignments, and accepts streams
 // after the duration down.
 func (f *fleet) restart(down time.Duration) {
-	former, delegated, cfg := f.planner.assignments(), f.limiter.Carved(f.now, nil), f.planner.cfg
+	former, delegated, cfg := f.planner.assignments(), f.limiter.Schedule().Delegated(f.now, nil), f.planner.cfg
 	for _, m := range f.envoys {
 		m.in = nil
 		m.out = nil
@@ -109,7 +109,7 @@ func (f *fleet) restart(down time.Duration) {
 		m.down = f.now + int64(down)
 	}
 	f.limiter = enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, f.now)
-	f.limiter.Reserve(f.now, delegated, f.now+int64(down+cfg.Hold()))
+	f.limiter.Schedule().Reserve(f.now, delegated, f.now+int64(down+cfg.Hold()))
 	f.schedule()
 	f.planner = newPlanner(cfg, onlyLimits{f.limiter})
 	f.planner.inherit(former, f.now-f.rng.Int64N(persistInterval))

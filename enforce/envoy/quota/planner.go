@@ -12,9 +12,9 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/delegation"
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
@@ -349,11 +349,11 @@ func (p *planner) planPool(now int64, x *pool) {
 		p.blankets(now, x.subs, true)
 		return
 	}
-	if !x.limiter.Carving() {
+	if !x.limiter.Schedule().Delegating() {
 		// The first call of Carvable tells the limiter that rate may be delegated to Envoys. Assign
 		// nothing until the next planning round: the node may be lowering the limiter's rate right
 		// now, on the assumption that none of it is delegated.
-		x.limiter.Carvable(now, x.class, x.delegator, now)
+		x.limiter.Schedule().Delegable(now, x.class, x.delegator, now)
 		return
 	}
 	for _, s := range x.subs {
@@ -361,12 +361,12 @@ func (p *planner) planPool(now int64, x *pool) {
 	}
 	ttl := p.ttlFor(now, x)
 	horizon := p.t.horizon(now, ttl)
-	total := x.limiter.Carvable(now, x.class, x.delegator, horizon)
+	total := x.limiter.Schedule().Delegable(now, x.class, x.delegator, horizon)
 	if p.stopped || !p.claimForEnvoys(x) {
 		total = 0
 	}
 	x.plan(now, total, p.t, p.stopped)
-	if !x.limiter.Carve(now, x.class, x.delegator, x.profile(now, horizon)) {
+	if !x.limiter.Schedule().Delegate(now, x.class, x.delegator, x.profile(now, horizon)) {
 		p.counters.postponed++ // the share changed during planning; the next round sees the new value
 		return
 	}
@@ -382,7 +382,7 @@ func (p *planner) claimForEnvoys(x *pool) bool {
 	if !slices.ContainsFunc(x.subs, func(s *sub) bool { return s.poll == nil }) {
 		return true
 	}
-	return p.wholeBursts.Claim(math.MaxInt64) && !admit.Of(x.limiter).KeepsBucket()
+	return p.wholeBursts.Claim(math.MaxInt64) && !x.limiter.KeepsBucket()
 }
 
 // ttlFor chooses the time to live of the pool's assignments. It returns the configured TTL if the
@@ -396,8 +396,8 @@ func (p *planner) ttlFor(now int64, x *pool) int64 {
 	for _, s := range x.subs {
 		need += max(s.reserved, s.meter.used)
 	}
-	long := x.limiter.Carvable(now, x.class, x.delegator, p.t.horizon(now, p.t.ttl))
-	short := x.limiter.Carvable(now, x.class, x.delegator, p.t.horizon(now, shortest))
+	long := x.limiter.Schedule().Delegable(now, x.class, x.delegator, p.t.horizon(now, p.t.ttl))
+	short := x.limiter.Schedule().Delegable(now, x.class, x.delegator, p.t.horizon(now, shortest))
 	if long >= min(need, short) {
 		return p.t.ttl
 	}
@@ -408,7 +408,7 @@ func (p *planner) ttlFor(now int64, x *pool) int64 {
 func (p *planner) send(now int64, s *sub, ttl, horizon int64) {
 	s.reserved, s.saved = s.next.reserved, s.next.saved
 	if s.poll != nil {
-		s.poll.offer = enforce.Hold{Until: horizon, Rate: s.reserved}
+		s.poll.offer = delegation.Quota{Until: horizon, Rate: s.reserved}
 		return
 	}
 	a := action{stream: s.stream, id: s.id, ttl: ttl, order: 1, sub: s, before: s.lastSent(now)}
@@ -448,7 +448,7 @@ func (p *planner) send(now int64, s *sub, ttl, horizon int64) {
 		p.counters.denied++
 	}
 	s.credit.earn(now, s.rates)
-	s.rates = withRate(dropOver(s.rates, now), enforce.Hold{Until: horizon, Rate: s.current.rate(s.cost)})
+	s.rates = withRate(dropOver(s.rates, now), delegation.Quota{Until: horizon, Rate: s.current.rate(s.cost)})
 	p.out = append(p.out, a)
 }
 

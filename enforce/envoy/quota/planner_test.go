@@ -14,6 +14,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
 )
@@ -69,7 +70,7 @@ func TestTheNodesOtherFrontendsTakePartInTheSplit(t *testing.T) {
 	f.local = 1000
 	f.run(15 * time.Second)
 	var own [2]allocator.Rate
-	f.limiter.Share(f.now, own[:])
+	f.limiter.Schedule().Share(f.now, own[:])
 	if got := float64(own[0]) / 1e6; got < 200 || got > 300 {
 		t.Errorf("the local frontends have %.0f of 1000, a quarter is theirs", got)
 	}
@@ -120,12 +121,12 @@ func TestASilentEnvoyIsNotRenewed(t *testing.T) {
 func single(t *testing.T, cfg Config, rates ...int64) (*planner, *enforce.Limiter) {
 	t.Helper()
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, sec)
-	steps := []enforce.Step{{Until: math.MaxInt64, Classes: make([]allocator.Rate, 2)}}
+	steps := []bucket.Step{{Until: math.MaxInt64, Classes: make([]allocator.Rate, 2)}}
 	for k, r := range rates {
 		steps[0].Classes[k] = allocator.Rate(r) * allocator.Unit
 		steps[0].Total += steps[0].Classes[k]
 	}
-	l.SetSchedule(sec, steps)
+	l.Schedule().Set(sec, steps)
 	cfg.Name = "test"
 	if cfg.Matcher == nil {
 		cfg.Matcher = matcher(t, 1)
@@ -197,8 +198,8 @@ func TestShadowModeLetsEverythingPassAndCounts(t *testing.T) {
 	}
 	var c [1]enforce.Counts
 	l.Counts(c[:])
-	if c[0].Offered == 0 || l.Carved(5*sec, nil) != 0 {
-		t.Errorf("%d counted, %d delegated", c[0].Offered, l.Carved(5*sec, nil))
+	if c[0].Offered == 0 || l.Schedule().Delegated(5*sec, nil) != 0 {
+		t.Errorf("%d counted, %d delegated", c[0].Offered, l.Schedule().Delegated(5*sec, nil))
 	}
 }
 
@@ -228,7 +229,7 @@ func TestAnIdleBucketIsAbandonedAndItsShareIsFreeAfterwards(t *testing.T) {
 				for end := now; end < now+3*sec; end += 50 * ms {
 					p.turn(end)
 				}
-				if l.Carved(now+3*sec, nil) != 0 {
+				if l.Schedule().Delegated(now+3*sec, nil) != 0 {
 					t.Error("still delegated")
 				}
 				return
@@ -241,7 +242,7 @@ func TestAnIdleBucketIsAbandonedAndItsShareIsFreeAfterwards(t *testing.T) {
 func TestARenewalMovesBucketsAndAbandonsThoseThatAreGone(t *testing.T) {
 	p, l := single(t, Config{}, 100, 50)
 	turns(p, sec, 3*sec, high, map[string]string{"tier": "low"})
-	held := l.Carved(3*sec, nil)
+	held := l.Schedule().Delegated(3*sec, nil)
 	if held == 0 {
 		t.Fatal("nothing delegated")
 	}
@@ -259,7 +260,7 @@ func TestARenewalMovesBucketsAndAbandonsThoseThatAreGone(t *testing.T) {
 	if n != 1 || len(p.pools) != 1 {
 		t.Errorf("%d abandoned, %d pools", n, len(p.pools))
 	}
-	if got := l.Carved(3*sec, nil); got != held {
+	if got := l.Schedule().Delegated(3*sec, nil); got != held {
 		t.Errorf("%d delegated, what was assigned of %d still runs", got, held)
 	}
 	for _, a := range turns(p, 3*sec+50*ms, 4*sec, map[string]string{"tier": "low"}) {
@@ -286,7 +287,7 @@ func TestADrainedPlannerAssignsNothingMoreAndRunsOut(t *testing.T) {
 	if got := turns(p, 3*sec, 6*sec, high); len(got) != 0 {
 		t.Errorf("%+v", got)
 	}
-	if p.outstanding(6*sec) != 0 || l.Carved(6*sec, nil) != 0 {
+	if p.outstanding(6*sec) != 0 || l.Schedule().Delegated(6*sec, nil) != 0 {
 		t.Error("still outstanding")
 	}
 	if p.open(2, "edge", "") {
@@ -325,7 +326,7 @@ func TestAHostileClientGrowsNothingBeyondTheBounds(t *testing.T) {
 			t.Errorf("%d buckets of one stream", len(st.subs))
 		}
 	}
-	if got := l.Carved(now, nil); got > 100*allocator.Unit {
+	if got := l.Schedule().Delegated(now, nil); got > 100*allocator.Unit {
 		t.Errorf("%d delegated of 100/s", got)
 	}
 	if p.counters.refused == 0 {
@@ -358,14 +359,14 @@ func TestCostsMakeAssignmentsSmaller(t *testing.T) {
 	if got := g.rate(1); got > 250*allocator.Unit || got < 240*allocator.Unit {
 		t.Errorf("%d requests/s of 1000 units/s at cost 4", got)
 	}
-	if got := l.Carved(20*sec, nil); got < 960*allocator.Unit {
+	if got := l.Schedule().Delegated(20*sec, nil); got < 960*allocator.Unit {
 		t.Errorf("%d delegated", got)
 	}
 }
 
 func TestASlowRateIsAssignedWhenItsTokenIsSavedUp(t *testing.T) {
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, sec)
-	l.SetSchedule(sec, []enforce.Step{{Until: math.MaxInt64, Total: 300_000, Classes: []allocator.Rate{300_000, 0}}})
+	l.Schedule().Set(sec, []bucket.Step{{Until: math.MaxInt64, Total: 300_000, Classes: []allocator.Rate{300_000, 0}}})
 	p := newPlanner(Config{Name: "test", Matcher: matcher(t, 1)}.withDefaults(), onlyLimits{l})
 	p.open(1, "edge", "")
 	var at int64

@@ -2,7 +2,7 @@ package quota
 
 import (
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/delegation"
 )
 
 // Reported admissions are charged to allowances and bills, so each report is capped to what its
@@ -39,7 +39,7 @@ const creditMax = countMax * unit
 
 // earn adds the credit that has accrued up to now at the assigned rates. Call it before they
 // change.
-func (c *credit) earn(now int64, rates []enforce.Hold) {
+func (c *credit) earn(now int64, rates []delegation.Quota) {
 	for _, h := range rates {
 		if until := min(h.Until, now); until > c.at {
 			c.add(earned(h.Rate, until-c.at))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
 // Path is the endpoint at which proxies poll for their quotas. The package comment has the
@@ -217,13 +218,12 @@ func (s *Service) countTenants(b *bucketUse) {
 		return
 	}
 	l.ReportExcess(class, units(b.Limited, 1))
-	fair := l.Fair(class)
-	if fair == nil || s.deps.Hash == nil {
+	if !l.Fair(class) || s.deps.Hash == nil {
 		return
 	}
 	for _, t := range b.Tenants {
 		used, refused := units(t.Admitted, 1), units(t.Refused, 1)+units(t.Limited, 1)
-		fair.Report(s.deps.Hash(t.Name), enforce.TenantUse{
+		l.Tenants(class).Report(s.deps.Hash(t.Name), tenant.Use{
 			Name: t.Name, Rest: t.Rest, Requests: used / b.Cost, Used: used, Refusals: refused / b.Cost, Refused: refused,
 		})
 	}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
+	"github.com/subak-io/subak/enforce/delegation"
 )
 
 // pool holds the state of one budget class, and the subscriptions (buckets at Envoys or proxies)
@@ -20,9 +22,9 @@ type pool struct {
 	subs         []*sub // in order of arrival
 	// departed holds the rates assigned to removed subscriptions, which their Envoys or proxies may
 	// use until they expire.
-	departed       []enforce.Hold // each Rate ends at its Until; sorted by Until
-	fed            int64          // units of demand fed to the limiter
-	departedCounts backlog        // counts from removed subscriptions that are still to be fed to the limiter
+	departed       []delegation.Quota // each Rate ends at its Until; sorted by Until
+	fed            int64              // units of demand fed to the limiter
+	departedCounts backlog            // counts from removed subscriptions that are still to be fed to the limiter
 	local          localDemand
 	asked          localDemand // the part of local that proxies asked for because they had no token
 	askedUnits     int64
@@ -32,7 +34,7 @@ type pool struct {
 	total allocator.Rate // the rate that the latest plan could delegate
 	// steady is the sum of the subscriptions' rates, and the end of its reservation. It is nil while the
 	// pool is active. Otherwise the subscriptions are out of date; see planner.activate.
-	steady     *enforce.Hold
+	steady     *delegation.Quota
 	inUseUntil int64 // the pool counts as having demand until this time
 	steadyFrom int64 // the pool stays active at least until this time
 }
@@ -121,10 +123,10 @@ func (p *pool) release(now int64) {
 		s.saved = 0
 		s.current = grant{}
 		if s.poll != nil {
-			s.poll.offer, s.poll.target = enforce.Hold{}, 0
+			s.poll.offer, s.poll.target = delegation.Quota{}, 0
 		}
 	}
-	p.limiter.Carve(now, p.class, p.delegator, p.profile(now, now))
+	p.limiter.Schedule().Delegate(now, p.class, p.delegator, p.profile(now, now))
 }
 
 // leave removes a subscription from the pool, but keeps counting its unexpired assignments.
@@ -135,7 +137,7 @@ func (p *pool) leave(s *sub, now int64) {
 		if i+1 < len(s.rates) {
 			h.Rate -= s.rates[i+1].Rate
 		}
-		at, found := slices.BinarySearchFunc(p.departed, h, func(a, b enforce.Hold) int { return cmp.Compare(a.Until, b.Until) })
+		at, found := slices.BinarySearchFunc(p.departed, h, func(a, b delegation.Quota) int { return cmp.Compare(a.Until, b.Until) })
 		if found {
 			p.departed[at].Rate += h.Rate
 		} else {
@@ -169,7 +171,7 @@ func (p *pool) outstanding(now int64) allocator.Rate {
 
 // profile returns the total rate that the pool's data planes may be spending, as a step function of
 // time. It assumes that the planned assignments are sent, and stay reserved until horizon.
-func (p *pool) profile(now, horizon int64) []enforce.Hold {
+func (p *pool) profile(now, horizon int64) []delegation.Quota {
 	ends := map[int64]allocator.Rate{}
 	for _, h := range dropOver(p.departed, now) {
 		ends[h.Until] += h.Rate
@@ -177,7 +179,7 @@ func (p *pool) profile(now, horizon int64) []enforce.Hold {
 	for _, s := range p.subs {
 		rates := dropOver(s.rates, now)
 		if s.next.reserved > 0 {
-			rates = withRate(rates, enforce.Hold{Until: horizon, Rate: s.next.reserved})
+			rates = withRate(rates, delegation.Quota{Until: horizon, Rate: s.next.reserved})
 		}
 		for i, h := range rates {
 			if i+1 < len(rates) {
@@ -186,11 +188,11 @@ func (p *pool) profile(now, horizon int64) []enforce.Hold {
 			ends[h.Until] += h.Rate
 		}
 	}
-	out := make([]enforce.Hold, 0, len(ends))
+	out := make([]delegation.Quota, 0, len(ends))
 	for until, rate := range ends {
-		out = append(out, enforce.Hold{Until: until, Rate: rate})
+		out = append(out, delegation.Quota{Until: until, Rate: rate})
 	}
-	slices.SortFunc(out, func(a, b enforce.Hold) int { return cmp.Compare(a.Until, b.Until) })
+	slices.SortFunc(out, func(a, b delegation.Quota) int { return cmp.Compare(a.Until, b.Until) })
 	for i := len(out) - 2; i >= 0; i-- {
 		out[i].Rate += out[i+1].Rate
 	}
@@ -316,7 +318,7 @@ func (p *pool) demands(now int64, live []*sub, total allocator.Rate) []allocator
 
 // demandMax caps a subscription's demand. It is above any rate that can be assigned, and small
 // enough that sums do not overflow.
-const demandMax = enforce.MaxRate
+const demandMax = bucket.MaxRate
 
 // aim returns the rate up to which a subscription's reserved rate may grow. If the subscription's
 // demand is low, the result is below its fair share, which leaves capacity for new subscriptions.

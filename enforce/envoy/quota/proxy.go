@@ -8,10 +8,9 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/delegation"
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
@@ -49,15 +48,15 @@ type pollState struct {
 	class           string // as the proxy names it; the pool's class stands in if that has gone
 	since, polledAt int64
 	traffic         traffic
-	offer           enforce.Hold   // the rate reserved for the next response
-	target          allocator.Rate // the rate that this proxy will get once other subscriptions have released theirs
-	issued          []issuedQuota  // quotas that the proxy may be enforcing, oldest first
-	acknowledged    bool           // the proxy has acknowledged a quota since the pool became active or its session ended
+	offer           delegation.Quota // the rate reserved for the next response
+	target          allocator.Rate   // the rate that this proxy will get once other subscriptions have released theirs
+	issued          []issuedQuota    // quotas that the proxy may be enforcing, oldest first
+	acknowledged    bool             // the proxy has acknowledged a quota since the pool became active or its session ended
 }
 
 type issuedQuota struct {
 	number int64
-	enforce.Hold
+	delegation.Quota
 }
 
 // receivePoll records a poll's counts and its acknowledgement. It returns the subscriptions to
@@ -145,7 +144,7 @@ func (s *sub) confirm(now, got int64) {
 	a.issued = slices.DeleteFunc(a.issued[max(at, 0):], func(x issuedQuota) bool { return x.Until <= now })
 	s.rates = nil
 	for _, x := range a.issued {
-		s.rates = withRate(s.rates, x.Hold)
+		s.rates = withRate(s.rates, x.Quota)
 	}
 }
 
@@ -172,7 +171,7 @@ func (p *planner) respondToPoll(now int64, subs []*sub) pollResponse {
 		if highest := max(s.outstanding(now), s.poll.target); rate < highest-highest/8 {
 			out.Again = fastPollInterval.Seconds()
 		}
-		s.give(issuedQuota{out.Number, enforce.Hold{Until: p.t.horizon(now, ttl), Rate: rate}})
+		s.give(issuedQuota{out.Number, delegation.Quota{Until: p.t.horizon(now, ttl), Rate: rate}})
 		out.Buckets[i] = s.quota(rate, ttl)
 	}
 	return out
@@ -184,7 +183,7 @@ func (s *sub) quota(rate allocator.Rate, ttl int64) bucketQuota {
 		Rate: float64(rate) / float64(unit), TTL: time.Duration(ttl).Seconds(),
 	}
 	if rate > 0 {
-		whole := s.stream.wholeBursts && !admit.Of(s.pool.limiter).KeepsBucket()
+		whole := s.stream.wholeBursts && !s.pool.limiter.KeepsBucket()
 		depth := sharedbucket.QuotaDepth(s.pool.burst, whole)
 		b.Burst = float64(max(earned(rate, int64(depth)), s.cost*unit)) / float64(unit)
 	}
@@ -199,7 +198,7 @@ func (s *sub) give(x issuedQuota) {
 		a.issued = a.issued[1:]
 	}
 	a.issued = append(a.issued, x)
-	s.rates = withRate(s.rates, x.Hold)
+	s.rates = withRate(s.rates, x.Quota)
 }
 
 // evictProxies removes the proxies whose last bucket has been evicted.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	demand "github.com/subak-io/subak/enforce/meter"
 )
 
 // simProxy simulates nginx or HAProxy in virtual time.
@@ -54,7 +55,7 @@ func (m *mixed) run(d time.Duration) {
 		for _, a := range m.proxies {
 			sum += a.rate
 		}
-		if delegated := float64(m.limiter.Carved(m.now, nil)) / 1e6; sum > delegated+1e-6 {
+		if delegated := float64(m.limiter.Schedule().Delegated(m.now, nil)) / 1e6; sum > delegated+1e-6 {
 			m.t.Fatalf("at %v: proxies and Envoys enforce %.3f, and %.3f is delegated", time.Duration(m.now), sum, delegated)
 		}
 	}
@@ -126,8 +127,8 @@ func TestProxiesAndEnvoysNeverExceedTheShareUnderFaults(t *testing.T) {
 			m.local, m.share = float64(m.rng.IntN(2)*400), allocator.Rate(m.rng.IntN(5)*250)*allocator.Unit
 			m.run(time.Duration(200+m.rng.IntN(2000)) * time.Millisecond)
 		}
-		if m.worst > 1000+5 || m.limiter.CarveShort() > 0 || m.admitted < m.integral/8 {
-			t.Errorf("seed %d: %.0f above the share in a window, %d short schedules, %.0f of %.0f used", seed, m.worst, m.limiter.CarveShort(), m.admitted, m.integral)
+		if m.worst > 1000+5 || m.limiter.Schedule().Short() > 0 || m.admitted < m.integral/8 {
+			t.Errorf("seed %d: %.0f above the share in a window, %d short schedules, %.0f of %.0f used", seed, m.worst, m.limiter.Schedule().Short(), m.admitted, m.integral)
 		}
 	}
 }
@@ -196,19 +197,19 @@ func TestAResponseCountsUntilALaterOneIsConfirmed(t *testing.T) {
 	for range 3 * maxIssued {
 		m.ask(a, false)
 	}
-	if got := m.limiter.Carved(m.now, nil); got != 1000*allocator.Unit {
+	if got := m.limiter.Schedule().Delegated(m.now, nil); got != 1000*allocator.Unit {
 		t.Errorf("%v is delegated before the cut is confirmed", got)
 	}
 	a.got = m.ask(a, false).Number
 	m.ask(a, false)
-	if m.limiter.Carved(m.now, nil) != 0 {
+	if m.limiter.Schedule().Delegated(m.now, nil) != 0 {
 		t.Error("a confirmed cut has freed nothing")
 	}
 }
 
 func TestPollsOverHTTP(t *testing.T) {
 	_, l := single(t, Config{}, 1000)
-	l.Carvable(sec, 0, "", sec) // as a node does when it starts
+	l.Schedule().Delegable(sec, 0, "", sec) // as a node does when it starts
 	now, saved := sec, true
 	s, err := New(Config{Name: "test", Matcher: matcher(t, 1), Streams: 1}, Deps{
 		Limits: onlyLimits{l}, Now: func() int64 { return now }, AnswerFrom: sec + 150*ms, Note: func([]Assignment) bool { return saved },
@@ -269,7 +270,7 @@ func TestTheNodesEstimateFollowsAProxysDemandWithinASecond(t *testing.T) {
 	var m meter
 	var now, fed int64
 	var got allocator.Rate
-	estimator := enforce.NewEstimator(enforce.EstimatorConfig{})
+	estimator := demand.New(demand.Config{})
 	for _, rate := range []int64{300, 300, 300, 0, 20_000, 20_000, 20_000, 0} {
 		for end := now + sec; now < end; now += 2 * ms {
 			if now%(250*ms) == 0 {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/delegation"
 )
 
 // An Envoy whose stream is lost keeps enforcing its assignments, and opens a new stream with its
@@ -206,7 +206,7 @@ func (p *planner) resume(now int64, s *sub) {
 	s.current = g
 	s.assigned = true
 	s.ttl = int64(x.TTL)
-	s.rates = []enforce.Hold{{Until: until, Rate: rate}}
+	s.rates = []delegation.Quota{{Until: until, Rate: rate}}
 	s.reserved, s.saved = 0, 0
 	lasts := p.t.renewWithin(s.ttl) - freezeMargin
 	s.sentAt = max(x.sentAt, now-lasts)
@@ -241,7 +241,7 @@ func lowestOrphan(alike []orphan, subs []*sub) (x orphan, highest allocator.Rate
 	return x, highest
 }
 
-func rateAt(rates []enforce.Hold, t int64) allocator.Rate {
+func rateAt(rates []delegation.Quota, t int64) allocator.Rate {
 	if rest := dropOver(rates, t); len(rest) > 0 {
 		return rest[0].Rate
 	}
@@ -253,13 +253,13 @@ func rateAt(rates []enforce.Hold, t int64) allocator.Rate {
 // until the returned time, when the last orphan with the same identity expires.
 func (p *pool) takeOver(now int64, x *orphan, rate allocator.Rate, last int64) (until int64, ok bool) {
 	if x.pool == nil {
-		return p.limiter.TakeOver(now, p.class, p.delegator, rate)
+		return p.limiter.Schedule().TakeOver(now, p.class, p.delegator, rate)
 	}
-	i := slices.IndexFunc(p.departed, func(h enforce.Hold) bool { return h.Until == x.until && h.Rate >= rate })
+	i := slices.IndexFunc(p.departed, func(h delegation.Quota) bool { return h.Until == x.until && h.Rate >= rate })
 	if x.pool != p || i < 0 {
 		return 0, false
 	}
-	if last > x.until && p.outstanding(now) > p.limiter.Carvable(now, p.class, p.delegator, last) {
+	if last > x.until && p.outstanding(now) > p.limiter.Schedule().Delegable(now, p.class, p.delegator, last) {
 		return 0, false // the share is too small to reserve the rate for longer
 	}
 	if p.departed[i].Rate -= rate; p.departed[i].Rate == 0 {

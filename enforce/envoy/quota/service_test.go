@@ -21,6 +21,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/base/memnet"
 )
 
@@ -45,7 +46,7 @@ func serveWith(t *testing.T, cfg Config, change func(*Deps)) *loopback {
 	begin := time.Now()
 	now := func() int64 { return sec + int64(time.Since(begin)) }
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, now())
-	l.SetSchedule(now(), []enforce.Step{{Until: math.MaxInt64, Total: 1000 * allocator.Unit, Classes: []allocator.Rate{1000 * allocator.Unit, 0}}})
+	l.Schedule().Set(now(), []bucket.Step{{Until: math.MaxInt64, Total: 1000 * allocator.Unit, Classes: []allocator.Rate{1000 * allocator.Unit, 0}}})
 	cfg.Name, cfg.Matcher = "test", matcher(t, 1)
 	deps := Deps{Limits: onlyLimits{l}, Now: now}
 	change(&deps)
@@ -117,7 +118,7 @@ func TestAnEnvoyGetsAssignmentsOverGRPC(t *testing.T) {
 		if ok, _ := e.request(l.now(), id); !ok {
 			t.Error("refused with an assignment")
 		}
-		held := l.limiter.Carved(l.now(), nil)
+		held := l.limiter.Schedule().Delegated(l.now(), nil)
 		for _, b := range e.buckets {
 			if got := b.enforced(l.now()); got <= 0 || got*1e6 > float64(held) {
 				t.Errorf("it enforces %.1f/s, %d are delegated", got, held)
@@ -144,7 +145,7 @@ func TestAnEnvoyGetsAssignmentsOverGRPC(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.assignment(t, e, again)
-		if got := l.limiter.Carved(l.now(), nil); got > 1000*allocator.Unit {
+		if got := l.limiter.Schedule().Delegated(l.now(), nil); got > 1000*allocator.Unit {
 			t.Errorf("%d delegated of 1000/s", got)
 		}
 	})
@@ -201,7 +202,7 @@ func TestRenewKeepsStreams(t *testing.T) {
 		}
 		cfg.TTL = 3 * time.Second
 		next := l.limiter.Succeed(l.now(), enforce.LimiterConfig{Classes: 2, Burst: 2 * time.Second}, []int{0, 1},
-			[]enforce.Step{{Until: math.MaxInt64, Total: 500 * allocator.Unit, Classes: []allocator.Rate{500 * allocator.Unit, 0}}})
+			[]bucket.Step{{Until: math.MaxInt64, Total: 500 * allocator.Unit, Classes: []allocator.Rate{500 * allocator.Unit, 0}}})
 		if err := l.Renew(cfg, onlyLimits{next}); err != nil {
 			t.Fatal(err)
 		}
@@ -214,7 +215,7 @@ func TestRenewKeepsStreams(t *testing.T) {
 				break
 			}
 		}
-		if next.Carved(l.now(), nil) == 0 {
+		if next.Schedule().Delegated(l.now(), nil) == 0 {
 			t.Error("nothing is delegated from the successor")
 		}
 	})
@@ -222,7 +223,7 @@ func TestRenewKeepsStreams(t *testing.T) {
 
 func TestAStreamThatTakesNothingIsCutOff(t *testing.T) {
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, sec)
-	l.SetSchedule(sec, []enforce.Step{{Until: math.MaxInt64, Total: allocator.Unit, Classes: []allocator.Rate{0, allocator.Unit}}})
+	l.Schedule().Set(sec, []bucket.Step{{Until: math.MaxInt64, Total: allocator.Unit, Classes: []allocator.Rate{0, allocator.Unit}}})
 	now := sec
 	s, err := New(Config{Name: "test", Matcher: matcher(t, 1)}, Deps{Limits: onlyLimits{l}, Now: func() int64 { return now }})
 	if err != nil {

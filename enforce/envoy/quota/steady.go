@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/delegation"
 )
 
 // This file keeps idle classes out of polls and planning rounds.
@@ -95,14 +95,14 @@ func (p *planner) activate(now int64, x *pool) {
 	x.steady = nil
 	for _, s := range x.subs {
 		a, st := s.poll, s.stream
-		held := enforce.Hold{Until: st.session.renewedUntil, Rate: s.reserved}
+		held := delegation.Quota{Until: st.session.renewedUntil, Rate: s.reserved}
 		for _, earlier := range a.issued {
 			held.Until = max(held.Until, earlier.Until)
 		}
 		held.Until = min(held.Until, was.Until) // a renewal from before the pool was steady did not apply to it
 		a.issued = []issuedQuota{{-1, held}}
 		s.rates = withRate(nil, held)
-		a.offer = enforce.Hold{Until: was.Until, Rate: s.reserved}
+		a.offer = delegation.Quota{Until: was.Until, Rate: s.reserved}
 		a.polledAt = st.polledAt
 		a.acknowledged = false
 		a.traffic = traffic{}
@@ -120,7 +120,7 @@ func (p *planner) activate(now int64, x *pool) {
 // settle makes a pool steady if it has been idle and unchanged for long enough, and reports whether it
 // did. Call it after the pool was planned.
 func (p *planner) settle(now int64, x *pool) bool {
-	next := enforce.Hold{Until: p.t.horizon(now, p.t.ttl)}
+	next := delegation.Quota{Until: p.t.horizon(now, p.t.ttl)}
 	unchanged := len(x.subs) > 0 && !p.stopped && x.local.smooth == 0 && x.stranded(now) == 0 && x.departedCounts.admitted+x.departedCounts.refused == 0
 	for _, s := range x.subs {
 		unchanged = unchanged && p.maySettle(now, x, s, next.Until)
@@ -179,11 +179,11 @@ func (p *planner) extend(now int64, x *pool, horizon int64) bool {
 	if x.offeredLocally() != x.local.seen {
 		return false
 	}
-	if !p.inShadow(x) && x.limiter.Carvable(now, x.class, x.delegator, horizon) != x.total {
+	if !p.inShadow(x) && x.limiter.Schedule().Delegable(now, x.class, x.delegator, horizon) != x.total {
 		return false
 	}
 	x.local.at, x.asked.at = now, now
-	if state.Rate == 0 || horizon == state.Until || x.limiter.Carve(now, x.class, x.delegator, []enforce.Hold{{Until: horizon, Rate: state.Rate}}) {
+	if state.Rate == 0 || horizon == state.Until || x.limiter.Schedule().Delegate(now, x.class, x.delegator, []delegation.Quota{{Until: horizon, Rate: state.Rate}}) {
 		state.Until = horizon
 		return true
 	}

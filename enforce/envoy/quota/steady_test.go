@@ -9,6 +9,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 )
 
 // sites simulates one node with a budget for each of many domains, and proxies that poll in sessions as
@@ -50,7 +51,7 @@ func newSites(t *testing.T, seed uint64, domains, proxies int) *sites {
 	w := &sites{t: t, rng: rand.New(rand.NewPCG(seed, 9)), now: sec, removed: -1}
 	for i := range domains {
 		w.limiters = append(w.limiters, enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, sec))
-		w.limiters[i].Carvable(sec, 0, "", sec)
+		w.limiters[i].Schedule().Delegable(sec, 0, "", sec)
 		w.setShare(i, 1000)
 	}
 	for range proxies {
@@ -67,7 +68,7 @@ func (w *sites) newProxy() *sessionProxy {
 // setShare lowers only what may be delegated, as a node does until its quotas have shrunk.
 func (w *sites) setShare(domain int, share allocator.Rate) {
 	all := 1000 * allocator.Unit
-	w.limiters[domain].SetSchedule(w.now, []enforce.Step{{Until: math.MaxInt64, Total: all, Classes: []allocator.Rate{all}, Carvable: []allocator.Rate{share * allocator.Unit}}})
+	w.limiters[domain].Schedule().Set(w.now, []bucket.Step{{Until: math.MaxInt64, Total: all, Classes: []allocator.Rate{all}, Carvable: []allocator.Rate{share * allocator.Unit}}})
 }
 
 // restart replaces the service. The limiters keep the rates that the former one has reserved.
@@ -101,7 +102,7 @@ func (w *sites) run(d int64) {
 		for i, l := range w.limiters {
 			// Nothing may depend on a later poll, so check the future too.
 			for _, at := range []int64{w.now, w.now + sec, w.now + 1900*ms} {
-				if got, reserved := w.enforced(i, at), float64(l.Carved(at, nil))/1e6; got > reserved+1e-6 {
+				if got, reserved := w.enforced(i, at), float64(l.Schedule().Delegated(at, nil))/1e6; got > reserved+1e-6 {
 					w.t.Fatalf("at %d ms: domain %d has quotas of %.1f at %d ms, and %.1f is reserved", w.now/ms, i, got, at/ms, reserved)
 				}
 			}
@@ -219,12 +220,12 @@ func TestChangesAtTheNodeReachIdleClasses(t *testing.T) {
 		within int64
 		want   func(w *sites) bool
 	}{
-		"a lower share": {func(w *sites) { w.setShare(0, 100) }, sec, func(w *sites) bool { return w.limiters[0].Carved(w.now, nil) <= 100*allocator.Unit }},
+		"a lower share": {func(w *sites) { w.setShare(0, 100) }, sec, func(w *sites) bool { return w.limiters[0].Schedule().Delegated(w.now, nil) <= 100*allocator.Unit }},
 		"lower shares of all classes": {func(w *sites) {
 			for i := range w.limiters {
 				w.setShare(i, 0)
 			}
-		}, sec, func(w *sites) bool { return w.limiters[29].Carved(w.now, nil) == 0 }},
+		}, sec, func(w *sites) bool { return w.limiters[29].Schedule().Delegated(w.now, nil) == 0 }},
 		"demand at the node": {func(w *sites) { w.limiters[0].Report(0, 0, 5000) }, sec, func(w *sites) bool { return w.enforced(0, w.now) < 100 }},
 		"a removed class":    {func(w *sites) { w.remove(0) }, 2 * sec, func(w *sites) bool { return w.enforced(0, w.now) == 0 && w.enforced(1, w.now) > 700 }},
 		"a new proxy": {func(w *sites) { w.proxies = append(w.proxies, w.newProxy()) }, 1500 * ms, func(w *sites) bool {
@@ -281,7 +282,7 @@ func TestSteadyQuotasStayReservedUnderFaults(t *testing.T) {
 			case 5, 6:
 				a.buckets[domain].refused = 5000
 			case 7:
-				w.limiters[domain].Pin(w.now)
+				w.limiters[domain].Schedule().Pin(w.now)
 			default:
 				w.setShare(domain, allocator.Rate(w.rng.IntN(5)*250))
 			}

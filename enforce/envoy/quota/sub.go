@@ -6,7 +6,7 @@ import (
 	pb "github.com/envoyproxy/go-control-plane/envoy/service/rate_limit_quota/v3"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/delegation"
 	"github.com/subak-io/subak/enforce/envoy"
 )
 
@@ -30,11 +30,11 @@ type sub struct {
 	matched           bool   // resume has already searched the orphaned assignments for this bucket
 	frozenUntil       int64  // a resumed assignment stays unchanged until this time
 
-	current  grant          // the newest grant sent; zero for none or a refusal
-	assigned bool           // the data plane certainly still has an assignment
-	sentAt   int64          // when current was sent or renewed
-	ttl      int64          // of the last assignment sent, in nanoseconds
-	rates    []enforce.Hold // the rates that the data plane may be enforcing, by increasing Until and decreasing Rate
+	current  grant              // the newest grant sent; zero for none or a refusal
+	assigned bool               // the data plane certainly still has an assignment
+	sentAt   int64              // when current was sent or renewed
+	ttl      int64              // of the last assignment sent, in nanoseconds
+	rates    []delegation.Quota // the rates that the data plane may be enforcing, by increasing Until and decreasing Rate
 	// reserved is the rate set aside for this subscription. It is at least the rate of the current
 	// assignment. Before a larger bucket is assigned, it is higher, so that the unused difference
 	// pays for that bucket's initial tokens.
@@ -93,7 +93,7 @@ func (s *sub) lastSent(now int64) int64 {
 	return now
 }
 
-func dropOver(rates []enforce.Hold, now int64) []enforce.Hold {
+func dropOver(rates []delegation.Quota, now int64) []delegation.Quota {
 	n := 0
 	for n < len(rates) && rates[n].Until <= now {
 		n++
@@ -103,7 +103,7 @@ func dropOver(rates []enforce.Hold, now int64) []enforce.Hold {
 
 // withRate appends h to a list of assigned rates. Earlier entries whose rate is at most h's are
 // merged into h, so that the rates in the list keep decreasing.
-func withRate(rates []enforce.Hold, h enforce.Hold) []enforce.Hold {
+func withRate(rates []delegation.Quota, h delegation.Quota) []delegation.Quota {
 	n := len(rates)
 	for n > 0 && rates[n-1].Rate <= h.Rate {
 		h.Until = max(h.Until, rates[n-1].Until)

@@ -33,7 +33,7 @@ func (t timing) grid() int64 { return t.reservedFor(t.ttl) / horizons }
 func renewal(ttl int64) int64 { return min(ttl/4, renewMax) }
 
 const (
-	horizons = 48                 // grid points within the longest lifetime of an assignment; must be below enforce.HoldsMax
+	horizons = 48                 // grid points within the longest lifetime of an assignment; must be below delegation.QuotasMax
 	shortest = int64(time.Second) // the minimum time to live
 	// renewMax caps the renewal interval, so that most of a long time to live remains to survive a
 	// lost stream.

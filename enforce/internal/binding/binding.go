@@ -1,5 +1,5 @@
 // Package binding describes the one limit that is reported to a client: the most restrictive limit
-// on its request. The code that enforces a limit describes it as a [Limit], package admit chooses
+// on its request. The code that enforces a limit describes it as a [Limit], package enforce chooses
 // among the descriptions, and package answer renders the choice for every frontend. All functions
 // are pure.
 package binding

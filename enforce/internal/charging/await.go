@@ -3,23 +3,23 @@ package charging
 import (
 	"hash/maphash"
 
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/cost"
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/internal/queue"
 )
 
 // SetAttempt names the attempt that the next Pay belongs to.
 func (bill *Bill) SetAttempt(a keycheck.Attempt) {
-	bill.setMode(admit.Mode{Waits: a.WillRetry(), Queued: a.Kind == keycheck.Queued})
+	bill.setMode(enforce.Mode{Waits: a.WillRetry(), Queued: a.Kind == keycheck.Queued})
 }
 
 // setWaits sets whether a refusal is provisional, and therefore not counted.
 func (bill *Bill) setWaits(waits bool) {
-	bill.setMode(admit.Mode{Waits: waits, Queued: bill.mode.Queued})
+	bill.setMode(enforce.Mode{Waits: waits, Queued: bill.mode.Queued})
 }
 
-func (bill *Bill) setMode(m admit.Mode) {
+func (bill *Bill) setMode(m enforce.Mode) {
 	bill.mode = m
 	m.Apply(bill.tickets())
 }
@@ -34,7 +34,7 @@ func (bill *Bill) NoRepeat() {
 }
 
 // HoldsPeriod reports whether any budget of the bill has a shared bucket that holds a period. The
-// request may then wait for [admit.Outlook].FetchWait, whatever its own setting.
+// request may then wait for [enforce.Outlook].FetchWait, whatever its own setting.
 func (bill *Bill) HoldsPeriod() bool {
 	for i := range bill.charges {
 		if bill.charges[i].To.limiter.HoldsPeriod() {
@@ -88,7 +88,7 @@ func (b *Biller) Check(bill *Bill) {
 }
 
 // Forecast returns the prospects of a refused bill. Call it after Pay or Check.
-func (bill *Bill) Forecast() admit.Outlook { return admit.OutlookOf(bill.Decided, bill.tickets()) }
+func (bill *Bill) Forecast() enforce.Outlook { return enforce.OutlookOf(bill.Decided, bill.tickets()) }
 
 // limitID returns an ID for the token buckets that charge i is certain to pay. It returns 0 for a
 // variable cost, which may turn out to be zero, and for a backend's charge, because the request may

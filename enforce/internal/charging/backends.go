@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/cost"
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/proxy"
 )
@@ -43,7 +43,7 @@ func (s *BackendSet) FilterEligible(backends []int) []int {
 func (b *Biller) SetBackend(bill *Bill, f *match.Request, own []Charge) {
 	own = bill.Model.payable(own)
 	charges := slices.Concat(bill.charges[:len(bill.charges)-bill.backendCharges], own)
-	bill.one = [1]admit.Ticket{}
+	bill.one = [1]enforce.Ticket{}
 	bill.several = nil
 	bill.primary = 0
 	bill.backendCharges = len(own)
@@ -97,7 +97,7 @@ func (b *Biller) PayFirstAvailable(bill *Bill, f *match.Request, proxied *http.R
 
 func (bill *Bill) backendRefuses() bool {
 	tickets := bill.tickets()
-	return slices.ContainsFunc(tickets[len(tickets)-bill.backendCharges:], func(t admit.Ticket) bool { return t.Refuses() })
+	return slices.ContainsFunc(tickets[len(tickets)-bill.backendCharges:], func(t enforce.Ticket) bool { return t.Refuses() })
 }
 
 // soonest returns the index of the refused bill with the shortest wait. It compares whole seconds,

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/binding"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
@@ -70,17 +69,17 @@ type Bill struct {
 	Prediction *tokenwait.Prediction
 
 	charges        []Charge
-	one            [1]admit.Ticket
-	several        []admit.Ticket // replaces the field one if there are several charges
-	backendCharges int            // how many of the trailing charges belong to the backend
-	primary        int            // index of the first charge, or of the charge that was refused
-	mode           admit.Mode     // of all tickets, also of those that SetBackend adds
-	noRepeat       bool           // see NoRepeat
-	queueDelay     time.Duration  // set by RefuseFor: the time until the queued requests ahead of this one are served
+	one            [1]enforce.Ticket
+	several        []enforce.Ticket // replaces the field one if there are several charges
+	backendCharges int              // how many of the trailing charges belong to the backend
+	primary        int              // index of the first charge, or of the charge that was refused
+	mode           enforce.Mode     // of all tickets, also of those that SetBackend adds
+	noRepeat       bool             // see NoRepeat
+	queueDelay     time.Duration    // set by RefuseFor: the time until the queued requests ahead of this one are served
 	shadowWait     shadowWait
 }
 
-func (bill *Bill) tickets() []admit.Ticket {
+func (bill *Bill) tickets() []enforce.Ticket {
 	if bill.several != nil {
 		return bill.several
 	}
@@ -94,12 +93,12 @@ func (b *Biller) Prepare(bill *Bill, f *match.Request, charges []Charge) {
 	charges = bill.Model.payable(charges)
 	bill.charges = charges
 	if len(charges) > 1 {
-		bill.several = make([]admit.Ticket, len(charges))
+		bill.several = make([]enforce.Ticket, len(charges))
 	}
 	tickets, client := bill.tickets(), b.repeatKey(f)
 	for i := range charges {
 		c, t := &charges[i], &tickets[i]
-		t.Limiter, t.Request = c.To.limiter, admit.Request{Class: c.To.index, Cost: c.Cost, Client: client}
+		t.Limiter, t.Request = c.To.limiter, enforce.Request{Class: c.To.index, Cost: c.Cost, Client: client}
 		b.identifyTenant(f, c, &t.Request)
 		if f.Model != "" {
 			t.Limiter.Origin().Requested(f.Model)
@@ -129,7 +128,7 @@ func (b *Biller) repeatKey(f *match.Request) uint64 {
 
 // identifyTenant sets the request's tenant. For a class with fair sharing, it also sets the flow:
 // key, client address and priority.
-func (b *Biller) identifyTenant(f *match.Request, c *Charge, to *admit.Request) {
+func (b *Biller) identifyTenant(f *match.Request, c *Charge, to *enforce.Request) {
 	t, fair := &c.Tenant, c.To.limiter.Fair(c.To.index)
 	var named bool
 	if to.Name, named = t.NameIn(f); !named {
@@ -149,7 +148,7 @@ func (b *Biller) identifyTenant(f *match.Request, c *Charge, to *admit.Request) 
 	if asked := f.Header[t.Priority]; len(asked) > 0 {
 		priority = enforce.ParsePriority(asked[0])
 	}
-	to.Flow = uint64(enforce.FlowOf(key, priority).From(keyed.HashAddress(b.hash(""), f.Client)))
+	to.Flow = enforce.FlowOf(key, priority).From(keyed.HashAddress(b.hash(""), f.Client))
 }
 
 // TenantOf returns the hash of the request's tenant according to t, or 0 if neither t nor a team
@@ -205,7 +204,7 @@ func (b *Biller) Pay(bill *Bill, proxied *http.Request) (m *Measurement, admitte
 		m = b.measure(bill, proxied)
 		admitted = m != nil
 	} else {
-		admitted = admit.DecideAll(bill.Decided, tickets) // has a fast path for a single ticket
+		admitted = enforce.DecideAll(bill.Decided, tickets) // has a fast path for a single ticket
 	}
 	if admitted || !bill.mode.Waits {
 		bill.count()
@@ -241,14 +240,14 @@ func (bill *Bill) BindingLimit(now int64) keyapi.Result {
 func (bill *Bill) binding(now int64) (at int, limit binding.Limit) {
 	tickets := bill.tickets()
 	for i := range tickets {
-		if l := bill.bindingOf(&tickets[i], now); i == 0 || admit.Binds(&l, bill.charges[i].Cost, &limit, bill.charges[at].Cost) {
+		if l := bill.bindingOf(&tickets[i], now); i == 0 || enforce.Binds(&l, bill.charges[i].Cost, &limit, bill.charges[at].Cost) {
 			at, limit = i, l
 		}
 	}
 	return at, limit
 }
 
-func (bill *Bill) bindingOf(t *admit.Ticket, now int64) binding.Limit {
+func (bill *Bill) bindingOf(t *enforce.Ticket, now int64) binding.Limit {
 	t.UseLatest()
 	l := t.Binding(now)
 	if bill.queueDelay > 0 && t.Refuses() {
@@ -262,7 +261,7 @@ func (bill *Bill) Free() bool { return len(bill.charges) == 0 }
 
 // Primary returns the charge that was refused, or else the first charge, with its ticket. The bill
 // must have a charge.
-func (bill *Bill) Primary() (*Charge, *admit.Ticket) {
+func (bill *Bill) Primary() (*Charge, *enforce.Ticket) {
 	t := &bill.tickets()[bill.primary]
 	t.UseLatest()
 	return &bill.charges[bill.primary], t
@@ -289,7 +288,7 @@ func (bill *Bill) EachRemaining(now int64, visit func(keyapi.Result)) {
 
 // PrimaryForLog is like Primary, for the access log. For an admitted request, it prefers a charge
 // that passed only because of shadow mode. The bill must have a charge.
-func (bill *Bill) PrimaryForLog() (*Charge, *admit.Ticket) {
+func (bill *Bill) PrimaryForLog() (*Charge, *enforce.Ticket) {
 	tickets, at := bill.tickets(), bill.primary
 	for i := range tickets {
 		if tickets[at].Cause() == cause.None && tickets[i].Cause() != cause.None {
@@ -302,7 +301,7 @@ func (bill *Bill) PrimaryForLog() (*Charge, *admit.Ticket) {
 // AddNamed adds a charge for a program that names the class and the tenant itself. The bill must
 // have only such charges. A cost of 0 checks whether one unit is available, and takes nothing.
 func (b *Biller) AddNamed(bill *Bill, to *Class, tenant string, cost int64) {
-	t := admit.Ticket{Limiter: to.limiter, Peek: cost == 0, Request: admit.Request{Class: to.index, Cost: max(cost, 1)}}
+	t := enforce.Ticket{Limiter: to.limiter, Peek: cost == 0, Request: enforce.Request{Class: to.index, Cost: max(cost, 1)}}
 	if tenant != "" || to.limiter.Fair(to.index) {
 		t.Request.Name, t.Request.Tenant = tenant, b.hash(tenant)
 	}

@@ -29,7 +29,6 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/cost"
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/keyed"
 	"github.com/subak-io/subak/internal/queue"
@@ -104,7 +103,7 @@ type Class struct {
 	Responses    *answer.Class
 	Decisions    *cause.Counts
 
-	limiter        *admit.Limiter
+	limiter        *enforce.Limiter
 	index, classes int // the class's index in the limiter, and the limiter's number of classes
 }
 
@@ -117,7 +116,7 @@ func (b *Biller) Class(budget, name string, limiter *enforce.Limiter, index int)
 	}
 	c := &Class{
 		Budget: budget, Name: name, Responses: b.cfg.Style.NewClass(budget, name),
-		limiter: admit.Of(limiter), index: index, classes: limiter.Classes(), Decisions: entry(b.decisions, [2]string{budget, name}),
+		limiter: limiter, index: index, classes: limiter.Classes(), Decisions: entry(b.decisions, [2]string{budget, name}),
 	}
 	b.classes = append(b.classes, c)
 	return c

@@ -3,7 +3,7 @@ package charging
 import (
 	"slices"
 
-	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
@@ -43,7 +43,7 @@ func (b *Biller) RefuseOverloaded(bill *Bill, by int) {
 		tickets[i].UseLatest()
 	}
 	bill.Decided = b.now()
-	admit.RefuseAll(bill.Decided, tickets, by, cause.Class)
+	enforce.RefuseAll(bill.Decided, tickets, by, cause.Class)
 	bill.count()
 }
 

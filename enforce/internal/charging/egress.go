@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/proxy"
@@ -51,7 +51,7 @@ func (b *Biller) Pacer(bill *Bill, f *match.Request) proxy.Pacer {
 		if c.Egress == nil || slices.ContainsFunc(bill.charges[:i], func(e Charge) bool { return e.Egress == c.Egress }) {
 			continue
 		}
-		var r admit.Request
+		var r enforce.Request
 		if c.Egress.limiter.Tenants(c.Egress.index) != nil {
 			b.identifyTenant(f, &Charge{To: c.Egress, Tenant: c.Tenant}, &r)
 		}
@@ -85,8 +85,8 @@ func (p bothPacers) Take(ctx context.Context, n int, stall time.Duration) (int, 
 type pacer struct {
 	shared *sharedState
 	lane   queue.LaneKey
-	ticket admit.Ticket // of the current piece
-	fetch  admit.Wait
+	ticket enforce.Ticket // of the current piece
+	fetch  enforce.Wait
 
 	// recent is the bytes sent, decayed with the time constant recentSpan, as of sentAt.
 	recent, sentAt int64
@@ -95,11 +95,11 @@ type pacer struct {
 }
 
 // newPacer returns a pacer for one response. r identifies its tenant, if the class has tenants.
-func (s *sharedState) newPacer(to *Class, r admit.Request) *pacer {
+func (s *sharedState) newPacer(to *Class, r enforce.Request) *pacer {
 	r.Class = to.index
 	return &pacer{
-		shared: s, ticket: admit.Ticket{Limiter: to.limiter, Request: r, Waits: true},
-		lane: queue.LaneKey{Pool: maphash.Comparable(queueSeed, [2]string{to.Budget, to.Name}), Tenant: r.Tenant, Keys: r.Flow},
+		shared: s, ticket: enforce.Ticket{Limiter: to.limiter, Request: r, Waits: true},
+		lane: queue.LaneKey{Pool: maphash.Comparable(queueSeed, [2]string{to.Budget, to.Name}), Tenant: r.Tenant, Keys: uint64(r.Flow)},
 	}
 }
 
@@ -150,7 +150,7 @@ func (p *pacer) await(ctx context.Context, n int, stall time.Duration) error {
 	call := queue.Call{LaneKey: p.lane, Class: max(p.ticket.Request.Class, 0), Cost: p.ticket.Request.Cost}
 	began, ending := time.Now(), queue.Full
 	stall = cmp.Or(stall, math.MaxInt64/2)
-	fetchLeft := func() time.Duration { return min(stall, admit.FetchWaitMax) - time.Since(began) }
+	fetchLeft := func() time.Duration { return min(stall, enforce.FetchWaitMax) - time.Since(began) }
 	for ending == queue.Full {
 		call.Most = stall - time.Since(began)
 		ending, _ = p.shared.egress.Wait(ctx, call, func(depth queue.Depth) queue.AttemptResult { return p.attempt(n, depth, fetchLeft) })
@@ -198,8 +198,8 @@ func (p *pacer) attempt(n int, depth queue.Depth, fetchLeft func() time.Duration
 	}
 	now := p.shared.now()
 	rest := min(max(t.RetryAfter(now), time.Millisecond), recheckEvery)
-	if p.fetch.Renew(now, []admit.Ticket{*t}, fetchLeft) {
-		rest = min(rest, admit.FetchPoll)
+	if p.fetch.Renew(now, []enforce.Ticket{*t}, fetchLeft) {
+		rest = min(rest, enforce.FetchPoll)
 	}
 	// The proxy holds only n bytes of the body. The response is expected to go on for as many bytes
 	// as it has sent recently, and so is each of the other queued responses.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/internal/queue"
 )
@@ -28,19 +28,19 @@ func paced(rate int64) (*pacer, *enforce.Limiter) {
 	now := func() int64 { return int64(time.Since(begin)) }
 	lim := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, now())
 	setRate(lim, now(), rate)
-	return New(now, nil).newPacer(&Class{limiter: admit.Of(lim)}, admit.Request{}), lim
+	return New(now, nil).newPacer(&Class{limiter: lim}, enforce.Request{}), lim
 }
 
 // another returns a pacer for another response of p's class.
 func (p *pacer) another(lim *enforce.Limiter) *pacer {
-	return p.shared.newPacer(&Class{limiter: admit.Of(lim)}, admit.Request{})
+	return p.shared.newPacer(&Class{limiter: lim}, enforce.Request{})
 }
 
 func (p *pacer) now() int64 { return p.shared.now() }
 
 func setRate(lim *enforce.Limiter, now, rate int64) {
 	r := allocator.Rate(rate) * allocator.Unit
-	lim.SetSchedule(now, []enforce.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r}}})
+	lim.Schedule().Set(now, []bucket.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r}}})
 }
 
 // sent is a piece that was paid for.
@@ -214,7 +214,7 @@ func TestAStreamContinuesWithTheSuccessorOfItsLimiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, lim := paced(8000)
 		rate := 8000 * allocator.Unit
-		steps := []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}}
+		steps := []bucket.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{0, rate}}}
 		next := lim.Succeed(p.now(), enforce.LimiterConfig{Classes: 2}, []int{-1, 0}, steps)
 		n, err := p.Take(t.Context(), 5000, time.Minute)
 		counts := make([]enforce.Counts, 2)

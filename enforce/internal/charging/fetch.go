@@ -5,13 +5,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/httpserver"
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/tokenwait"
 	"github.com/subak-io/subak/internal/queue"
 )
 
-// FetchWait has the settings and the outcome of one request's [admit.Wait].
+// FetchWait has the settings and the outcome of one request's [enforce.Wait].
 type FetchWait struct {
 	Queue   *queue.Queue
 	Most    time.Duration
@@ -43,15 +43,15 @@ func (bill *Bill) MayFetch() bool {
 // key limit refuses never gets here, and costs no second decision.
 func (bill *Bill) PayOrFetch(ctx context.Context, w *FetchWait, pay func() (admitted bool)) (admitted bool) {
 	bill.shadowWait = shadowWait{request: ctx, most: w.Most}
-	var wait admit.Wait
+	var wait enforce.Wait
 	try := func() (done bool) {
-		step := admit.TryNow
-		for step == admit.TryNow {
+		step := enforce.TryNow
+		for step == enforce.TryNow {
 			bill.setMode(wait.Mode())
 			admitted = pay()
 			step = wait.Next(bill.Decided, bill.tickets(), func() time.Duration { return w.Most })
 		}
-		return step == admit.Done
+		return step == enforce.Done
 	}
 	if !try() {
 		call, began := bill.QueueCall(), time.Now()
@@ -66,6 +66,6 @@ func (bill *Bill) PayOrFetch(ctx context.Context, w *FetchWait, pay func() (admi
 		w.Waiting.Add(-1)
 		w.Took = max(time.Since(began), 1)
 	}
-	bill.setMode(admit.Mode{})
+	bill.setMode(enforce.Mode{})
 	return admitted
 }

@@ -10,9 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/cost"
-	"github.com/subak-io/subak/enforce/internal/admit"
-	"github.com/subak-io/subak/enforce/internal/billstate"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/tokenwait"
 	"github.com/subak-io/subak/enforce/proxy"
@@ -33,14 +32,14 @@ const timeChargedEvery = time.Second
 type Measurement struct {
 	meters         []chargeMeter
 	charges        []Charge
-	tickets        []admit.Ticket  // one admission ticket per charge
-	llmRequest     *llm.Request    // nil unless the request was parsed as a language model call
-	client         context.Context // canceled when the client disconnects
-	common         int             // how many of the leading tickets do not belong to a backend
-	backendTickets []admit.Ticket  // the tickets of the backend that currently serves the request
-	keys           *keycheck.Check // nil unless key limits are charged too
-	pricer         Pricer          // nil unless the request calls a language model
-	forecast       *forecast.Call  // likewise
+	tickets        []enforce.Ticket // one admission ticket per charge
+	llmRequest     *llm.Request     // nil unless the request was parsed as a language model call
+	client         context.Context  // canceled when the client disconnects
+	common         int              // how many of the leading tickets do not belong to a backend
+	backendTickets []enforce.Ticket // the tickets of the backend that currently serves the request
+	keys           *keycheck.Check  // nil unless key limits are charged too
+	pricer         Pricer           // nil unless the request calls a language model
+	forecast       *forecast.Call   // likewise
 	sentAt         int64
 	now            func() int64
 	log            *slog.Logger
@@ -60,15 +59,15 @@ type Measurement struct {
 	ended       bool
 	turns       llm.Usage // the usage of a WebSocket session that has been charged to its key limits
 	overdrawn   bool      // the WebSocket session's usage has exhausted a key limit
-	interrupted bool      // see billstate.Call.Interrupted
+	interrupted bool      // see cost.Call.Interrupted
 }
 
 // chargeMeter measures the cost of one charge.
 type chargeMeter struct {
 	*cost.Meter
 	variable *VariableCost
-	ticket   *admit.Ticket
-	call     *billstate.Call // the call state of the cost.Bill that admitted this charge
+	ticket   *enforce.Ticket
+	call     *cost.Call // the call state of the cost.Bill that admitted this charge
 }
 
 // measure makes the admission decision for a bill from its estimates, and returns nil if the bill
@@ -76,7 +75,7 @@ type chargeMeter struct {
 // handler reads the bill's tickets.
 func (b *Biller) measure(bill *Bill, r *http.Request) *Measurement {
 	own, tickets := &cost.Bill{Tariffs: make([]*cost.Tariff, len(bill.charges))}, slices.Clone(bill.tickets())
-	*billstate.Tickets(own), billstate.CallOf(own).Request = tickets, bill.Model.Request
+	own.Tickets, own.Call.Request = tickets, bill.Model.Request
 	for i, c := range bill.charges {
 		if c.Variable != nil {
 			own.Tariffs[i] = c.Variable.estimates
@@ -93,7 +92,7 @@ func (b *Biller) measure(bill *Bill, r *http.Request) *Measurement {
 	m.backendTickets = tickets[m.common:]
 	for i, meter := range own.Meters {
 		if meter != nil {
-			m.meters = append(m.meters, chargeMeter{meter, bill.charges[i].Variable, &tickets[i], billstate.CallOf(own)})
+			m.meters = append(m.meters, chargeMeter{meter, bill.charges[i].Variable, &tickets[i], &own.Call})
 		}
 	}
 	return m
@@ -366,7 +365,7 @@ func (m *Measurement) endMeter(now int64, one chargeMeter, e cost.Ending) cost.O
 
 // waiveFixed waives the caller's charge for each ticket that has a fixed cost, and therefore no
 // meter.
-func (m *Measurement) waiveFixed(now int64, tickets []admit.Ticket) {
+func (m *Measurement) waiveFixed(now int64, tickets []enforce.Ticket) {
 	for i := range tickets {
 		if t := &tickets[i]; !m.measures(t) {
 			t.Waive(now, t.Request.Cost)
@@ -375,6 +374,6 @@ func (m *Measurement) waiveFixed(now int64, tickets []admit.Ticket) {
 }
 
 // measures reports whether a ticket has a meter. m may be nil.
-func (m *Measurement) measures(t *admit.Ticket) bool {
+func (m *Measurement) measures(t *enforce.Ticket) bool {
 	return m != nil && slices.ContainsFunc(m.meters, func(one chargeMeter) bool { return one.ticket == t })
 }

@@ -3,7 +3,7 @@ package charging
 import (
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/waiting"
@@ -51,12 +51,12 @@ func (q Queued) AppendSupplies(to []queue.Supply) []queue.Supply {
 }
 
 // Lead implements [waiting.Budgets].
-func (q Queued) Lead(w *admit.Wait, o admit.Outlook, waited time.Duration) queue.AttemptResult {
+func (q Queued) Lead(w *enforce.Wait, o enforce.Outlook, waited time.Duration) queue.AttemptResult {
 	return w.Lead(q.Bill.Decided, q.Bill.tickets(), o, waited)
 }
 
 // EndWait implements [waiting.Budgets].
-func (q Queued) EndWait() { q.Bill.setMode(admit.Mode{}) }
+func (q Queued) EndWait() { q.Bill.setMode(enforce.Mode{}) }
 
 // RefuseFor implements [waiting.Budgets].
 func (q Queued) RefuseFor(short queue.Shortfall) bool {
@@ -78,7 +78,7 @@ func (q Queued) refuseTickets(short queue.Shortfall) bool {
 			tickets[i].UseLatest()
 		}
 		bill.Decided, bill.queueDelay = q.Biller.now(), short.Wait
-		admit.RefuseAll(bill.Decided, tickets, by, cause.Cause(short.Cause))
+		enforce.RefuseAll(bill.Decided, tickets, by, cause.Cause(short.Cause))
 		return true
 	}
 	return false

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/httpserver"
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/tokenwait"
 	"github.com/subak-io/subak/enforce/internal/waiting"
@@ -107,7 +107,7 @@ func (q *queuedPrediction) Try(attempt keycheck.Attempt) waiting.Outcome {
 		tickets[i].UseLatest()
 	}
 	q.bill.Decided = q.biller.now()
-	if admit.DecideAll(q.bill.Decided, tickets) {
+	if enforce.DecideAll(q.bill.Decided, tickets) {
 		return waiting.Decided
 	}
 	return waiting.Refused

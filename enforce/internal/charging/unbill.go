@@ -1,6 +1,6 @@
 package charging
 
-import "github.com/subak-io/subak/enforce/internal/admit"
+import "github.com/subak-io/subak/enforce"
 
 // A request that no backend has received is in no allowance and in no tenant's usage. It stays charged
 // to all rates, which therefore still limit a flood at a dead backend.
@@ -16,7 +16,7 @@ func (b *Biller) Unbill(bill *Bill, m *Measurement) {
 }
 
 // unbillFixed unbills each ticket that has no meter. m may be nil.
-func (m *Measurement) unbillFixed(now int64, tickets []admit.Ticket) {
+func (m *Measurement) unbillFixed(now int64, tickets []enforce.Ticket) {
 	for i := range tickets {
 		if t := &tickets[i]; !m.measures(t) {
 			t.Unbill(now, t.Request.Cost)

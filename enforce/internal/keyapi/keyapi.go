@@ -8,8 +8,8 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
-	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/binding"
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
@@ -101,7 +101,7 @@ func (t *Result) OutlastedBy(budget *binding.Limit) bool {
 // Or replaces this result by other, the result of another limit for the same request, if other is
 // more restrictive.
 func (t *Result) Or(other Result) {
-	if other.Answers != nil && (t.Answers == nil || admit.Binds(&other.Limit, other.Cost, &t.Limit, t.Cost)) {
+	if other.Answers != nil && (t.Answers == nil || enforce.Binds(&other.Limit, other.Cost, &t.Limit, t.Cost)) {
 		*t = other
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/incoming"
@@ -89,7 +90,7 @@ func (g *gateway) setBackends(hosts ...string) {
 // measure charges requests to the budget tokens, of 1,000 units a second.
 func (g *gateway) measure(m cost.Measure) {
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
-	l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: 1000 * allocator.Unit, Classes: []allocator.Rate{1000 * allocator.Unit}}})
+	l.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: 1000 * allocator.Unit, Classes: []allocator.Rate{1000 * allocator.Unit}}})
 	l.SetWritten(enforce.Written{Limit: 1000 * allocator.Unit, Unit: "tokens"})
 	terms := charging.Terms{Budget: "tokens", Class: "all", Rule: cost.Rule{Cost: 100, Max: 5000, Measure: m}}
 	g.charges = []charging.Charge{{To: g.Biller.Class("tokens", "all", l, 0), Cost: 100, Variable: g.Biller.VariableCost(terms)}}

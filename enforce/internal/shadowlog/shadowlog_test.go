@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/tokenwait"
 	"github.com/subak-io/subak/internal/accesslog"
@@ -17,7 +17,7 @@ import (
 
 // predict returns a prediction that ends with the given cause after a second.
 func predict(why cause.Cause) *tokenwait.Prediction {
-	p, request := new(tokenwait.Prediction), []admit.Ticket{{Limiter: new(admit.Limiter), Request: admit.Request{Name: "acme", Cost: 7}}}
+	p, request := new(tokenwait.Prediction), []enforce.Ticket{{Limiter: new(enforce.Limiter), Request: enforce.Request{Name: "acme", Cost: 7}}}
 	p.Add(request, tokenwait.Source{Budget: "predicted", Class: "low"})
 	p.Start(request, func() bool { return false }, func() {
 		time.Sleep(time.Second)

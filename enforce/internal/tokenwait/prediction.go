@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/internal/queue"
 )
@@ -20,7 +20,7 @@ import (
 // neither delay nor evict a request. That queue bounds their number.
 type Prediction struct {
 	// Tickets belong to the wait until it ends, and then to the functions passed to Then.
-	Tickets []admit.Ticket
+	Tickets []enforce.Ticket
 	sources []Source // by ticket
 
 	mu    sync.Mutex // guards what follows, and is held while the functions run
@@ -36,14 +36,14 @@ type Source struct {
 }
 
 // Add adds a copy of one of the request's tickets, which must be neither paid nor counted.
-func (p *Prediction) Add(request []admit.Ticket, s Source) {
+func (p *Prediction) Add(request []enforce.Ticket, s Source) {
 	p.Tickets = append(p.Tickets, request[s.Index].Detach())
 	p.sources = append(p.sources, s)
 }
 
 // Fetch starts a wait for tokens from peers of at most call.Most. Its result is that of Start.
-func (p *Prediction) Fetch(request []admit.Ticket, q *queue.Queue, call queue.Call, now func() int64) (refused bool) {
-	var wait admit.Wait
+func (p *Prediction) Fetch(request []enforce.Ticket, q *queue.Queue, call queue.Call, now func() int64) (refused bool) {
+	var wait enforce.Wait
 	try := func() (done bool) {
 		_, done = wait.Decide(now(), p.Tickets, func() time.Duration { return call.Most })
 		return done
@@ -53,7 +53,7 @@ func (p *Prediction) Fetch(request []admit.Ticket, q *queue.Queue, call queue.Ca
 
 // Start makes the first attempt, and unless that is final, calls wait in a new goroutine. It reports whether
 // the tickets were refused on arrival. Otherwise it removes the provisional causes from the request's tickets.
-func (p *Prediction) Start(request []admit.Ticket, first func() (done bool), wait func()) (refused bool) {
+func (p *Prediction) Start(request []enforce.Ticket, first func() (done bool), wait func()) (refused bool) {
 	if first() {
 		p.end()
 		if p.Refused() {
@@ -103,7 +103,7 @@ func (p *Prediction) Refused() bool {
 }
 
 // Refusal returns a ticket for which Refused is true, or nil.
-func (p *Prediction) Refusal() (*admit.Ticket, Source) {
+func (p *Prediction) Refusal() (*enforce.Ticket, Source) {
 	for i := range p.Tickets {
 		if t := &p.Tickets[i]; t.Refuses() {
 			return t, p.sources[i]
@@ -113,10 +113,10 @@ func (p *Prediction) Refusal() (*admit.Ticket, Source) {
 }
 
 // Correct charges the costs that the request's tickets have now, if and when the copies are admitted.
-func (p *Prediction) Correct(request []admit.Ticket, now func() int64) {
+func (p *Prediction) Correct(request []enforce.Ticket, now func() int64) {
 	costs := make([]int64, len(p.sources))
 	for i, s := range p.sources {
 		costs[i] = request[s.Index].Request.Cost
 	}
-	p.Then(func() { admit.AdjustAll(now(), p.Tickets, costs) })
+	p.Then(func() { enforce.AdjustAll(now(), p.Tickets, costs) })
 }

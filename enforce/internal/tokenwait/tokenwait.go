@@ -1,4 +1,4 @@
-// Package tokenwait blocks a goroutine while its request waits for tokens. [admit.Wait]
+// Package tokenwait blocks a goroutine while its request waits for tokens. [enforce.Wait]
 // makes every decision of that wait. This package adds the timers, the order of the requests, and the
 // caller's context.
 package tokenwait
@@ -7,14 +7,14 @@ import (
 	"context"
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/queue"
 )
 
 // Block queues a request whose first attempt has begun the wait w, and calls try whenever it is the
 // request's turn. When Block returns, the request has been counted and is no longer registered. If ctx
 // has ended, the outcome of the latest attempt stands.
-func Block(ctx context.Context, q *queue.Queue, call queue.Call, w *admit.Wait, try func() (done bool)) queue.EndReason {
+func Block(ctx context.Context, q *queue.Queue, call queue.Call, w *enforce.Wait, try func() (done bool)) queue.EndReason {
 	defer w.End() // in case try panics
 	call.Most = w.Most()
 	ending, _ := q.Wait(ctx, call, func(depth queue.Depth) queue.AttemptResult {
@@ -38,7 +38,7 @@ func Block(ctx context.Context, q *queue.Queue, call queue.Call, w *admit.Wait, 
 
 // Call describes a request with at least one ticket to the queue. pool must identify the tickets'
 // classes by name, so that the request keeps its position when the limiters are replaced.
-func Call(pool uint64, ts []admit.Ticket) queue.Call {
+func Call(pool uint64, ts []enforce.Ticket) queue.Call {
 	first := &ts[0].Request
 	call := queue.Call{LaneKey: queue.LaneKey{Pool: pool, Tenant: first.Tenant, PoolIsFair: true}, Class: first.Class}
 	for i := range ts {
@@ -48,12 +48,12 @@ func Call(pool uint64, ts []admit.Ticket) queue.Call {
 	return call
 }
 
-// Left returns the time until ctx's deadline, or admit.FetchWaitMax if it has none.
+// Left returns the time until ctx's deadline, or enforce.FetchWaitMax if it has none.
 func Left(ctx context.Context) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
 		return time.Until(deadline)
 	}
-	return admit.FetchWaitMax
+	return enforce.FetchWaitMax
 }
 
 // BeforeResponse is Left for a server. Like a key limit, it leaves a third of the time until the

@@ -10,9 +10,10 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/tokenwait"
+	"github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/internal/queue"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
@@ -23,13 +24,13 @@ func now() int64 { return time.Now().UnixNano() }
 func empty(cfg enforce.LimiterConfig, rate allocator.Rate) *enforce.Limiter {
 	cfg.Classes, rate = 1, rate*allocator.Unit
 	l := enforce.NewLimiter(cfg, now())
-	l.SetSchedule(now(), []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
+	l.Schedule().Set(now(), []bucket.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
 	l.Savings().AllowWaiting(0, sharedbucket.WaitLimit{All: 100})
 	return l
 }
 
-func ticketOf(l *enforce.Limiter, cost int64) admit.Ticket {
-	return admit.Ticket{Limiter: admit.Of(l), Request: admit.Request{Cost: cost, Tenant: 7}}
+func ticketOf(l *enforce.Limiter, cost int64) enforce.Ticket {
+	return enforce.Ticket{Limiter: l, Request: enforce.Request{Cost: cost, Tenant: 7}}
 }
 
 func countsOf(l *enforce.Limiter) enforce.Counts {
@@ -62,8 +63,8 @@ func TestHoweverAWaitEndsTheRequestIsCountedOnceAndNoLongerRegistered(t *testing
 					map[string]func(){"cancel": cancel, "stop": func() { close(stop) }}[c.interrupt]()
 				})
 			}
-			var w admit.Wait
-			ts := []admit.Ticket{ticketOf(l, 1)}
+			var w enforce.Wait
+			ts := []enforce.Ticket{ticketOf(l, 1)}
 			try := func() bool {
 				_, done := w.Decide(now(), ts, func() time.Duration { return most })
 				return done
@@ -78,8 +79,8 @@ func TestHoweverAWaitEndsTheRequestIsCountedOnceAndNoLongerRegistered(t *testing
 }
 
 func TestACallHasAllCostsAndIsFairOnlyIfEveryClassIs(t *testing.T) {
-	fair, plain := ticketOf(empty(enforce.LimiterConfig{Fair: []*enforce.FairConfig{{Keys: 4}}}, 1), 2), ticketOf(empty(enforce.LimiterConfig{}, 1), 2)
-	for i, ts := range [][]admit.Ticket{{fair, fair}, {fair, plain}, {plain, fair}} {
+	fair, plain := ticketOf(empty(enforce.LimiterConfig{Fair: []*tenant.FairConfig{{Keys: 4}}}, 1), 2), ticketOf(empty(enforce.LimiterConfig{}, 1), 2)
+	for i, ts := range [][]enforce.Ticket{{fair, fair}, {fair, plain}, {plain, fair}} {
 		if got := tokenwait.Call(5, ts); got.Cost != 4 || got.LaneKey != (queue.LaneKey{Pool: 5, Tenant: 7, PoolIsFair: i == 0}) {
 			t.Errorf("call %d: got %+v", i, got)
 		}
@@ -91,7 +92,7 @@ func TestAWaitLeavesTimeBeforeTheDeadline(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
 		defer cancel()
 		got := []time.Duration{tokenwait.BeforeResponse(ctx), tokenwait.BeforeSending(tokenwait.Left(ctx)), tokenwait.BeforeResponse(t.Context())}
-		if want := []time.Duration{4 * time.Second, 3 * time.Second, admit.FetchWaitMax}; !slices.Equal(got, want) {
+		if want := []time.Duration{4 * time.Second, 3 * time.Second, enforce.FetchWaitMax}; !slices.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 	})
@@ -111,7 +112,7 @@ func TestAPredictionReportsWhatEnforcementWouldHaveDoneWithoutDelayingItsRequest
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			l, began := empty(enforce.LimiterConfig{Shadow: true}, c.rate), time.Now()
-			request := []admit.Ticket{{}, ticketOf(l, c.cost)}
+			request := []enforce.Ticket{{}, ticketOf(l, c.cost)}
 			request[1].Defers = true
 			request[1].Decide(now())
 			var p tokenwait.Prediction

@@ -3,7 +3,7 @@ package waiting
 import (
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/queue"
 )
 
@@ -14,8 +14,8 @@ type Budgets interface {
 	AppendNeeds([]queue.Need) []queue.Need
 	// AppendSupplies appends an upper bound on the future admissions of each limit that AppendNeeds names.
 	AppendSupplies([]queue.Supply) []queue.Supply
-	// Lead calls [admit.Wait.Lead] with the tickets of the latest attempt.
-	Lead(w *admit.Wait, o admit.Outlook, waited time.Duration) queue.AttemptResult
+	// Lead calls [enforce.Wait.Lead] with the tickets of the latest attempt.
+	Lead(w *enforce.Wait, o enforce.Outlook, waited time.Duration) queue.AttemptResult
 	// EndWait is called when the request has left the queue.
 	EndWait()
 	// RefuseFor counts a refusal without an attempt. It returns false if the shortfall concerns none of the budgets.
@@ -28,7 +28,7 @@ func (noBudgets) AppendNeeds(to []queue.Need) []queue.Need { return to }
 
 func (noBudgets) AppendSupplies(to []queue.Supply) []queue.Supply { return to }
 
-func (noBudgets) Lead(*admit.Wait, admit.Outlook, time.Duration) queue.AttemptResult {
+func (noBudgets) Lead(*enforce.Wait, enforce.Outlook, time.Duration) queue.AttemptResult {
 	return queue.AttemptResult{}
 }
 

@@ -3,7 +3,7 @@ package waiting
 import (
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 )
 
@@ -20,7 +20,7 @@ type Refusal struct {
 	ByKey bool
 	// Budgets has the prospects at the request's budgets. With ByKey, it is zero unless they would have
 	// refused the request for even longer.
-	Budgets admit.Outlook
+	Budgets enforce.Outlook
 	// Cold is set if the node has just started, and has no share yet.
 	Cold bool
 }
@@ -38,12 +38,12 @@ func (r Refusal) Remaining(maxWait, waited time.Duration) time.Duration {
 	return limit - waited
 }
 
-func (r Refusal) outlook(waited time.Duration) admit.Outlook {
+func (r Refusal) outlook(waited time.Duration) enforce.Outlook {
 	if !r.ByKey {
 		o := r.Budgets
 		o.Cold = r.Cold
 		return o
 	}
 	earliest, expected, never := r.Keys.Outlook(waited)
-	return admit.Outlook{OwnLimit: true, Earliest: max(earliest, r.Budgets.Earliest), Expected: expected, Never: never || r.Budgets.Never}
+	return enforce.Outlook{OwnLimit: true, Earliest: max(earliest, r.Budgets.Earliest), Expected: expected, Never: never || r.Budgets.Never}
 }

@@ -9,7 +9,7 @@
 //  1. It adds the request to its node's queue (package queue), and announces it to the other nodes at which
 //     requests wait for the same keys.
 //  2. Whenever it is the request's turn, it has the frontend make another attempt.
-//  3. After each refusal, it registers the request for tokens from peers ([admit.Wait]). It also passes to
+//  3. After each refusal, it registers the request for tokens from peers ([enforce.Wait]). It also passes to
 //     the queue the time of the next attempt, and the most that the limits can admit from now on.
 //  4. If the request is not admitted, it has the refusal counted: by a final attempt, or without one if the
 //     queue has predicted that the request cannot be admitted in time.
@@ -29,7 +29,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/internal/queue"
 )
@@ -75,7 +75,7 @@ type Wait struct {
 	Gauge *atomic.Int64
 
 	attempt keycheck.Attempt // the next one in the queue
-	tokens  admit.Wait
+	tokens  enforce.Wait
 	decided bool
 }
 
@@ -164,7 +164,7 @@ func (w *Wait) takeTurn(ctx context.Context, depth queue.Depth) queue.AttemptRes
 	case Hopeless:
 		return queue.AttemptResult{Done: true}
 	case Busy:
-		return queue.AttemptResult{Shared: true, RetryAfter: admit.FetchPoll}
+		return queue.AttemptResult{Shared: true, RetryAfter: enforce.FetchPoll}
 	default:
 		return w.planRetry(ctx, w.Request.Refusal())
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
-	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/waiting"
@@ -43,7 +43,7 @@ func newFrontend(rate allocator.Rate) *frontend {
 }
 
 func (f *frontend) setRate(rate allocator.Rate) {
-	f.limiter.SetSchedule(now(), []enforce.Step{{Until: math.MaxInt64, Total: rate * allocator.Unit, Classes: []allocator.Rate{rate * allocator.Unit}}})
+	f.limiter.Schedule().Set(now(), []bucket.Step{{Until: math.MaxInt64, Total: rate * allocator.Unit, Classes: []allocator.Rate{rate * allocator.Unit}}})
 }
 
 // limitKeys allows each key one request a minute.
@@ -58,7 +58,7 @@ type request struct {
 	*frontend
 	key      string
 	outcome  waiting.Outcome // replaces Refused
-	tickets  []admit.Ticket
+	tickets  []enforce.Ticket
 	check    *keycheck.Check
 	byKey    bool
 	attempts []keycheck.Attempt
@@ -72,11 +72,11 @@ func (r *request) Try(a keycheck.Attempt) waiting.Outcome {
 		_ = r.check.AddCall(keycheck.Call{Limit: "per-key", Cost: 1}, []string{r.key})
 	}
 	r.byKey = !r.check.Pay(context.Background(), a)
-	admit.Mode{Waits: a.WillRetry(), Queued: a.IsRetry()}.Apply(r.tickets)
+	enforce.Mode{Waits: a.WillRetry(), Queued: a.IsRetry()}.Apply(r.tickets)
 	if r.byKey {
 		return r.outcome
 	}
-	admitted := admit.DecideAll(now(), r.tickets)
+	admitted := enforce.DecideAll(now(), r.tickets)
 	r.check.Finish(admitted)
 	if admitted {
 		return waiting.Decided
@@ -87,34 +87,34 @@ func (r *request) Try(a keycheck.Attempt) waiting.Outcome {
 func (r *request) Refusal() waiting.Refusal {
 	refusal := waiting.Refusal{Keys: r.check, ByKey: r.byKey, Cold: r.queue.Cold()}
 	if !r.byKey {
-		refusal.Budgets = admit.OutlookOf(now(), r.tickets)
+		refusal.Budgets = enforce.OutlookOf(now(), r.tickets)
 	}
 	return refusal
 }
 
 func (r *request) AppendNeeds(to []queue.Need) []queue.Need {
-	return append(to, admit.Needs(r.tickets)...)
+	return append(to, enforce.Needs(r.tickets)...)
 }
 
 func (r *request) AppendSupplies(to []queue.Supply) []queue.Supply {
 	return r.tickets[0].AppendSupplies(to, now())
 }
 
-func (r *request) Lead(w *admit.Wait, o admit.Outlook, waited time.Duration) queue.AttemptResult {
+func (r *request) Lead(w *enforce.Wait, o enforce.Outlook, waited time.Duration) queue.AttemptResult {
 	return w.Lead(now(), r.tickets, o, waited)
 }
 
 func (r *request) EndWait() {}
 
 func (r *request) RefuseFor(short queue.Shortfall) bool {
-	admit.Mode{}.Apply(r.tickets)
-	admit.RefuseAll(now(), r.tickets, 0, cause.Cause(short.Cause))
+	enforce.Mode{}.Apply(r.tickets)
+	enforce.RefuseAll(now(), r.tickets, 0, cause.Cause(short.Cause))
 	return true
 }
 
 // run makes a request's first attempt, and lets it wait with the given settings if that is refused.
 func (f *frontend) run(ctx context.Context, r *request, w *waiting.Wait) waiting.Result {
-	r.frontend, r.tickets = f, []admit.Ticket{{Limiter: admit.Of(f.limiter), Request: admit.Request{Cost: 1}}}
+	r.frontend, r.tickets = f, []enforce.Ticket{{Limiter: f.limiter, Request: enforce.Request{Cost: 1}}}
 	if r.Try(keycheck.Attempt{Kind: keycheck.First}) == waiting.Decided {
 		return waiting.Result{Decided: true}
 	}
@@ -282,13 +282,13 @@ func TestARequestMayWaitForTheLongestOfItsReasons(t *testing.T) {
 	}{
 		"configured":             {waiting.Refusal{}, 3 * s, 2 * s},
 		"its time is over":       {waiting.Refusal{}, s / 2, 0},
-		"a fetch":                {waiting.Refusal{Budgets: admit.Outlook{FetchWait: 5 * s}}, 3 * s, 4 * s},
+		"a fetch":                {waiting.Refusal{Budgets: enforce.Outlook{FetchWait: 5 * s}}, 3 * s, 4 * s},
 		"a cold node":            {waiting.Refusal{Cold: true}, 0, 3 * s},
 		"longer than that":       {waiting.Refusal{Cold: true}, 9 * s, 8 * s},
 		"a key at a cold node":   {waiting.Refusal{Cold: true, ByKey: true}, 0, 0},
 		"a key":                  {waiting.Refusal{ByKey: true}, 3 * s, 2 * s},
-		"a key and an allowance": {waiting.Refusal{ByKey: true, Budgets: admit.Outlook{Earliest: time.Hour}}, 3 * s, 0},
-		"a key and a huge cost":  {waiting.Refusal{ByKey: true, Budgets: admit.Outlook{Never: true}}, 3 * s, 0},
+		"a key and an allowance": {waiting.Refusal{ByKey: true, Budgets: enforce.Outlook{Earliest: time.Hour}}, 3 * s, 0},
+		"a key and a huge cost":  {waiting.Refusal{ByKey: true, Budgets: enforce.Outlook{Never: true}}, 3 * s, 0},
 	} {
 		if got := c.refusal.Remaining(c.max, s); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)

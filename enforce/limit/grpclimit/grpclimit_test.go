@@ -21,6 +21,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/enforce/limit/grpclimit"
 	"github.com/subak-io/subak/internal/base/memnet"
@@ -46,7 +47,7 @@ func newClass(t *testing.T) (*limit.Class, *clock, *limit.Set) {
 	c := &clock{}
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
 	r := 10 * allocator.Unit
-	l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r}}})
+	l.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r}}})
 	c.at.Store(int64(1001 * time.Millisecond)) // an extra millisecond, because earned tokens are rounded down
 	s := limit.NewSet(limit.Config{Limits: limits{l}, Now: c.now})
 	class, err := s.Class("origin", "rpc")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/enforce/limit/grpclimit"
 	"github.com/subak-io/subak/internal/adapt"
@@ -22,7 +23,7 @@ import (
 
 func TestUnaryCallsAreReportedToABudgetWithAdapt(t *testing.T) {
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
-	l.SetSchedule(0, []enforce.Step{{Until: 1 << 62, Total: 10 * allocator.Unit, Classes: []allocator.Rate{10 * allocator.Unit}}})
+	l.Schedule().Set(0, []bucket.Step{{Until: 1 << 62, Total: 10 * allocator.Unit, Classes: []allocator.Rate{10 * allocator.Unit}}})
 	class, _ := limit.NewSet(limit.Config{Limits: limits{l}, Now: func() int64 { return 1 << 40 }}).Class("origin", "rpc")
 	judge, cfg := adapttest.Adapt(l.Origin()), grpclimit.Config{Class: class}
 	for _, code := range []codes.Code{codes.OK, codes.ResourceExhausted, codes.NotFound, codes.Canceled} {
@@ -51,7 +52,7 @@ func TestAClientPausesForTheDelayOfAnError(t *testing.T) {
 		"no delay":  {plain, nil, adapttest.Throttles},
 	} {
 		l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
-		l.SetSchedule(0, []enforce.Step{{Until: 1 << 62, Total: 10 * allocator.Unit, Classes: []allocator.Rate{10 * allocator.Unit}}})
+		l.Schedule().Set(0, []bucket.Step{{Until: 1 << 62, Total: 10 * allocator.Unit, Classes: []allocator.Rate{10 * allocator.Unit}}})
 		class, _ := limit.NewSet(limit.Config{Limits: limits{l}, Now: func() int64 { return 1 << 40 }}).Class("origin", "rpc")
 		judge, intercept := adapttest.Adapt(l.Origin()), grpclimit.Config{Class: class}.UnaryClient()
 		for range adapttest.RefusalsForAPause {

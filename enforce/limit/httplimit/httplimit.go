@@ -217,7 +217,7 @@ func (m *middleware) reportKeyRefusal(r *http.Request, key *keyapi.Result) {
 	if m.cfg.Refused == nil || key.Problem != "" {
 		return
 	}
-	d := limit.Decision{Verdict: enforce.Verdict{Reason: enforce.Reason(key.Limit.Cause.Reason()), From: -1}}
+	d := limit.Decision{Verdict: enforce.Verdict{Reason: enforce.Reason(key.Limit.Cause.Reason()), From: -1, Cause: key.Limit.Cause}}
 	binding.SetKeyRefusal(&d, binding.KeyRefusal{Name: key.Name, Limit: key.Limit})
 	m.cfg.Refused(r, d)
 }

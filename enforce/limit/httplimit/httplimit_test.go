@@ -15,6 +15,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/enforce/limit/httplimit"
@@ -32,7 +33,7 @@ func newFixture() *fixture {
 	const full = 1_001_000_000 // an extra millisecond, because earned tokens are rounded down
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2, Clients: -1}, 0)
 	each := 10 * allocator.Unit
-	l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: 2 * each, Classes: []allocator.Rate{each, each}}})
+	l.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: 2 * each, Classes: []allocator.Rate{each, each}}})
 	w := &fixture{budgets: gate.Budgets{{Name: "origin", Classes: []string{"high", "low"}, Limiter: l}}, now: func() int64 { return full }}
 	w.set = limit.NewSet(limit.Config{Limits: w.budgets, Now: w.now})
 	return w

@@ -17,6 +17,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/enforce/limit/grpclimit"
 	"github.com/subak-io/subak/enforce/limit/httplimit"
@@ -36,7 +37,7 @@ func (o oneLimiter) Limiter(string, string) (*enforce.Limiter, int, bool) { retu
 // classOf returns a class that has the given number of tokens, and earns no more.
 func classOf(t *testing.T, tokens allocator.Rate) *limit.Class {
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
-	l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: tokens * allocator.Unit, Classes: []allocator.Rate{tokens * allocator.Unit}}})
+	l.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: tokens * allocator.Unit, Classes: []allocator.Rate{tokens * allocator.Unit}}})
 	class, err := limit.NewSet(limit.Config{Limits: oneLimiter{l}, Now: func() int64 { return int64(time.Minute) }}).Class("origin", "all")
 	if err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/enforce/limit/grpclimit"
 	"github.com/subak-io/subak/enforce/limit/httplimit"
@@ -18,7 +19,7 @@ import (
 func TestAKeysRefusalNamesAClassThatRefusesForLonger(t *testing.T) {
 	const rate = allocator.Unit / 200
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
-	l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
+	l.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
 	class, err := limit.NewSet(limit.Config{Limits: oneLimiter{l}, Now: func() int64 { return int64(time.Hour) }}).Class("origin", "all")
 	if err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/dryrun"
 	"github.com/subak-io/subak/internal/gateway/objects"
@@ -192,9 +193,9 @@ func (ls *limiters) Limiter(budget, class string) (*enforce.Limiter, int, bool) 
 	if ls.built[budget] == nil {
 		settings := enforce.LimiterConfig{Classes: len(classes), Clients: -1, Cores: 1}
 		for _, c := range classes {
-			var fair *enforce.FairConfig
+			var fair *tenant.FairConfig
 			if c.Tenants != nil && c.Tenants.Fair {
-				fair = &enforce.FairConfig{Keys: 1}
+				fair = &tenant.FairConfig{Keys: 1}
 			}
 			settings.Fair = append(settings.Fair, fair)
 		}

@@ -42,7 +42,7 @@ func (v *view) budgetStatus(b *core.Budget, withCells bool) api.Budget {
 		s.LargestCost = b.LargestCost()
 	}
 	shares := make([]allocator.Rate, b.Classes())
-	s.Share = Units(b.Limiter.ShareWithCarved(v.Now, shares))
+	s.Share = Units(b.Limiter.Schedule().ShareWithDelegated(v.Now, shares))
 	counts := make([]enforce.Counts, b.Classes())
 	b.Limiter.Counts(counts)
 	nodes := len(b.Total)
@@ -91,7 +91,7 @@ func (v *view) shares(b *core.Budget, unlowered []int) []float64 {
 		}
 	}
 	if i := v.Core.Position(); i >= 0 {
-		shares[i] = Units(b.Limiter.ShareWithCarved(v.Now, nil))
+		shares[i] = Units(b.Limiter.Schedule().ShareWithDelegated(v.Now, nil))
 	}
 	return shares
 }
@@ -172,7 +172,7 @@ func Shares(now int64, budgets gate.Budgets) api.Shares {
 	s := api.Shares{Time: time.Now(), Budgets: []api.Share{}}
 	for _, b := range budgets {
 		rates := make([]allocator.Rate, len(b.Classes))
-		share := api.Share{Name: b.Name, Total: Units(b.Limiter.ShareWithCarved(now, rates)), Classes: make([]float64, len(rates))}
+		share := api.Share{Name: b.Name, Total: Units(b.Limiter.Schedule().ShareWithDelegated(now, rates)), Classes: make([]float64, len(rates))}
 		for k, r := range rates {
 			share.Classes[k] = Units(r)
 		}

@@ -51,7 +51,7 @@ func (v *view) explain(budgetName, class, node string) (api.Explanation, error) 
 	}
 	if i == c.Position() {
 		shares := make([]allocator.Rate, b.Classes())
-		b.Limiter.ShareWithCarved(v.Now, shares)
+		b.Limiter.Schedule().ShareWithDelegated(v.Now, shares)
 		e.Share = Units(shares[k])
 		e.Words = append(e.Words, refusalWords(b, k, v.Now)...)
 	}

@@ -197,7 +197,7 @@ func budgetFamilies() []Family[Scrape] {
 		class("class_share_rate", "Rate that this node enforces for the class, units per second.", func(k *api.Class) float64 { return k.Share }),
 		NewFamily("carve_short_total", "Times the node's share fell below the quotas assigned to Envoys. Should stay 0.", func(s *Scrape, add Add) {
 			for _, b := range s.Limiters {
-				add(float64(b.Limiter.CarveShort()), b.Name)
+				add(float64(b.Limiter.Schedule().Short()), b.Name)
 			}
 		}, "budget"),
 	}

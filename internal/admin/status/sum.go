@@ -37,7 +37,7 @@ func (v *view) contribution(b *core.Budget, i int) contribution {
 	m := &v.ledger.Members[i]
 	if m.Self {
 		own := &v.ledger.Budgets[b.Index]
-		return contributionOf(max(b.Limiter.ShareWithCarved(v.Now, nil)-own.Borrowed, 0)+own.Lent, max(own.Ceiling, own.Lent))
+		return contributionOf(max(b.Limiter.Schedule().ShareWithDelegated(v.Now, nil)-own.Borrowed, 0)+own.Lent, max(own.Ceiling, own.Lent))
 	}
 	if m.Epoch != v.ledger.Epoch { // under another epoch, the row may list the budgets in another order
 		return contribution{ceiling: b.View.Ceilings[i]}

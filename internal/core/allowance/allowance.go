@@ -1,6 +1,6 @@
 // Package allowance enforces totals per day or per month, such as 2M/month, across all nodes.
 // Package core drives it every tick and carries its messages. Requests spend from a purse
-// (enforce.Purse), a local counter that this package refills.
+// (bucket.Purse), a local counter that this package refills.
 //
 // # Model
 //
@@ -70,7 +70,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/base/calendar"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -107,7 +107,7 @@ func (r Roster) hash() uint64 { return xxhash.Sum64String(strings.Join(r.Names, 
 type Budget struct {
 	Name       string
 	Allowances []epoch.Allowance
-	Enforced   *enforce.Allowance
+	Enforced   *bucket.Allowance
 	Cost       int64 // cost of a large request, in units
 	MaxUnits   int64 // units that the budget's rate limit admits within Lookahead
 	// RisesAtOnce lets a higher allowance apply before its epoch is in force. It is not set in a trial.
@@ -331,7 +331,7 @@ func (b *Tracker) pruneEndedOnce() {
 func (b *Tracker) install(now int64, wall time.Time) {
 	open := b.open
 	for _, budget := range b.budgets {
-		windows := make([]enforce.Window, len(budget.Allowances))
+		windows := make([]bucket.Window, len(budget.Allowances))
 		for i := range windows {
 			for n, t := range open[:2] {
 				windows[i][n].Purse, windows[i][n].Until = &t.purse, now+int64(t.end().Sub(wall))

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/base/calendar"
 	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/model/epoch"
@@ -67,7 +67,7 @@ func (l *testCluster) start(m *member) {
 
 func (l *testCluster) configure(m *member) {
 	m.SetCalendar(m.calendar)
-	m.Configure([]Budget{{"b", []epoch.Allowance{{Amount: l.amount, Per: calendar.Month}}, &enforce.Allowance{}, 1, 1e6, false}}, Roster{Names: l.roster})
+	m.Configure([]Budget{{"b", []epoch.Allowance{{Amount: l.amount, Per: calendar.Month}}, &bucket.Allowance{}, 1, 1e6, false}}, Roster{Names: l.roster})
 	l.step(m)
 }
 

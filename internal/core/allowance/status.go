@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/base/calendar"
 )
 
@@ -59,7 +59,7 @@ func (b *Tracker) updatePurseTotals(t *table) {
 	// Compute the cluster's unspent units, excluding those that this node's requests can already
 	// spend (its purse).
 	unspent := t.Amount - t.corrected(b.reported(t)-t.votes[b.self].spent+t.issued)
-	t.purse.SetWhole(enforce.Whole{
+	t.purse.SetWhole(bucket.Whole{
 		Per: string(t.Per), Amount: cmp.Or(t.Amount, t.adoptedAmount), Length: t.end().Sub(t.Start), Outside: max(unspent, 0),
 		Sure: t.synced && t.Amount == t.adoptedAmount && b.settled() && b.allReported(t),
 	})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 )
 
 func TestEveryNodeNamesTheEndOfTheWindowSoonAfterTheLastUnitIsSpent(t *testing.T) {
@@ -23,8 +24,8 @@ func TestEveryNodeNamesTheEndOfTheWindowSoonAfterTheLastUnitIsSpent(t *testing.T
 		l.rounds(maxRounds, l.nodes, 0)
 		for _, m := range l.nodes {
 			limiter := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Allowance: m.budgets[0].Enforced}, 0)
-			limiter.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: 100 * allocator.Unit, Classes: []allocator.Rate{100 * allocator.Unit}}})
-			if wait := limiter.RetryAfter(l.now, 0, 1); wait < time.Minute {
+			limiter.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Total: 100 * allocator.Unit, Classes: []allocator.Rate{100 * allocator.Unit}}})
+			if wait := (&enforce.Ticket{Limiter: limiter, Request: enforce.Request{Cost: 1}}).RetryAfter(l.now); wait < time.Minute {
 				t.Errorf("%+v: %s says to come back in %v, after %d were spent", c, m.name, wait, l.spent)
 			}
 		}

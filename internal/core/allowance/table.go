@@ -6,7 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 )
 
 // table is the state of one calendar window of one allowance.
@@ -17,7 +17,7 @@ type table struct {
 	adoptedAmount int64   // the amount in the adopted epoch; see followAmount
 	totals        totals
 
-	purse     enforce.Purse
+	purse     bucket.Purse
 	issued    int64 // units spent, plus those that requests may spend now (the purse)
 	inherited int64 // units counted as spent by earlier incarnations
 

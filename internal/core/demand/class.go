@@ -5,6 +5,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/meter"
 	"github.com/subak-io/subak/internal/core/pace"
 )
 
@@ -138,7 +139,7 @@ func within(now, at int64, d time.Duration) bool { return at != 0 && now-at <= i
 // a low rate sees at most a request or two in that time, so it also gets a slow estimate, which
 // averages over a longer time.
 type gauge struct {
-	fast, slow *enforce.Estimator // slow is nil unless the budget is slow
+	fast, slow *meter.Meter // slow is nil unless the budget is slow
 	pace       pace.Pace
 	units      int64 // units not yet passed to the slow estimator
 	due        int64 // when slow is updated next, lease clock
@@ -146,7 +147,7 @@ type gauge struct {
 }
 
 func newGauge(tick time.Duration, p pace.Pace) *gauge {
-	g := &gauge{fast: enforce.NewEstimator(enforce.EstimatorConfig{Tick: tick})}
+	g := &gauge{fast: meter.New(meter.Config{Tick: tick})}
 	g.setPace(p)
 	return g
 }
@@ -157,11 +158,11 @@ func (g *gauge) setPace(p pace.Pace) {
 	g.units = 0
 	g.due = 0
 	if p.Slow() {
-		g.slow = enforce.NewEstimator(enforce.EstimatorConfig{Tick: p.Interval, SmoothTicks: pace.SlowWindow})
+		g.slow = meter.New(meter.Config{Tick: p.Interval, SmoothTicks: pace.SlowWindow})
 	}
 }
 
-// update is like [enforce.Estimator.Update], but uses the slow estimate at low rates.
+// update is like [meter.Meter.Update], but uses the slow estimate at low rates.
 func (g *gauge) update(now, units int64) (rate allocator.Rate, jumped bool) {
 	rate, jumped = g.fast.Update(now, units)
 	if g.slow == nil {

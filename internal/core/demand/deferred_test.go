@@ -9,6 +9,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/core/pace"
 )
@@ -27,7 +28,7 @@ func newMeterWithLimiter(t *testing.T, p pace.Pace, now int64) *meterWithLimiter
 		t.Fatal(err)
 	}
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Cores: 1}, now)
-	l.SetSchedule(now, []enforce.Step{{Until: math.MaxInt64, Total: limit, Classes: []allocator.Rate{limit}}})
+	l.Schedule().Set(now, []bucket.Step{{Until: math.MaxInt64, Total: limit, Classes: []allocator.Rate{limit}}})
 	m := &meterWithLimiter{New(Config{Classes: 1, Limit: limit, Tick: 200 * time.Millisecond, Pace: p}, now), l, alloc}
 	m.Supplies[0] = Supply{Base: limit, Most: limit, Fetches: true, Satisfied: true}
 	return m
@@ -50,8 +51,8 @@ func TestDeferringEmptyReadingsChangesNoEstimate(t *testing.T) {
 		for range 200 {
 			requests, client := []int{0, 0, 0, 1, 1, 5, 300}[random.IntN(7)], random.Uint64N(2)
 			for range requests {
-				regular.limiter.DecideRequest(now, enforce.Request{Cost: 1, Client: client})
-				deferring.limiter.DecideRequest(now, enforce.Request{Cost: 1, Client: client})
+				regular.limiter.DecideRequest(now, &enforce.Request{Cost: 1, Client: client}, nil)
+				deferring.limiter.DecideRequest(now, &enforce.Request{Cost: 1, Client: client}, nil)
 			}
 			for gap := 1 + random.IntN(60); gap > 0; gap-- {
 				now += step
@@ -97,7 +98,7 @@ func TestReadingsAreNotDeferredWhileTheDemandCanChangeWithoutARequest(t *testing
 		for i := range 30 {
 			now += step
 			if i == 27 {
-				m.limiter.DecideRequest(now, request)
+				m.limiter.DecideRequest(now, &request, nil)
 			}
 			if i == 27 && x.disturb != nil {
 				x.disturb(m.limiter, now)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 )
 
 func TestSkippingIdleReadingsChangesNoEstimate(t *testing.T) {
@@ -20,14 +21,14 @@ func TestSkippingIdleReadingsChangesNoEstimate(t *testing.T) {
 	for seed := range uint64(20) {
 		random, now := rand.New(rand.NewPCG(seed, 0)), step
 		l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Cores: 1}, now)
-		l.SetSchedule(now, []enforce.Step{{Until: math.MaxInt64, Total: limit, Classes: []allocator.Rate{limit}}})
+		l.Schedule().Set(now, []bucket.Step{{Until: math.MaxInt64, Total: limit, Classes: []allocator.Rate{limit}}})
 		cfg := Config{Classes: 1, Limit: limit, Tick: 200 * time.Millisecond}
 		m, awake, rested := New(cfg, now), New(cfg, now), 0
 		run := func(steps, most int) {
 			for range steps {
 				now += step
 				for range random.IntN(most + 1) {
-					l.DecideRequest(now, enforce.Request{Cost: 1, Client: random.Uint64N(4)})
+					l.DecideRequest(now, &enforce.Request{Cost: 1, Client: random.Uint64N(4)}, nil)
 				}
 				wantJump, wantBusy := awake.Read(now, l, nil, false)
 				awake.Claim(now, alloc, 0, false)

@@ -66,7 +66,7 @@ func (m *Meter) limitByStock(limit *sharedbucket.WaitLimit, now int64, l *enforc
 	limit.Stored = m.Stored[k] + micro(l.LargestCost()) // stocks are rounded down
 	// A fair class that refuses requests keeps its stock for the tenants that are behind. Other
 	// requests would wait for that stock, and not get it.
-	if l.Fair(k) != nil && within(now, c.refusedAt, m.cfg.Pace.Burst) {
+	if l.Fair(k) && within(now, c.refusedAt, m.cfg.Pace.Burst) {
 		limit.All = 0
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
@@ -67,7 +68,7 @@ func Of(doc *epoch.Budget, size epoch.Size, tick time.Duration) Pace {
 	p.Refusing = max(earn(doc, size, pauseRequests), time.Second)
 	if sharesFairly(doc) { // at 1/min, refusals are more than a period apart, so report each for longer
 		p.Refusing = max(p.Refusing, pauseRequests/2*earn(doc, size, 1))
-		p.Enough = enforce.DeepRequests * LargestCost(size)
+		p.Enough = bucket.DeepRequests * LargestCost(size)
 	}
 	return p
 }

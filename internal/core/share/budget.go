@@ -4,6 +4,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/core/demand"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -54,7 +55,7 @@ type Budget struct {
 	firstTried    bool  // see triesFirstLimit
 	oldClassIndex []int // each class's index in the old limiter, until that limiter is replaced
 	steps         []ledger.Step
-	plan, applied []enforce.Step
+	plan, applied []bucket.Step
 	leeway        enforce.Leeway   // as last passed to the limiter
 	static, zero  []allocator.Rate // the fallback share by class, and an all-zero allocation that is used to split it
 }

@@ -38,7 +38,7 @@ func TestARemovedBudgetAdmitsNothing(t *testing.T) {
 	c := started(t, withCopies(1))
 	kept, removed := c.nodes[0].budget().Limiter, c.nodes[0].Set.Budgets()[2].Limiter
 	c.change(func(cfg *config) { cfg.doc.Budgets = cfg.doc.Budgets[:2] })
-	wantRates(t, "shares", rates{kept.Share(c.now, nil), removed.Share(c.now, nil)}, 400, 0)
+	wantRates(t, "shares", rates{kept.Schedule().Share(c.now, nil), removed.Schedule().Share(c.now, nil)}, 400, 0)
 	if removed.Decide(c.now, 0, 1).OK {
 		t.Error("the removed budget admits a request")
 	}
@@ -118,7 +118,7 @@ func TestOnlyAConfirmedCanaryGivesATenantItsWholeFirstLimit(t *testing.T) {
 	} {
 		c := started(t)
 		x.change(c)
-		wantRates(t, name, rates{c.nodes[0].Set.Budgets()[2].Limiter.Share(c.now, nil)}, x.want)
+		wantRates(t, name, rates{c.nodes[0].Set.Budgets()[2].Limiter.Schedule().Share(c.now, nil)}, x.want)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sharedbucket"
@@ -64,7 +64,7 @@ type noQuotas struct{}
 
 func (noQuotas) Floor(int64, *Budget) allocator.Rate                          { return 0 }
 func (noQuotas) Extend(_ int64, _ *Budget, steps []ledger.Step) []ledger.Step { return steps }
-func (noQuotas) Entitle(int64, *Budget, []enforce.Step)                       {}
+func (noQuotas) Entitle(int64, *Budget, []bucket.Step)                        {}
 func (noQuotas) Replace(int64, []*Budget, []*Budget)                          {}
 
 // started returns three nodes that use their bases, and have full buckets at a limit per second.
@@ -295,10 +295,10 @@ func (n *node) budget() *Budget { return n.Set.Budgets()[1] }
 // share returns the rate that the node enforces, in total and by class.
 func (n *node) share() (allocator.Rate, rates) {
 	classes := make(rates, n.budget().Classes())
-	return n.budget().Limiter.Share(n.c.now, classes), classes
+	return n.budget().Limiter.Schedule().Share(n.c.now, classes), classes
 }
 
-func (n *node) total() allocator.Rate { return n.budget().Limiter.Share(n.c.now, nil) }
+func (n *node) total() allocator.Rate { return n.budget().Limiter.Schedule().Share(n.c.now, nil) }
 
 // level returns the tokens and the size of the node's bucket, in whole units.
 func (n *node) level() (tokens, size int64) {

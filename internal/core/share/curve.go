@@ -5,7 +5,8 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
 // The allocator divides a class's rate among nodes without regard to tenants, so a tenant would
@@ -61,7 +62,7 @@ func (b *Budget) SetCurve(k, position int, c Curve) {
 	}
 }
 
-func newDivisions(fair []*enforce.FairConfig, nodes int) []*Division {
+func newDivisions(fair []*tenant.FairConfig, nodes int) []*Division {
 	divisions := make([]*Division, len(fair))
 	for k, f := range fair {
 		if f != nil {
@@ -96,9 +97,9 @@ func (c Curve) exceeds(level allocator.Rate) bool {
 // part returns the sum of the group's fair shares at level.
 func (g Group) part(level allocator.Rate) allocator.Rate {
 	if hi, lo := bits.Mul64(uint64(level), uint64(g.Weight)); hi < WholeTenant/2 {
-		return min(enforce.MaxRate, allocator.Rate(hi*(1<<64/WholeTenant)+lo/WholeTenant))
+		return min(bucket.MaxRate, allocator.Rate(hi*(1<<64/WholeTenant)+lo/WholeTenant))
 	}
-	return enforce.MaxRate
+	return bucket.MaxRate
 }
 
 // divideByTenants moves target rate between nodes in b.Target, so that the tenants of each class

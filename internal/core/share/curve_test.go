@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
 func TestAnyCurvesKeepTheSumAndTheBoundsOfCells(t *testing.T) {
@@ -14,7 +14,7 @@ func TestAnyCurvesKeepTheSumAndTheBoundsOfCells(t *testing.T) {
 	some := func(bits int) allocator.Rate { return allocator.Rate(r.Int64N(1 << r.IntN(bits))) }
 	for range 5000 {
 		target := make([]allocator.Rate, 1+r.IntN(6))
-		d := newDivisions([]*enforce.FairConfig{{}}, len(target))[0]
+		d := newDivisions([]*tenant.FairConfig{{}}, len(target))[0]
 		for i := range target {
 			d.cells[i].floor = some(30)
 			d.cells[i].ceiling, target[i] = d.cells[i].floor+some(56), d.cells[i].floor+some(50)

@@ -32,7 +32,7 @@ func (s *Sampler) watchAwake(now int64) bool {
 // needsReadings reports whether the budget has recent requests, an exchange of tokens, or proxies with
 // quotas, whose reports reach the limiter only when the control loop runs.
 func (b *Budget) needsReadings() bool {
-	return !b.CanDefer() || !b.shared.account.Quiet() || b.shared.account.Settling() || b.Limiter.Carving()
+	return !b.CanDefer() || !b.shared.account.Quiet() || b.shared.account.Settling() || b.Limiter.Schedule().Delegating()
 }
 
 // Deferring reports whether the readings are being deferred.

@@ -3,7 +3,7 @@ package share
 import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 )
 
 // Source decides the rate that a node may enforce (its share). It is [Loans], except in the builds
@@ -30,7 +30,7 @@ type Quotas interface {
 	Extend(now int64, b *Budget, steps []ledger.Step) []ledger.Step
 	// Entitle sets, in each step of a limiter's schedule, how much of the rate may be delegated to
 	// proxies as quotas.
-	Entitle(now int64, b *Budget, plan []enforce.Step)
+	Entitle(now int64, b *Budget, plan []bucket.Step)
 	// Replace is called with the new budgets of an epoch, before any limiter is lowered.
 	Replace(now int64, old, budgets []*Budget)
 }

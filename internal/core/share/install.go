@@ -8,6 +8,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/base/wide"
 	"github.com/subak-io/subak/internal/core/local"
 )
@@ -59,12 +60,12 @@ func (in *Installer) installOne(now int64, b *Budget) {
 	b.Limiter.Origin().Enforce(b.ShedTo() > 0 || b.Paused(), b.shed.pausedUntil)
 	b.Limiter.Savings().SetShortage(now, b.shortage)
 	leeway := enforce.Leeway{Deep: b.Deep(now, b.View.Pressures), Reach: b.reach, Wait: b.longestWait(in.node)}
-	changed := !leeway.Equal(b.leeway) || !slices.EqualFunc(b.plan, b.applied, sameStep) || b.Plane.overridden() || b.Limiter.Lapsed(now)
+	changed := !leeway.Equal(b.leeway) || !slices.EqualFunc(b.plan, b.applied, sameStep) || b.Plane.overridden() || b.Limiter.Schedule().Lapsed(now)
 	if changed && !succeeds {
 		b.Plane.set(now, b.plan, leeway)
 		b.leeway = leeway
 	} else {
-		b.Limiter.Unpin()
+		b.Limiter.Schedule().Unpin()
 	}
 	if changed {
 		b.plan, b.applied = b.applied, b.plan
@@ -111,7 +112,7 @@ func (b *Budget) fallBack(now int64, node *local.Node) {
 func (in *Installer) schedule(now int64, b *Budget) {
 	b.plan = b.plan[:0]
 	if in.node.Pos < 0 {
-		b.plan = append(b.plan, enforce.Step{Until: math.MaxInt64, Classes: make([]allocator.Rate, b.Classes())})
+		b.plan = append(b.plan, bucket.Step{Until: math.MaxInt64, Classes: make([]allocator.Rate, b.Classes())})
 		return
 	}
 	b.steps = in.quotas.Extend(now, b, in.source.Allowed(now, b, b.steps))
@@ -140,7 +141,7 @@ func (in *Installer) schedule(now int64, b *Budget) {
 }
 
 // appendStep grows plan by one step, reusing the memory of an earlier plan.
-func appendStep(plan []enforce.Step, s ledger.Step, classes int) []enforce.Step {
+func appendStep(plan []bucket.Step, s ledger.Step, classes int) []bucket.Step {
 	plan = slices.Grow(plan, 1)[:len(plan)+1]
 	last := &plan[len(plan)-1]
 	last.Until, last.Total = s.Until, s.Rate
@@ -150,6 +151,6 @@ func appendStep(plan []enforce.Step, s ledger.Step, classes int) []enforce.Step 
 	return plan
 }
 
-func sameStep(a, b enforce.Step) bool {
+func sameStep(a, b bucket.Step) bool {
 	return a.Until == b.Until && a.Total == b.Total && slices.Equal(a.Classes, b.Classes) && slices.Equal(a.Carvable, b.Carvable)
 }

@@ -1,7 +1,7 @@
 package share
 
 import (
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -9,7 +9,7 @@ import (
 func (b *Budget) LargestCost() int64 { return b.shape.LargestCost }
 
 // Allowance returns the enforcer of the budget's daily and monthly totals, or nil if it has none.
-func (b *Budget) Allowance() *enforce.Allowance { return b.shape.Allowance }
+func (b *Budget) Allowance() *bucket.Allowance { return b.shape.Allowance }
 
 // shapeLimits sets up a newly built budget's state for allowances (daily or monthly totals) and for
 // tenants that are tracked across all nodes.
@@ -21,7 +21,7 @@ func (b *Budget) shapeLimits(old *Budget) {
 		b.shape.CoarseClock = false
 	}
 	if len(b.Doc.Allowances) > 0 {
-		b.shape.Allowance = &enforce.Allowance{}
+		b.shape.Allowance = &bucket.Allowance{}
 		if old != nil && old.shape.Allowance != nil {
 			b.shape.Allowance = old.shape.Allowance
 		}

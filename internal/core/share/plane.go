@@ -6,6 +6,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
@@ -27,16 +28,16 @@ type Plane struct {
 }
 
 // set installs the control loop's schedule.
-func (p *Plane) set(now int64, steps []enforce.Step, leeway enforce.Leeway) {
+func (p *Plane) set(now int64, steps []bucket.Step, leeway enforce.Leeway) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.limiter.SetLeeway(leeway)
-	p.limiter.SetSchedule(now, steps)
+	p.limiter.Schedule().Set(now, steps)
 	p.byWatchdog = false
 }
 
 // renew replaces the limiter by a successor with another configuration.
-func (p *Plane) renew(now int64, cfg enforce.LimiterConfig, from []int, steps []enforce.Step) *enforce.Limiter {
+func (p *Plane) renew(now int64, cfg enforce.LimiterConfig, from []int, steps []bucket.Step) *enforce.Limiter {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.limiter = p.limiter.Succeed(now, cfg, from, steps)
@@ -48,7 +49,7 @@ func (p *Plane) renew(now int64, cfg enforce.LimiterConfig, from []int, steps []
 func (p *Plane) retire(now int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.limiter.SetSchedule(now, nil)
+	p.limiter.Schedule().Set(now, nil)
 	p.retired = true
 }
 
@@ -93,14 +94,14 @@ func (p *Plane) TakeOver(now int64, stalled func() bool) {
 	p.limiter.SetLeeway(enforce.Leeway{})
 	// Clear any pause that the origin requested, since the stalled control loop could not end it.
 	p.limiter.Origin().Enforce(p.limiter.Origin().Lowered(), 0)
-	p.limiter.SetSchedule(now, cut([]enforce.Step{{Until: math.MaxInt64, Total: p.staticTotal, Classes: p.static}}, p.leaseEnd))
+	p.limiter.Schedule().Set(now, cut([]bucket.Step{{Until: math.MaxInt64, Total: p.staticTotal, Classes: p.static}}, p.leaseEnd))
 	p.byWatchdog = true
 	p.signal.Raise()
 }
 
 // cut truncates a schedule at the time until, unless that is 0. A limiter admits nothing after its
 // last step.
-func cut(plan []enforce.Step, until int64) []enforce.Step {
+func cut(plan []bucket.Step, until int64) []bucket.Step {
 	for i := range plan {
 		if until != 0 && plan[i].Until >= until {
 			plan[i].Until = until

@@ -6,6 +6,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/internal/core/demand"
 	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/core/pace"
@@ -187,7 +188,7 @@ func (b *Budget) follow(old *Budget) {
 func sameShape(a, b *enforce.LimiterConfig) bool {
 	return a.Classes == b.Classes && a.Burst == b.Burst && a.LargestCost == b.LargestCost && a.Revocable == b.Revocable &&
 		a.Shadow == b.Shadow && a.Allowance == b.Allowance && slices.Equal(a.Lends, b.Lends) && slices.Equal(a.Borrows, b.Borrows) &&
-		slices.Equal(a.Tenants, b.Tenants) && slices.EqualFunc(a.Fair, b.Fair, (*enforce.FairConfig).Equal)
+		slices.Equal(a.Tenants, b.Tenants) && slices.EqualFunc(a.Fair, b.Fair, (*tenant.FairConfig).Equal)
 }
 
 // beginsHere reports whether this node gets the initial tokens of a new budget. Only the first node

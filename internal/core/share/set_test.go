@@ -8,7 +8,8 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
+	"github.com/subak-io/subak/enforce/delegation"
 	"github.com/subak-io/subak/internal/base/tier"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -89,8 +90,8 @@ func TestSkippingUnchangedAndSleepingBudgetsChangesNoResult(t *testing.T) {
 // delegate gives a proxy a quota of the first class, in units per second.
 func (n *node) delegate(units allocator.Rate, lasts time.Duration) {
 	n.c.t.Helper()
-	l, quota := n.budget().Limiter, enforce.Hold{Until: n.c.now + int64(lasts), Rate: units * unit}
-	if l.Carvable(n.c.now, 0, "proxy", quota.Until) < quota.Rate || !l.Carve(n.c.now, 0, "proxy", []enforce.Hold{quota}) {
+	l, quota := n.budget().Limiter, delegation.Quota{Until: n.c.now + int64(lasts), Rate: units * unit}
+	if l.Schedule().Delegable(n.c.now, 0, "proxy", quota.Until) < quota.Rate || !l.Schedule().Delegate(n.c.now, 0, "proxy", []delegation.Quota{quota}) {
 		n.c.t.Fatal("the limiter refuses the quota")
 	}
 }
@@ -98,7 +99,7 @@ func (n *node) delegate(units allocator.Rate, lasts time.Duration) {
 // everyRate is like noQuotas, but lets proxies have the entire rate.
 type everyRate struct{ noQuotas }
 
-func (everyRate) Entitle(_ int64, _ *Budget, plan []enforce.Step) {
+func (everyRate) Entitle(_ int64, _ *Budget, plan []bucket.Step) {
 	for i := range plan {
 		plan[i].Carvable = slices.Clone(plan[i].Classes)
 	}
@@ -188,7 +189,7 @@ func TestASleepingBudgetFollowsTheMembershipLease(t *testing.T) {
 		mark(c)
 		c.run(tick)
 		l := n.budget().Limiter
-		if before, after := l.Share(n.local.Until-1, nil), l.Share(n.local.Until, nil); before != base || after != 0 || !n.budget().Asleep() {
+		if before, after := l.Schedule().Share(n.local.Until-1, nil), l.Schedule().Share(n.local.Until, nil); before != base || after != 0 || !n.budget().Asleep() {
 			t.Errorf("%s: shares of %d and %d around the expiry, asleep %v", name, before, after, n.budget().Asleep())
 		}
 	}

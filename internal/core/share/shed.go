@@ -210,7 +210,7 @@ func (b *Budget) lowerPlan(now int64, pos int) {
 	}
 	// Quotas that are delegated to proxies cannot be revoked. They shrink to the lower target when
 	// they are renewed.
-	maxRate, delegated := b.ShedTarget(pos), b.Limiter.Pin(now)
+	maxRate, delegated := b.ShedTarget(pos), b.Limiter.Schedule().Pin(now)
 	for i := range b.plan {
 		step := &b.plan[i]
 		if b.Total[pos] == 0 { // with the kill switch on, a node has a share but no target

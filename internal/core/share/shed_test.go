@@ -107,8 +107,8 @@ func TestALoweredScheduleStillCoversTheQuotasOfProxies(t *testing.T) {
 	n.allowQuotas()
 	n.delegate(150, 2*time.Second)
 	c.lower(300)
-	if l := n.budget().Limiter; l.ShareWithCarved(c.now, nil) != 150*unit || l.CarveShort() > 0 {
-		t.Errorf("a share of %d, and %d schedules below the quota", l.ShareWithCarved(c.now, nil), l.CarveShort())
+	if l := n.budget().Limiter; l.Schedule().ShareWithDelegated(c.now, nil) != 150*unit || l.Schedule().Short() > 0 {
+		t.Errorf("a share of %d, and %d schedules below the quota", l.Schedule().ShareWithDelegated(c.now, nil), l.Schedule().Short())
 	}
 	c.run(2*time.Second + tick)
 	wantRates(t, "after the quota", rates{n.total()}, 100)
@@ -155,7 +155,7 @@ func TestTheWatchdogRestoresTheBaseOnlyOfAStalledNodeWhoseLoansHaveExpired(t *te
 	plane.TakeOver(c.now, func() bool { return false })
 	wantRates(t, "while the loop runs", rates{n.total()}, 0)
 	plane.TakeOver(c.now, stalled)
-	wantRates(t, "now, and after the membership lease", rates{n.total(), n.budget().Limiter.Share(n.local.Until, nil)}, 200, 0)
+	wantRates(t, "now, and after the membership lease", rates{n.total(), n.budget().Limiter.Schedule().Share(n.local.Until, nil)}, 200, 0)
 
 	n.Builder.Retire(c.now)
 	n.Installer.InstallAll(c.now)
@@ -265,5 +265,5 @@ func TestAStalledBorrowerLosesItsLoansAfterATermAndItsBaseWithItsMembershipLease
 	n.demands(2000, 0)
 	c.run(time.Second)
 	l := n.budget().Limiter
-	wantRates(t, "now, after a term, and after the lease", rates{l.Share(c.now, nil), l.Share(c.now+int64(term), nil), l.Share(n.local.Until, nil)}, 1200, 400, 0)
+	wantRates(t, "now, after a term, and after the lease", rates{l.Schedule().Share(c.now, nil), l.Schedule().Share(c.now+int64(term), nil), l.Schedule().Share(n.local.Until, nil)}, 1200, 400, 0)
 }

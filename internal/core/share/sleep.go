@@ -36,7 +36,7 @@ func (s *Sampler) trySleep(now int64, b *Budget) {
 	}
 	// A request updates its counter and then looks for a signal. Here the order is the reverse. So a
 	// concurrent request either raises the signal, or is seen by the check that follows.
-	if b.Plane.watch(s.signalOf(b)) && b.Unchanged(now, b.Limiter) && !b.Limiter.Carving() {
+	if b.Plane.watch(s.signalOf(b)) && b.Unchanged(now, b.Limiter) && !b.Limiter.Schedule().Delegating() {
 		b.Sleep(&s.sleepers)
 	} else {
 		b.Plane.unwatch()
@@ -63,7 +63,7 @@ func (s *Sampler) unused(now int64, b *Budget) bool {
 	case s.sizing.byRate && account.Buckets != nil: // the node is changing to buckets that follow its rate
 		return false
 	}
-	return !b.Limiter.Carving() && b.ShedTo() == 0 && !b.Paused()
+	return !b.Limiter.Schedule().Delegating() && b.ShedTo() == 0 && !b.Paused()
 }
 
 func (b *Budget) resume() {

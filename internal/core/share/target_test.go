@@ -145,7 +145,7 @@ func TestATenantThatNeedsMoreGetsItsPartOfWhatTheClassCouldObtain(t *testing.T) 
 		c.nodes[1].demands(x.peer, 0)
 		admitted := 0
 		c.each = func() {
-			for n.budget().Limiter.DecideRequest(c.now, enforce.Request{Cost: 1, Tenant: 7}).OK {
+			for n.budget().Limiter.DecideRequest(c.now, &enforce.Request{Cost: 1, Tenant: 7}, nil).OK {
 				admitted++
 			}
 		}

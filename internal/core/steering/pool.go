@@ -130,7 +130,7 @@ func (p *pool) measureTraffic(now int64, elapsed float64) {
 	}
 	p.own.rate = smoothRate(p.own.rate, max(float64(count), p.newlyAdmitted(elapsed)), elapsed)
 	if p.Sheds && p.budget != nil {
-		p.own.limit = perSecond(p.budget.Limiter.Share(now, nil))
+		p.own.limit = perSecond(p.budget.Limiter.Schedule().Share(now, nil))
 	}
 	if p.plan == nil {
 		return
@@ -151,7 +151,7 @@ func (p *pool) newlyAdmitted(elapsed float64) float64 {
 		return 0
 	}
 	// A proxy with quotas reports its counts in batches, so estimate from the demand instead.
-	if p.budget.Limiter.Carving() && p.node.Pos >= 0 {
+	if p.budget.Limiter.Schedule().Delegating() && p.node.Pos >= 0 {
 		p.admitted = -1
 		return elapsed * p.admittedBy(p.node.Pos)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/enforce"
+	fairness "github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -25,9 +25,9 @@ type class struct {
 	name     string
 	budget   *share.Budget
 	index    int
-	fair     *enforce.Fair
+	fair     *fairness.Fair
 	limits   map[string]*share.Budget // the budgets that limit named tenants, by tenant name
-	rules    map[string]enforce.TenantRule
+	rules    map[string]fairness.Rule
 	window   float64                    // averaging time of the rates, in seconds
 	weights  map[epoch.TenantID]float64 // weights of the tenants named in the configuration
 	credits  credits
@@ -91,7 +91,7 @@ func newClass(name string, now int64) *class {
 func (c *class) bind(b *share.Budget, k int, all []*share.Budget) {
 	c.budget = b
 	c.index = k
-	c.fair = b.Limiter.Fair(k)
+	c.fair = b.Limiter.Tenants(k).Fair()
 	c.rules = nil
 	c.window = min(max(windowRequests*float64(b.LargestCost())/units(b.Doc.Spec.Budget), minWindow.Seconds()), maxWindow.Seconds())
 	c.limits = map[string]*share.Budget{}
@@ -104,7 +104,7 @@ func (c *class) bind(b *share.Budget, k int, all []*share.Budget) {
 	c.credits.configure(fair.Credits)
 	c.weights = map[epoch.TenantID]float64{}
 	for _, named := range fair.Named {
-		c.weights[epoch.IDOf(named.Name)] = float64(named.Weight) / float64(enforce.UnitWeight)
+		c.weights[epoch.IDOf(named.Name)] = float64(named.Weight) / float64(fairness.UnitWeight)
 	}
 	for id, x := range c.known {
 		x.weight = c.weightOf(id)
@@ -135,7 +135,7 @@ func (c *class) collect(now int64, record Recorder) {
 		x.wait(elapsed, x.requests/c.window)
 		x.fade(c.window / span)
 	}
-	c.fair.Collect(func(u enforce.TenantUse) {
+	for _, u := range c.fair.Collect() {
 		x := &c.rest
 		if !u.Rest {
 			x = c.arrive(u.Name)
@@ -145,7 +145,7 @@ func (c *class) collect(now int64, record Recorder) {
 		if record != nil {
 			record(c.budget.Name, c.name, x.id, u)
 		}
-	})
+	}
 	level := c.level()
 	for _, x := range c.local {
 		if x.stopped() && !x.silent {
@@ -158,7 +158,7 @@ func (c *class) collect(now int64, record Recorder) {
 	}
 	for name, limit := range c.limits {
 		if x := c.known[epoch.IDOf(name)]; x != nil {
-			x.requested = min(x.requested, units(limit.Limiter.Share(now, nil)))
+			x.requested = min(x.requested, units(limit.Limiter.Schedule().Share(now, nil)))
 			if limit.Allowance().Spent(now) {
 				x.requested = 0
 			}
@@ -172,7 +172,7 @@ func (x *tenant) fade(keep float64) {
 }
 
 // add adds counts to rates that are averaged over span seconds.
-func (x *tenant) add(u enforce.TenantUse, span float64) {
+func (x *tenant) add(u fairness.Use, span float64) {
 	x.requests += float64(max(u.Requests+u.Refusals, 1))
 	x.used = max(0, x.used+float64(u.Used)/span)
 	x.refused += float64(u.Refused) / span

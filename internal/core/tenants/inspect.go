@@ -1,7 +1,7 @@
 package tenants
 
 import (
-	"github.com/subak-io/subak/enforce"
+	fairness "github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -20,7 +20,7 @@ type Tenant struct {
 	Limit     float64 // over all nodes; 0 for none
 	LimitName string  // name of the budget that implements Limit
 	Blocked   bool
-	Refusal   enforce.TenantRefusal // the tenant's last refusal at this node, if any
+	Refusal   fairness.Refusal // the tenant's last refusal at this node, if any
 	Nodes     []NodeRates
 	Credits   float64 // units
 	Boost     float64 // the weight is multiplied by 1+Boost, because of credits or moves between nodes

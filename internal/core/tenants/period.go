@@ -10,7 +10,7 @@ import (
 // A call to a language model may take a third of a minute's tokens, so the rates of the last few seconds
 // do not show who has had their share. For a bucket that holds a period, each node therefore also sums
 // every tenant's service over about one period. Tenants with clearly less than the most-served one are
-// behind, and their calls may wait for their turn (see package admit).
+// behind, and their calls may wait for their turn (see package enforce).
 
 // A tenant is behind if it lacks 1/behindParts of the service of the most-served one. Without the
 // margin, one of two equal floods would always be behind.

@@ -19,14 +19,14 @@ package tenants
 import (
 	"slices"
 
-	"github.com/subak-io/subak/enforce"
+	fairness "github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // Recorder is called with each tenant's usage at this node since the last tick.
-type Recorder func(budget, class string, id epoch.TenantID, use enforce.TenantUse)
+type Recorder func(budget, class string, id epoch.TenantID, use fairness.Use)
 
 // Tracker manages the fair classes of one node.
 type Tracker struct {

@@ -6,14 +6,14 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce"
+	fairness "github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/internal/core/share"
 )
 
 // effectiveWeight returns the tenant's current cluster-wide weight: its configured weight, adjusted
 // for its credit or debt.
 func (x *tenant) effectiveWeight() float64 {
-	return min(x.weight*(1+x.boost), float64(enforce.MaxWeight/enforce.UnitWeight))
+	return min(x.weight*(1+x.boost), float64(fairness.MaxWeight/fairness.UnitWeight))
 }
 
 // localWeight returns the tenant's weight at this node. The weight is chosen so that the tenant
@@ -32,18 +32,18 @@ func (c *class) localWeight(x *tenant, m move) float64 {
 }
 
 func (c *class) setRules() error {
-	rules := make(map[string]enforce.TenantRule, len(c.rules))
+	rules := make(map[string]fairness.Rule, len(c.rules))
 	for name, limit := range c.limits {
-		rules[name] = enforce.TenantRule{Limit: limit.Limiter}
+		rules[name] = fairness.Rule{Limit: limit.Limiter.Buckets()}
 	}
 	for _, x := range c.local {
 		w := c.localWeight(x, x.move())
 		if x.silent {
 			w = max(w, x.effectiveWeight()/returning)
 		}
-		if w != x.weight && len(rules) < enforce.MaxRules {
+		if w != x.weight && len(rules) < fairness.MaxRules {
 			rule := rules[x.name]
-			rule.Weight = max(enforce.Weight(math.Round(w*float64(enforce.UnitWeight))), 1)
+			rule.Weight = max(fairness.Weight(math.Round(w*float64(fairness.UnitWeight))), 1)
 			rules[x.name] = rule
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/internal/base/calendar"
 )
 
@@ -97,8 +97,8 @@ func (b *Budget) ForTenant(of TenantOf, limit allocator.Rate) Budget {
 }
 
 func (b *Budget) validateLimits() error {
-	if b.Credits < 0 || b.Credits > enforce.MaxCredits {
-		return fmt.Errorf("credits %v: must be 0 to %v", b.Credits, enforce.MaxCredits)
+	if b.Credits < 0 || b.Credits > tenant.MaxCredits {
+		return fmt.Errorf("credits %v: must be 0 to %v", b.Credits, tenant.MaxCredits)
 	}
 	for i, a := range b.Allowances {
 		inRange := a.Amount >= 1 && a.Amount <= MaxAllowance

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/tenant"
 )
 
 // Tenants configures how the tenants of one class share it. SharePPM or Rate caps each tenant on
@@ -23,7 +23,7 @@ type Tenants struct {
 	Fair     *Fair          `json:"fair,omitempty"`
 }
 
-// Fair is the settings of a class that its tenants share by weight; see [enforce.FairConfig].
+// Fair is the settings of a class that its tenants share by weight; see [tenant.FairConfig].
 type Fair struct {
 	Named          []NamedTenant `json:"named,omitempty"` // sorted by name
 	Together       bool          `json:"together,omitempty"`
@@ -33,19 +33,19 @@ type Fair struct {
 
 // NamedTenant is the settings of one tenant.
 type NamedTenant struct {
-	Name   string         `json:"name"`
-	Weight enforce.Weight `json:"weight"` // in thousandths
+	Name   string        `json:"name"`
+	Weight tenant.Weight `json:"weight"` // in thousandths
 }
 
 // Bounded reports whether the class has a per-tenant rate limit. t may be nil.
 func (t *Tenants) Bounded() bool { return t != nil && (t.SharePPM != 0 || t.Rate != 0) }
 
 // FairConfigs returns [enforce.LimiterConfig].Fair of the budget: nil if no class is fair.
-func (b *Budget) FairConfigs() (out []*enforce.FairConfig) {
+func (b *Budget) FairConfigs() (out []*tenant.FairConfig) {
 	for k, class := range b.Spec.Classes {
 		if t := b.TenantsOf(class.Name); t != nil && t.Fair != nil {
 			if out == nil {
-				out = make([]*enforce.FairConfig, len(b.Spec.Classes))
+				out = make([]*tenant.FairConfig, len(b.Spec.Classes))
 			}
 			out[k] = t.fairConfig(b.Spec.Budget)
 		}
@@ -53,9 +53,9 @@ func (b *Budget) FairConfigs() (out []*enforce.FairConfig) {
 	return out
 }
 
-func (t *Tenants) fairConfig(capacity allocator.Rate) *enforce.FairConfig {
-	c := &enforce.FairConfig{
-		Weights: map[string]enforce.Weight{}, Together: t.Fair.Together, RetryBudget: t.Fair.RetryBudgetPPM,
+func (t *Tenants) fairConfig(capacity allocator.Rate) *tenant.FairConfig {
+	c := &tenant.FairConfig{
+		Weights: map[string]tenant.Weight{}, Together: t.Fair.Together, RetryBudget: t.Fair.RetryBudgetPPM,
 		Burst: t.Burst, Keys: t.Keys, Capacity: capacity,
 	}
 	for _, n := range t.Fair.Named {
@@ -85,8 +85,8 @@ func (t *Tenants) validateFair() error {
 			return fmt.Errorf("tenant %q: invalid name, or out of order", n.Name)
 		}
 	}
-	if c := t.Fair.Credits; c < 0 || c > enforce.MaxCredits {
-		return fmt.Errorf("credits %v: want 0 to %v", c, enforce.MaxCredits)
+	if c := t.Fair.Credits; c < 0 || c > tenant.MaxCredits {
+		return fmt.Errorf("credits %v: want 0 to %v", c, tenant.MaxCredits)
 	}
 	return t.fairConfig(0).Validate()
 }
@@ -115,7 +115,7 @@ func (t *Tenants) words(unit string) string {
 }
 
 func (n NamedTenant) words() string {
-	return "weight " + strconv.FormatFloat(float64(n.Weight)/float64(enforce.UnitWeight), 'f', -1, 64)
+	return "weight " + strconv.FormatFloat(float64(n.Weight)/float64(tenant.UnitWeight), 'f', -1, 64)
 }
 
 // compareNamed calls note with the old and new settings of each tenant that the class lists by name

@@ -26,7 +26,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/admin/status"
 	"github.com/subak-io/subak/internal/base/calendar"
@@ -103,7 +103,7 @@ func (a *Accounts) HasTenantReport() bool { return a.InUse() || a.bounded }
 // ForCore returns the callbacks through which a new core records usage and saves allowance counts.
 // A provisional core (of a node that has not joined a cluster) saves nothing.
 func (a *Accounts) ForCore(provisional bool) core.Usage {
-	c := core.Usage{Record: func(budget, class string, id epoch.TenantID, x enforce.TenantUse) {
+	c := core.Usage{Record: func(budget, class string, id epoch.TenantID, x tenant.Use) {
 		a.usage.count(usage.Class{Budget: budget, Name: class}, id,
 			usage.Account{Name: x.Name, Requests: x.Requests, Used: x.Used, Refusals: x.Refusals, Refused: x.Refused})
 	}}

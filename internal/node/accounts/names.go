@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/chunked"
@@ -104,7 +104,7 @@ func (n *nameResolver) receive(value []byte) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, text := range found {
-		name := enforce.TenantLabel(string(text))
+		name := tenant.Label(string(text))
 		if x, ok := n.cache[epoch.IDOf(name)]; ok {
 			n.cache[epoch.IDOf(name)] = cachedName{name, x.at}
 		}

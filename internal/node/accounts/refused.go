@@ -11,7 +11,7 @@ import (
 // without fair sharing among tenants.
 func boundsTenants(now int64, b *core.Budget) bool {
 	for k := range b.Classes() {
-		if _, counted := b.Limiter.MostRefused(now, k); counted {
+		if _, counted := b.Limiter.Tenants(k).MostRefused(now); counted {
 			return true
 		}
 	}
@@ -26,7 +26,7 @@ func (a *Accounts) refusedTenants(t loop.Turn, q api.TenantQuery) (classes []api
 			if !selects(q.Budget, b.Name) || !selects(q.Class, spec.Name) {
 				continue
 			}
-			refused, counted := b.Limiter.MostRefused(t.Now, k)
+			refused, counted := b.Limiter.Tenants(k).MostRefused(t.Now)
 			if !counted {
 				continue
 			}

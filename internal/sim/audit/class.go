@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/epoch"
@@ -82,7 +82,7 @@ func newClassAudit(cfg *config.Config, budget, class int, seed uint64) *classAud
 	g.policy.budgetBurst = b.BurstInEpoch()
 	g.policy.cells = len(b.Cells) > 0
 	g.readFrontends()
-	deep := float64(enforce.DeepRequests*g.frontends.bucketCost*int64(len(g.nodes))) / units(b.Limit.Rate)
+	deep := float64(bucket.DeepRequests*g.frontends.bucketCost*int64(len(g.nodes))) / units(b.Limit.Rate)
 	g.policy.deepBurst = time.Duration(min(math.Ceil(deep), maxPeriodSeconds)) * time.Second
 	return g.sizedFor(g.policy)
 }

@@ -204,15 +204,16 @@ func (c *client) attempt(h *engine.Host, r enforce.Request, useful bool, repeats
 	w, l := c.world, h.Budget(c.audit.budget.Name).Limiter
 	estimate, paid, work := c.price()
 	r.Cost = estimate
-	v := l.DecideRequest(h.Reading(), r)
+	ticket := &enforce.Ticket{Limiter: l, Request: r}
+	admitted := ticket.Decide(h.Reading())
 	soon := w.Now + int64(c.audit.periods(0.01))
 	switch {
-	case v.OK:
+	case admitted:
 		if useful && w.Now >= c.from {
 			c.work += work
 		}
 		if paid != estimate {
-			w.At(soon, engine.Custom, func() { l.Adjust(h.Reading(), r, v, paid-estimate) })
+			w.At(soon, engine.Custom, func() { ticket.Adjust(h.Reading(), paid-estimate) })
 		}
 	case c.fresh:
 		c.key++

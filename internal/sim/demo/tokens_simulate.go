@@ -88,15 +88,15 @@ func (s *simulation) try(c *caller, next call) {
 	h, team := s.Hosts[c.region], xxhash.Sum64String(c.team)
 	r := enforce.Request{Cost: 1, Tenant: team, Name: c.team, Client: 1}
 	bill := cost.Bill{
-		Charges: []enforce.Charge{{Limiter: h.Budget("calls").Limiter, Request: r}, {Limiter: h.Budget("tokens").Limiter, Request: r}},
+		Tickets: []enforce.Ticket{{Limiter: h.Budget("calls").Limiter, Request: r}, {Limiter: h.Budget("tokens").Limiter, Request: r}},
 		Tariffs: []*cost.Tariff{nil, s.tariffs[c.region]},
 	}
 	size := next.prompt * int64(len(provider.Word))
 	if !bill.Admit(h.Reading(), size) {
 		wait := time.Second
-		for i, charge := range bill.Charges {
-			if bill.Verdicts[i].Reason != enforce.Sibling {
-				wait = max(wait, charge.Limiter.StaggeredRetryAfter(h.Reading(), charge.Request))
+		for _, charge := range bill.Tickets {
+			if charge.Verdict().Reason != enforce.Sibling {
+				wait = max(wait, charge.StaggeredRetryAfter(h.Reading()))
 			}
 		}
 		s.repeat(c, next, (wait + time.Second - 1).Truncate(time.Second))

@@ -265,7 +265,7 @@ func (h *Host) Share(budget string) allocator.Rate {
 		return 0
 	}
 	if b := h.Budget(budget); b != nil {
-		return b.Limiter.Share(h.Reading(), nil)
+		return b.Limiter.Schedule().Share(h.Reading(), nil)
 	}
 	return 0
 }

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/delegation"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
@@ -44,8 +44,8 @@ func (h *Host) Poll() (rate allocator.Rate, wholeBurst bool) {
 	now := h.Reading()
 	until := now + int64(quotaReserved)
 	wholeBurst = p.WholeBursts && h.wholeBursts.Claim(until)
-	rate = b.Limiter.Carvable(now, p.Class, "proxy", until) / 100 * allocator.Rate(p.Percent)
-	if !b.Limiter.Carve(now, p.Class, "proxy", []enforce.Hold{{Until: until, Rate: rate}}) {
+	rate = b.Limiter.Schedule().Delegable(now, p.Class, "proxy", until) / 100 * allocator.Rate(p.Percent)
+	if !b.Limiter.Schedule().Delegate(now, p.Class, "proxy", []delegation.Quota{{Until: until, Rate: rate}}) {
 		return 0, false
 	}
 	p.advance(w.Now)

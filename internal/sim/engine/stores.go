@@ -3,7 +3,7 @@ package engine
 import (
 	"time"
 
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
@@ -67,7 +67,7 @@ func (h *Host) bucketOf(budget string) (b hostBucket) {
 	x := h.Budget(budget)
 	_, b.size = x.Limiter.Savings().Level(h.Reading(), -1)
 	b.burst = x.Pace().Burst
-	if x.Pace().Kind.HoldsPeriod() || b.size <= enforce.DeepRequests*x.LargestCost()*1e6 {
+	if x.Pace().Kind.HoldsPeriod() || b.size <= bucket.DeepRequests*x.LargestCost()*1e6 {
 		b.size = 0
 	}
 	return b

@@ -3,7 +3,7 @@ package engine
 import (
 	"time"
 
-	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/gossip/wire"
 	"github.com/subak-io/subak/internal/core/chunked"
 	"github.com/subak-io/subak/internal/sharedbucket"
@@ -122,7 +122,7 @@ func (w *World) resizeCentral(s *Budget) {
 	c.refill(w.Now)
 	c.rate = limit + (limit/1_000_000+1)*w.Setup.RhoPPM // a fast clock fills its buckets faster
 	// The bound has a term for the buckets that are raised to the minimum size.
-	c.size = s.stores.allowed + int64(len(w.Hosts))*enforce.DeepRequests*w.Setup.MaxCost*1e6
+	c.size = s.stores.allowed + int64(len(w.Hosts))*bucket.DeepRequests*w.Setup.MaxCost*1e6
 }
 
 // chargeCentral checks that the central bucket could have admitted a request too.
