@@ -21,8 +21,9 @@ func ReadToken(file string) (string, error) {
 	return tokens[0], nil
 }
 
-// readTokens reads one token per line, skipping empty lines and comments. Earlier releases read
-// only the first line, so an invalid later line causes a warning and not an error.
+// readTokens reads one token per line, skipping empty lines and comments. An invalid line below a token
+// causes a warning and not an error. A file without a token is an error, since no tokens would mean that
+// none is required.
 func readTokens(field, file string) (tokens, warnings []string, faults Faults) {
 	if file == "" {
 		return nil, nil, nil
@@ -33,8 +34,7 @@ func readTokens(field, file string) (tokens, warnings []string, faults Faults) {
 		what, fix := unreadable(err, "write a token to it, for example with subak keygen, readable by this user")
 		return nil, nil, Faults{at.Fault(field, what, fix)}
 	}
-	lines := strings.Split(string(data), "\n")
-	for i, line := range lines {
+	for i, line := range strings.Split(string(data), "\n") {
 		line = strings.TrimSpace(line)
 		switch what, fix := tokenProblem(line); {
 		case line == "" || line[0] == '#' || teams.IsCommentedOut(strings.Fields(line)[0]):
@@ -42,43 +42,20 @@ func readTokens(field, file string) (tokens, warnings []string, faults Faults) {
 			warnings = append(warnings, fmt.Sprintf("%s:%d: %s: this line is ignored, because it has %s in place of a token", file, i+1, field, placeholderToken(line)))
 		case what == "":
 			tokens = append(tokens, line)
-		case tokens == nil && formerToken(lines) == "":
+		case tokens == nil:
 			return nil, nil, Faults{at.Fault(field, "the first line "+what, fix)}
 		default:
 			warnings = append(warnings, fmt.Sprintf("%s:%d: %s: this line is ignored, because it %s", file, i+1, field, what))
 		}
 	}
-	switch former := formerToken(lines); {
-	case former == "", tokens == nil && placeholderToken(former[1:]) != "":
-	case tokens == nil:
-		tokens = []string{former}
-		warnings = append(warnings, fmt.Sprintf("%s: %s: the first line begins with #, and is the token only because the file has no other", file, field))
-	default:
-		warnings = append(warnings, fmt.Sprintf("%s: %s: the first line is a comment, though earlier releases took it for the token; remove it, or put a space after the #", file, field))
-	}
 	if tokens == nil {
-		what, fix := tokenProblem("")
-		what = "the first line " + what
+		what := "has no token, only comments or empty lines"
 		if len(warnings) > 0 {
 			what = "has no token: " + warnings[0]
 		}
-		faults = Faults{at.Fault(field, what, fix)}
+		faults = Faults{at.Fault(field, what, "write the output of subak keygen on a line that does not begin with #")}
 	}
 	return tokens, warnings, faults
-}
-
-// formerToken returns the first non-empty line if it begins with # and is a valid token. Earlier
-// releases did not support comments, and used such a line as the token.
-func formerToken(lines []string) string {
-	for _, line := range lines {
-		if line = strings.TrimSpace(line); line != "" {
-			if what, _ := tokenProblem(line); what == "" && line[0] == '#' {
-				return line
-			}
-			break
-		}
-	}
-	return ""
 }
 
 func tokenProblem(line string) (what, fix string) {

@@ -63,15 +63,22 @@ func TestAPlaceholderIsNoAdminToken(t *testing.T) {
 
 func TestACommentIsNotAcceptedAsAToken(t *testing.T) {
 	const token = "0123456789abcdef"
-	for _, tc := range []struct{ text, want string }{
-		{"#retired-" + token + "\n" + token, token},
-		{strings.Repeat("#", 40) + "\n" + token, token},
-		{"#" + token + "\n#another-comment-without-spaces", "#" + token}, // as earlier releases read it
-	} {
+	for _, comment := range []string{"#retired-" + token, strings.Repeat("#", 40), "#" + token + "\n#another-comment-without-spaces"} {
 		c := Default()
-		c.Admin.TokenFile = write(t, tc.text)
-		if s, err := c.Secrets(); err != nil || !slices.Equal(s.Tokens, []string{tc.want}) || len(s.Warnings) != 1 {
-			t.Errorf("%q: got %v, %v, want only %s and a warning", tc.text, s, err, tc.want)
+		c.Admin.TokenFile = write(t, comment+"\n"+token)
+		if s, err := c.Secrets(); err != nil || !slices.Equal(s.Tokens, []string{token}) || len(s.Warnings) != 0 {
+			t.Errorf("%q above a token: got %v, %v", comment, s, err)
+		}
+		c.LimitAPI = &LimitAPI{}
+		for _, file := range []*string{&c.Admin.TokenFile, &c.Admin.ReadTokenFile, &c.Admin.KeysTokenFile, &c.LimitAPI.TokenFile} {
+			*file = write(t, comment)
+			if s, err := c.Secrets(); err == nil || !strings.Contains(err.Error(), "has no token") || strings.Contains(err.Error(), token) {
+				t.Errorf("%q alone: got %v, %v", comment, s, err)
+			}
+			if sent, err := ReadToken(*file); err == nil {
+				t.Errorf("%q alone: a client sends %q", comment, sent)
+			}
+			*file = ""
 		}
 	}
 }
