@@ -21,7 +21,7 @@ func TestPEMFilesAreReadHoweverTheyWereSaved(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if err := open(textfiletest.UTF16(string(cert))); err == nil || !strings.Contains(err.Error(), "all.pem: the file is UTF-16") {
-		t.Errorf("UTF-16: got %v", err)
+	if err := open(textfiletest.UTF16(string(cert) + string(key))[2:]); err == nil || !strings.Contains(err.Error(), "all.pem") {
+		t.Errorf("UTF-16 without a byte order mark: got %v", err)
 	}
 }

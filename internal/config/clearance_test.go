@@ -70,7 +70,7 @@ func TestARefusalPageIsReadAsUsersSaveIt(t *testing.T) {
 	for text, want := range map[string]string{
 		"\ufeff<h1>Später</h1>\r\n":  "<h1>Später</h1>\n",
 		"<html>\n<h1>Sp\xe4ter</h1>": "busy.html:2",
-		"\xff\xfe<\x00":              "UTF-16",
+		"\x1f\x8b\x08":               "not UTF-8",
 		"":                           "is empty",
 		strings.Repeat("a", 65<<10):  "larger than 64 KiB",
 	} {

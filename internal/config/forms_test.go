@@ -40,8 +40,10 @@ func TestKeysAndTokensAreTheSameHoweverTheyWereSaved(t *testing.T) {
 			t.Errorf("%s: got %v, %v", name, got, err)
 		}
 	}
-	if _, err := secrets(textfiletest.UTF16(line)); err == nil || strings.Count(err.Error(), "the file is UTF-16") != 2 {
-		t.Errorf("UTF-16: got %v", err)
+	for _, bad := range []string{textfiletest.UTF16(line)[2:], "```\n" + line + "\n```\n", "PK\x03\x04"} {
+		if _, err := secrets(bad); err == nil || !strings.Contains(err.Error(), "gossip.key_file") || !strings.Contains(err.Error(), "admin.token_file") {
+			t.Errorf("%q: got %v", bad, err)
+		}
 	}
 }
 
@@ -77,7 +79,8 @@ func TestDamagedTextIsNamedInARefusalOrAWarning(t *testing.T) {
 		refused bool
 		want    string
 	}{
-		{textfiletest.UTF16(small), true, "the file is UTF-16"},
+		{textfiletest.UTF16(small)[2:], true, "x:"},
+		{"```yaml" + small + "```\n", true, "x:1"},
 		{with("cluster", "\u200bcluster"), true, "invisible character U+200B"},
 		{small + "log:\n\tlevel: warn\n", true, "indented with a tab"},
 		{with("edge", "edge, data_dir: /caf\xe9"), true, "not UTF-8"},

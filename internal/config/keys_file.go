@@ -78,7 +78,7 @@ func (c *Config) CheckKeysFiles(s *Summary) (warnings []string, faults Faults) {
 			faults = append(faults, f.fault(err))
 			continue
 		}
-		for _, problem := range list.Report() {
+		for _, problem := range append(list.Report(), list.Notes...) {
 			warnings = append(warnings, f.Path+": "+problem)
 		}
 		l := &s.KeyLimits[slices.IndexFunc(s.KeyLimits, func(l KeyLimitSummary) bool { return l.Name == f.Limit.Name })]

@@ -12,8 +12,8 @@
 // original service's environment variables.
 //
 // The two services read some malformed YAML differently. Package tree accepts "rate_limit: Null",
-// a wrong tag, a tab before a comment and Markdown code fences, of which the original rejects the
-// first three. Unlike the original, it rejects a fraction in a duplicated requests_per_unit, and a
+// a wrong tag and a tab before a comment, which the original rejects.
+// Unlike the original, it rejects a fraction in a duplicated requests_per_unit, and a
 // second document that begins with a syntax error.
 //
 // They also differ in these details:

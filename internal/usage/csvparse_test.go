@@ -53,7 +53,6 @@ func TestAnAmbiguousCSVIsRejectedWithItsLineNumber(t *testing.T) {
 		`line 3: budget and class`:      edited("api,gold,4", ",,4"),
 		`line 6: tenant 79891e980747ff`: []byte(sample + sample),
 		"no line has the columns":       edited("used,", ""),
-		"UTF-16":                        []byte("\xff\xfem\x00o\x00"),
 	} {
 		if _, _, err := readSheet("2026-12", data); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %s", err, want)

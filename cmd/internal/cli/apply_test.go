@@ -163,7 +163,6 @@ func TestApplyNeedsAFileThatCanBeRead(t *testing.T) {
 		"none":     {nil, exitUsage, "no file given"},
 		"absent":   {[]string{"-f", "/nonexistent"}, exitBroken, "/nonexistent"},
 		"empty":    {[]string{"-f", file(t, "")}, exitBroken, "is empty"},
-		"UTF-16":   {[]string{"-f", file(t, "\xff\xfea\x00")}, exitBroken, "the file is UTF-16"},
 		"too long": {[]string{"-f", file(t, strings.Repeat("#", maxFileBytes+1))}, exitBroken, "larger than 1 MiB"},
 	} {
 		got := subak(t, nil, append([]string{"apply"}, tc.args...)...)

@@ -35,10 +35,11 @@ var (
 // Read returns the keys in the order of the file, without empty and repeated ones. Keys may be
 // secrets, so no error quotes the file.
 func (l KeyList) Read(r io.Reader) ([]string, error) {
-	text, err := l.readText(r)
+	text, err := textfile.Read(r, l.MaxBytes)
 	if err != nil {
 		return nil, err
 	}
+	text = exportHint.ReplaceAll(text, []byte("\n"))
 	keys := keySet{max: l.MaxKeys, seen: map[string]bool{}}
 	// A row that starts with an ID such as #1001 must not be skipped as a comment.
 	table, err := Open(bytes.NewReader(rowWithHash.ReplaceAll(text, []byte(" $0"))), func(cells []string, _ []Row) int {
@@ -60,18 +61,6 @@ func (l KeyList) Read(r io.Reader) ([]string, error) {
 		err = &Error{What: "the file has no keys", Fix: "write one key on each line"}
 	}
 	return keys.list, err
-}
-
-func (l KeyList) readText(r io.Reader) ([]byte, error) {
-	data, err := io.ReadAll(io.LimitReader(r, int64(l.MaxBytes)+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(data) <= l.MaxBytes {
-		data = textfile.FromUTF16(data)
-	}
-	text, err := textfile.Read(bytes.NewReader(data), l.MaxBytes)
-	return exportHint.ReplaceAll(text, []byte("\n")), err
 }
 
 func (l KeyList) isHeading(cell string) bool {
@@ -149,7 +138,7 @@ func (s *keySet) add(line int, key string) error {
 	case key == "" || s.seen[key]:
 	case len(key) > maxLineBytes:
 		return &Error{Line: line, What: "the key is longer than any that a request can have", Fix: "check that it is the right file"}
-	case !utf8.ValidString(key):
+	case strings.ContainsRune(key, utf8.RuneError): // invalid UTF-8, or what was invalid UTF-16
 		return &Error{Line: line, What: "the key is not UTF-8", Fix: "save the file as UTF-8 (in Excel: CSV UTF-8)"}
 	case strings.ContainsFunc(key, unicode.IsControl):
 		return &Error{Line: line, What: "the key contains a tab, a line break or another control character", Fix: "write one key in each row"}

@@ -1,14 +1,10 @@
 package csvfile
 
 import (
-	"bufio"
 	"bytes"
 	"errors"
 	"io"
 	"strings"
-
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"github.com/subak-io/subak/internal/base/textfile"
 )
@@ -35,7 +31,7 @@ type Rows struct {
 // OpenRows returns the rows of a text. It chooses the separator under which the first rows have
 // the highest total score.
 func OpenRows(r io.Reader, score func(cells []string) int) *Rows {
-	t := &Rows{src: source{lines: textfile.NewLines(Decoded(r), maxLineBytes)}, separator: separators[0]}
+	t := &Rows{src: source{lines: textfile.NewLines(r, maxLineBytes)}, separator: separators[0]}
 	for filled := 0; filled < headerLines && t.readAhead(); {
 		if strings.TrimSpace(t.ahead[len(t.ahead)-1].text) != "" {
 			filled++
@@ -57,17 +53,6 @@ func OpenRows(r io.Reader, score func(cells []string) int) *Rows {
 		}
 	}
 	return t
-}
-
-// Decoded converts UTF-16 text with a byte order mark to UTF-8 while it is read, and passes on other
-// data unchanged.
-func Decoded(r io.Reader) io.Reader {
-	in := bufio.NewReader(r)
-	head, _ := in.Peek(4) // the next read repeats an error
-	if bytes.HasPrefix(head, []byte("\xfe\xff")) || bytes.HasPrefix(head, []byte("\xff\xfe")) && string(head) != "\xff\xfe\x00\x00" {
-		return transform.NewReader(in, unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM).NewDecoder())
-	}
-	return in
 }
 
 func (t *Rows) readLine() (line, bool) {
@@ -205,7 +190,7 @@ func IsRounded(cell string) bool {
 
 // CountLines returns the number of lines of a text. It stops reading once there are more than most.
 func CountLines(r io.Reader, most int) (lines int, err error) {
-	r = Decoded(r)
+	r = textfile.Decode(r)
 	buf, last := make([]byte, 64<<10), byte('\n')
 	for lines <= most && err == nil {
 		var n int

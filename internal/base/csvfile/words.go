@@ -25,7 +25,8 @@ func Text(s string) string {
 
 var formula = regexp.MustCompile(`(^|;)(["\s]*[=+@-])`)
 
-// IsTotal reports whether a cell is the label of a row that sums up the others.
+// IsTotal reports whether a cell may be the label of a row that sums up the others. It may also be a name, so
+// a caller must report what it makes of the row.
 func IsTotal(cell string) bool {
 	labels := []string{"total", "totals", "grand total", "sum", "average", "mean"}
 	return slices.Contains(labels, strings.ToLower(strings.TrimSuffix(cell, ":")))

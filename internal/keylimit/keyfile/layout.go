@@ -61,6 +61,7 @@ type layout struct {
 	// From this column on, cells are further amounts for as long as they look like amounts.
 	further int
 	header  []string // nil without one
+	named   bool     // the header has a known heading, so it is certainly no row of data
 }
 
 type column struct {
@@ -143,7 +144,7 @@ func findLayout(top []csvfile.Row, l *policy.Limit) (lay layout, skip int) {
 		key, amounts := keyColumn(row.Cells, l), amountColumns(row.Cells)
 		headings := min(key+1, 1) + min(len(amounts), 1)
 		if headings > best && len(row.Cells) > 1 && !looksLikeKey(row.Cells[firstText(row.Cells)]) {
-			lay = layout{key, amounts, len(row.Cells), row.Cells}
+			lay = layout{key, amounts, len(row.Cells), row.Cells, true}
 			skip = i + 1
 			best = headings
 		}

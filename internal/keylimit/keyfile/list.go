@@ -20,6 +20,8 @@ import (
 type List struct {
 	// Skipped is the number of bad lines.
 	Skipped int
+	// Notes explain the first few lines that may be meant otherwise than they were read.
+	Notes []string
 	// Digest is equal for files that mean the same, whatever their order and spelling. It is not 0.
 	Digest uint64
 

@@ -135,12 +135,30 @@ func (r *reader) readAll() error {
 		case next.bad != nil:
 			r.skip(next.Line, errors.New(next.bad.What+"; fix: "+next.bad.Fix))
 		default:
-			if err := r.add(next.Row); err != nil && !r.isDecoration(next.Cells) {
-				r.skip(next.Line, err)
-			}
+			r.readRow(next.Row)
 		}
 	}
 }
+
+// readRow adds a row's key, or reports why not. Only a repeated header is left out without a message.
+func (r *reader) readRow(row csvfile.Row) {
+	err := r.add(row)
+	// A spreadsheet's sum has no period.
+	mayBeSum := csvfile.IsTotal(row.Cells[firstText(row.Cells)]) && !hasAmount(row)
+	switch {
+	case err == nil && mayBeSum:
+		r.note("line %d: %v", row.Line, r.about(r.layout.keyOf(row.Cells, len(r.limit.Per)), errMayBeSum))
+	case err == nil, slices.Equal(row.Cells, r.layout.header):
+	case mayBeSum:
+		lastBad := r.lastBad // many exports end with a sum and no line end, and are complete
+		r.skip(row.Line, fmt.Errorf("%w; if the row is a sum, delete it", err))
+		r.lastBad = lastBad
+	default:
+		r.skip(row.Line, err)
+	}
+}
+
+var errMayBeSum = errors.New("it is read as a key, but may be a sum; fix: delete the row, or write its amount with a period, such as 100/s")
 
 // readTop finds the layout, and returns the rows that it has read below the header.
 func (r *reader) readTop() (top []result) {
@@ -160,12 +178,18 @@ func (r *reader) readTop() (top []result) {
 	if r.layout, titles = findLayout(rows, &r.limit); titles > 0 {
 		top = slices.DeleteFunc(top, func(row result) bool { return row.Line <= rows[titles-1].Line })
 	}
+	if !r.layout.named {
+		for _, row := range rows[:titles] {
+			r.note("line %d is read as a title or a header, because it has no amount; fix: give it an amount such as 100/s, or begin it with #", row.Line)
+		}
+	}
 	return top
 }
 
-// isDecoration reports whether a row is a repeated header, or a spreadsheet's total.
-func (r *reader) isDecoration(cells []string) bool {
-	return slices.Equal(cells, r.layout.header) || csvfile.IsTotal(cells[firstText(cells)])
+func (r *reader) note(format string, args ...any) {
+	if len(r.Notes) < maxProblems {
+		r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
+	}
 }
 
 func (r *reader) skip(line int, why error) {
@@ -176,13 +200,8 @@ func (r *reader) skip(line int, why error) {
 	}
 }
 
-var errTotal = errors.New("the row is a total")
-
 func (r *reader) add(row csvfile.Row) error {
 	written := r.layout.keyOf(row.Cells, len(r.limit.Per))
-	if len(written) <= len("grand total:") && csvfile.IsTotal(written) && !hasAmount(row) {
-		return errTotal // its number would be valid under a heading with a period
-	}
 	key, err := r.canonical(written)
 	if err != nil {
 		return r.about(written, err)
@@ -225,8 +244,8 @@ func (r *reader) meaningOf(e entry) uint64 {
 	return r.digests[e.amounts]
 }
 
-// addToDigest forms a sum, which does not depend on the order. Nodes compare it, so it must not change
-// between releases.
+// addToDigest forms a sum, which does not depend on the order. Nodes compare it, so it is part of
+// the protocol.
 func (r *reader) addToDigest(e entry) { r.Digest += xxhash.Sum64(e.key) * (r.meaningOf(e) | 1) << 1 }
 
 // about adds the key to an error, unless it may be a secret.
@@ -245,7 +264,7 @@ func (r *reader) canonical(key string) (string, error) {
 		return "", fmt.Errorf("the key is longer than %d bytes; fix: use subak key set for it", MaxKeyBytes)
 	case r.limit.PerHost():
 		return policy.CanonicalHost(key)
-	case !utf8.ValidString(key):
+	case strings.ContainsRune(key, utf8.RuneError): // invalid UTF-8, or what was invalid UTF-16
 		return "", errors.New("the key is not UTF-8; fix: save the file as UTF-8 (in Excel: CSV UTF-8)")
 	case strings.ContainsFunc(key, unicode.IsControl):
 		return "", errors.New("the key contains a tab, a line break or another control character; fix: write one key in each row")

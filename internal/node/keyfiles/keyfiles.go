@@ -106,13 +106,16 @@ func (w *Watcher) refresh(f *file) error {
 		f.problem = err.Error()
 		log.Error("keys_file is not usable; the previous keys stay in force", "err", err)
 		return err
-	case before != nil && f.problem == "" && before.Digest == f.list.Digest && slices.Equal(before.Report(), f.list.Report()):
+	case before != nil && f.problem == "" && before.Digest == f.list.Digest && slices.Equal(before.Report(), f.list.Report()) && slices.Equal(before.Notes, f.list.Notes):
 		return nil
 	}
 	f.problem = ""
 	log.Info("keys_file is in force", "keys", f.list.Len(), "skipped", f.list.Skipped)
 	for _, problem := range f.list.Report() {
 		log.Warn("keys_file has a bad line", "problem", problem)
+	}
+	for _, note := range f.list.Notes {
+		log.Warn("keys_file has an ambiguous line", "problem", note)
 	}
 	return nil
 }

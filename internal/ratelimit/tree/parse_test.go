@@ -69,7 +69,7 @@ var unreadable = []struct{ text, want string }{
 	{"", "1: there is no domain"},
 	{"# later\n\ndomain:\n", "3: there is no domain"},
 	{"- domain: shop\n", "1: the file must have fields"},
-	{"\xff\xfed\x00", "1: the file is UTF-16"},
+	{"```yaml\ndomain: d\n```\n", "1: "},
 	{"domain: shop\n\n# caf\xe9 \n", "3: invalid YAML"},
 	{"domain: shop\ndescriptors:\n\t- key: k\n", "3: invalid YAML: found character that cannot start any token; fix: indent with spaces"},
 	{file("key: k", "key: l, value: *png"), "4: invalid YAML: unknown anchor"},

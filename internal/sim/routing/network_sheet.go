@@ -40,6 +40,7 @@ func openSheet(text []byte, score csvfile.Score, maxRows int, shape string) (*sh
 	s, width := &sheet{header: r.Header}, len(r.Header.Cells)
 	for _, row := range rows {
 		if csvfile.IsTotal(row.Cells[0]) {
+			s.warnings = append(s.warnings, fmt.Sprintf("line %d is ignored as a row of totals; if %s is a name, choose another", row.Line, csvfile.Quote(row.Cells[0])))
 			continue
 		}
 		if len(row.Cells) < width || strings.Join(row.Cells[width:], "") != "" {

@@ -47,7 +47,7 @@ func TestAMistakeInAFileIsNamed(t *testing.T) {
 	for _, c := range []struct{ from, to, want string }{
 		{latencies, "", "l.csv: the file is empty"},
 		{latencies, "ams,1,2\nlhr,3,4\n", "names no place"},
-		{backendsYAML, textfiletest.UTF16(backendsYAML), "UTF-16"},
+		{backendsYAML, textfiletest.UTF16(backendsYAML)[2:], "b.csv: line "},
 		{"7.5", "-7", `line 2, column 3: "-7" is not a usable time`},
 		{"7.5", "7,5", "6 cells and the header 5"},
 		{"120", "", "São Paulo has no route"},
@@ -117,5 +117,16 @@ func TestADemandColumnIsUsedOrWarnedAbout(t *testing.T) {
 		if got := n.Locations[0].Demand; asked != (want == 0) || !asked && (math.Abs(got-want) > 1e-6 || len(warnings) > 0) {
 			t.Errorf("%s: got %g/s and %q, want %g/s", heading, got, warnings, want)
 		}
+	}
+}
+
+func TestARowOfTotalsIsIgnoredWithAWarning(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if _, err := load(latencies+"Total,900,1,2,3\n", backendsYAML+"Sum,,1020.5,\n"); err != nil {
+		t.Fatal(err)
+	}
+	_, warnings, _ := Input{Latencies: "l.csv", Backends: "b.csv"}.Load()
+	if said := strings.Join(warnings, "\n"); strings.Count(said, "line 4 is ignored as a row of totals") != 2 {
+		t.Errorf("got %q", said)
 	}
 }

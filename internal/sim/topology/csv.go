@@ -207,6 +207,7 @@ func (t *matrix) row(row csvfile.Row) {
 	i := t.places.Find(record[0])
 	switch {
 	case i < 0 && csvfile.IsTotal(record[0]):
+		t.warn(fmt.Sprintf("line %d is ignored as a row of totals; if %s is a place, give it a column", line, csvfile.Quote(record[0])))
 		return
 	case record[0] == "":
 		t.problem(line, "the row has no name in its first cell", "name its place, or remove it; round trips are always in ms")

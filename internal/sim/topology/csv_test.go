@@ -13,6 +13,7 @@ import (
 func TestATopologyIsTheSameHoweverItWasSaved(t *testing.T) {
 	const good = ",weight,ams,East\nams,1500,0,160.5\nEast,,,0\n"
 	forms := textfiletest.Tables(good)
+	delete(forms, "totals") // gives a warning
 	forms["typed"] = "from / to,Weight,ams,East\nAms,\"1,500\",-,160.5 ms\nEAST,1.0,,-\n"
 	const half = 80_250 * time.Microsecond
 	want := Topology{Name: "t", Places: []Place{{Name: "ams", Weight: 1500}, {Name: "East", Weight: 1}}, OneWay: [][]time.Duration{{0, half}, {half, 0}}}
@@ -35,6 +36,13 @@ func TestAnAmbiguousRoundTripIsReported(t *testing.T) {
 func TestAColumnOfRemarksIsIgnoredWithAWarning(t *testing.T) {
 	got, err := FromCSV("t", strings.NewReader(",a,My notes,b\na,0,rack 4,8\nb,,,0\n"))
 	if err != nil || got.MaxRTT() != 8*time.Millisecond || !strings.Contains(strings.Join(got.Warnings, ""), `"My notes", is ignored`) {
+		t.Errorf("got %v, %v", got, err)
+	}
+}
+
+func TestARowOfTotalsIsIgnoredWithAWarning(t *testing.T) {
+	got, err := FromCSV("t", strings.NewReader(",a,b\na,0,12\nb,12,0\nTotal,12,12\n"))
+	if err != nil || len(got.Places) != 2 || len(got.Warnings) != 1 || !strings.Contains(got.Warnings[0], "line 4 is ignored as a row of totals") {
 		t.Errorf("got %v, %v", got, err)
 	}
 }

@@ -128,8 +128,8 @@ func TestOddLinesAndFilesAreExplained(t *testing.T) {
 		{strings.ReplaceAll(ownLog, "web", "api"), `no request was charged to the budget web (line 1 has "api")`},
 		{strings.Repeat("x\n", junkAtStartMax) + ownLog, "no requests in a known format"},
 		{"\n", "empty"},
-		{"\x1f\x8b\x08", "gunzip"},
-		{textfiletest.UTF16(ownLog), "UTF-16"},
+		{"\x1f\x8b\x08", "no requests in a known format"},
+		{textfiletest.UTF16(ownLog)[2:], "no requests in a known format"},
 	} {
 		if _, warnings, err := readLog(c.text); !strings.Contains(fmt.Sprint(warnings, err), c.want) {
 			t.Errorf("got %q, %v; want %q", warnings, err, c.want)

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
 	"slices"
 	"time"
@@ -19,7 +20,8 @@ const harBytesMax = 128 << 20
 // ReadPages returns the pages of a JSON list (see [ParseJSON]) or of a HAR file. If the text begins
 // like neither, as an access log does, it returns nil and consumes nothing.
 func ReadPages(r *bufio.Reader) ([]Page, error) {
-	head, _ := r.Peek(256) // an error recurs in the next read
+	head, _ := r.Peek(512) // an error recurs in the next read
+	head, _ = io.ReadAll(textfile.Decode(bytes.NewReader(head)))
 	head = bytes.Join(bytes.Fields(head[max(bytes.IndexAny(head, "[{"), 0):]), nil)
 	// ParseJSON explains what is wrong with an empty or a flat list.
 	flat := bytes.HasPrefix(head, []byte("[")) && len(bytes.Trim(head, "[]0123456789.,")) == 0

@@ -21,7 +21,7 @@ func Saved(text string) map[string]string {
 		"no last line end": strings.TrimSuffix(text, "\n"),
 		"empty lines":      "\n" + text + "  \n\n",
 		"joined by copy":   "\ufeff\r\n\ufeff" + ends("\r\n") + "\x1a",
-		"code fence":       "```text\n" + text + "```\n",
+		"PowerShell":       UTF16(strings.ToValidUTF8(ends("\r\n"), "?")),
 	}
 }
 
