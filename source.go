@@ -22,13 +22,14 @@ type Source interface {
 // File is the path of a configuration file; the command "subak config example" prints one with
 // every field explained. Command-line flags are ignored, and so is the environment, except for
 // ${env:NAME} in values. The node opens the admin interface and all listeners that the file names.
+// Relative paths in the file start at its directory.
 type File string
 
 func (f File) load() (*config.Config, error) { return config.LoadShared([]string{string(f)}, nil, nil) }
 func (f File) admin() bool                   { return true }
 
 // YAML is the text of a configuration file. It cannot refer to environment variables or other
-// files.
+// files. Relative paths in it start at the working directory.
 type YAML string
 
 func (y YAML) load() (*config.Config, error) { return config.Parse("YAML", []byte(y)) }

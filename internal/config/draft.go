@@ -12,10 +12,10 @@ type Draft struct {
 	references *yamlfile.References
 }
 
-// ReadDraft decodes the content of a file, and ignores its errors. name is the file's name in messages.
+// ReadDraft decodes the content of a file, and ignores its errors. name is the file's path.
 func ReadDraft(name string, data []byte) Draft {
 	c, r := Default(), newReport(name)
-	r.Sources = yamlfile.Sources{Needed: func(string) bool { return false }}
+	r.Sources = yamlfile.Sources{Locate: locate, Needed: func(string) bool { return false }}
 	r.Decode(name, data, c)
 	return Draft{Nodes: c.Nodes, Retyped: r.Retyped(), references: r.References()}
 }

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
@@ -17,8 +16,6 @@ type GuardedFile struct {
 	// Public is set if the content is not secret, so that only write access is a risk.
 	Public bool
 }
-
-var fileReference = regexp.MustCompile(`\$\{file:([^}]*?)(:-[^}]*)?\}`)
 
 // GuardedFiles lists the files that contain keys or tokens, without duplicates. It includes
 // configuration files that contain a literal key.
@@ -52,12 +49,14 @@ func (c *Config) GuardedFiles() []GuardedFile {
 // noteSecret records which files contain a secret field's value: the files that the field
 // references, or else the configuration file itself.
 func (k *checker) noteSecret(path, holds string) {
-	written, refers := k.References().Written(path)
-	if !refers {
+	sources := k.References().Sources(path)
+	if sources == nil {
 		k.c.secretSources = append(k.c.secretSources, GuardedFile{Path: k.Place(path).File, Holds: holds})
 	}
-	for _, m := range fileReference.FindAllStringSubmatch(written, -1) {
-		k.c.secretSources = append(k.c.secretSources, GuardedFile{Path: m[1], Holds: holds})
+	for _, source := range sources {
+		if file, ok := strings.CutPrefix(source, "file:"); ok {
+			k.c.secretSources = append(k.c.secretSources, GuardedFile{Path: file, Holds: holds})
+		}
 	}
 }
 

@@ -4,44 +4,81 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/model/state"
 )
+
+const dataDirField = "cluster.data_dir"
 
 // pathField is a field that names a file or a directory.
 type pathField struct {
 	field string
 	value *string
-	// secret is set for a key or token file, without which a node does not start.
-	secret bool
 }
 
-// anchorPaths makes the relative paths in the configuration files start at those files, if that is
-// where the keys and tokens are, and the working directory has none of them.
-//
-// Earlier releases always used the working directory. A configuration that started under them has its
-// secrets there, and so keeps its meaning. The choice is made once for all paths, because a data
-// directory or a log may not exist yet, and must not depend on that.
+// besideFile returns what a path means in a configuration file. Unless that file is in the working
+// directory, the result is absolute, so that the output of config print is valid in the file's place.
+func besideFile(file, path string) string {
+	dir := filepath.Dir(file)
+	isStream := slices.Contains([]string{"/dev", "/dev/fd", "/proc/self/fd"}, dir) // such as /dev/stdin, which has no directory
+	if dir == "." || isStream || filepath.IsAbs(path) {
+		return path
+	}
+	return absolute(filepath.Join(dir, path))
+}
+
+// absolute returns path unchanged if the working directory is unknown.
+func absolute(path string) string {
+	if abs, err := filepath.Abs(path); err == nil {
+		return abs
+	}
+	return path
+}
+
+// anchorPaths makes each relative path in a configuration file start at that file. The working directory
+// decides only about messages.
 func anchorPaths(r *yamlfile.Report, c *Config) {
-	beside := map[*string]string{}
-	found := false
 	for _, p := range c.pathFields() {
-		from := r.Place(p.field)
-		if *p.value == "" || filepath.IsAbs(*p.value) || from.Line == 0 { // flags and variables have no line
+		written, from := *p.value, r.Place(p.field)
+		if written == "" || from.Line == 0 { // flags and variables have no line
 			continue
 		}
-		if p.secret && exists(*p.value) {
-			return
+		*p.value = besideFile(from.File, written)
+		switch here := absolute(written); {
+		case p.field == dataDirField:
+			checkStrayState(r, c, here)
+		case exists(here) && !exists(*p.value):
+			r.Warn(p.field, fmt.Sprintf("a relative path starts at this file, and %s does not exist; if you mean the one in the working directory, write %q", *p.value, here))
 		}
-		beside[p.value] = filepath.Join(filepath.Dir(from.File), *p.value)
-		found = found || p.secret && exists(beside[p.value])
 	}
-	if !found {
+}
+
+// checkStrayState looks for a node's state in here, which is cluster.data_dir as seen from the working directory.
+func checkStrayState(r *yamlfile.Report, c *Config, here string) {
+	dir := c.Cluster.DataDir
+	if !state.Exists(here) || isSameFile(here, dir) {
 		return
 	}
-	for value, path := range beside {
-		*value = path
+	what := fmt.Sprintf("a relative path starts at this file, so it means %s, but %s in the working directory has a node's state", dir, here)
+	fix := fmt.Sprintf("write data_dir: %q to use that state, or data_dir: %q if it is not this node's", here, dir)
+	if state.Exists(dir) {
+		r.Warn(dataDirField, what+" too; "+fix)
+		return
 	}
+	r.Warn(dataDirField, what+", so the node refuses to start; "+fix)
+	c.strayState = Faults{r.Place(dataDirField).Fault(dataDirField, what, fix)}
+}
+
+// CheckDataDir returns an error if the node's state seems to be in the working directory and not in
+// cluster.data_dir. A node that started without it would give every key its amount again.
+func (c *Config) CheckDataDir() error {
+	if c.strayState == nil || c.Cluster.DataDir == "" {
+		return nil
+	}
+	return c.strayState
 }
 
 func exists(path string) bool {
@@ -49,24 +86,30 @@ func exists(path string) bool {
 	return err == nil
 }
 
+func isSameFile(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
+}
+
 func (c *Config) pathFields() []pathField {
 	all := []pathField{
-		{"cluster.data_dir", &c.Cluster.DataDir, false},
-		{"access_log.file", &c.AccessLog.File, false},
-		{"gossip.key_file", &c.Gossip.KeyFile, true},
-		{"admin.token_file", &c.Admin.TokenFile, true},
-		{"admin.read_token_file", &c.Admin.ReadTokenFile, true},
-		{"admin.keys_token_file", &c.Admin.KeysTokenFile, true},
+		{dataDirField, &c.Cluster.DataDir},
+		{"access_log.file", &c.AccessLog.File},
+		{"gossip.key_file", &c.Gossip.KeyFile},
+		{"admin.token_file", &c.Admin.TokenFile},
+		{"admin.read_token_file", &c.Admin.ReadTokenFile},
+		{"admin.keys_token_file", &c.Admin.KeysTokenFile},
 	}
 	if c.Prices != nil {
-		all = append(all, pathField{"prices.file", &c.Prices.File, false})
+		all = append(all, pathField{"prices.file", &c.Prices.File})
 	}
 	if a := c.LimitAPI; a != nil {
-		all = append(all, pathField{"limit_api.token_file", &a.TokenFile, true})
+		all = append(all, pathField{"limit_api.token_file", &a.TokenFile})
 		all = append(all, a.TLS.pathFields("limit_api.tls")...)
 	}
 	for i := range c.KeyLimits {
-		all = append(all, pathField{fmt.Sprintf("key_limits[%d].keys_file", i), &c.KeyLimits[i].KeysFile, false})
+		all = append(all, pathField{fmt.Sprintf("key_limits[%d].keys_file", i), &c.KeyLimits[i].KeysFile})
 	}
 	for i := range c.Listeners {
 		all = append(all, c.Listeners[i].pathFields(fmt.Sprintf("listeners[%d]", i))...)
@@ -80,16 +123,19 @@ func (c *Config) pathFields() []pathField {
 func (l *Listener) pathFields(at string) []pathField {
 	all := l.TLS.pathFields(at + ".tls")
 	if l.Auth != nil {
-		all = append(all, pathField{at + ".auth.key_file", &l.Auth.KeyFile, true})
+		all = append(all, pathField{at + ".auth.key_file", &l.Auth.KeyFile})
 	}
 	if l.RefusalPage != builtInPage {
-		all = append(all, pathField{at + ".refusal_page", (*string)(&l.RefusalPage), false})
+		all = append(all, pathField{at + ".refusal_page", (*string)(&l.RefusalPage)})
 	}
 	if w := l.ExportWeights; w != nil && w.Envoy != nil {
-		all = append(all, pathField{at + ".export_weights.envoy.file", &w.Envoy.File, false})
+		all = append(all, pathField{at + ".export_weights.envoy.file", &w.Envoy.File})
 	}
 	if w := l.ExportWeights; w != nil && w.Nginx != nil {
-		all = append(all, pathField{at + ".export_weights.nginx.file", &w.Nginx.File, false})
+		all = append(all, pathField{at + ".export_weights.nginx.file", &w.Nginx.File})
+		if command := w.Nginx.Reload; len(command) > 0 && strings.Contains(command[0], "/") { // otherwise it is found in $PATH
+			all = append(all, pathField{at + ".export_weights.nginx.reload[0]", &command[0]})
+		}
 	}
 	return all
 }
@@ -99,21 +145,21 @@ func (e *Envoy) pathFields(at string) []pathField {
 	if e.RateLimit == nil {
 		return all
 	}
-	all = append(all, pathField{at + ".ratelimit.dir", &e.RateLimit.Dir, false})
+	all = append(all, pathField{at + ".ratelimit.dir", &e.RateLimit.Dir})
 	if x := e.RateLimit.XDS; x != nil {
 		all = append(all,
-			pathField{at + ".ratelimit.xds.ca_file", &x.CAFile, false},
-			pathField{at + ".ratelimit.xds.cert_file", &x.CertFile, false},
-			pathField{at + ".ratelimit.xds.key_file", &x.KeyFile, false})
+			pathField{at + ".ratelimit.xds.ca_file", &x.CAFile},
+			pathField{at + ".ratelimit.xds.cert_file", &x.CertFile},
+			pathField{at + ".ratelimit.xds.key_file", &x.KeyFile})
 	}
 	return all
 }
 
 func (t *TLS) pathFields(at string) []pathField {
 	return []pathField{
-		{at + ".cert_file", &t.CertFile, false},
-		{at + ".key_file", &t.KeyFile, true},
-		{at + ".dir", &t.Dir, false},
-		{at + ".client_ca_file", &t.ClientCAFile, false},
+		{at + ".cert_file", &t.CertFile},
+		{at + ".key_file", &t.KeyFile},
+		{at + ".dir", &t.Dir},
+		{at + ".client_ca_file", &t.ClientCAFile},
 	}
 }

@@ -57,7 +57,7 @@ func TLSError(field string, err error) error {
 
 // DataDirError explains why the data directory could not be used.
 func DataDirError(err error) error {
-	const field = "cluster.data_dir"
+	const field = dataDirField
 	switch {
 	case errors.Is(err, state.ErrLocked):
 		return FieldError(field, err, "stop the other process of this node; each node needs its own directory")

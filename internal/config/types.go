@@ -72,6 +72,7 @@ type Config struct {
 	// The configuration was loaded with flags, so the node runs in the subak command and is not
 	// embedded in a Go program.
 	standalone    bool
+	strayState    Faults        // see CheckDataDir
 	secretSources []GuardedFile // the files that contain secret field values
 	// droppedRateLimit is set if a frontend that ParseChange dropped had a ratelimit section.
 	droppedRateLimit bool

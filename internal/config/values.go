@@ -18,12 +18,23 @@ func localSources(env []string) yamlfile.Sources {
 	if env == nil {
 		env = os.Environ()
 	}
-	return yamlfile.Sources{Read: func(source string) (string, error) {
+	return yamlfile.Sources{Locate: locate, Read: func(source string) (string, error) {
 		if file, ok := strings.CutPrefix(source, "file:"); ok {
 			return readValue(file)
 		}
 		return lookUp(env, strings.TrimPrefix(source, "env:"))
 	}}
+}
+
+// locate is [besideFile] for ${file:path}. It fails if only the working directory has that file,
+// because the reference's default would otherwise apply unnoticed.
+func locate(file, path string) (string, error) {
+	beside := besideFile(file, path)
+	if exists(path) && !exists(beside) {
+		return beside, yamlfile.Wrong(fmt.Sprintf("a relative path starts at this file, and %s does not exist", beside),
+			fmt.Sprintf("create it, or write ${file:%s} for the one in the working directory", absolute(path)))
+	}
+	return beside, nil
 }
 
 func unset(what, fix string) error { return errors.Join(yamlfile.Wrong(what, fix), yamlfile.ErrUnset) }
@@ -48,7 +59,7 @@ func readValue(file string) (string, error) {
 	if err == nil {
 		return oneLine("the file "+file, string(data))
 	}
-	what, fix := unreadable(err, "write the value to it and let this user read it; a relative path starts at the working directory")
+	what, fix := unreadable(err, "write the value to it and let this user read it")
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", unset("the file "+file+" "+what, fix)
 	}
@@ -79,7 +90,7 @@ func noSources() yamlfile.Sources {
 type Values map[string]string
 
 // ValuesOf resolves a file's references on this machine, for [Values.ParseChange]. It skips
-// per-node fields, such as gossip keys. env is as for [Load]. The error is a [Faults].
+// per-node fields, such as gossip keys. name is the file's path, and env is as for [Load]. The error is a [Faults].
 func ValuesOf(name string, data []byte, env []string) (Values, error) {
 	if !strings.Contains(string(data), "${") {
 		return nil, nil
@@ -88,7 +99,14 @@ func ValuesOf(name string, data []byte, env []string) (Values, error) {
 	local := localSources(env)
 	r := newReport(name)
 	r.Sources = yamlfile.Sources{Needed: isClusterWide, Read: func(source string) (_ string, err error) {
-		values[source], err = local.Read(source)
+		located := source // the node looks up the source as it is written
+		if path, ok := strings.CutPrefix(source, "file:"); ok {
+			if path, err = locate(name, path); err != nil {
+				return "", err
+			}
+			located = "file:" + path
+		}
+		values[source], err = local.Read(located)
 		return values[source], err
 	}}
 	r.Decode(name, data, Default())

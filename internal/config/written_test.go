@@ -77,10 +77,10 @@ prices: {file: prices.json, default: {input: 1, output: 2}, models: {a: {input: 
 	if !r.OK() {
 		t.Fatal(r.Faults())
 	}
-	if a := c.LimitAPI; a.TokenFile != tokens || a.TLS.CertFile != "c.pem" || a.Listen.String() != "127.0.0.1:7901" {
+	if a := c.LimitAPI; a.TokenFile != tokens || a.TLS.CertFile != besideFile(common, "c.pem") || a.Listen.String() != "127.0.0.1:7901" {
 		t.Errorf("limit_api is %+v", a)
 	}
-	if p := c.Prices; p.File != "prices.json" || p.Default.Output == nil || p.Default.Input.Rate != 3_000_000 || len(p.Models) != 3 {
+	if p := c.Prices; p.File != besideFile(common, "prices.json") || p.Default.Output == nil || p.Default.Input.Rate != 3_000_000 || len(p.Models) != 3 {
 		t.Errorf("prices is %+v", p)
 	}
 	if a := c.Prices.Models["a"]; a.CachedInput == nil || a.Output.Rate != 4_000_000 {

@@ -34,6 +34,9 @@ import (
 
 // open acquires all resources, and releases them again if it fails.
 func open(cfg *config.Config, opts Options) (*Node, error) {
+	if err := cfg.CheckDataDir(); err != nil {
+		return nil, err
+	}
 	secrets, err := cfg.Secrets()
 	if err != nil {
 		return nil, err

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/subak-io/subak/internal/config"
 )
 
 // minOpenFiles is the lowest recommended limit of open files. A node needs two file descriptors per
@@ -23,6 +25,10 @@ func (x *examination) checkDataDir() {
 	dir := x.cfg.Cluster.DataDir
 	if dir == "" {
 		return // already a configuration warning
+	}
+	if faults, ok := errors.AsType[config.Faults](x.cfg.CheckDataDir()); ok {
+		x.fail(name, faults[0].Fix, "%s", faults[0].What)
+		return
 	}
 	fix := fmt.Sprintf("make %s writable for the user that runs the node (doctor ran as %s)", dir, userName())
 	info, err := os.Stat(dir)

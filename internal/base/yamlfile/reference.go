@@ -32,6 +32,9 @@ var ErrUnset = errors.New("unset")
 type Sources struct {
 	// Read returns the text of env:NAME or file:PATH. Its error contains a [*ValueError].
 	Read func(source string) (string, error)
+	// Locate, if set, returns the path that ${file:path} means in the given file. Read and [References]
+	// then have that path.
+	Locate func(file, path string) (string, error)
 	// Needed, if set, selects the fields whose references are resolved. Other fields with
 	// references are left unchanged.
 	Needed func(path string) bool
@@ -67,8 +70,13 @@ func (d *decoder) expand(path, written string) (text string, refers, ok bool) {
 			return strings.ReplaceAll(ref, "$${", "${")
 		}
 		source, fallback, hasFallback := strings.Cut(strings.TrimSuffix(ref[len("${"):], "}"), ":-")
+		source, err := d.locate(source)
 		sources = append(sources, source)
 		if !needed {
+			return ""
+		}
+		if err != nil {
+			failed = cmp.Or(failed, err)
 			return ""
 		}
 		value, err := d.read(ref, source)
@@ -87,6 +95,15 @@ func (d *decoder) expand(path, written string) (text string, refers, ok bool) {
 		d.Warn(path, fmt.Sprintf("%s is not replaced; for a variable write ${env:%s}", m[0], m[1]))
 	}
 	return text, sources != nil, failed == nil && (needed || sources == nil)
+}
+
+func (d *decoder) locate(source string) (string, error) {
+	path, isFile := strings.CutPrefix(source, "file:")
+	if !isFile || path == "" || d.Sources.Locate == nil {
+		return source, nil
+	}
+	path, err := d.Sources.Locate(d.file, path)
+	return "file:" + path, err
 }
 
 func (d *decoder) read(ref, source string) (string, error) {

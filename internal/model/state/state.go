@@ -54,6 +54,7 @@ var ErrLocked = errors.New("another process holds this data directory")
 
 const (
 	fileName = "state.json"
+	lockName = "lock"
 	// spareName is the spare copy of the state file. Releases that keep no spare mistake this name
 	// for a temporary file, and delete it at startup. So a downgrade leaves no stale spare behind.
 	spareName = fileName + ".spare"
@@ -114,7 +115,7 @@ func (d *Dir) open() error {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return fmt.Errorf("state: make data directory: %w", err)
 	}
-	lock, err := os.OpenFile(filepath.Join(path, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
+	lock, err := os.OpenFile(filepath.Join(path, lockName), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return fmt.Errorf("state: open lock: %w", err)
 	}
