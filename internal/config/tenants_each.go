@@ -8,19 +8,19 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// TenantBurst returns the size of a tenant's bucket, as a duration at the rate of tenants.each.
-func (b *Budget) TenantBurst(t *Tenants) time.Duration {
+// tenantBurst returns the size of a tenant's bucket, as a duration at the rate of tenants.each.
+func (b *Budget) tenantBurst(t *Tenants) time.Duration {
 	return cmp.Or(t.Burst, t.Each.Period, b.BurstInForce())
 }
 
 // TenantStart returns the whole units in a new tenant's bucket under tenants.each, or 0 if each is
 // a percentage.
 func (b *Budget) TenantStart(t *Tenants) int64 {
-	units, _ := wide.Earned(int64(t.Each.Amount.Rate), b.TenantBurst(t))
+	units, _ := wide.Earned(int64(t.Each.Amount.Rate), b.tenantBurst(t))
 	return units
 }
 
-// addTenantSizes adds to sizes two tenant settings for which the released format of the
+// addTenantSizes adds to sizes two tenant settings for which the stored format of the
 // cluster-wide configuration has no field: the period of tenants.each, and whether a tenant's limit
 // that equals the budget's limit was set explicitly.
 func (b *Budget) addTenantSizes(sizes epoch.Sizes) {

@@ -1,7 +1,6 @@
 // Package proxies contains the proxy configurations that the manual shows, and tests them with a
 // real node, the real proxy and real clients on loopback. Only the addresses in the files are
-// changed. Some files are from earlier manuals, and must keep working; docs_test.go lists them. haproxy.cfg
-// has the rule that the upgrade page adds.
+// changed. Some files are written by hand and are not in the manual; docs_test.go lists them.
 //
 // The node's class "uncleared" has no tokens and its class "confirmed" has plenty. So the response
 // shows which class a request was charged to, and no test waits for a bucket.

@@ -36,9 +36,9 @@ func TestUsersAreShownTheFilesThatAreTested(t *testing.T) {
 			blocks[body+"\n"] = true
 		}
 	}
-	ofEarlierManuals := []string{"haproxy.cfg", "subak.lua", "nginx.conf", "nginx-cache.conf", "Caddyfile", "listeners.yaml", "traefik.yaml", "traefik-site.yaml"}
+	byHand := []string{"haproxy.cfg", "subak.lua", "nginx.conf", "nginx-cache.conf", "Caddyfile", "listeners.yaml", "traefik.yaml", "traefik-site.yaml"}
 	for name, text := range read("*") {
-		if filepath.Ext(name) != ".go" && !slices.Contains(ofEarlierManuals, name) && !blocks[text] {
+		if filepath.Ext(name) != ".go" && !slices.Contains(byHand, name) && !blocks[text] {
 			t.Errorf("no page of the manual shows %s as it is", name)
 		}
 	}

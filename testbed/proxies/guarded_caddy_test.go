@@ -72,10 +72,6 @@ func caddyIntegrations() (all []integration) {
 			text, _ := g.snippet("caddy")
 			return "import " + g.writeCaddySnippet(text), "import subak_limit\nreverse_proxy ORIGIN"
 		})
-		add("snippet with the import line of v0.3.0", integration{node: newStage, only: open}, func(g *guardedStage) (string, string) {
-			text, _ := g.snippet("caddy")
-			return "import " + g.writeCaddySnippet(text), "import subak ORIGIN"
-		})
 	}
 	return all
 }

@@ -10,7 +10,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/subak-io/subak/testbed/fleet"
 )
 
 // questions returns the number of requests that the node has decided itself.
@@ -109,35 +108,6 @@ func TestAProxySurvivesWavesOfSimultaneousQuestions(t *testing.T) {
 	}
 }
 
-// An operator may generate the snippet again, and edit the server blocks one by one.
-func TestServerBlocksOfAReleaseRaiseTheAlarmUntilTheLastIsReplaced(t *testing.T) {
-	t.Parallel()
-	r := quotaStage(t, "[{name: b, limit: 100/s, classes: [{name: c, reserve: 100%, tenants: {named: [{name: bad, limit: blocked}]}}]}]", "    budget: b\n    tenant: {header: X-Tenant}\n")
-	text, current := r.snippet("nginx", "--module", r.module("nginx"))
-	const released = `set_by_lua_block $subak { return package.loaded.subak.decide("text/plain") } if ($subak = 429) { return 429 "no"; }`
-	old := fleet.FreeAddress(t)
-	d := r.quotaProxy("nginx")
-	d.startNginx(2, text+r.nginxServer(old, released))
-	d.checkWith(r, false)
-	status := func(site, tenant string) int {
-		return send(t, "GET", "http://"+site+"/plain", "", "X-Tenant: "+tenant).StatusCode
-	}
-	d.pollSlowly("a quota for the old block", func() bool { return status(old, "good") == http.StatusOK })
-	d.pollSlowly("the alarm", r.wantsNewSnippet)
-	for _, site := range []string{old, r.site} {
-		d.pollSlowly("an admission", func() bool { return status(site, "good") == http.StatusOK })
-		if got := status(site, "bad"); got != http.StatusTooManyRequests {
-			t.Errorf("a blocked tenant got %d at %s; the old block is %s", got, site, old)
-		}
-	}
-
-	var seen admissions
-	defer seen.load(t, "http://"+old+"/plain", 50)()
-	r.write("site.conf", text+r.nginxServer(old, current))
-	d.reload()
-	d.pollSlowly("the end of the alarm", func() bool { return !r.wantsNewSnippet() })
-}
-
 // HAProxy's own HTTP client crashes on a request with about as many headers as HAProxy accepts.
 func TestManyOrLongHeadersNeitherStopAProxyNorEscapeTheLimit(t *testing.T) {
 	eachQuotaProxy(t, func(t *testing.T, name string) {
@@ -158,7 +128,7 @@ func TestManyOrLongHeadersNeitherStopAProxyNorEscapeTheLimit(t *testing.T) {
 	})
 }
 
-func TestTheRuleOnTheUpgradePageProtectsHAProxysReleasedScript(t *testing.T) {
+func TestARuleProtectsAScriptThatUsesHAProxysHTTPClient(t *testing.T) {
 	t.Parallel()
 	r := newStage(t)
 	startHAProxy(t, r, patient)

@@ -147,11 +147,11 @@ func (d *quotaProxy) reloadBy(way string, args []string) {
 	}
 }
 
-// A package upgrade replaces the Lua modules, but keeps the snippets that an older release
-// generated.
+// A package upgrade replaces the Lua modules, but keeps the snippets. Those in testdata are
+// the output of the last release.
 func TestTheSnippetsOfAReleaseRunWithTodaysModuleAndNode(t *testing.T) {
 	eachQuotaProxy(t, func(t *testing.T, name string) {
-		r := quotaStage(t, "[{name: b, limit: 10000/s, classes: [{name: c, reserve: 100%, tenants: {fair: true, each: 0.001/s}}]}]", "    budget: b\n")
+		r := quotaStage(t, "[{name: b, limit: 10000/s, classes: [{name: c, reserve: 100%, tenants: {fair: true, each: 0.001/s}}]}]", "    budget: b\n    tenant: {header: X-Tenant}\n")
 		released, err := os.ReadFile("../../internal/admin/snippet/testdata/released." + name)
 		if err != nil {
 			t.Fatal(err)
@@ -167,11 +167,14 @@ func TestTheSnippetsOfAReleaseRunWithTodaysModuleAndNode(t *testing.T) {
 		}
 		d.checkWith(r, false)
 		d.await("/", http.StatusOK, "X-Tenant: a")
-		d.await("/", http.StatusOK, "X-Tenant: a")
+		d.await("/", http.StatusTooManyRequests, "X-Tenant: a")
 		if a := d.get("/", "X-Tenant: a"); a.StatusCode != http.StatusTooManyRequests || len(a.Header.Get("Retry-After")) < 3 {
-			t.Errorf("the third request got %d, %v", a.StatusCode, a.Header)
+			t.Errorf("a tenant above its limit got %d, %v", a.StatusCode, a.Header)
 		}
-		d.pollSlowly("the tenant's counts", func() bool { return len(r.usage()) == 1 || d.lostCounts() })
-		d.pollSlowly("the alarm", r.wantsNewSnippet)
+		d.await("/", http.StatusOK, "X-Tenant: b")
+		d.pollSlowly("the tenant's counts", func() bool { return len(r.usage()) == 2 || d.lostCounts() })
+		if r.wantsNewSnippet() {
+			t.Error("the node calls the snippet outdated")
+		}
 	})
 }

@@ -37,9 +37,6 @@ func (p *plan) HAProxySettings() (lines []string) {
 		if b.usage {
 			fields += fmt.Sprintf(", table = %q", b.Table())
 		}
-		if b.refuses() { // an older node would assign it a quota
-			fields += ", needs_node = true"
-		}
 		lists[i/perVariable] += "{ " + fields + " }, "
 	}
 	parts := ""
@@ -96,11 +93,9 @@ func (f *frontend) anyOf(sample string, values []string) string {
 	return " " + name
 }
 
-func haproxyQuoteAll[T any](prefix string, list []T) (quoted []string) {
+func haproxyQuoteAll[T any](list []T) (quoted []string) {
 	for _, x := range list {
-		if text := fmt.Sprint(x); validTenantName(text) {
-			quoted = append(quoted, haproxyQuote(prefix+text))
-		}
+		quoted = append(quoted, haproxyQuote(fmt.Sprint(x)))
 	}
 	return quoted
 }
@@ -221,7 +216,7 @@ func (f *frontend) exemptCacheHits() {
 func (f *frontend) condition(r route) (text string) {
 	m := r.match
 	if len(m.Method) > 0 {
-		text += f.anyOf("method --", haproxyQuoteAll("", m.Method))
+		text += f.anyOf("method --", haproxyQuoteAll(m.Method))
 		if r.exempt {
 			text += " !" + overriddenACL
 		}
@@ -237,7 +232,7 @@ func (f *frontend) condition(r route) (text string) {
 		text += " { " + values + " -m found } !{ " + values + " -m reg " + haproxyQuote("^(?!"+h[1]+")") + " }"
 	}
 	if len(m.Network) > 0 {
-		text += f.anyOf("src", haproxyQuoteAll("", m.Network))
+		text += f.anyOf("src", haproxyQuoteAll(m.Network))
 	}
 	return text
 }

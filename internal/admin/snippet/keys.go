@@ -118,7 +118,7 @@ func (f *frontend) delegateToNode() {
 			condition += " { path -m reg -i " + haproxyQuote(wordPattern(when.Word)) + " }"
 		}
 		if len(when.Methods) > 0 {
-			condition += f.anyOf("method -i --", haproxyQuoteAll("", when.Methods)) + " ||" + condition + " " + overriddenACL
+			condition += f.anyOf("method -i --", haproxyQuoteAll(when.Methods)) + " ||" + condition + " " + overriddenACL
 		}
 		f.set("ask", map[bool]string{false: "str(lenient)", true: "str(strict)"}[when.Strict], condition)
 	}

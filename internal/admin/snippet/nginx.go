@@ -147,9 +147,6 @@ func (p *plan) NginxModule() string { return luaString(p.Module) }
 // NginxRefusal returns the entries of a Lua table with the headers of a refusal.
 func (p *plan) NginxRefusal() []string { return luaHeaders(p.refusalHeaders()) }
 
-// NginxBlocked is NginxRefusal for a blocked tenant.
-func (p *plan) NginxBlocked() []string { return luaHeaders(p.blockedHeaders()) }
-
 func luaHeaders(headers [][2]string) (lines []string) {
 	marks := strings.NewReplacer(waitMark, "' .. wait .. '", classMark, "' .. class .. '", originMark, "' .. ngx.var.http_origin .. '")
 	for _, h := range headers {
@@ -163,19 +160,6 @@ func luaHeaders(headers [][2]string) (lines []string) {
 func (p *plan) BucketMegabytes() int {
 	const perMegabyte = 400 // a bucket has seven entries, of which only its state may need 512 bytes
 	return 1 + len(p.Buckets)/perMegabyte
-}
-
-// TenantMegabytes returns the size of the nginx shared memory zone that the tenant limits need.
-func (p *plan) TenantMegabytes() int {
-	const perMegabyte = 4000 // entries of 256 bytes
-	keys, seen := 0, map[string]bool{}
-	for _, b := range p.Buckets {
-		if len(b.limits()) > 0 && !seen[b.name()] {
-			keys = keys + b.keys
-			seen[b.name()] = true
-		}
-	}
-	return (keys + perMegabyte - 1) / perMegabyte
 }
 
 // CountsTenants reports whether any tenants are counted by name.

@@ -34,7 +34,6 @@ type plan struct {
 type bucket struct {
 	Number        int // 1-based
 	Cost          int64
-	largestCost   int64 // largest cost in the class
 	budget, class string
 	fallback      string // a Lua expression
 	tenants
@@ -81,13 +80,6 @@ func (w *writer) quotas(l *config.Listener, at netip.AddrPort) (*plan, error) {
 	if len(p.Buckets) > bucketsMax {
 		return nil, fmt.Errorf("the rules need %d buckets, one for each class and cost, but a proxy gets quotas for at most %d; use fewer, or use forward-auth", len(p.Buckets), bucketsMax)
 	}
-	largest := map[string]int64{}
-	for _, b := range p.Buckets {
-		largest[b.name()] = max(largest[b.name()], b.Cost)
-	}
-	for _, b := range p.Buckets {
-		b.largestCost = largest[b.name()]
-	}
 	w.warnOfDifferences(p)
 	if w.proxy == "haproxy" && p.into == "" {
 		w.warn("if you copy these rules by hand, HAProxy ignores your own rules with %s; use --into, which chooses free counters", p.trackActions())
@@ -123,11 +115,6 @@ func (p *plan) matchesPaths() bool {
 	return slices.ContainsFunc(p.allRoutes(), func(r route) bool { return r.match.Path != "" })
 }
 
-// Blocks reports whether any tenant is blocked.
-func (p *plan) Blocks() bool {
-	return slices.ContainsFunc(p.Buckets, func(b *bucket) bool { return len(b.blocked) > 0 })
-}
-
 func (w *writer) ignored(what string) {
 	w.warn("%s has no effect where %s decides by itself", what, w.proxy)
 }
@@ -161,7 +148,7 @@ func (w *writer) addRoute(p *plan, r config.ClassRule) {
 	}
 	to := route{match: r.Match, bucket: p.Buckets[at]}
 	budget := slices.IndexFunc(w.cfg.Budgets, func(b config.Budget) bool { return b.Name == r.Budget })
-	if t, source := w.tenantsOf(budget, r.Class), cmp.Or(r.Tenant, p.Tenant); t.usage || t.refuses() && source != nil {
+	if t, source := tenantsOf(&w.cfg.Budgets[budget], r.Class), cmp.Or(r.Tenant, p.Tenant); t.usage || t.needsNode && source != nil {
 		to.bucket.tenants, to.tenant = t, byClient
 		if source != nil && source.Header != "" {
 			to.tenant = strings.ToLower(source.Header)
@@ -182,11 +169,14 @@ func (b *bucket) Lua() string {
 	if b.usage {
 		text += ", usage = true"
 	}
+	if b.needsNode {
+		text += ", needs_node = true"
+	}
 	return text
 }
 
 // Node returns the node's address as fields for the Lua module's settings table. The field asking
-// distinguishes the snippet from those of earlier releases, which load the same module.
+// declares that the snippet's rules ask the node about a request without a token.
 func (p *plan) Node() string {
 	host := p.node.Addr().String()
 	if p.node.Addr().Is6() {
@@ -215,20 +205,6 @@ func (p *plan) refusalHeaders() [][2]string {
 		list = append(list, [2]string{"RateLimit-Remaining", "0"}, [2]string{"RateLimit-Reset", waitMark})
 	case "x":
 		list = append(list, [2]string{"X-RateLimit-Remaining", "0"}, [2]string{"X-RateLimit-Reset", waitMark})
-	}
-	return p.withAdded(list)
-}
-
-// blockedHeaders is refusalHeaders for a blocked tenant, which gets no Retry-After.
-func (p *plan) blockedHeaders() [][2]string {
-	list := [][2]string{{"Cache-Control", "no-store"}}
-	switch p.Headers {
-	case "ietf":
-		list = append(list, [2]string{"RateLimit-Policy", `"` + classMark + `";q=0;w=1`})
-	case "draft03":
-		list = append(list, [2]string{"RateLimit-Limit", "0"})
-	case "x":
-		list = append(list, [2]string{"X-RateLimit-Limit", "0"})
 	}
 	return p.withAdded(list)
 }

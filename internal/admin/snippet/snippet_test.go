@@ -112,7 +112,7 @@ func TestSnippetsFitTheFileOrSayWhatToChange(t *testing.T) {
 		{"nginx", quota, Options{Fallback: []string{"open"}}, "write refuse, pass or a rate"},
 		{"nginx", quota, Options{Fallback: []string{"b/x=pass"}}, "choose from b/default"},
 		{"haproxy", quota + "  rules: [{match: {path: /a}, cost: 5}]\n", Options{Fallback: []string{"600/min"}}, "cost = 5, fallback = 1 }"},
-		{"nginx", quota + "  rules: [{match: {path: /a}, budget: t, tenant: {client: true}}]\n", Options{}, "limit = { rate = 10,"},
+		{"nginx", quota + "  rules: [{match: {path: /a}, budget: t, tenant: {client: true}}]\n", Options{}, "needs_node = true"},
 		{"haproxy", quota + "  retry_jitter: 2s\n", Options{}, "retry_jitter has no effect"},
 		{"nginx", quota + "  rules: [{match: {header: {X_Plan: a}}}]\n", Options{}, "nginx drops the header X_Plan"},
 		{"haproxy", quota + "  add_headers: {" + strings.Join(strings.Split("abcdefghijklmnopqrst", ""), ": v, ") + ": v}\n", Options{}, "use fewer add_headers"},

@@ -59,7 +59,7 @@ end
 -- is_idle reports whether a bucket that has just got a steady quota may leave the polls. It must be
 -- full, so that its tokens are ready for the next request without a refill.
 local function is_idle(state, counts)
-	return state.tokens >= state.burst and counts.admitted == 0 and counts.refused == 0 and counts.limited == 0
+	return state.tokens >= state.burst and counts.admitted == 0 and counts.refused == 0
 end
 
 -- While a proxy repeats a refusal of its node, it repeats the Retry-After too.
@@ -81,13 +81,12 @@ local function key_of(bucket)
 end
 
 local function clear(counts)
-	counts.admitted, counts.refused, counts.limited = 0, 0, 0
+	counts.admitted, counts.refused = 0, 0
 	return counts
 end
 
 local function encode_counts(counts, cost)
-	return ('"admitted":%.0f,"refused":%.0f,"limited":%.0f'):format(
-		counts.admitted * cost, counts.refused * cost, counts.limited * cost)
+	return ('"admitted":%.0f,"refused":%.0f'):format(counts.admitted * cost, counts.refused * cost)
 end
 
 local function escape(c) return ("\\u%04x"):format(c:byte()) end
@@ -157,8 +156,7 @@ end
 -- exchange reports usage to the node and returns the new quotas.
 local function exchange(socket, question, keys)
 	local optional = (question.more and '"more":true,' or "") .. (question.session and ('"session":%.0f,'):format(question.session) or "")
-	local path = question.asks and "/v1/quota?asks" or "/v1/quota"
-	local status, _, body = post(socket, path, "application/json", keys, ('{"holder":"%s","got":%.0f,"last":%s,%s"buckets":[%s]}'):format(
+	local status, _, body = post(socket, "/v1/quota?asks", "application/json", keys, ('{"holder":"%s","got":%.0f,"last":%s,%s"buckets":[%s]}'):format(
 		question.holder, question.got, tostring(question.last or false), optional, table.concat(question.buckets, ",")))
 	return status == 200 and decode(body, question.sent) or unexpected(status, body)
 end

@@ -7,11 +7,9 @@
 --
 -- An idle bucket with a steady quota is suspended: it is neither refilled nor polled for. It has no
 -- tickets, so its next request runs Lua, which resumes it.
---
--- The snippets of earlier releases lack settings.asking, and refuse a request without a ticket. Their
--- suspended buckets have tickets, and are in the map SUSPENDED.
 
 local settings = assert(load("return " .. assert(os.getenv "SUBAK_QUOTAS", "SUBAK_QUOTAS is not set; see subak snippet haproxy")))()
+assert(settings.asking, "subak: the snippet is too old for this module; run subak snippet haproxy again")
 for part = 2, settings.parts or 1 do -- a variable has space for only some hundred buckets
 	local more = assert(load("return " .. assert(os.getenv("SUBAK_QUOTAS_" .. part))))()
 	table.move(more, 1, #more, #settings.buckets + 1, settings.buckets)
@@ -19,12 +17,10 @@ end
 local keys = assert(load("return " .. (os.getenv "SUBAK_KEYS" or "nil")))()
 
 -- HAProxy names a list by the file that it was read from, and these begin empty.
-local TICKETS, REFUSALS, SUSPENDED = "/dev/./null", "/dev/././null", "/dev/./././null"
-local QUIET = "/dev/././././null"
+local TICKETS, REFUSALS, QUIET = "/dev/./null", "/dev/././null", "/dev/././././null"
 local SPACING = 10000000000 -- between the ticket numbers of two buckets
 local EXEMPT = 1 -- in place of a bucket's number
 local WRAP = 1 << 32 -- HAProxy's counters wrap around at this value
-local STARTED = "9999999999" -- in TICKETS once requests no longer wait for a first quota
 local TICK = 0.01 -- also the resolution of the clock
 -- Buckets in one poll. HAProxy's Lua socket stalls until its timeout whenever a response fills its
 -- buffer of 16 kB, and a bucket's quota takes up to 240 bytes.
@@ -36,7 +32,6 @@ local IDLE_REFILLS = 100 -- idle buckets that are refilled in one tick; further 
 local UNUSED = 1 -- seconds without a request after which a bucket takes turns even while it fills
 local IDLE_MAX = 1.2 -- seconds for which a socket for questions is reused; its timeout also runs while it is idle
 local RELOAD_MAX = 30 -- seconds in which the tables of the old process may arrive
-local WAIT_MAX, WAITING_MAX = 1, 1000 -- seconds and requests, during a reload
 
 -- core.now() leaves out time in which the process was stopped. Files are opened here,
 -- before HAProxy changes its root.
@@ -86,17 +81,9 @@ local function offer(bucket, first, count)
 end
 
 -- set_wait stores the fields of a refusal. The third is the whole RateLimit header, which saves a lookup.
-local function set_wait(bucket, id, seconds)
+local function set_wait(bucket, seconds)
 	local class = bucket.budget .. "/" .. bucket.class
-	core.set_map(REFUSALS, tostring(id), ('%d:%s:"%s";r=0;t=%d'):format(seconds, class, class, seconds))
-end
-
--- set_shadow also sets the marker that makes the rules of earlier releases admit tenants over their limits.
-local function set_shadow(bucket, shadow)
-	if shadow == bucket.shadow then return end
-	bucket.shadow = shadow
-	local change = shadow and core.add_acl or core.del_acl
-	change(TICKETS, tostring(bucket.id + WRAP))
+	core.set_map(REFUSALS, tostring(bucket.id), ('%d:%s:"%s";r=0;t=%d'):format(seconds, class, class, seconds))
 end
 
 -- HAProxy can interrupt a task between any two Lua instructions. So only the task that refills changes
@@ -106,21 +93,14 @@ local any_suspended = false -- among the active buckets
 local renewal = { till = 0 } -- the session, and the end of its steady quotas
 local started, young_till -- the date in milliseconds, and a time of the clock
 
-local function set_marked(bucket, marked)
-	if marked == bucket.marked then return end
-	bucket.marked = marked
-	if settings.asking then return end
-	if marked then core.set_map(SUSPENDED, tostring(bucket.id), "1") else core.del_map(SUSPENDED, tostring(bucket.id)) end
-end
-
 -- suspend_if_idle takes two polls. The first only marks the bucket, because a request that has just missed
 -- the mark may still draw a ticket. Tenants are listed as long as a reload may bring their old counts.
 local function suspend_if_idle(bucket, now)
 	local idle = bucket.steady_in ~= nil and is_idle(bucket.state, bucket) and not (bucket.usage and now < young_till)
-	if settings.asking and bucket.state.rate > 0 and not bucket.shadow then idle = false end
+	if bucket.state.rate > 0 and not bucket.shadow then idle = false end
 	bucket.suspended = idle and bucket.marked
 	any_suspended = any_suspended or bucket.suspended
-	set_marked(bucket, idle)
+	bucket.marked = idle
 end
 
 -- take_count returns what requests have added to a field of the bucket since the last call. It does not reset the
@@ -135,7 +115,6 @@ end
 -- counts their outcome. The counters are read at different times, so a difference is carried over, and
 -- counts only if the rules can have refused anything.
 local function refusals_by_rules(bucket, failed, now)
-	if not settings.asking then return failed end
 	bucket.unexplained = bucket.unexplained + failed - take_count(bucket, "without_ticket")
 	local refused = bucket.was_flooded and max(bucket.unexplained, 0) or 0
 	bucket.unexplained, bucket.was_flooded = bucket.unexplained - refused, now < bucket.flooded_till
@@ -156,8 +135,7 @@ local function refill(bucket)
 	advance(state, bucket, now, admitted, now)
 	if quota then
 		assign(state, quota)
-		set_shadow(bucket, quota.shadow)
-		bucket.steady_in, bucket.got = quota.steady_in, quota.number
+		bucket.shadow, bucket.steady_in, bucket.got = quota.shadow, quota.steady_in, quota.number
 		suspend_if_idle(bucket, now)
 	end
 	-- Another thread may have drawn a valid ticket and not yet have looked it up.
@@ -165,14 +143,13 @@ local function refill(bucket)
 	local offered = max(0, floor(state.tokens))
 	local expired = state.at >= state.till
 	bucket.fallback_tokens = expired and offered or 0
-	if settings.asking and (expired or bucket.shadow or bucket.needs_node) then offered = 0 end
+	if expired or bucket.shadow or bucket.needs_node then offered = 0 end
 	if requests > 0 then bucket.used_at = now end
 	bucket.offered, bucket.idle = offered, requests == 0 and (offered == bucket.offered or now > bucket.used_at + UNUSED)
 	offer(bucket, drawn + 1 - bucket.behind, bucket.behind + bucket.offered)
-	bucket.unclaimed = bucket.offered
 	if quota then bucket.next = nil end
 	local wait = retry_after(state, bucket)
-	if wait ~= bucket.wait then set_wait(bucket, bucket.id, wait) end
+	if wait ~= bucket.wait then set_wait(bucket, wait) end
 	bucket.wait = wait
 end
 
@@ -193,11 +170,11 @@ local function tenant_counts(bucket)
 			before = inherited(entry) and entry or {}
 		end
 		local function moved(field) return since(before[field] or 0, entry[field]) or 0 end
-		local counts = { admitted = moved "gpc0", limited = moved "gpc1" }
+		local counts = { admitted = moved "gpc0" }
 		-- A request that is still being decided looks refused, and is deducted next time.
-		local refused = moved "http_req_cnt" - counts.admitted - counts.limited + (before.owed or 0)
+		local refused = moved "http_req_cnt" - counts.admitted + (before.owed or 0)
 		counts.refused, entry.owed = max(0, refused), min(0, refused)
-		if counts.admitted + counts.refused + counts.limited > 0 then
+		if counts.admitted + counts.refused > 0 then
 			list[#list + 1] = encode_tenant(key:sub(2, NAME_MAX + 1), counts, bucket.cost)
 		end
 	end
@@ -206,9 +183,8 @@ local function tenant_counts(bucket)
 end
 
 local function report_of(bucket, now, last)
-	local over = counters(-bucket.id)
-	local counts = { admitted = max(0, bucket.admitted), refused = bucket.refused, limited = since(bucket.over, over) or over }
-	bucket.admitted, bucket.refused, bucket.over = bucket.admitted - counts.admitted, bucket.refused - counts.refused, over
+	local counts = { admitted = max(0, bucket.admitted), refused = bucket.refused }
+	bucket.admitted, bucket.refused = bucket.admitted - counts.admitted, bucket.refused - counts.refused
 	local tenants = {}
 	if bucket.usage and (last or now >= bucket.listed + 1) then
 		tenants, bucket.listed = tenant_counts(bucket), now
@@ -238,7 +214,6 @@ local idle_sockets = {} -- for questions; by thread, because only the thread tha
 local got = {} -- by batch: the number of the latest response that is in force
 local session -- that of the next poll, or nil for a full poll
 local polled_at = clock()
-local can_suspend -- false with a snippet that lacks the map SUSPENDED
 
 local restarts_timer
 
@@ -273,7 +248,7 @@ local function ask_in_batches(last)
 		size, count = SESSION_BATCH, #answer.asked + ADDED_MAX
 	end
 	for first = 1, max(count, 1), size do
-		local question = { asks = settings.asking, last = last, more = first + size <= count, session = can_suspend and (answer.session or 0) }
+		local question = { last = last, more = first + size <= count, session = answer.session or 0 }
 		local part = ask_for(question, answer.asked, first, size)
 		answer.interrupted = answer.interrupted or (session or first > 1) and part.session ~= answer.session
 		answer.session, answer.renewed_till = part.session, part.renewed_till
@@ -313,7 +288,6 @@ local function keep_asking()
 	local report = reporter(settings, core.Warning)
 	local date = core.now()
 	started, young_till = date.sec * 1000 + date.usec // 1000, clock() + RELOAD_MAX
-	can_suspend = settings.asking or pcall(core.del_map, SUSPENDED, "0")
 	while true do
 		local last = finished()
 		local ok, answer = pcall(ask, last)
@@ -354,10 +328,7 @@ local function update_active(now, before)
 	for _, bucket in ipairs(all and settings.buckets or active) do keep(bucket) end
 	while #resumed > 0 do
 		local bucket = table.remove(resumed)
-		if bucket.requested then
-			bucket.requested, bucket.used_at = false, now
-			set_marked(bucket, false)
-		end
+		if bucket.requested then bucket.requested, bucket.marked, bucket.used_at = false, false, now end
 		bucket.suspended, bucket.idle = false, false
 		if not bucket.listed_active then keep(bucket) end
 	end
@@ -365,17 +336,10 @@ local function update_active(now, before)
 	return latest
 end
 
-local starting = true -- then the time until which requests wait for a first quota, and then nil
-
 local function keep_refilling()
 	local problem, turn, applied = nil, 0, renewal
-	starting = clock() + WAIT_MAX
 	core.add_acl(TICKETS, "0:" .. WRAP) -- requests that no limit applies to
-	for _, bucket in ipairs(settings.buckets) do
-		begin(bucket.state, clock())
-		-- Only snippets from earlier releases set bucket.each.
-		if bucket.each then set_wait(bucket, -bucket.id, math.ceil(bucket.cost / bucket.each)) end
-	end
+	for _, bucket in ipairs(settings.buckets) do begin(bucket.state, clock()) end
 	while true do
 		local now = clock()
 		turn, applied = turn + 1, update_active(now, applied)
@@ -389,10 +353,6 @@ local function keep_refilling()
 				end
 			end
 		end
-		if starting and clock() >= starting then
-			starting = nil
-			core.add_acl(TICKETS, STARTED)
-		end
 		sleep(TICK)
 	end
 end
@@ -400,9 +360,8 @@ end
 for i, bucket in ipairs(settings.buckets) do
 	clear(bucket)
 	bucket.id, bucket.state, bucket.ranges, bucket.entries = i * SPACING, {}, {}, {}
-	bucket.table = bucket.table or "subak_tenants_" .. i
-	bucket.drawn, bucket.failed, bucket.over, bucket.listed = 0, 0, 0, 0
-	bucket.offered, bucket.behind, bucket.unclaimed = 0, 0, 0
+	bucket.drawn, bucket.failed, bucket.listed = 0, 0, 0
+	bucket.offered, bucket.behind = 0, 0
 	bucket.without_ticket, bucket.asked, bucket.by_fallback, bucket.refused_in_lua = 0, 0, 0, 0
 	bucket.taken, bucket.unexplained, bucket.fallback_tokens = {}, 0, 0
 	prepare_questions(bucket)
@@ -416,24 +375,6 @@ local function resume(bucket)
 	bucket.requested = true
 	table.insert(resumed, bucket)
 end
-
-local waiting = 0
-
--- In a reload the new process has no tokens yet, and the old one loses its counters. Their
--- requests wait for a ticket, so that traffic within the limit is not refused. The action also
--- runs for a bucket in SUSPENDED, whose request does not wait. Only the snippets of earlier releases use it.
-core.register_action("subak_wait", { "http-req" }, function(txn)
-	local bucket = bucket_of(txn)
-	if not bucket then return end
-	resume(bucket)
-	local stopping = txn.sf:stopping() == "1"
-	if not (starting or stopping) or waiting >= WAITING_MAX then return end
-	waiting = waiting + 1
-	local deadline = clock() + WAIT_MAX
-	if stopping then sleep(3 * TICK) end
-	while bucket.unclaimed < 1 and clock() < deadline do sleep(TICK) end
-	bucket.unclaimed, waiting = bucket.unclaimed - 1, waiting - 1
-end)
 
 -- take_idle returns the newest socket of a list, unless it may have timed out. It would then still send a
 -- question, which the node would charge, but would not receive the decision. The collector closes the
@@ -550,12 +491,6 @@ core.register_action("subak_decide", { "http-req" }, function(txn)
 	elseif decision ~= PASS or txn:get_var "txn.subak" >= 0 then -- only the node can admit what the rules deny
 		return obey(txn, decision)
 	end
-end)
-
--- subak_ask applies the key limits for the snippets of earlier releases.
-core.register_action("subak_ask", { "http-req" }, function(txn)
-	local decision = key_decision(txn:get_var "txn.subak_ask" == "strict", false, own_of(txn))
-	if decision then return obey(txn, decision) end
 end)
 
 -- subak_tell keeps the tighter of the node's quota fields and the backend's. The snippet then adds the

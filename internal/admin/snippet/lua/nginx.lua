@@ -6,9 +6,7 @@
 -- positive while the bucket is left out of the polls. The first refill for a request negates it,
 -- and adds the bucket to the list "used", from which worker 0 returns it to the polls.
 --
--- A location calls pass, or a server calls limit. The servers of earlier releases call decide or check, in a phase that
--- cannot wait for the node. The key "alone" in shared memory then makes worker 0 poll for quotas that suffice
--- without asking.
+-- A location calls pass, or a server calls limit.
 
 assert(ffi.os == "Linux", "subak: quotas need Linux; use forward-auth elsewhere")
 ffi.cdef 'int subak_clock_gettime(int clock, long *time) asm("clock_gettime");'
@@ -20,10 +18,10 @@ local CLOCK_BOOTTIME = 7
 local AT_ENTRANCE = "entrance" -- in $subak_decided
 
 -- This struct survives a reload in shared memory. If its fields change, rename its key too.
-local State = ffi.typeof "struct { double tokens, at, rate, burst, till, due, offered, admitted, refused, limited; }"
+local State = ffi.typeof "struct { double tokens, at, rate, burst, till, due, offered, admitted, refused, unused; }"
 local STATE_SIZE = ffi.sizeof(State)
 
-local shared, tenant_clocks, usage = ngx.shared.subak, ngx.shared.subak_tenants, ngx.shared.subak_usage
+local shared, usage = ngx.shared.subak, ngx.shared.subak_usage
 local timespec, state = ffi.new "long[2]", State()
 local settings, classify, names_max
 local by_key, counted = {}, {} -- the buckets, and the set of those for which this worker may have counts
@@ -51,7 +49,6 @@ local function refill(bucket, change)
 	local left = shared:get(bucket.left)
 	advance(state, bucket, clock(), state.offered - left, max(state.due, (shared:get(bucket.late))))
 	state.admitted, state.refused = state.admitted + bucket.admitted, state.refused + bucket.refused
-	state.limited = state.limited + bucket.limited
 	clear(bucket)
 	if change then change(state) end
 	bucket.shadow = state.rate == UNLIMITED
@@ -108,57 +105,19 @@ local function tenant_name(source)
 	return table.concat(groups, ":") .. "::"
 end
 
-local function count_tenant(bucket, name, outcome)
-	if not bucket.usage then return end
+local function count_admitted(bucket, name)
 	if not bucket.tenants[name] and bucket.names >= names_max then name = false end
 	local counts = bucket.tenants[name]
 	if not counts then
 		counts = clear {}
 		bucket.tenants[name], bucket.names = counts, bucket.names + 1
 	end
-	counts[outcome] = counts[outcome] + 1
-end
-
--- pay charges a tenant's own limit, and returns the seconds by which the request is too early. A
--- tenant's clock is the time by which its token bucket will have refilled.
-local function pay(key, limit, step, now)
-	local full = limit.depth / limit.rate
-	local paid = tenant_clocks:incr(key, step, now + full - limit.start / limit.rate) or now
-	if paid < now + step then tenant_clocks:set(key, now + step) end
-	return paid - now - full - step * 1e-3 -- the last request of a burst is not lost to rounding
-end
-
--- take_for checks a tenant's own limit and then calls take. If the tenant's limit refuses the
--- request, it also returns that limit and the seconds to wait.
-local function take_for(name, bucket, now)
-	local limit, key, step = bucket.named[name] or bucket.limit, nil, nil
-	if limit and not bucket.shadow then
-		local early = 1
-		if not limit.blocked then
-			key, step = limit.key .. name, bucket.cost / limit.rate
-			early = pay(key, limit, step, now)
-		end
-		if early > 0 then
-			if key then tenant_clocks:incr(key, -step) end
-			bucket.limited = bucket.limited + 1
-			count_tenant(bucket, name, "limited")
-			return false, limit, math.ceil(early)
-		end
-	end
-	local ok = take(bucket)
-	if key and not ok then tenant_clocks:incr(key, -step) end
-	count_tenant(bucket, name, ok and "admitted" or "refused")
-	return ok
-end
-
-local function refuse(headers)
-	for name, value in pairs(headers) do ngx.header[name] = value end
-	return "429"
+	counts.admitted = counts.admitted + 1
 end
 
 local function refuse_by(bucket)
 	bucket.refused, counted[bucket] = bucket.refused + 1, true
-	return refuse(settings.refusal(bucket.name, bucket.wait))
+	for name, value in pairs(settings.refusal(bucket.name, bucket.wait)) do ngx.header[name] = value end
 end
 
 local M = {}
@@ -190,22 +149,11 @@ end
 
 own.describe = describe
 
--- is_decided reports whether limit or check has seen the request, which nginx has since redirected, or whose
+-- is_decided reports whether limit has seen the request, which nginx has since redirected, or whose
 -- subrequest this is. Not every redirect follows a decision: error_page also redirects a request that nginx has
--- rejected while reading it. Only the snippets of earlier releases have no variable for the mark.
+-- rejected while reading it.
 local function is_decided()
-	if not is_internal() then return false end
-	return not settings.has_variables or var.subak_decided ~= "" or ngx.is_subrequest
-end
-
-local function mark_decided()
-	if settings.has_variables then var.subak_decided = AT_ENTRANCE end
-end
-
--- remember_fields keeps the quota fields of an admission for tell. Unlike ngx.ctx, a variable survives
--- an internal redirect.
-local function remember_fields(lines)
-	if settings.has_variables then var.subak_fields = lines else ngx.ctx.subak_fields = lines end
+	return is_internal() and (var.subak_decided ~= "" or ngx.is_subrequest)
 end
 
 -- respond ends the request. It bypasses error_page, which would handle a request that has passed no access check.
@@ -226,7 +174,7 @@ local function admit(decision)
 		ngx.header[name] = value
 		if name:lower():find "ratelimit" then lines[#lines + 1] = name:lower() .. ":" .. value .. "\n" end
 	end
-	remember_fields(table.concat(lines))
+	var.subak_fields = table.concat(lines) -- for tell; unlike ngx.ctx, a variable survives an internal redirect
 end
 
 local function obey(decision, page)
@@ -239,24 +187,11 @@ local function obey(decision, page)
 	return ngx.exit(decision.status)
 end
 
--- ask applies the key limits for a server block that then calls decide.
-function M.ask()
-	if not settings.keys or is_decided() then return end
-	local asks, strict, despite_exemption = settings.asks(as_sent, M)
-	if not asks then return end
-	ngx.ctx.subak_asked = false
-	if not despite_exemption and select(2, classify(as_sent, M)) == "exempt" then return end
-	local decision = key_decision(strict, false, own)
-	if not decision then return end
-	ngx.ctx.subak_asked = true
-	return obey(decision)
-end
-
 -- tell may be called in header_filter_by_lua_block. nginx has then added the backend's quota fields to
 -- those of the node, and tell keeps the tighter ones.
 function M.tell()
 	local ours, theirs = {}, {}
-	for name, value in (var.subak_fields or ngx.ctx.subak_fields or ""):gmatch "([^:]+):([^\n]*)\n" do ours[name] = { value } end
+	for name, value in (var.subak_fields or ""):gmatch "([^:]+):([^\n]*)\n" do ours[name] = { value } end
 	if not next(ours) then return end
 	for name, values in pairs(ngx.resp.get_headers(0)) do
 		values = type(values) == "table" and values or { values }
@@ -267,50 +202,6 @@ function M.tell()
 	if replaced and #replaced == 0 then return end
 	for _, name in ipairs(replaced or {}) do ngx.header[name] = nil end
 	for name, value in pairs(ours) do ngx.header[name] = replaced and value or theirs[name] end
-end
-
--- decided_by_node reports whether ask has got a decision. It logs an error if the server
--- block lacks the call to ask.
-local function decided_by_node()
-	if not settings.keys or not settings.asks(as_sent, M) then return false end
-	local asked = ngx.ctx.subak_asked
-	if asked == nil and clock() >= (own.quiet_till or 0) then
-		own.quiet_till = clock() + 60
-		own.log "subak: key limits do not apply in this server; run subak snippet again, and use the line that it names"
-	end
-	return asked
-end
-
-local alone_due = 0
-
-local function note_alone()
-	local now = ngx.now()
-	if now < alone_due then return end
-	alone_due = now + 1
-	shared:safe_set("alone", clock())
-end
-
--- check is decide without the 400 for malformed paths and hosts. Server blocks from earlier releases call it directly.
-function M.check()
-	if is_decided() then return end
-	mark_decided()
-	note_alone()
-	if decided_by_node() then return end
-	local number, source = classify(as_sent, M)
-	local bucket = settings.buckets[number]
-	if not bucket then return number ~= "pass" and "403" or nil end
-	local name = source and tenant_name(source)
-	local now, ok, limit, wait = clock(), nil, nil, nil
-	counted[bucket] = true
-	refill_if_due(bucket, now)
-	if name then
-		ok, limit, wait = take_for(name, bucket, now)
-	else
-		ok = take(bucket)
-	end
-	if ok then return end
-	if not limit then return refuse_by(bucket) end
-	return refuse((limit.blocked and settings.blocked or settings.refusal)(limit.policy, wait))
 end
 
 -- malformed first looks for the bytes that such a target must have, which is faster than the
@@ -335,16 +226,6 @@ local function malformed_host()
 	return false
 end
 
--- decide returns the status of a refusal, or nothing. content_type is the media type of the
--- refusal's body. Without it, nginx would choose a type by the extension of the request's path.
-function M.decide(content_type)
-	if is_decided() then return end
-	local status = (malformed(original.request_uri()) or malformed_host()) and "400" or M.check()
-	mark_decided()
-	if status and content_type then ngx.header.content_type = content_type end
-	return status
-end
-
 local TEXTS = { [400] = "Bad Request\n", [403] = "Forbidden\n", [429] = "Too Many Requests\n" }
 
 local function reject(status, page)
@@ -353,20 +234,9 @@ local function reject(status, page)
 	return respond(status, TEXTS[status])
 end
 
-local started_at -- of this worker; nil once forget_alone is done
-
--- forget_alone removes the key "alone" if it dates from before the latest reload. The old workers may set it in the
--- first second, and the new ones need another to set it again.
-local function forget_alone()
-	if clock() < started_at + 3 then return end
-	if (shared:get "alone" or 0) < started_at + 1 then shared:delete "alone" end
-	started_at = nil
-end
-
 -- admit_or_end returns only if the request is admitted. With page, refusals go to the site's error pages, unless
 -- the node has a page for them.
 local function admit_or_end(page)
-	if started_at then forget_alone() end
 	if malformed(original.request_uri()) or malformed_host() then return reject(400, page) end
 	local number, source = classify(as_sent, M)
 	local bucket, decision = settings.buckets[number], nil
@@ -380,7 +250,7 @@ local function admit_or_end(page)
 		counted[bucket] = true
 		refill_if_due(bucket, now)
 		if bucket.has_quota and take(bucket) then
-			if source and bucket.usage then count_tenant(bucket, tenant_name(source), "admitted") end
+			if source and bucket.usage then count_admitted(bucket, tenant_name(source)) end
 			return
 		end
 		decision = ask_for_token(bucket, now, own)
@@ -397,7 +267,7 @@ end
 -- limit decides each request of a server once. Its argument is nothing or "error_page".
 function M.limit(page)
 	if is_decided() then return end
-	mark_decided()
+	var.subak_decided = AT_ENTRANCE
 	return admit_or_end(page)
 end
 
@@ -491,7 +361,6 @@ end
 local function ask(socket)
 	local asked = next_buckets()
 	local question = { holder = shared:get "holder", got = shared:get "got" or 0, session = session or 0, sent = clock(), buckets = {} }
-	question.asks = not shared:get "alone"
 	for i, bucket in ipairs(asked) do
 		local tenants, questions = {}, shared:get(bucket.asked) or 0
 		shared:incr(bucket.asked, -questions)
@@ -529,27 +398,14 @@ local function poll(report)
 	return AGAIN
 end
 
-local function prepare_limits(bucket)
-	if bucket.each then -- set by snippets from earlier releases
-		local depth = max(bucket.each * bucket.each_burst, 2 * bucket.cost)
-		bucket.limit = { rate = bucket.each, start = depth, depth = depth, policy = bucket.name }
-	end
-	bucket.named = bucket.named or {}
-	local function prepare(limit) -- the key includes the rate, so a changed rate resets the tenants
-		limit.key = ("%s %g "):format(bucket.name, limit.rate or 0)
-	end
-	if bucket.limit then prepare(bucket.limit) end
-	for _, limit in pairs(bucket.named) do prepare(limit) end
-end
-
 -- start belongs in init_worker_by_lua_block.
 function M.start(given)
+	assert(given.header_names, "subak: the snippet is too old for this module; run subak snippet nginx again")
 	settings, classify, header_names = given, given.classify, given.header_names
 	names_max = max(100, 2000 / ngx.worker.count())
-	own.keys, started_at = settings.keys, clock()
+	own.keys = settings.keys
 	shared:safe_add("holder", random_name())
 	shared:safe_add("polled", clock())
-	if not settings.asking then shared:safe_set("alone", clock()) end
 	for _, bucket in ipairs(settings.buckets) do
 		clear(bucket)
 		local key = key_of(bucket)
@@ -557,8 +413,7 @@ function M.start(given)
 		bucket.name, bucket.due, bucket.wait, bucket.tenants, bucket.names = bucket.budget .. "/" .. bucket.class, 0, 1, {}, 0
 		bucket.steady, by_key[key] = key .. " idle", bucket
 		bucket.asked = key .. " ask"
-		prepare_limits(bucket)
-		bucket.needs_node = bucket.limit ~= nil or next(bucket.named) ~= nil
+		bucket.needs_node = bucket.needs_node or bucket.limit or bucket.named -- a snippet may list the tenants' limits instead
 		prepare_questions(bucket)
 		shared:safe_add(bucket.asked, 0)
 		shared:safe_add(bucket.left, 0)

@@ -83,7 +83,7 @@ local as_sent = setmetatable({}, {
 	end,
 })
 
-local header_names -- by variable; nil with the snippets of earlier releases
+local header_names -- by variable
 
 -- header returns the value of a header, or a list if there are several. The argument is its variable, such as
 -- http_x_team. With underscores_in_headers, that variable also has the values of X_Team, which a client can
@@ -91,10 +91,7 @@ local header_names -- by variable; nil with the snippets of earlier releases
 local function header(variable)
 	if variable == "host" then return original.host() end
 	if not var[variable] then return nil end
-	local headers = ngx.req.get_headers(0)
-	if header_names then return rawget(headers, header_names[variable]) end
-	local name = variable:sub(#"http_" + 1)
-	return rawget(headers, (name:gsub("_", "-"))) or rawget(headers, name) or var[variable]
+	return rawget(ngx.req.get_headers(0), header_names[variable])
 end
 
 -- describe returns the request for a question to the node.
