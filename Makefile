@@ -62,14 +62,6 @@ NAME =
 suite: ## run the suite NAME; without NAME, list the suites with their times and last passes
 	@scripts/suite.sh $(NAME)
 
-# The manual gives these as the commands behind its figures.
-overload-test recovery-test:
-	@scripts/suite.sh $(@:-test=)
-
-# Its default includes the suite promises.
-frontends-test:
-	@RUN=$${RUN:-.} scripts/suite.sh frontends
-
 # Steps marked "beside:" only compute, and run in the background at low priority.
 CI_STEPS = setup build test beside:lint,suite/macos beside:suite/slow-pure beside:suite/campaigns \
     suite/slow suite/race suite/api suite/upgrade suite/recovery suite/frontends suite/clients demo

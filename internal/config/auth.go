@@ -106,8 +106,8 @@ func (c *Config) TagsObjects() bool {
 	return slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.callsModels() || l.Auth != nil && l.Auth.Isolate })
 }
 
-// isSecret reports whether a header in add_headers is certainly a credential. Earlier releases
-// accepted any header, so a name that merely contains "key" is still allowed.
+// isSecret reports whether a header in add_headers is certainly a credential. Such a header is an
+// error, so a name that merely contains "key" does not count.
 func isSecret(name, value string) bool {
 	name = http.CanonicalHeaderKey(name)
 	namesCredential := credential.IsKeyHeader(name) || name == "Proxy-Authorization" ||

@@ -7,7 +7,7 @@ import (
 )
 
 // FileFormat is the version of the configuration format. It increases only when an existing field
-// changes meaning. New fields need no new version, because older nodes reject them as unknown.
+// changes meaning. New fields need no new version, because a node rejects the fields that it does not know.
 type FileFormat int
 
 // UnmarshalText accepts the formats that this version reads.

@@ -293,7 +293,7 @@ func TestAChangeKeepsWhatAPartLeavesOutAndRemovesWhatAWholeFileDoes(t *testing.T
 	}
 }
 
-func TestOnlyAnEpochThatEarlierVersionsWouldMisreadHasTheNewFormat(t *testing.T) {
+func TestAnEpochHasTheLowestFormatThatExpressesIt(t *testing.T) {
 	for file, want := range map[string]byte{everyKind: 2, oneKeyLimit(perHeader + "limit: 5/s, match: [{path: /a}]"): 1} {
 		doc, dir := mustLoadKeyed(t, file).Document(), ledger.NewDirectory()
 		root, err := epoch.Root(doc, dir)

@@ -10,7 +10,7 @@ import (
 )
 
 // linter warns about ineffective settings in a valid configuration. They are never errors, because
-// files that earlier releases accepted must keep loading.
+// a file of format 1 that has loaded once must keep loading.
 type linter struct {
 	*checker
 	counts map[string]int    // number of warnings, by kind

@@ -178,7 +178,7 @@ func TestAProxyCachesNoRefusalAcrossWhatDecidesIt(t *testing.T) {
 	}
 }
 
-func TestNewConditionsAreDescribedAndHiddenFromEarlierReleases(t *testing.T) {
+func TestEdgeConditionsAreDescribedAndNeedTheirOwnFormat(t *testing.T) {
 	for fields, want := range map[string]string{
 		"per: {client: true}, match: {cookie: {a: b}}":               "client; cookie a: b",
 		"per: {client: true}, match: {query: {a: b}}":                "client; query a: b",
@@ -204,8 +204,8 @@ func TestIPv4PrefixCountsANetworkAsOneClient(t *testing.T) {
 	if _, err := byNetwork.Canonical("192.0.0.0/16"); !strings.Contains(fmt.Sprint(err), "network of 24 bits") {
 		t.Errorf("a larger network gives %v", err)
 	}
-	const released = "has keys of an address (IPv6 /64)"
-	if byAddress.UsesEdgeSettings() || !slices.Contains(keylimit.Meaning(byAddress), released) || slices.Contains(keylimit.Meaning(byNetwork), released) {
+	const ofAddress = "has keys of an address (IPv6 /64)"
+	if byAddress.UsesEdgeSettings() || !slices.Contains(keylimit.Meaning(byAddress), ofAddress) || slices.Contains(keylimit.Meaning(byNetwork), ofAddress) {
 		t.Errorf("a prefix of 32 means %q, and one of 24 %q", keylimit.Meaning(byAddress), keylimit.Meaning(byNetwork))
 	}
 }

@@ -66,7 +66,7 @@ func periodSeconds(words string) (seconds int64, ok bool) {
 }
 
 // checkSeparators rejects a rate whose value depends on the locale. 1.500/s is accepted as 1.5,
-// with a warning from the decoder, because released versions read it that way.
+// with a warning from the decoder, because format 1 defines it so.
 func checkSeparators(s string) error {
 	small, large, two := yamlfile.TwoReadings(s)
 	switch comma := strings.Contains(s, ","); {

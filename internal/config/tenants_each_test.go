@@ -26,7 +26,7 @@ func TestANewTenantStartsWithItsBurstAsItWasWritten(t *testing.T) {
 	}
 }
 
-// Older releases read the same file, and must compute the same config epoch from it.
+// Every node reads the same file, and must compute the same config epoch from it.
 func TestThePeriodOfEachTravelsOutsideTheContentOfTheEpoch(t *testing.T) {
 	var docs []*epoch.Document
 	for _, each := range []string{"1/s", "60/min"} {

@@ -23,9 +23,7 @@ install -m 755 "$binary" "$to/bin/subak"
 "$binary" completion zsh >"$to/share/zsh/site-functions/_subak"
 "$binary" completion fish >"$to/share/fish/vendor_completions.d/subak.fish"
 for proxy in nginx haproxy; do
-    if [[ $("$binary" --help) == *snippet* ]]; then # make suite NAME=package also packs v0.1.0, whose modules stay empty
-        "$binary" snippet $proxy --lua
-    fi >"$to/share/subak/$proxy.lua"
+    "$binary" snippet $proxy --lua >"$to/share/subak/$proxy.lua"
 done
 install -m 644 "$here"/prometheus.yml "$here"/../../docker/chart/subak/files/{alerts.yml,dashboard.json} "$to/share/subak"
 sed "s|=/usr/bin/subak|=\"$prefix/bin/subak\"|" "$here/subak.service" >"$to/lib/systemd/system/subak.service"

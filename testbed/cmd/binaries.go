@@ -3,10 +3,8 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -33,17 +31,8 @@ func newBuilder() (*builder, error) {
 }
 
 // names returns the paths of the executables, which may not be built yet.
-func (b *builder) names(all []scenario.Scenario) run.Binaries {
-	out := run.Binaries{
-		Subak: filepath.Join(b.bin, "subak"), Baseline: filepath.Join(b.bin, "subak-baseline"),
-		Older: map[string]string{}, Version: b.version(),
-	}
-	for _, s := range all {
-		if o := s.Cluster.Older; o != nil {
-			out.Older[o.Commit] = filepath.Join(b.bin, "subak-"+o.Commit)
-		}
-	}
-	return out
+func (b *builder) names() run.Binaries {
+	return run.Binaries{Subak: filepath.Join(b.bin, "subak"), Baseline: filepath.Join(b.bin, "subak-baseline"), Version: b.version()}
 }
 
 // version returns the version of the working tree.
@@ -59,7 +48,7 @@ func (b *builder) version() string {
 }
 
 func (b *builder) build(ctx context.Context, c choice, all []scenario.Scenario) error {
-	bins := b.names(all)
+	bins := b.names()
 	// Use the same flags as make build, so that an up-to-date executable is not linked again.
 	flags := []string{"-ldflags", "-s -w -X main.version=" + bins.Version}
 	if err := rig.Build(ctx, b.root, "./cmd/subak", bins.Subak, flags...); err != nil {
@@ -73,11 +62,6 @@ func (b *builder) build(ctx context.Context, c choice, all []scenario.Scenario) 
 	}
 	if slices.ContainsFunc(all, needsBaseline) {
 		if err := rig.Build(ctx, b.root, "./cmd/subak", bins.Baseline, append(flags, "-tags", "baseline")...); err != nil {
-			return err
-		}
-	}
-	for commit, path := range bins.Older {
-		if err := b.older(ctx, commit, path); err != nil {
 			return err
 		}
 	}
@@ -102,27 +86,6 @@ func rewriteByPages(executable string) error {
 		return nil
 	})
 	return errors.Join(err, os.Chmod(executable, 0o755))
-}
-
-// older builds the binary of another commit from its git archive, unless the binary already exists.
-func (b *builder) older(ctx context.Context, commit, path string) error {
-	if _, err := os.Stat(path); err == nil {
-		return nil
-	}
-	dir, err := os.MkdirTemp("", "subak-older-")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.RemoveAll(dir) }() // a leftover temporary directory is harmless
-	archive := filepath.Join(dir, "tree.tar")
-	if said, err := b.command(ctx, b.root, "git", "archive", "-o", archive, commit).CombinedOutput(); err != nil {
-		return fmt.Errorf("the older version %s is not in this repository's history: %s; fix: git fetch --unshallow, or leave out the scenarios with cluster.older", commit, bytes.TrimSpace(said))
-	}
-	if said, err := b.command(ctx, dir, "tar", "-xf", archive).CombinedOutput(); err != nil {
-		return fmt.Errorf("unpack %s: %w\n%s", commit, err, said)
-	}
-	// The oldest commits have no cmd/subak.
-	return rig.Build(ctx, dir, "./cmd/node", path, "-ldflags", "-s -w -X main.version="+commit)
 }
 
 func (b *builder) command(ctx context.Context, dir, name string, args ...string) *exec.Cmd {

@@ -93,7 +93,7 @@ func (o *options) run(ctx context.Context, out io.Writer) error {
 	}
 	defer rig.RaisePriority()()
 	started := time.Now()
-	outcomes, err := o.runAll(ctx, out, picked, b.names(picked))
+	outcomes, err := o.runAll(ctx, out, picked, b.names())
 	if len(outcomes) > 0 {
 		fmt.Fprintln(out)
 		err = errors.Join(err, conclude(out, o.out, outcomes, "testbed "+strings.Join(os.Args[1:], " ")))

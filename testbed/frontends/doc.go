@@ -8,17 +8,17 @@
 // The tests need the build tag frontends. Their names are TestPromises/DISTANCE/FRONTEND/PROMISE, and
 // an empty part of RUN matches every name:
 //
-//	make frontends-test                                    # everything
-//	make frontends-test RUN=Promises/near/nginx-1/pages    # one cell
-//	make frontends-test RUN='Promises//haproxy/(batch|flood)'
-//	make frontends-test RUN=RealSite                       # a site with a cache, files and access rules
-//	make frontends-test RUN=Cache                          # the guide to caches: floods, and sites as they were before
-//	make frontends-test RUN='Recipe|WordPress'             # the other guides' words, on sites with rules of their own
-//	make frontends-test RUN=Released                       # the proxies' files of each release
-//	make frontends-test RUN=Deadline                       # strict keys on four continents
-//	make frontends-test RUN=LowLimit                       # floods at 5/s to 100/s, on one node and on five
-//	make frontends-test RUN=Init                           # what subak init prints, on one machine
-//	make frontends-test RUN=Wishes/prefix/caddy            # a new user's wishes, as WISH/FRONTEND
+//	make suite NAME=frontends                                    # everything but the promises
+//	make suite NAME=promises RUN=Promises/near/nginx-1/pages     # one cell
+//	make suite NAME=promises RUN='Promises//haproxy/(batch|flood)'
+//	make suite NAME=frontends RUN=RealSite                       # a site with a cache, files and access rules
+//	make suite NAME=frontends RUN=Cache                          # the guide to caches: floods, and sites as they were before
+//	make suite NAME=frontends RUN='Recipe|WordPress'             # the other guides' words, on sites with rules of their own
+//	make suite NAME=frontends RUN=Released                       # the proxies' files of each release
+//	make suite NAME=frontends RUN=Deadline                       # strict keys on four continents
+//	make suite NAME=frontends RUN=LowLimit                       # floods at 5/s to 100/s, on one node and on five
+//	make suite NAME=frontends RUN=Init                           # what subak init prints, on one machine
+//	make suite NAME=frontends RUN=Wishes/prefix/caddy            # a new user's wishes, as WISH/FRONTEND
 //
 // The distances are near and far. The functions frontends, promises and wishes list the other names.
 // FLAGS passes these flags:

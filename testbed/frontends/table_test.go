@@ -17,7 +17,7 @@ const (
 	manualPage = "../../docs/reference/promises.md"
 	reportPage = "../../bin/reports/promises.md"
 	// tablesMarker precedes the generated part of that page, which extends to its end.
-	tablesMarker = "<!-- Written from here on by make frontends-test FLAGS=-update. -->\n"
+	tablesMarker = "<!-- Written from here on by make suite NAME=promises FLAGS=-update. -->\n"
 	notRun       = "-"
 )
 

@@ -58,8 +58,6 @@ func rootCommand(out, errs io.Writer, code *int) *cobra.Command {
 	f.BoolVar(&o.smoke, "smoke", false, "see in a few seconds that everything runs; no verdict on speed")
 	f.BoolVar(&o.json, "json", false, "print the report as JSON; the tables go to standard error")
 	f.BoolVar(&o.noise, "noise", false, "compare each baseline with itself instead, to show how far noise moves a ratio from 1")
-	f.BoolVar(&o.noise, "floors", false, "")
-	_ = f.MarkDeprecated("floors", "use --noise") // it fails only for an unknown flag
 	f.BoolVar(&o.list, "list", false, "list cases and expectations, measure nothing")
 	f.StringVar(&o.out, "out", "", "directory for report.txt, report.json and report.svg")
 	f.StringVar(&o.node, "node", "bin/subak", "the subak program whose frontends are measured")

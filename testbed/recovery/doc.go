@@ -1,3 +1,3 @@
 // Package recovery tests, on real processes, that crashes, restarts and lost disks lose no data,
-// and that service resumes afterwards. It contains only tests; run them with make recovery-test.
+// and that service resumes afterwards. It contains only tests; run them with make suite NAME=recovery.
 package recovery

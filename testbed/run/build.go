@@ -131,9 +131,6 @@ func (r *session) newCluster() error {
 		if slices.Contains(s.Cluster.NAT, p.Name) {
 			n.Advertise = netip.AddrPortFrom(public(i), publicPort+uint16(i)).String()
 		}
-		if o := s.Cluster.Older; o != nil && slices.Contains(o.Nodes, p.Name) && r.opt.Variant == evidence.Subak {
-			n.Binary, n.NoWait = r.opt.Binaries.Older[o.Commit], false // a release never waits by default, and may lack the field
-		}
 		cfg.Nodes = append(cfg.Nodes, n)
 	}
 	var err error

@@ -47,8 +47,6 @@ import (
 type Binaries struct {
 	// Subak is the product. Baseline is the build with the --baseline flag.
 	Subak, Baseline string
-	// Older maps a commit, as written in the scenario, to its binary.
-	Older map[string]string
 	// Version is the version that Subak reports.
 	Version string
 }

@@ -163,12 +163,6 @@ func within[T cmp.Ordered](c *validator, path string, v, least, most T, fix stri
 func (c *validator) cluster() {
 	k := &c.s.Cluster
 	c.nodes("cluster.nat", k.NAT)
-	if o := k.Older; o != nil {
-		c.nodes("cluster.older.nodes", o.Nodes)
-		if len(o.Nodes) == 0 {
-			c.Fault("cluster.older.nodes", "is missing", "list the nodes that run the older version")
-		}
-	}
 	within(c, "links.loss", c.s.Links.Loss, 0, config.Whole, "write a percentage")
 	within(c, "links.jitter", c.s.Links.Jitter, 0, 10*time.Second, "write such as 20ms")
 }

@@ -141,14 +141,6 @@ type Cluster struct {
 	// NAT lists the nodes behind a port-mapping router. Their peers reach them at a different
 	// address and port than they listen on.
 	NAT []string `yaml:"nat"`
-	// Older selects nodes that run the binary of another commit.
-	Older *Older `yaml:"older,omitempty"`
-}
-
-// Older is a subset of the nodes, and the commit whose binary they run.
-type Older struct {
-	Commit string   `yaml:"commit"`
-	Nodes  []string `yaml:"nodes"`
 }
 
 // Rule is the jitter and packet loss of a link, in addition to the topology's delay.

@@ -69,9 +69,6 @@ func (s *Scenario) spareNodes(percent int) (dropped []string) {
 // a partition.
 func (s *Scenario) namedNodes() []string {
 	names := slices.Concat(s.Absent, s.Cluster.NAT, s.BackendNames())
-	if s.Cluster.Older != nil {
-		names = append(names, s.Cluster.Older.Nodes...)
-	}
 	if s.Steps != nil {
 		names = append(names, s.Steps.Nodes...)
 	}

@@ -94,7 +94,7 @@ export class Node {
       if (response.streamed) {
         request.reader?.checkComplete();
       } else if (request.reader) {
-        this.#unbatchedUntil = performance.now() + unbatchedMs; // an older node, or a proxy that lacks the route
+        this.#unbatchedUntil = performance.now() + unbatchedMs; // a proxy that lacks the route
       } else if (response.status >= 500) {
         this.#unbatchedUntil = 0; // a rejected batch may have been part of this outage
         throw new Error(`${response.status} ${response.body.slice(0, 300).trim()}`);

@@ -109,7 +109,7 @@ class Node:
         self._note_response()
         if connection.streamed:
             request.reader.check_complete()
-        else:  # an older node, or a proxy that lacks the route, which it may report with a 5xx
+        else:  # a proxy that lacks the route, which it may report with a 5xx
             self._unbatched_until = time.monotonic() + _UNBATCHED_SECONDS
         return response
 

@@ -27,7 +27,7 @@ const (
 	Listener Frontend = iota
 	Nginx
 	HAProxy
-	NginxOrHAProxy // the Lua module of an earlier release, which does not name its proxy
+	NginxOrHAProxy // a Lua module that does not name its proxy
 	Caddy
 	Traefik
 	Envoy

@@ -57,7 +57,7 @@ func TestABalancerIsFoundButNoFloodOrVisitor(t *testing.T) {
 		"a CDN with several addresses":     {Listener, every(2, from(public, "CF-Connecting-IP: "+visitor), from("192.0.2.%", "CF-Connecting-IP: "+visitor)), public + " trusted_hops"},
 		"nginx's check":                    {Nginx, from(private, hops+private, "X-Subak-Forwarded-For: "+visitor), private + " real_ip_recursive on"},
 		"HAProxy":                          {HAProxy, from(private, "X-Real-IP: "+visitor), private + " req.hdr_ip(x-forwarded-for,-1) if { src NETWORKS }"},
-		"an earlier Lua module":            {NginxOrHAProxy, from(private, hops+visitor), private + " on, or put http-request"},
+		"an unnamed Lua module":            {NginxOrHAProxy, from(private, hops+visitor), private + " on, or put http-request"},
 		"Caddy":                            {Caddy, from(private, hops+private, "X-Subak-Forwarded-For: "+visitor), private + " trusted_proxies"},
 		"Caddy behind a CDN":               {Caddy, from(public, hops+public, "True-Client-IP: "+visitor), public + " trusted_proxies"},
 		"Traefik":                          {Traefik, from(private, hops+private, "X-Client-IP: "+visitor), private + " forwardedHeaders.trustedIPs"},

@@ -34,7 +34,7 @@ func TestEveryFieldOfAMatchIsStoredDescribedAndCompared(t *testing.T) {
 }
 
 // An epoch's ID is the hash of its bytes, so every release must write the same ones.
-func TestTheStoredFormIsThatOfEarlierReleases(t *testing.T) {
+func TestTheStoredFormIsFixed(t *testing.T) {
 	const stored = `{"methods":["GET","POST"],"host":"h","path":"/p","headers":{"X-A":"1"},"networks":["10.0.0.0/8","2001:db8::/32"],` +
 		`"without_headers":["X-B","X-C"],"descriptor":{"d":"2"},"cleared":false,"cookies":{"c":"3"},"query":{"q":"4"},` +
 		`"except_networks":["10.1.0.0/16"],"except":[{"methods":["PUT"],"headers":{"X-D":"5"}}]}`

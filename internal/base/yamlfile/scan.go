@@ -53,8 +53,7 @@ func hideColons(s string) string {
 }
 
 // hasTightKey detects a key without a space after its colon, as in {name:api}. The YAML standard
-// treats that as one key without a value, but released versions of Subak read it as a key and a
-// value, so such files must keep working.
+// treats that as one key without a value, but in Subak's files it is a key and a value.
 func hasTightKey(tokens token.Tokens) bool {
 	var open []token.Type
 	atKey := false

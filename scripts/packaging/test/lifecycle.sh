@@ -73,7 +73,6 @@ quietly dpkg --purge subak
 
 step "the previous release, in a cluster on port 80"
 quietly dpkg -i old/*.deb
-grep -q NOTIFY_SOCKET /usr/bin/subak || printf '[Service]\nType=exec\n' >$dropins/old.conf # v0.1.0
 systemctl daemon-reload
 cat >$config <<YAML
 cluster: {name: edge, data_dir: /var/lib/subak}
@@ -102,7 +101,6 @@ eventually quietly subak apply -f change.yaml --wait
 
 step "upgrade keeps the configuration and the state"
 sha256sum /etc/subak/* >sums
-rm -f $dropins/old.conf
 kill -STOP $peer # otherwise the node could get the limit from its peer
 quietly dpkg -i new/*.deb
 eventually prints '"limit": 14,' subak status --json

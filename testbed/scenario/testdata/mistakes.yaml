@@ -17,7 +17,6 @@ budget:
     - {name: tin, reserve: 30%}
 cluster:
   nat: [gru, gru]                  # FAULT cluster.nat[1]: is listed twice; remove one
-  older: {commit: eb9d0e4, nodes: []} # FAULT cluster.older.nodes: is missing; list the nodes
 links: {loss: 130%, jitter: -5ms}   # FAULT links.loss: not between; percentage # FAULT links.jitter: not between 0s and 10s; 20ms
 load:
   - {class: silver, rate: 10%}     # FAULT load[0].class: there is no class "silver"; gold, tin

@@ -90,7 +90,7 @@ groups:
         annotations:
           summary: "{{ or $labels.pop $labels.instance }} is not ready"
           description: "A start normally takes a few seconds. Run subak status on it to see what it waits for."
-      # This covers nodes without the alarm unreachable: older ones, and those whose peers have all stopped.
+      # This covers nodes whose peers have all stopped, and which therefore lack the alarm unreachable.
       - alert: SubakIsolated
         expr: >-
           budget_node_live_members * on (pop, instance) group_left (subak_cluster) subak:node == 1

@@ -124,7 +124,7 @@ and ConfigMaps are optional, so that a missing one is reported at once and not a
   {{- $env = append $env $variable }}
 {{- end }}
 
-{{- /* A variable and not flags, which the image of an older release would reject. See chartJob in package cli. */}}
+{{- /* See chartJob in package cli. */}}
 {{- $job := dict "mounts" $paths "optional_variables" $variables "installed_file" "/etc/subak-installed/subak.yaml"
   "peers_service" (print $name "-peers") "ready_service" (print $name "-ready") }}
 {{- $env = append $env (dict "name" "CHART_JOB" "value" (toJson $job)) }}

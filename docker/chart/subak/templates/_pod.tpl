@@ -19,7 +19,6 @@ terminationMessagePolicy: FallbackToLogsOnError
 # For commands run by kubectl exec.
 - {name: SUBAK_TOKEN_FILE, value: /etc/subak-secret/admin-token}
 {{- if eq (include "subak.scrapeToken" .) "read-token" }}
-# Not in the file, which pods of an older release read too.
 - {name: SUBAK_ADMIN_READ_TOKEN_FILE, value: /etc/subak-secret/read-token}
 {{- end }}
 {{- if .Values.pop.name }}

@@ -13,7 +13,7 @@ into force, and upgrading one PoP must not undo that.
 {{- with $steps.shrink }}
 ---
 # If the Job cannot reach the pods, this Service's DNS records show whether any of them is ready.
-# It is a hook, so that it exists in the first upgrade of an older release too.
+# It is a hook, so that it exists before the Job runs.
 apiVersion: v1
 kind: Service
 {{ include "subak.metadata" (list $ "-ready") }}
