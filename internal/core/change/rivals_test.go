@@ -2,10 +2,12 @@ package change_test
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/core/change"
 	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sim/engine"
@@ -263,5 +265,48 @@ func TestWithAutomaticMembershipANodeThatHasMissedAnActivationCreatesNoEpoch(t *
 		if _, err := c.Try(h, change.Change{Document: simtest.Edited(h, withLongerBurst), Replace: true}); !errors.Is(err, want) {
 			t.Errorf("with %+v: got %v, want %v", auto, err, want)
 		}
+	}
+}
+
+// While a member is down, no change is activated, so each one replaces the last. A node that misses more of them than
+// a history has room for takes its own epoch for a lost change.
+func TestTheMergeOfALongHistoryEnds(t *testing.T) {
+	for _, before := range []int{1, epoch.HistoryMax} {
+		for _, missed := range []int{1, epoch.HistoryMax / 2, epoch.HistoryMax + 2} {
+			t.Run(fmt.Sprint(before, " changes, and ", missed, " that are missed"), func(t *testing.T) {
+				c := simtest.Started(t, 3)
+				author, behind := c.Hosts[0], c.Hosts[1]
+				c.Crash(c.Hosts[2])
+				limit := int64(900)
+				lower := func(times int) {
+					for range times {
+						limit--
+						c.Apply(author, change.Change{Document: simtest.Edited(author, pinnedAt(t, limit)), SetsPins: true, Replace: true})
+					}
+					c.Run(time.Second)
+				}
+				lower(before)
+				c.Isolate(behind)
+				lower(missed)
+				epochs := len(c.Epochs)
+				c.Heal()
+				c.Throughout(5*time.Second, "one epoch merges the two", func() bool { return len(c.Epochs) <= epochs+1 })
+				if got := limitAt(behind); got != limit || adopted(behind).Epoch.ID != adopted(author).Epoch.ID {
+					t.Errorf("the limit is %d/s, want %d/s: %v", got, limit, c)
+				}
+			})
+		}
+	}
+}
+
+func pinnedAt(t *testing.T, units int64) edit {
+	return func(d *epoch.Document) {
+		value := d.LimitValues()[0]
+		value.Rate = allocator.Rate(units) * allocator.Unit
+		pinned, err := d.WithPins(d.PinSet().Pinning(value, epoch.CommandTime{Millis: 1e9 - units}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		*d = *pinned
 	}
 }

@@ -120,19 +120,24 @@ func (c *content) edited(e *Edit, dir *ledger.Directory) (*Record, error) {
 	if r := e.Amends; r != nil {
 		c.History = slices.Compact(append([]uint64{r.Content}, r.History[:min(len(r.History), HistoryMax-1)]...))
 	}
-	for _, r := range e.Replaces {
-		c.markReplaced(r)
-	}
+	c.markReplaced(e.Replaces)
 	c.force(e.Forced)
 	return assemble(c, e.Document, dir)
 }
 
-// markReplaced adds r, and the epochs that r builds on or has replaced, to the history. It records the
-// hash of r's ID and not of its content, which an earlier or later change may have too. Older releases
-// take such entries for contents that no file has, and pass them on.
-func (c *content) markReplaced(r *Record) {
-	var marks []uint64
-	for _, hash := range slices.Concat([]uint64{r.Epoch.ID.Hash, r.Epoch.Parent.Hash}, r.History) {
+// markReplaced adds the epochs to the history, and those that they build on or have replaced. It records the
+// hashes of their IDs and not of their contents, which an earlier or later change may have too.
+//
+// The history is bounded, so the order matters. The replaced epochs come first, and then the ancestors of the first one,
+// which most nodes have followed. A node that misses its epoch in the history makes a further epoch to reconcile
+// the two. If that one lacked the epoch that it replaces, the nodes would go on for ever.
+func (c *content) markReplaced(replaced []*Record) {
+	var direct, ancestors, marks []uint64
+	for _, r := range replaced {
+		direct = append(direct, r.Epoch.ID.Hash, r.Epoch.Parent.Hash)
+		ancestors = append(ancestors, r.History...)
+	}
+	for _, hash := range slices.Concat(direct, ancestors) {
 		if hash != 0 && hash != c.Parent.Hash && !slices.Contains(c.History, hash) && !slices.Contains(marks, hash) {
 			marks = append(marks, hash)
 		}
