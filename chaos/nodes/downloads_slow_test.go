@@ -48,10 +48,14 @@ func withEdge(t *testing.T, nodes int, roundTrip time.Duration, test func(*testi
 		if nodes > 1 { // a single node is tested from its first moment
 			time.Sleep(10 * time.Second) // until the owners use the parts of all nodes
 		}
-		transport := &http.Transport{DialContext: v.net.Dial, MaxIdleConnsPerHost: 10_000}
-		defer transport.CloseIdleConnections()
-		test(t, edgeCluster{v, &http.Client{Transport: transport}})
+		e := withNewClient(v)
+		defer e.client.CloseIdleConnections()
+		test(t, e)
 	})
+}
+
+func withNewClient(v *virtual) edgeCluster {
+	return edgeCluster{v, &http.Client{Transport: &http.Transport{DialContext: v.net.Dial, MaxIdleConnsPerHost: 10_000}}}
 }
 
 // get returns the status of a response, or 0, and whether it is the challenge.
@@ -98,6 +102,7 @@ func (e edgeCluster) page(machine, domain, resources int) int {
 
 // flood opens connections to each machine for each domain. Each sends its next request after a response.
 func (e edgeCluster) flood(machines, domains, connections int) (stop func()) {
+	e = withNewClient(e.virtual) // the node pauses these connections, so a visitor must not reuse one
 	ctx, cancel := context.WithCancel(e.t.Context())
 	var all sync.WaitGroup
 	for i := range machines * domains * connections {
@@ -111,7 +116,11 @@ func (e edgeCluster) flood(machines, domains, connections int) (stop func()) {
 			}
 		})
 	}
-	return func() { cancel(); all.Wait() }
+	return func() {
+		cancel()
+		all.Wait()
+		e.client.CloseIdleConnections()
+	}
 }
 
 func TestLongDownloadsAreSlowButWhole(t *testing.T) {
