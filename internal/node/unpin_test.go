@@ -159,6 +159,29 @@ func TestANodeThatMissedManyChangesDoesNotRestoreItsPin(t *testing.T) {
 	}
 }
 
+// The history of an epoch has no room for all these changes, so b takes its own epoch for a lost change.
+func TestARunningNodeThatMissedManyChangesDoesNotRestoreItsPin(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		d := newDeployment(t)
+		d.nodes[2].end()
+		pin := func(from, to int) {
+			for rate := from; rate <= to; rate++ {
+				d.nodes[0].change(pinOf("origin", fmt.Sprint(rate, "/s")))
+			}
+		}
+		pin(10, 45)
+		eventually(t, "b has the pin", func() bool { return d.nodes[1].status().Epoch.Hash == d.nodes[0].status().Epoch.Hash })
+		heal := cutOff(t, d.nodes[1])
+		pin(46, 80)
+		heal()
+		d.nodes[2] = beginText(t, setup{name: "c"}, d.file(2, 3000, 60))
+		d.settleMerge()
+		d.wantPins("origin 80/s over 3000/s")
+		d.wantDoubt("")
+	})
+}
+
 func TestARemovedNodeRestoresOnlyAPinThatIsLaterThanTheUnpin(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"refuse", "regroup"} {
