@@ -30,6 +30,23 @@ func TestNoFaultLetsAStrictKeyExceedItsLimit(t *testing.T) {
 	}
 }
 
+func TestNoFaultOfOneNodeAtATimeLosesACount(t *testing.T) {
+	t.Parallel()
+	besideDemoted, failed, runs := 0, 0, (*seeds+3)/4
+	for seed := *first; seed < *first+runs && failed < 4; seed++ {
+		o := RunRetention(seed)
+		besideDemoted += o.BesideDemoted
+		if o.Err != nil {
+			failed++
+			t.Error(o.Err)
+		}
+	}
+	t.Logf("%d stops, crashes and cuts happened while a node was demoted", besideDemoted)
+	if runs >= 25 && besideDemoted < int(runs/4) {
+		t.Error("too few")
+	}
+}
+
 func TestNoNetworkLetsAConservedKeyExceedItsRate(t *testing.T) {
 	t.Parallel()
 	var sum ConservedOutcome

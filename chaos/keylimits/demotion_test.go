@@ -152,6 +152,52 @@ func TestADemotionLosesNoCount(t *testing.T) {
 	}
 }
 
+// Node 2 is demoted, and node 0 stops. So the counts of node 1 have no copy but that of the demoted node.
+func TestRuleDemotedStillStores_ItHasTheCountsWhenTheLastOwnerFails(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		callAt int
+		fail   func(*World)
+	}{
+		"a crash": {callAt: 2, fail: func(w *World) { w.Nodes[1].Kill(); w.Run(3 * second) }},
+		"a cut":   {callAt: 2, fail: func(w *World) { w.isolate(2); w.Run(3 * second) }},
+		"a stop":  {callAt: 2, fail: func(w *World) { w.stop(w.Nodes[1]) }},
+		"a restart without a disk": {callAt: 1, fail: func(w *World) {
+			w.Nodes[1].Kill()
+			w.Nodes[1].Start()
+			for w.Nodes[1].Core.Stats().State != wire.Serving {
+				w.Run(time.Millisecond / 4)
+			}
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := conserving(1, 1, 1)
+			w.Delay = func(_, _ *Node) time.Duration { return 4 * time.Millisecond }
+			many := w.clients(20_000, perHour(10)) // their handover takes many round trips
+			keys := many[:100]
+			for batch := range slices.Chunk(many, 1000) {
+				for _, c := range batch {
+					c.call(w.Nodes[0])
+				}
+				w.Run(second / 10)
+			}
+			callEach(w, keys, 0, 7)
+			w.Nodes[2].Pause(3 * second)
+			w.Run(20 * second) // long enough for it to drop the slots that it does not store
+			w.wantDemoted(t, 2)
+			w.stop(w.Nodes[0])
+			c.fail(w)
+			for range 10 {
+				for _, key := range keys {
+					key.call(w.Nodes[c.callAt])
+				}
+			}
+			callEach(w, keys, c.callAt, 2)
+			exactly(t, keys, 10)
+		})
+	}
+}
+
 func TestADemotedNodeStillVotes(t *testing.T) {
 	t.Parallel()
 	w := conserving(1, 1, 1)

@@ -273,6 +273,7 @@ func Mutants() []Mutant {
 		{"unreliable-owns-nothing", "a node that keeps failing takes its keys back each time", keys},
 		{"unreliable-owns-nothing/majority", "a node demotes peers without a live majority", keys},
 		{"unreliable-owns-nothing/minority", "any number of members can be demoted at once", keys},
+		{"demoted-still-stores", "a demoted node gets no copies of the counts", keys},
 		{"stopped-part-needs-majority", "every side uses a stopped member's part", keys},
 		{"stopped-part-needs-majority/claim", "a starting member uses its part at once", keys},
 		{"keep-spent", "a full table evicts any key, even an exhausted one", keys},

@@ -345,15 +345,16 @@ func (c *cluster) metAll() bool {
 	return c.now-c.began > c.heartbeat()*deadHeartbeats || !slices.ContainsFunc(c.peers, func(p *peer) bool { return p.member && !p.live })
 }
 
-// storesCounts reports whether a peer takes part in handovers. A demoted one has no slots, and must not delay a deploy.
-// One that only hides its stop (see stops.go) claims no part, and may have the only copy of the counts.
-func (c *cluster) storesCounts(p *peer) bool {
+// awaitsHandover reports whether a join or leave waits for the handover to or from a peer. A demoted peer must not delay
+// a deploy, and its demotion ends once no other owner is left. One that only hides its stop (see stops.go) claims no
+// part, and may have the only copy of the counts.
+func (c *cluster) awaitsHandover(p *peer) bool {
 	demoted := p.hello.State == wire.Demoted && p.lastSupport.HasPart
 	return p != c.self && p.live && !demoted
 }
 
 func (c *cluster) receivedAllHandovers() bool {
-	return !slices.ContainsFunc(c.peers, func(p *peer) bool { return c.storesCounts(p) && !p.hello.HandedOver })
+	return !slices.ContainsFunc(c.peers, func(p *peer) bool { return c.awaitsHandover(p) && !p.hello.HandedOver })
 }
 
 func (c *cluster) delivered() bool {

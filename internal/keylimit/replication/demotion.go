@@ -14,8 +14,10 @@ import (
 // its vote on strict counts and its part of the conserved limits.
 //
 // In practice, a node is demoted after one outage of more than about a second, or after repeated
-// shorter delays, but not for a single crash or a graceful restart. It stays ready meanwhile. It stores no counts,
-// so if it is cut off again, it allows each key a minority's fraction of the entire amount.
+// shorter delays, but not for a single crash or a graceful restart. It stays ready meanwhile.
+//
+// Demotion changes who answers, not who stores (rule "demoted-still-stores"). The node goes on receiving the counts that
+// it would store otherwise, so a later stop, crash or cut loses no more than it would without the demotion.
 //
 // Each hello lists the members whose link to the sender has failed (lateness.go). A link has failed if either
 // end says so. A member is *unreliable* if its other links connect it with no majority. Only its peers can demote it,

@@ -276,9 +276,9 @@ func (r *replicator) handedOver(p *peer) bool {
 	return p.live && r.allQueued(p) && caughtUp && p.link.Delivered(h.mark)
 }
 
-// done reports whether the handover to every peer that stores counts is complete.
+// done reports whether the handover is complete to every peer for which this node waits.
 func (r *replicator) done() bool {
-	return !slices.ContainsFunc(r.peers, func(p *peer) bool { return r.storesCounts(p) && !r.handedOver(p) })
+	return !slices.ContainsFunc(r.peers, func(p *peer) bool { return r.awaitsHandover(p) && !r.handedOver(p) })
 }
 
 func (r *replicator) sweep(slot int) {

@@ -27,6 +27,8 @@ type view struct {
 	// The rankings of the peers that serve now, of those that will serve after the joins and leaves in progress, and
 	// of those that are in both sets. The last two are empty while no peer is moving.
 	servingNow, servingSoon, staying ranking
+	// withDemoted is staying as it would be without demotions. It is empty while no live peer is demoted.
+	withDemoted ranking
 	// Bitmap of the slots that this node owns; atomic because Prefetch runs without the lock.
 	ownedSlots [table.Slots / 64]atomic.Uint64
 	gained     [table.Slots / 64]uint64 // the owned slots that were acquired shortly before rankedAt
@@ -42,8 +44,9 @@ type view struct {
 // placement lists the nodes that store a slot's counts, chosen by rendezvous hashing. [0] is the
 // owner, and [1] is the replica. [2] and [3] are the owner and the replica after the joins and
 // leaves in progress. [4] is the stable owner, which has the slot if the leaves end before the joins.
+// [5] and [6] are the demoted nodes that would be the owner or the replica. They get copies, but no requests.
 // No node appears twice, and any element may be nil.
-type placement [5]*peer
+type placement [7]*peer
 
 func (pl *placement) has(p *peer) bool { return slices.Contains(pl[:], p) }
 
@@ -70,13 +73,15 @@ func (v *view) owned(id uint64) uint64 {
 
 func (p *peer) serves() bool { return p.hello.State == wire.Serving || p.hello.State == wire.Leaving }
 
+func (p *peer) isDemoted() bool { return p.live && p.hello.State == wire.Demoted }
+
 func (p *peer) moves() bool {
 	return p.live && (p.hello.State == wire.Joining || p.hello.State == wire.Leaving)
 }
 
 // rank recomputes the placement of every slot from the peers' liveness and states.
 func (c *cluster) rank() {
-	var now, soon, staying []*peer
+	var now, soon, staying, demoted []*peer
 	c.moving = nil
 	c.present = 0
 	c.counted = 0
@@ -92,41 +97,33 @@ func (c *cluster) rank() {
 		if p.live && s == wire.Serving {
 			staying = append(staying, p)
 		}
+		if p.isDemoted() {
+			demoted = append(demoted, p)
+		}
 		if p.moves() {
 			c.moving = append(c.moving, p)
 		}
 		c.countMember(p)
 	}
-	steady := slices.Equal(now, soon)
 	c.servingNow.update(now)
-	if steady {
-		c.servingSoon, c.staying = ranking{}, ranking{}
-	} else {
-		c.rankMoves(soon, staying)
-	}
+	steady := slices.Equal(now, soon)
+	c.rankIf(!steady, &c.servingSoon, soon)
+	c.rankIf(!steady, &c.staying, staying)
+	//mutant:demoted-still-stores set false
+	demotedStore := len(demoted) > 0
+	c.rankIf(demotedStore, &c.withDemoted, slices.Concat(staying, demoted))
 	var own slotSet
 	for slot := range c.slots {
-		var o placement
-		o[0], o[1] = c.servingNow.top[slot][0], c.servingNow.top[slot][1]
+		o := &c.slots[slot]
+		*o = placement{c.servingNow.top[slot][0], c.servingNow.top[slot][1]}
 		c.successors[slot] = o[0]
 		c.stableOwners[slot] = o[0]
 		if !steady {
-			if len(soon) > 0 {
-				c.stableOwners[slot] = c.staying.top[slot][0]
-			}
-			first, second := c.servingSoon.top[slot][0], c.servingSoon.top[slot][1]
-			c.successors[slot] = first
-			if !o.has(first) {
-				o[2] = first
-			}
-			if !o.has(second) {
-				o[3] = second
-			}
-			if !o.has(c.stableOwners[slot]) {
-				o[4] = c.stableOwners[slot]
-			}
+			c.placeMoves(slot)
 		}
-		c.slots[slot] = o
+		if demotedStore {
+			c.placeDemoted(slot)
+		}
 		if o[0] == c.self {
 			own.add(slot)
 		}
@@ -138,18 +135,46 @@ func (c *cluster) rank() {
 	for i := range c.gained {
 		c.gained[i] |= own[i] &^ c.ownedSlots[i].Swap(own[i])
 	}
-	c.serving = len(now) + countOf(c.roll, func(p *peer) bool { return p.live && p.hello.State == wire.Demoted })
+	c.serving = len(now) + countOf(c.roll, (*peer).isDemoted)
 	c.stale = false
 	c.changedAt = c.now
 	c.rankedAt = c.now
 }
 
-func (c *cluster) rankMoves(soon, staying []*peer) {
-	if c.servingSoon.top == nil {
-		c.servingSoon, c.staying = c.servingNow.clone(), c.servingNow.clone()
+// rankIf makes r the ranking of peers while it is needed, and frees it otherwise.
+func (c *cluster) rankIf(needed bool, r *ranking, peers []*peer) {
+	if !needed {
+		*r = ranking{}
+		return
 	}
-	c.servingSoon.update(soon)
-	c.staying.update(staying)
+	if r.top == nil {
+		*r = c.servingNow.clone()
+	}
+	r.update(peers)
+}
+
+// placeMoves adds the nodes that a slot may have during and after the joins and leaves in progress.
+func (c *cluster) placeMoves(slot int) {
+	next := c.servingSoon.top[slot]
+	c.successors[slot] = next[0]
+	if next[0] != nil {
+		c.stableOwners[slot] = c.staying.top[slot][0]
+	}
+	o := &c.slots[slot]
+	for i, p := range [...]*peer{next[0], next[1], c.stableOwners[slot]} {
+		if !o.has(p) {
+			o[2+i] = p
+		}
+	}
+}
+
+// placeDemoted adds the demoted nodes that would otherwise store a slot (rule "demoted-still-stores").
+func (c *cluster) placeDemoted(slot int) {
+	for i, p := range c.withDemoted.top[slot] {
+		if p != nil && p.isDemoted() {
+			c.slots[slot][5+i] = p
+		}
+	}
 }
 
 // listCopiedSlots records for each peer the slots whose counts this node sends to it. Only the owner sends them to
