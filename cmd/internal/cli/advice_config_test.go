@@ -118,12 +118,13 @@ func TestInitRefusesAUnitThatItsFileWouldNotMeasure(t *testing.T) {
 
 // afterInit follows the fix with which init refuses a flag. budget and fields are what the user adds to the file.
 func afterInit(t *testing.T, job, flag, advice, budget, fields string, test func(site)) {
-	t.Chdir(t.TempDir())
+	dir := t.TempDir()
+	t.Chdir(dir)
 	refusal := strings.Join(strings.Fields(subak(t, nil, "init", job, flag).err), " ")
 	subak(t, nil, "init", job)
 	file := strings.Replace(contentOf(t, "subak.yaml"), "requests: refused", "requests: none", 1) // it would go to the test's output
 	file = strings.Replace(file, "budgets:\n", "budgets:\n  - <<|"+budget+">>\n", 1) + "    <<|" + fields + ">>\n    trusted_hops: 1\n    trusted_peers: [127.0.0.0/8]\n"
-	file = edited(t, file, advice, refusal)
+	file = strings.Replace(edited(t, file, advice, refusal), "key_file: ", "key_file: "+dir+"/", 1) // the file is checked elsewhere
 	if said := checked(t, file); said != "" {
 		t.Fatal(said)
 	}

@@ -103,15 +103,16 @@ func TestAListedProxyIsFreeOfTheLimitOnConnections(t *testing.T) {
 }
 
 func TestTheFixesForAGatewayKeepStrangersAndOtherTeamsOut(t *testing.T) {
-	t.Chdir(t.TempDir())
+	teams := t.TempDir() + "/teams.txt"
 	const gateway = "budgets: [{name: api, limit: 1000/s}]" + bareListener + "budget: api\n    backends: [{url: 'http://127.0.0.1:9000', set_headers: {Authorization: 'Bearer sk-0a1b2c3d4e5f6a7b'}}]\n    "
-	if err := os.WriteFile("teams.txt", []byte(twoTeams), 0o600); err != nil {
+	if err := os.WriteFile(teams, []byte(twoTeams), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	calls := func(request string, passes int) visit { return visit{send: 3, request: request, passes: passes} }
 	const call = "POST /v1/chat/completions"
 	open := fmt.Sprintf(siteHead, t.TempDir()) + strings.Replace(gateway, "127.0.0.1:8080", "0.0.0.0:8080", 1)
 	auth := edited(t, "<<|${1}>>", `anyone who reaches.*add (auth: \{.*)\}`, checked(t, open))
+	auth = strings.Replace(auth, "teams.txt", teams, 1)
 	withSite(t, followExposed(t, gateway+auth+"<<|, ${1}>>}", `add (isolate: true)`), func(s site) {
 		s.judge(calls(call+"|"+asSearch, 3), calls(call, 0), calls(call+"|Authorization: Bearer sk-team-#", 0))
 		s.judge(calls("GET /v1/files|"+asSearch, 0), calls("DELETE /v1/files/file-of-support|"+asSearch, 0), calls("GET /v1/organization/users|"+asSearch, 0))

@@ -33,6 +33,7 @@ type changeRunner struct {
 	waitMax time.Duration
 	trial   time.Duration // length of the canary's trial; 0 without a canary
 	yes     bool
+	path    string // of the file, if the request does not name it; its ${file:} references start there
 	// reachableSuffice ends the command, unless it has --wait, once only unreachable nodes lack the change.
 	reachableSuffice bool
 }
@@ -230,7 +231,7 @@ func readChange(file string, in io.Reader) (name, text string, err error) {
 
 // change submits a configuration change, prints its plan and follows its progress.
 func (c *changeRunner) change(ctx context.Context, r api.ChangeRequest) (err error) {
-	if r.Values, err = config.ValuesOf(cmp.Or(r.Name, "the change"), []byte(r.File), c.env); err != nil {
+	if r.Values, err = config.ValuesOf(cmp.Or(r.Name, c.path, "the change"), []byte(r.File), c.env); err != nil {
 		return &failure{exitBroken, err, "references are read where this command runs, not at the nodes"}
 	}
 	return c.withClient(ctx, func(ctx context.Context, client *api.Client) error {

@@ -4,6 +4,9 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -73,5 +76,18 @@ func TestThePostponementOfAnOlderReleaseIsFoundAmongItsWarnings(t *testing.T) {
 	got := parseOlderPostponement([]string{"another warning", "the change is postponed; fix: start n3"})
 	if want := (fault.Fault{What: "the change is postponed", Fix: "start n3"}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func TestTheReferencesOfAChangeStartAtItsFile(t *testing.T) {
+	path := file(t, regexp.MustCompile(`limit: [^,}\n]+`).ReplaceAllLiteralString(podValues, `limit: "${file:limit.txt}"`))
+	if err := os.WriteFile(filepath.Join(filepath.Dir(path), "limit.txt"), []byte("7/s"), 0o600); err != nil || !strings.Contains(contentOf(t, path), "${file:") {
+		t.Fatal(err, contentOf(t, path))
+	}
+	for _, args := range []string{"apply -f", "chart-hook apply"} {
+		address, _ := serveChange(t, http.StatusOK, api.Change{State: api.ChangeNone}, api.Change{})
+		if got := subak(t, nil, append(strings.Fields(args), path, "--admin", address)...); got.code != exitOK {
+			t.Errorf("%s: got %+v", args, got)
+		}
 	}
 }

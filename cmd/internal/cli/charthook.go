@@ -50,7 +50,7 @@ func (c *changeRunner) runChartHook(ctx context.Context, step, file string) erro
 	if err != nil {
 		return err
 	}
-	c.wait = true
+	c.wait, c.path = true, file
 	switch step {
 	case "check":
 		if job == nil {
@@ -66,7 +66,7 @@ func (c *changeRunner) runChartHook(ctx context.Context, step, file string) erro
 		// Apply the file through the admin API instead of relying on the pods' file
 		// watching. A pod that restarts during the upgrade never sees the file change, and
 		// so would not apply it.
-		return c.applyWithRetries(ctx, api.ChangeRequest{Name: file, File: text, Replace: !draft.Nodes.Auto()})
+		return c.applyWithRetries(ctx, text, !draft.Nodes.Auto())
 	}
 	return &failure{exitUsage, fmt.Errorf("unknown step %q", step), "use the chart and the image of the same release"}
 }
@@ -110,7 +110,7 @@ func (c *changeRunner) shrinkRoster(ctx context.Context, job *chartJob, nodes []
 	if err := c.awaitAllPods(ctx, rosterFile(nodes)); err != nil {
 		return err
 	}
-	if err := c.applyWithRetries(ctx, api.ChangeRequest{File: rosterFile(nodes), Replace: true}); err != nil {
+	if err := c.applyWithRetries(ctx, rosterFile(nodes), true); err != nil {
 		return c.restoreRoster(ctx, former, err)
 	}
 	return nil
@@ -192,10 +192,10 @@ func (c *changeRunner) restoreRoster(ctx context.Context, former []config.Node, 
 // applyWithRetries applies a configuration file, even one that reverts to an earlier configuration.
 // It retries until --wait-max, because during a rolling restart the pod that responds may be unable
 // to start the change or to report its progress. If another change is in progress, it replaces that
-// change if request.Replace is set, and otherwise waits for it.
-func (c *changeRunner) applyWithRetries(ctx context.Context, request api.ChangeRequest) error {
+// change if replace is set, and otherwise waits for it.
+func (c *changeRunner) applyWithRetries(ctx context.Context, file string, replace bool) error {
 	err := retry(ctx, c.waitMax, func() error {
-		return asHook(request, func(r api.ChangeRequest) error { return c.change(ctx, r) })
+		return asHook(api.ChangeRequest{File: file, Replace: replace}, func(r api.ChangeRequest) error { return c.change(ctx, r) })
 	})
 	if _, down := errors.AsType[*api.Unreachable](err); down {
 		return &failure{exitUnreachable, err, "no pod is ready or reachable: see why with kubectl exec POD -- subak status, then upgrade again"}
