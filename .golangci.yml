@@ -95,7 +95,7 @@ linters:
       - path-except: '(^|/)(allocator|enforce|chaos/(nodes/history|schedule|timed)|internal/sim/(bound|engine)|gossip/wire|internal/(base/(glob|jsonscan|paged|wide)|cluster/lineage|core|gateway/(forecast|llm|objects)|model/epoch|keylimit/(count|overrides|replication|table|wire)|sharedbucket))/'
         linters: [forbidigo]
       # The frontends read clocks and wait.
-      - path: 'enforce/(answer|envoy|gate|httpserver|internal/(charging|httpclient|modelcall|tokenwait|waiting)|limit|limitapi|proxy|seats|tlsfiles)/'
+      - path: 'enforce/(answer|charging|envoy|gate|httpserver|internal/(httpclient|modelcall|tokenwait|waiting)|limit|limitapi|proxy|seats|tlsfiles)/'
         linters: [forbidigo]
       # The goroutine that runs the pure core supplies it with the time.
       - path: 'internal/core/loop/'

@@ -198,9 +198,6 @@ func (a *Allocator) Park(k int) Rate { return a.confPark[k] }
 // or its scaled value after SetCeilings.
 func (a *Allocator) BaseInForce(k, i int) Rate { return a.base[k*a.n+i] }
 
-// Parked returns the capacity that the last Allocate could not place in any cell because of caps.
-func (a *Allocator) Parked() Rate { return a.parked }
-
 // Allocate computes the target of every cell from its demand. Both vectors are
 // class-major, [k*N+i], and must not overlap. The targets and Parked add up to
 // the budget, or to the sum of ceilings, exactly (law 1).

@@ -14,8 +14,8 @@ func check(t *testing.T, sc scenario) []Rate {
 	a := sc.build(t)
 	got := run(t, a, sc.demand)
 	want, parked := refAllocate(sc.spec, sc.ceilings, sc.demand)
-	if !slices.Equal(got, want) || a.Parked() != parked {
-		t.Fatalf("got  %v parked %d\nwant %v parked %d", got, a.Parked(), want, parked)
+	if !slices.Equal(got, want) || a.parked != parked {
+		t.Fatalf("got  %v parked %d\nwant %v parked %d", got, a.parked, want, parked)
 	}
 	if sum := total(got) + parked; sum != sc.inForce() {
 		t.Fatalf("sum %d, want %d", sum, sc.inForce())

@@ -94,7 +94,7 @@ func TestLaw8GoldenHashesAreTheSameOnEveryBuild(t *testing.T) {
 				out := run(t, a, sc.demand)
 				split := make([]Rate, a.Classes())
 				a.Split(split, a.NodeBase(0), 0, out)
-				hash = hash*31 + Digest(out, a.base, split, []Rate{a.Parked()})
+				hash = hash*31 + Digest(out, a.base, split, []Rate{a.parked})
 				released = released*31 + Digest(run(t, withoutLowerPreemption(sc).build(t), sc.demand))
 				sc.spec.Mode = ClassFirst
 				classFirst = classFirst*31 + Digest(run(t, sc.build(t), sc.demand))

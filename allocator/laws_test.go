@@ -53,8 +53,8 @@ func equalsReference(t *rapid.T, sc scenario) {
 			t.Fatalf("cell %d: got %d, want %d\ngot  %v\nwant %v", c, got[c], want[c], got, want)
 		}
 	}
-	if a.Parked() != parked {
-		t.Fatalf("parked: got %d, want %d", a.Parked(), parked)
+	if a.parked != parked {
+		t.Fatalf("parked: got %d, want %d", a.parked, parked)
 	}
 }
 
@@ -124,7 +124,7 @@ func TestLaw1TargetsAndParkAddUpToTheBudget(t *testing.T) {
 		sc := everything(30, 8).draw(t)
 		a := sc.build(t)
 		out := run(t, a, sc.demand)
-		if got := total(out) + a.Parked(); got != sc.inForce() {
+		if got := total(out) + a.parked; got != sc.inForce() {
 			t.Fatalf("sum %d, want %d", got, sc.inForce())
 		}
 		for c, x := range out {
@@ -141,7 +141,7 @@ func TestSharesOfLargeBudgetsAddUpExactly(t *testing.T) {
 		sc := everything(200, 20).drawSized(t, rapid.IntRange(1, 200).Draw(t, "N"), rapid.IntRange(1, 20).Draw(t, "K"))
 		a := sc.build(t)
 		out := run(t, a, sc.demand)
-		if got := total(out) + a.Parked(); got != sc.inForce() {
+		if got := total(out) + a.parked; got != sc.inForce() {
 			t.Fatalf("sum %d, want %d", got, sc.inForce())
 		}
 		for c, x := range out {
@@ -245,15 +245,15 @@ func TestLaw5AllocationFedBackAsDemandIsUnchanged(t *testing.T) {
 		}
 		a := sc.build(t)
 		once := run(t, a, sc.demand)
-		parked := a.Parked()
+		parked := a.parked
 		twice := run(t, a, once)
 		for c := range once {
 			if once[c] != twice[c] {
 				t.Fatalf("cell %d moved from %d to %d\nbefore %v\nafter  %v", c, once[c], twice[c], once, twice)
 			}
 		}
-		if a.Parked() != parked {
-			t.Fatalf("parked moved from %d to %d", parked, a.Parked())
+		if a.parked != parked {
+			t.Fatalf("parked moved from %d to %d", parked, a.parked)
 		}
 	})
 }

@@ -150,7 +150,7 @@ func FuzzAllocate(f *testing.F) {
 			}
 			return
 		}
-		if got := total(target) + a.Parked(); got != sc.inForce() {
+		if got := total(target) + a.parked; got != sc.inForce() {
 			t.Fatalf("sum %d, want %d", got, sc.inForce())
 		}
 	})

@@ -57,19 +57,6 @@ func (t *Ticket) wait(now int64, staggered bool) time.Duration {
 	return wait
 }
 
-// Quota returns the quota that the request's tenant currently has in its class.
-func (t *Ticket) Quota(now int64) bucket.Quota {
-	l, r := t.Limiter, &t.Request
-	table := l.Tenants(r.Class)
-	if table == nil || !t.valid() {
-		return l.Quota(now, r.Class)
-	}
-	v := l.buckets.At(now)
-	table.AdvanceRound(now)
-	t.refreshTenant(l.markOf(now, r).Repeat())
-	return t.tenant.Quota(v, v.Quota(r.Class))
-}
-
 // SmallestBucket returns the size, in units, of the smallest bucket that the request is charged to,
 // or 0 if the node has none of those buckets yet.
 func (t *Ticket) SmallestBucket(now int64) int64 {

@@ -33,7 +33,7 @@ func TestChargesAreRefundedIfTokensVanishAfterTheCheck(t *testing.T) {
 		t.Errorf("took what is not there: %v", ts[2].Cause())
 	}
 	v := ls[0].buckets.At(now)
-	got := [4]int64{v.Tokens(bucket.Budget), v.Tokens(0), v.Tokens(1), ts[0].Quota(now).Tokens}
+	got := [4]int64{v.Tokens(bucket.Budget), v.Tokens(0), v.Tokens(1), ts[0].Left(now).Remaining}
 	if want := [4]int64{30e6, 20e6, 10e6, 8}; got != want {
 		t.Errorf("budget, classes and tenant hold %v, want %v as before", got, want)
 	}

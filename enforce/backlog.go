@@ -5,14 +5,10 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/bucket"
-	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/internal/base/wide"
 )
 
-// Work in a program's own queue counts as demand once, when it arrives. [Ticket.Again] charges it
-// later, without counting it a second time. Peers therefore receive the demand early.
-
-// Offer counts a request as demand without deciding on it. It counts nothing and returns false if
+// Offer counts a request as demand without deciding on it, for one that is refused because others wait. It counts nothing and returns false if
 // the request is invalid, or if one of the tenant's own limits would refuse it.
 func (t *Ticket) Offer(now int64) (counted bool) {
 	if !t.resolve(now) || !t.tenant.Offer(now) {
@@ -20,29 +16,6 @@ func (t *Ticket) Offer(now int64) (counted bool) {
 	}
 	t.stripe.CountRefused(t.Limiter.buckets, t.Request.Cost, false)
 	return true
-}
-
-// Again decides on a request that was passed to Offer or was refused before. It counts only an
-// admission, so it may be called repeatedly while the request waits.
-func (t *Ticket) Again(now int64) bool {
-	t.Request.Client = 0 // queued work is not an early retry
-	if t.resolve(now) {
-		t.take(now)
-		t.countAgain(now)
-	}
-	return t.OK()
-}
-
-func (t *Ticket) countAgain(now int64) {
-	r := &t.Request
-	t.tenant.CountAgain(now, int(t.core), t.why)
-	if t.why == cause.None {
-		// Repeats computes the early retries as the count from CountAdmitted below minus this
-		// counter. Increment this counter first, so that a concurrent call of Repeats never
-		// mistakes the waiting request for an early retry.
-		t.Limiter.waited[r.Class].units.Add(r.Cost)
-		t.stripe.CountAdmitted(t.Limiter.buckets, r.Cost, true, int(t.from) != r.Class)
-	}
 }
 
 // A request in a frontend's queue is decided repeatedly with [Ticket.Waits] set, so it is
@@ -113,8 +86,6 @@ type Queue struct {
 	ByTenant, Cold bool
 	// Registered is the total cost of those requests that are first in their queues; see [Wait.Lead].
 	Registered int64
-	// Offered is always 0. Programs can name it through Limiter.Awaited.
-	Offered int64
 	// Withheld and WithheldRepeats are the units per second that paused connections would request.
 	Withheld, WithheldRepeats int64
 }

@@ -22,13 +22,12 @@ func (l *Limiter) Counts(dst []Counts) {
 }
 
 // Repeats returns the total units of a class's early retries (those sent before their Retry-After),
-// admitted or not. It equals Counts.Retries minus the queued work admitted after a wait, and may
-// be briefly too low while queued work is being admitted.
+// admitted or not.
 func (l *Limiter) Repeats(class int) int64 {
 	if !l.Has(class) {
 		return 0
 	}
-	return l.buckets.Exact(class).Retries - l.waited[class].units.Load()
+	return l.buckets.Exact(class).Retries
 }
 
 // Report adds the units that an external proxy admitted and refused to the class's demand. Each

@@ -14,11 +14,11 @@ func TestQueuedWorkIsDemandOnceHoweverOftenItIsTried(t *testing.T) {
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2, Revocable: true}, now)
 	l.Schedule().Set(now, stepsOf(0, 10))
 	ticket := ticketOf(l, 2)
-	ticket.Request.Client = 9
-	if !ticket.Offer(now) || ticket.Again(now) || ticket.Again(now) || !ticket.Again(now+sec) {
+	ticket.Request.Client, ticket.Waits = 9, true
+	if ticket.Decide(now) || ticket.Decide(now) || !ticket.Decide(now+sec) {
 		t.Fatalf("got %v", ticket.Cause())
 	}
-	if got, want := countsOf(l, 0), (enforce.Counts{Offered: 2, Admitted: 2, Refused: 2, Borrowed: 2, Retries: 2}); got != want || l.Repeats(0) != 0 {
+	if got, want := countsOf(l, 0), (enforce.Counts{Offered: 2, Admitted: 2, Borrowed: 2}); got != want || l.Repeats(0) != 0 {
 		t.Errorf("got %+v with %d early retries, want %+v", got, l.Repeats(0), want)
 	}
 	if excess := ticketOf(bounded(), 6); excess.Offer(now) {

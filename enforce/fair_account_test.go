@@ -22,14 +22,15 @@ func TestFairCollectCountsEveryKindOfDecision(t *testing.T) {
 	l.DecideRequest(1e9, &r, nil) // refused
 	l.DecideRequest(1e9, &r, nil) // a repeat
 	ticket(l, r).Offer(1e9)
-	ticket(l, r).Again(1e9) // refused, and not counted
-	ticket(l, r).Again(3e9)
+	queued := waiter(l, requestOf(r.Name, 60))
+	queued.Decide(1e9) // refused, and not counted
+	queued.Decide(3e9)
 	refund(l, r, l.DecideRequest(5e9, &r, nil))
 	var got []tenant.Use
 	for range 2 {
 		got = append(got, l.Tenants(0).Fair().Collect()...)
 	}
-	want := tenant.Use{Name: tenant.Label(r.Name), Requests: 3, Used: 125, Refusals: 2, Refused: 120, Demand: 185}
+	want := tenant.Use{Name: tenant.Label(r.Name), Requests: 3, Used: 125, Refusals: 2, Refused: 120, Demand: 245}
 	if len(got) != 1 || got[0] != want || len(want.Name) > 64 || want.Name == tenant.Label(r.Name+"y") {
 		t.Errorf("%+v, want %+v", got, want)
 	}

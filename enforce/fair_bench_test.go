@@ -42,7 +42,7 @@ func BenchmarkFairTwoBudgets(b *testing.B) {
 				} else {
 					ticket(calls, r).StaggeredRetryAfter(now)
 				}
-				ticket(calls, r).Quota(now)
+				ticket(calls, r).Left(now)
 			}
 		})
 	}

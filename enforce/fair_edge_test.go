@@ -107,7 +107,7 @@ func TestFairPriorityCountsInATenantWithoutAnAccount(t *testing.T) {
 func TestFairSmallTenantIsShownTokensBesideAGreedyOne(t *testing.T) {
 	g := hundred(t, tenant.FairConfig{})
 	g.run(20, &sender{name: "greedy", rate: 400})
-	g.between("tokens shown", float64(ticket(g.l, requestOf("small", 1)).Quota(g.now).Tokens), 3, 100)
+	g.between("tokens shown", float64(ticket(g.l, requestOf("small", 1)).Left(g.now).Remaining), 3, 100)
 }
 
 func TestFairUncontendedSmallTenantsRankLikeNewOnes(t *testing.T) {

@@ -35,8 +35,8 @@ func TestFairOnlyRefusesAndNeverForLong(t *testing.T) {
 			if peeked.OK != v.OK || v.OK && !plain.Decide(now, 0, r.Cost).OK || !v.OK && pause >= 2e10 {
 				t.Fatalf("peeked %+v, decided %+v", peeked, v)
 			}
-			if wait := ticket(fair, r).StaggeredRetryAfter(now); !v.OK && (wait < 0 || wait > 4*time.Minute) || ticket(fair, r).Quota(now).Tokens < 0 {
-				t.Fatalf("Retry-After %v, quota %+v", wait, ticket(fair, r).Quota(now))
+			if wait := ticket(fair, r).StaggeredRetryAfter(now); !v.OK && (wait < 0 || wait > 4*time.Minute) || ticket(fair, r).Left(now).Remaining < 0 {
+				t.Fatalf("Retry-After %v, quota %+v", wait, ticket(fair, r).Left(now))
 			}
 		}
 	})

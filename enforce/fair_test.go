@@ -171,8 +171,8 @@ func TestFairRetryAfterIsStaggeredAndSufficient(t *testing.T) {
 	for second := 1.0; second <= 4; second++ {
 		g.between("retries in one second", bySecond[second], 25, 50)
 	}
-	if q := ticket(g.l, r).Quota(g.now); q.Tokens != 0 {
-		t.Errorf("a refused tenant is shown %d tokens", q.Tokens)
+	if q := ticket(g.l, r).Left(g.now); q.Remaining != 0 {
+		t.Errorf("a refused tenant is shown %d tokens", q.Remaining)
 	}
 	if wait := int64(ticket(g.l, r).RetryAfter(g.now)); peek(g.l, g.now+wait-ms, r).OK || !peek(g.l, g.now+wait, r).OK {
 		t.Errorf("%v is not when the request passes", time.Duration(wait))

@@ -207,12 +207,12 @@ func TestAnInvalidTicketIsRefusedForGoodAndChangesNothing(t *testing.T) {
 			ticket.ReportWaiting(now, time.Second, 1, 1)
 			ticket.ReportWaitingCold(now)
 			enforce.ChargeCompleted(now, ts, false)
-			if ticket.Offer(now) || ticket.Again(now) || !ticket.Binding(now).Cause.Final() || !enforce.OutlookOf(now, ts).Never {
+			if ticket.Offer(now) || ticket.Decide(now) || !ticket.Binding(now).Cause.Final() || !enforce.OutlookOf(now, ts).Never {
 				t.Errorf("%+v: got %+v", r, ticket.Binding(now))
 			}
 			got := fmt.Sprint(ticket.SmallestBucket(now), ticket.PeriodLimit(), ticket.FetchWait(now), ticket.AppendSupplies(nil, now), ticket.Withheld(), ticket.RetryAfter(now))
-			if got != "0 0 0s [] <nil> 10s" || (ticket.Left(now).Quota > 0) != l.Has(r.Class) || (ticket.Quota(now).Cap > 0) != l.Has(r.Class) {
-				t.Errorf("%+v: got %s, %+v and %+v", r, got, ticket.Left(now), ticket.Quota(now))
+			if got != "0 0 0s [] <nil> 10s" || (ticket.Left(now).Quota > 0) != l.Has(r.Class) {
+				t.Errorf("%+v: got %s and %+v", r, got, ticket.Left(now))
 			}
 			ticket.Restore(cause.None, 0)
 			enforce.RefundAll(ts)

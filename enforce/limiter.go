@@ -46,8 +46,6 @@ type Limits interface {
 
 // waited holds the counters for the queued requests of one class.
 type waited struct {
-	units atomic.Int64 // units admitted after a wait
-
 	backlog, reportedAt, tenantLimitedAt, coldAt atomic.Int64 // see ReportWaiting
 }
 
@@ -117,7 +115,6 @@ func (l *Limiter) inherit(before *Limiter, from []int) {
 	for k, old := range from {
 		same = same && k == old
 		if old >= 0 {
-			l.waited[k].units.Store(before.waited[old].units.Load())
 			l.completedCost[k].Store(before.completedCost[old].Load())
 			l.deficits[k].advice.Store(before.deficits[old].advice.Load())
 			l.deficits[k].standings.Store(before.deficits[old].standings.Load())

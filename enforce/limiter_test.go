@@ -49,6 +49,11 @@ func ticket(l *enforce.Limiter, r enforce.Request) *enforce.Ticket {
 	return &enforce.Ticket{Limiter: l, Request: r}
 }
 
+// waiter returns the ticket of a request that is decided again until it is admitted.
+func waiter(l *enforce.Limiter, r enforce.Request) *enforce.Ticket {
+	return &enforce.Ticket{Limiter: l, Request: r, Waits: true}
+}
+
 // peek returns the verdict that a request would get.
 func peek(l *enforce.Limiter, now int64, r enforce.Request) enforce.Verdict {
 	t := ticket(l, r)

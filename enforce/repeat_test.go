@@ -50,7 +50,7 @@ func TestWorkThatWaitedIsNoRepeat(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(10))
 	l.DecideRequest(0, &enforce.Request{Cost: 2, Client: 7}, nil)
 	l.DecideRequest(0, &enforce.Request{Cost: 2, Client: 7}, nil)
-	if !ticket(l, enforce.Request{Cost: 3}).Again(sec) || l.Repeats(0) != 2 {
+	if !waiter(l, enforce.Request{Cost: 3}).Decide(sec) || l.Repeats(0) != 2 {
 		t.Errorf("%d repeats, want 2", l.Repeats(0))
 	}
 }

@@ -214,7 +214,7 @@ func TestARefundGivesTheTenantItsTokensBackToo(t *testing.T) {
 		t.Fatal("the bucket is not what the test is about")
 	}
 	refund(l, r, v)
-	if got := ticket(l, r).Quota(now); got.Tokens != 10 || got.Cap != 10 || got.Rate != 10*allocator.Unit || got.Full != 0 {
+	if got := ticket(l, r).Left(now); got.Remaining != 10 || got.Quota != 10 || got.Window != time.Second {
 		t.Errorf("%+v: want all 10 tokens of 10/s back", got)
 	}
 	if !l.DecideRequest(now, &r, nil).OK || l.DecideRequest(now, &r, nil).OK {
@@ -270,13 +270,13 @@ func TestTenantBucketsSurviveAChangeOfLimiter(t *testing.T) {
 			if v := next.DecideRequest(now, &spent, nil); v.Reason != enforce.TenantEmpty {
 				t.Errorf("a tenant that had spent its tokens: %+v", v)
 			}
-			if got := ticket(next, saved).Quota(now).Tokens; got != 10 {
+			if got := ticket(next, saved).Left(now).Remaining; got != 10 {
 				t.Errorf("a tenant that had stored 10 has %d", got)
 			}
 			if v := l.DecideRequest(now, &held, new(keyed.Place)); v.OK {
 				t.Errorf("the limiter before: %+v", v)
 			}
-			if got := ticket(next, saved).Quota(now).Tokens; got != 10 {
+			if got := ticket(next, saved).Left(now).Remaining; got != 10 {
 				t.Errorf("after a refusal by the limiter before, %d tokens of 10", got)
 			}
 			now += sec/2 + 1000 // rates round down
@@ -290,7 +290,7 @@ func TestTenantBucketsSurviveAChangeOfLimiter(t *testing.T) {
 			// With a different per-tenant limit, every tenant starts over with the new burst.
 			cfg.Tenants = []enforce.TenantConfig{{}, {Share: 200_000}}
 			other := next.Succeed(now, cfg, []int{0, 1}, perSecond(10, 100))
-			if got := ticket(other, spent).Quota(now).Tokens; got != 20 {
+			if got := ticket(other, spent).Left(now).Remaining; got != 20 {
 				t.Errorf("a tenant under new bounds has %d, want a fifth of 100", got)
 			}
 		})

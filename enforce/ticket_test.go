@@ -112,7 +112,7 @@ func TestATicketWhoseTenantWasEvictedChargesNobodyElse(t *testing.T) {
 	}
 	held.Adjust(now, 50)
 	for i := range others {
-		if got := others[i].Quota(now).Tokens; got != 5 {
+		if got := others[i].Left(now).Remaining; got != 5 {
 			t.Errorf("tenant %d has %d tokens, want 5", i, got)
 		}
 	}
@@ -147,7 +147,7 @@ func TestTicketsAllocateNothing(t *testing.T) {
 			admitted++
 		}
 		ts[0].StaggeredRetryAfter(at)
-		ts[0].Quota(at)
+		ts[0].Left(at)
 	})
 	if allocs != 0 || admitted == 0 || admitted > 900 {
 		t.Errorf("%v allocations, with %d of 1000 calls admitted", allocs, admitted)

@@ -33,7 +33,7 @@ func TestEveryUseOfAWatchedLimiterRaisesItsSignal(t *testing.T) {
 		"excess of a tenant":         {bounded, func(l limiter) { l.DecideRequest(now, &enforce.Request{Cost: 50, Tenant: 7}, nil) }},
 		"fair tenant":                {shared, func(l limiter) { l.DecideRequest(now, &one, nil) }},
 		"offer":                      {full, func(l limiter) { (&enforce.Ticket{Limiter: l, Request: one}).Offer(now) }},
-		"admission after a wait":     {full, func(l limiter) { (&enforce.Ticket{Limiter: l, Request: one}).Again(now) }},
+		"admission after a wait":     {full, func(l limiter) { waiter(l, one).Decide(now) }},
 		"corrected cost":             {full, func(l limiter) { restored(l, one, enforce.Verdict{OK: true}).Adjust(now, 5) }},
 		"report of a proxy":          {full, func(l limiter) { l.Report(0, 1, 0) }},
 		"excess at a proxy":          {bounded, func(l limiter) { l.ReportExcess(0, 1) }},

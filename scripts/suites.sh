@@ -41,7 +41,7 @@ suite_seeded() { ## compare the recorded figures of seeded tests, which are thos
 # Pure packages have the longest tests, which the detector would make ten times slower. By default it also makes each
 # package wait a second before it exits.
 suite_race() { ## the race detector in all packages that start goroutines; TIER=ci for the request path and the node
-    local patterns=(./enforce ./enforce/{bucket,delegation,envoy,gate,httpserver,internal/...,limit/...,limitapi,meter,proxy,tenant} ./internal/{frontend,node}) tags=
+    local patterns=(./enforce ./enforce/{bucket,charging,delegation,envoy,gate,httpserver,internal/...,limit/...,limitapi,meter,proxy,tenant} ./internal/{frontend,node}) tags=
     if [[ $tier == full ]]; then
         setup
         patterns=(./testbed/... ./...) tags=slow

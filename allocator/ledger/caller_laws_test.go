@@ -72,7 +72,7 @@ func (w *callers) checkSum() {
 	for i := range w.nodes {
 		if n := &w.nodes[i]; n.Ledger != nil {
 			for budget, rate := range w.shares(n) {
-				sums[n.BudgetName(budget)] += rate
+				sums[n.Epoch().Budgets[budget].Name] += rate
 			}
 		}
 	}

@@ -68,10 +68,6 @@ type BudgetBase struct {
 	SoftPPM  int64
 }
 
-// Soft returns the soft part of the base at a roster position: the part that other nodes may take
-// over if that member fails.
-func (b *BudgetBase) Soft(position int) allocator.Rate { return b.model().Soft(position) }
-
 func (b *BudgetBase) model() *model.Budget {
 	return &model.Budget{Name: b.Name, Classes: b.Classes, Base: b.Base, Takeover: b.Takeover, SoftPPM: b.SoftPPM}
 }

@@ -347,12 +347,12 @@ func TestBudgetsAreMatchedByNameOverEpochs(t *testing.T) {
 	f.merge(f.row(b, incB, 1, 1, f.epoch, Loan{a, 5 * unit})) // a loan of budget x
 	e2 := twoBudgets(2, f.epoch, "w", "x")
 	f.adopt(e2)
-	if f.l.BudgetName(1) != "x" || f.l.Budgets() != 2 {
-		t.Fatalf("budgets %d, second is %s", f.l.Budgets(), f.l.BudgetName(1))
+	if f.l.Epoch().Budgets[1].Name != "x" || f.l.Budgets() != 2 {
+		t.Fatalf("budgets %d, second is %s", f.l.Budgets(), f.l.Epoch().Budgets[1].Name)
 	}
 	for i, want := range []allocator.Rate{0, 15 * unit} { // budget w has no base yet
 		if got := f.l.Steps(f.now, i, nil)[0].Rate; got != want {
-			t.Errorf("%s enforces %d, want %d", f.l.BudgetName(i), got, want)
+			t.Errorf("%s enforces %d, want %d", f.l.Epoch().Budgets[i].Name, got, want)
 		}
 	}
 	r := f.row(b, incB, 2, 1, f.epoch, Loan{a, 6 * unit}) // b is still at the old epoch
@@ -364,7 +364,7 @@ func TestBudgetsAreMatchedByNameOverEpochs(t *testing.T) {
 	f.merge(f.row(c, incC, 3, 1, e2))
 	for i := range 2 {
 		if got := f.l.Steps(f.now, i, nil)[0].Rate; got != 10*unit {
-			t.Errorf("%s enforces %d after activation", f.l.BudgetName(i), got)
+			t.Errorf("%s enforces %d after activation", f.l.Epoch().Budgets[i].Name, got)
 		}
 	}
 	if len(f.l.books.All()) != 2 {

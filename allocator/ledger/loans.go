@@ -13,9 +13,6 @@ import (
 // index below it. Adopting an epoch may change the number and the order of budgets.
 func (l *Ledger) Budgets() int { return len(l.books.Listed()) }
 
-// BudgetName returns the name of budget b.
-func (l *Ledger) BudgetName(b int) string { return l.book(b).Name() }
-
 func (l *Ledger) book(b int) *loanbook.Book { return l.books.All()[b] }
 
 // Step is one interval of a rate schedule: Rate applies while the lease clock is before Until.

@@ -28,7 +28,6 @@ package answer
 
 import (
 	"encoding/json"
-	"math/bits"
 	"net/http"
 	"strconv"
 	"strings"
@@ -100,12 +99,6 @@ func (s Style) NewKeyLimit(name string) *Class {
 
 // Policy returns the name of the class's policy in the RateLimit fields, quoted.
 func (c *Class) Policy() string { return c.policy }
-
-// Document returns the problem document for a refusal by the class, without the limit's amount or a
-// retry time.
-func (c *Class) Document() []byte {
-	return c.AppendDocument(nil, &enforce.Binding{Cause: cause.Class}, 0)
-}
 
 // Refusal describes one refused request.
 type Refusal struct {
@@ -185,47 +178,11 @@ func (c *Class) deny(h *setter, f Fields, b *enforce.Binding, jitter time.Durati
 	c.tell(h, f, b)
 }
 
-// Admit is like [Class.Tell], for an admitted request when only the state of its token bucket is
-// known.
-func (c *Class) Admit(h http.Header, f Fields, q enforce.Quota) {
-	c.Tell(h, f, binding.OfBucket(q.Rate, q.Cap).With(q.Tokens, q.Full))
-}
-
-// Window returns the seconds that an empty bucket takes to fill. This is the parameter w of the
-// RateLimit-Policy header.
-func Window(q enforce.Quota) int64 {
-	if q.Rate <= 0 {
-		return 1
-	}
-	micro := q.Cap * 1_000_000
-	return max(1, (micro-1)/int64(q.Rate)+1)
-}
-
-// Reset returns the seconds until an admitted client's quota is restored, for the parameter t of
-// the RateLimit header. The result is the time until the bucket is full, but at least the time that
-// the class needs to accrue q.Tokens. Because of that minimum, a client that spreads its remaining
-// q.Tokens requests over t seconds does not exceed the policy's rate.
-func Reset(q enforce.Quota) int64 {
-	t := Seconds(q.Full)
-	if q.Tokens <= 0 || q.Cap <= 0 {
-		return t
-	}
-	hi, lo := bits.Mul64(uint64(min(q.Tokens, q.Cap)), uint64(Window(q)))
-	spread, rest := bits.Div64(hi, lo, uint64(q.Cap)) // at most the window
-	if rest > 0 {
-		spread++
-	}
-	return max(t, int64(spread))
-}
-
 // Seconds returns d in whole seconds, rounded up. The minimum is 1, because Retry-After: 0 invites
 // a busy loop.
 func Seconds(d time.Duration) int64 {
 	return max(1, int64((d-1)/time.Second)+1)
 }
-
-// Problem responds with a generic problem document.
-func Problem(w http.ResponseWriter, status int, detail string) { ProblemTo(w, nil, status, detail) }
 
 // ProblemTo is like Problem, but a gRPC call gets a gRPC status. If Retry-After is already set on
 // w, its value is also sent as the gRPC retry pushback.

@@ -18,6 +18,8 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/bucket"
+	"github.com/subak-io/subak/enforce/internal/binding"
+	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
 // roundedUp returns n/d rounded up, and at least 1.
@@ -48,7 +50,7 @@ func TestAWindowEarnsTheWholeBucket(t *testing.T) {
 		if q.Rate > 0 {
 			want = roundedUp(q.Cap*int64(allocator.Unit), int64(q.Rate))
 		}
-		if got := answer.Window(q); got != want {
+		if got := window(q); got != want {
 			t.Fatalf("w=%d, want %d", got, want)
 		}
 	})
@@ -62,14 +64,14 @@ func TestWhatRemainsIsNotPromisedFasterThanThePolicy(t *testing.T) {
 			Full: time.Duration(rapid.Int64Range(0, int64(time.Hour)).Draw(t, "full")),
 		}
 		q.Tokens = rapid.Int64Range(0, q.Cap).Draw(t, "tokens")
-		reset := answer.Reset(q)
+		reset := answer.Seconds(limitOf(q).Reset)
 		// r/t <= q/w, without fractions.
-		promised := new(big.Int).Mul(big.NewInt(q.Tokens), big.NewInt(answer.Window(q)))
+		promised := new(big.Int).Mul(big.NewInt(q.Tokens), big.NewInt(window(q)))
 		if promised.Cmp(new(big.Int).Mul(big.NewInt(q.Cap), big.NewInt(reset))) > 0 {
-			t.Fatalf("r=%d;t=%d of q=%d;w=%d", q.Tokens, reset, q.Cap, answer.Window(q))
+			t.Fatalf("r=%d;t=%d of q=%d;w=%d", q.Tokens, reset, q.Cap, window(q))
 		}
-		if reset < answer.Seconds(q.Full) || reset > max(answer.Seconds(q.Full), answer.Window(q)) {
-			t.Fatalf("t=%d, but full in %v, w=%d", reset, q.Full, answer.Window(q))
+		if reset < answer.Seconds(q.Full) || reset > max(answer.Seconds(q.Full), window(q)) {
+			t.Fatalf("t=%d, but full in %v, w=%d", reset, q.Full, window(q))
 		}
 	})
 }
@@ -83,7 +85,7 @@ func TestALargeBurstIsNoInvitationToSpendItInASecond(t *testing.T) {
 		answer.X:       {"X-Ratelimit-Limit": "600", "X-Ratelimit-Remaining": "599", "X-Ratelimit-Reset": "60"},
 	} {
 		h := http.Header{}
-		answer.NewClass("origin", "high").Admit(h, fields, q)
+		answer.NewClass("origin", "high").Tell(h, fields, limitOf(q))
 		if diff := cmp.Diff(want, quotaFields(h)); diff != "" {
 			t.Error(diff)
 		}
@@ -174,7 +176,7 @@ func TestQuotaFieldsOfBothResponses(t *testing.T) {
 				t.Error("refused:", diff)
 			}
 			h = http.Header{}
-			answer.NewClass("origin", "high").Admit(h, c.fields, quota)
+			answer.NewClass("origin", "high").Tell(h, c.fields, limitOf(quota))
 			if diff := cmp.Diff(c.admit, quotaFields(h)); diff != "" {
 				t.Error("admitted:", diff)
 			}
@@ -234,17 +236,24 @@ func TestAnyNameMakesAStructuredString(t *testing.T) {
 		if got, ok := unquoted(c.Policy()); !ok || got != want {
 			t.Fatalf("policy %s is %q, want %q", c.Policy(), got, want)
 		}
-		if !json.Valid(c.Document()) {
-			t.Fatalf("no JSON: %s", c.Document())
+		if !json.Valid(c.AppendDocument(nil, &enforce.Binding{Cause: cause.Class}, 0)) {
+			t.Fatalf("no JSON: %s", c.AppendDocument(nil, &enforce.Binding{Cause: cause.Class}, 0))
 		}
 	})
 }
 
 func TestAProblemSaysItsStatusTwice(t *testing.T) {
 	rec := httptest.NewRecorder()
-	answer.Problem(rec, http.StatusBadGateway, `backend "b" is gone`)
+	answer.ProblemTo(rec, nil, http.StatusBadGateway, `backend "b" is gone`)
 	want := fmt.Sprintf(`{"detail":"backend \"b\" is gone","status":502,"title":%q,"type":"about:blank"}`+"\n", http.StatusText(http.StatusBadGateway))
 	if rec.Code != http.StatusBadGateway || rec.Body.String() != want || rec.Header().Get("Content-Length") != strconv.Itoa(len(want)) {
 		t.Errorf("%d, %v: %s", rec.Code, rec.Header(), rec.Body)
 	}
 }
+
+// limitOf describes a bucket as a limiter does if it has no configured limit.
+func limitOf(q enforce.Quota) enforce.Binding {
+	return binding.OfBucket(q.Rate, q.Cap).With(q.Tokens, q.Full)
+}
+
+func window(q enforce.Quota) int64 { return int64(limitOf(q).Window / time.Second) }

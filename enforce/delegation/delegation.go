@@ -42,9 +42,6 @@ const previousIncarnation = "\x00former life"
 // New returns a schedule that controls the given buckets. No other code may set their rates.
 func New(buckets *bucket.Group) *Schedule { return &Schedule{buckets: buckets} }
 
-// Buckets returns the buckets that the schedule controls.
-func (c *Schedule) Buckets() *bucket.Group { return c.buckets }
-
 // Set applies a new share from now on. It returns once every later decision obeys that share,
 // so the node may then publish a gossip row that lends the difference to a peer (rule
 // "lower-first"). Tokens carry over and are clamped, never topped up. Totals should not rise from

@@ -90,16 +90,6 @@ func Divisible(capacity []int64, tenants []Tenant) ([]*big.Rat, error) {
 // share whose request still fits; the earlier tenant wins a tie. A tenant can gain by misstating
 // its costs. The running time grows with the number of requests.
 func Whole(capacity []int64, tenants []Tenant) ([]int64, error) {
-	return allocateWhole(capacity, tenants, 0)
-}
-
-// WholeMinMax is like Whole, but chooses the tenant whose dominant share would be lowest after
-// receiving the request.
-func WholeMinMax(capacity []int64, tenants []Tenant) ([]int64, error) {
-	return allocateWhole(capacity, tenants, 1)
-}
-
-func allocateWhole(capacity []int64, tenants []Tenant, ahead int64) ([]int64, error) {
 	step, err := steps(capacity, tenants)
 	if err != nil {
 		return nil, err
@@ -111,7 +101,7 @@ func allocateWhole(capacity []int64, tenants []Tenant, ahead int64) ([]int64, er
 			if t.Wants > 0 && got[i] == t.Wants || !fits(t.Cost, left) {
 				continue
 			}
-			if share := times(step[i], got[i]+ahead); next < 0 || share.Cmp(lowest) < 0 {
+			if share := times(step[i], got[i]); next < 0 || share.Cmp(lowest) < 0 {
 				next, lowest = i, share
 			}
 		}

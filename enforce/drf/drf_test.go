@@ -12,17 +12,16 @@ import (
 func TestExamples(t *testing.T) {
 	a, b := []int64{1, 4}, []int64{3, 1}
 	for want, tenants := range map[string][]Tenant{
-		"[3/1 2/1] [3 2] [3 2]":     {{Cost: a}, {Cost: b}}, // the example from Ghodsi et al.
-		"[9/2] [4] [4]":             {{Cost: a}},
-		"[1/1 8/3] [1 2] [1 2]":     {{Cost: a, Wants: 1}, {Cost: b}},
-		"[54/13 18/13] [4 1] [4 1]": {{Cost: a, Weight: 2}, {Cost: b}},
-		"[9/16 9/2] [1 1] [0 9]":    {{Cost: []int64{8, 0}}, {Cost: []int64{1, 0}}},
+		"[3/1 2/1] [3 2]":     {{Cost: a}, {Cost: b}}, // the example from Ghodsi et al.
+		"[9/2] [4]":           {{Cost: a}},
+		"[1/1 8/3] [1 2]":     {{Cost: a, Wants: 1}, {Cost: b}},
+		"[54/13 18/13] [4 1]": {{Cost: a, Weight: 2}, {Cost: b}},
+		"[9/16 9/2] [1 1]":    {{Cost: []int64{8, 0}}, {Cost: []int64{1, 0}}},
 	} {
 		capacity := []int64{9, 18}
 		divisible, _ := Divisible(capacity, tenants)
 		whole, _ := Whole(capacity, tenants)
-		minMax, _ := WholeMinMax(capacity, tenants)
-		if got := fmt.Sprint(divisible, whole, minMax); got != want {
+		if got := fmt.Sprint(divisible, whole); got != want {
 			t.Errorf("%v: %s, want %s", tenants, got, want)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/base/tier"
@@ -68,7 +69,7 @@ func heap() uint64 {
 // measurement) and the marks of refused clients (8 bytes each, 128 KiB in total). Nothing may be
 // stored per descriptor value.
 func TestAMillionDescriptorValuesLeaveNoTraceInMemoryOrMetrics(t *testing.T) {
-	s := boundedService(t, func(c *Config) { c.QuietStatus, c.Headers = true, gate.HeadersOff }) // cuts the test's run time to a quarter
+	s := boundedService(t, func(c *Config) { c.QuietStatus, c.Headers = true, answer.Off }) // cuts the test's run time to a quarter
 	raw, err := proto.Marshal(&ratelimitv3.RateLimitRequest{Domain: "edge", Descriptors: []*ratelimitcommon.RateLimitDescriptor{{
 		Entries: []*ratelimitcommon.RateLimitDescriptor_Entry{{Key: "remote_address", Value: "0000000"}},
 	}}})

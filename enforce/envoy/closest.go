@@ -2,7 +2,6 @@ package envoy
 
 import (
 	"github.com/subak-io/subak/enforce/answer"
-	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/ratelimit"
 )
 
@@ -35,7 +34,7 @@ func (s *Service) writeTreeHeaders(c *call, decided bool) {
 		o.numberHeader(responseHeaders, names.Limit, j.limit.Quota)
 		o.numberHeader(responseHeaders, names.Remaining, j.limit.Remaining)
 		o.numberHeader(responseHeaders, names.Reset, answer.Seconds(j.limit.Reset))
-	case s.cfg.Headers != gate.HeadersOff && !s.cfg.QuietAdmitted:
+	case s.cfg.Headers != answer.Off && !s.cfg.QuietAdmitted:
 		s.writeFields(c, j)
 	}
 }

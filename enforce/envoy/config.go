@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/keylimit"
@@ -33,7 +34,7 @@ type Config struct {
 	// an early retry instead of new demand. With "", every request counts as new.
 	Client string
 	// Headers selects the format of the rate limit headers that are added to responses.
-	Headers gate.HeaderMode
+	Headers answer.Fields
 	// QuietAdmitted omits the quota headers for admitted requests.
 	QuietAdmitted bool
 	// QuietStatus leaves only the code in each descriptor's status.
@@ -136,7 +137,7 @@ func (c Config) Validate() error {
 // validate checks the fields that NewMatcher does not compile.
 func (c Config) validate() error {
 	var errs []error
-	if c.Headers > gate.HeadersOff || c.OnUnknown > gate.UnknownAllow {
+	if c.Headers > answer.Off || c.OnUnknown > gate.UnknownAllow {
 		errs = append(errs, errors.New("headers or on_unknown: no such choice"))
 	}
 	if c.RetryJitter < 0 {

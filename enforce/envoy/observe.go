@@ -7,26 +7,12 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/internal/base/fault"
-	"github.com/subak-io/subak/internal/base/forwarding"
 	"github.com/subak-io/subak/internal/base/hostname"
 	"github.com/subak-io/subak/internal/base/observe"
 )
 
-// front is embedded in Service, under a name that is not exported.
-type front = observe.Front
-
-// observed implements [observe.Frontend].
-type observed struct{ *Service }
-
-func (observed) Faults() []fault.Fault { return nil }
-
-// SharedAddress finds nothing, because the key limits watch the clients of all Envoys together.
-func (observed) SharedAddress() (_ forwarding.Finding, found bool) {
-	return forwarding.Finding{}, false
-}
-
-func (s observed) Decisions(visit func(observe.Decision, int64)) {
+// Decisions is as in [observe.Frontend].
+func (s *Service) Decisions(visit func(observe.Decision, int64)) {
 	visit(observe.Decision{}, s.counters.admitted.Load()+s.counters.shadowed.Load())
 	visit(observe.Decision{Cause: observe.Refused}, s.counters.refused.Load())
 	for _, c := range s.classes {
@@ -39,7 +25,8 @@ func (s observed) Decisions(visit func(observe.Decision, int64)) {
 	}
 }
 
-func (s observed) Rules() observe.Rules {
+// Rules is as in [observe.Frontend].
+func (s *Service) Rules() observe.Rules {
 	if len(s.cfg.Domains) == 0 && s.deps.RateLimit != nil { // the descriptor tree has all rules
 		return observe.Rules{}
 	}
@@ -47,7 +34,7 @@ func (s observed) Rules() observe.Rules {
 }
 
 // describeRule takes a position in the order of [ruleIdentities].
-func (s observed) describeRule(at int) observe.Rule {
+func (s *Service) describeRule(at int) observe.Rule {
 	for i, d := range s.cfg.Domains {
 		place := fmt.Sprintf("domains[%d]", i)
 		switch {

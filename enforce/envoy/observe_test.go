@@ -7,7 +7,6 @@ import (
 
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/base/observe"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 )
 
@@ -27,7 +26,7 @@ func TestEachRuleCountsItsDescriptorsAndAKeyLimitItsCalls(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got []string
-	rules := observe.Of(s).Rules()
+	rules := s.Rules()
 	for i, counter := range rules.Counters {
 		got = append(got, fmt.Sprint(counter.Recent(1), rules.Describe(i)))
 	}
@@ -53,7 +52,7 @@ func TestRulesAreDescribedWithTheValuesThatAreNoSecrets(t *testing.T) {
 		"":                w.treed(t, envoy.Config{OnUnknown: gate.UnknownAllow}, n, 5), // the descriptor tree has all rules
 	} {
 		got := ""
-		if rules := observe.Of(s).Rules(); len(rules.Counters) > 0 {
+		if rules := s.Rules(); len(rules.Counters) > 0 {
 			got = rules.Describe(0).Match
 		}
 		if got != want {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
-	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/internal/binding"
 )
 
@@ -21,7 +20,7 @@ const (
 
 // write encodes the response to a decided call.
 func (s *Service) write(c *call, ok bool) {
-	fields := s.cfg.Headers != gate.HeadersOff && !(ok && s.cfg.QuietAdmitted)
+	fields := s.cfg.Headers != answer.Off && !(ok && s.cfg.QuietAdmitted)
 	if ok {
 		for i := range c.results {
 			c.results[i].ok = true // shadow mode overrides a refusal
@@ -55,7 +54,7 @@ func (s *Service) write(c *call, ok bool) {
 		o.header("cache-control", []byte("no-store"))
 		at := o.begin(responseBody)
 		limit := decisive.limit
-		if s.cfg.Headers == gate.HeadersOff {
+		if s.cfg.Headers == answer.Off {
 			limit.Quota = binding.Withheld
 		}
 		*o = decisive.answers.AppendDocument(*o, &limit, jitter)
@@ -202,9 +201,9 @@ func (s *Service) writeRetry(c *call, decisive *result) (jitter time.Duration) {
 // three-header formats describe only decisive, the descriptor with the most restrictive limit.
 func (s *Service) writeFields(c *call, decisive *result) {
 	switch s.cfg.Headers {
-	case gate.HeadersDraft03:
+	case answer.Draft03:
 		c.out.triple(decisive, "ratelimit-limit", "ratelimit-remaining", "ratelimit-reset")
-	case gate.HeadersX:
+	case answer.X:
 		c.out.triple(decisive, "x-ratelimit-limit", "x-ratelimit-remaining", "x-ratelimit-reset")
 	default:
 		c.list("ratelimit-policy", (*answer.Class).AppendPolicy)

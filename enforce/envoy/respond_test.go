@@ -5,14 +5,14 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/answer"
 )
 
 func TestARequestThatCanNeverPassIsToldNoTime(t *testing.T) {
-	for mode, want := range map[gate.HeaderMode]map[string]string{
-		gate.HeadersIETF:    {"ratelimit-policy": `"origin/low";q=10;w=1`},
-		gate.HeadersDraft03: {"ratelimit-limit": "10"},
-		gate.HeadersX:       {"x-ratelimit-limit": "10"},
+	for mode, want := range map[answer.Fields]map[string]string{
+		answer.IETF:    {"ratelimit-policy": `"origin/low";q=10;w=1`},
+		answer.Draft03: {"ratelimit-limit": "10"},
+		answer.X:       {"x-ratelimit-limit": "10"},
 	} {
 		for _, n := range []uint64{1000, 1 << 60} {
 			cfg := rules()

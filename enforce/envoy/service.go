@@ -21,8 +21,6 @@ import (
 
 // Service decides rate limit calls by the rules of one configuration.
 type Service struct {
-	front
-
 	cfg         Config
 	deps        Deps
 	seed        maphash.Seed // for hashing descriptors
@@ -100,7 +98,6 @@ func compile(cfg Config, deps Deps, before *Service) (*Service, error) {
 		cfg: cfg, deps: deps, matcher: m, keys: keycheck.New(deps.Keys, answer.Plain),
 		seed: before.seed, counters: before.counters, queue: before.queue, predictions: before.predictions,
 	}
-	s.front = observe.NewFront(observed{s})
 	s.matched, s.successor = before.successor.Next(ruleIdentities(cfg.Domains))
 	var errs []error
 	for _, to := range m.Targets() {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
 )
@@ -86,28 +87,28 @@ func TestHeadersAndBodyMatchThoseOfTheGate(t *testing.T) {
 	big := hits(vip(), 100) // one more hit than there are tokens left
 	for _, tc := range []struct {
 		name string
-		mode gate.HeaderMode
+		mode answer.Fields
 		call *request
 		want map[string]string
 	}{
-		{"ietf", gate.HeadersIETF, edge(pay(), web(), vip()), map[string]string{
+		{"ietf", answer.IETF, edge(pay(), web(), vip()), map[string]string{
 			"ratelimit-policy": `"origin/high";q=100;w=1, "origin/low";q=10;w=1`,
 			"ratelimit":        `"origin/high";r=94;t=1, "origin/low";r=9;t=1`,
 		}},
-		{"ietf, refused", gate.HeadersIETF, edge(vip(), web(), big), map[string]string{
+		{"ietf, refused", answer.IETF, edge(vip(), web(), big), map[string]string{
 			"ratelimit-policy": `"origin/high";q=100;w=1, "origin/low";q=10;w=1`,
 			"ratelimit":        `"origin/high";r=0;t=1, "origin/low";r=10;t=1`,
 			"retry-after":      "1", "content-type": "application/problem+json", "cache-control": "no-store",
 		}},
-		{"draft 03", gate.HeadersDraft03, edge(pay(), web()), map[string]string{
+		{"draft 03", answer.Draft03, edge(pay(), web()), map[string]string{
 			"ratelimit-limit": "10", "ratelimit-remaining": "9", "ratelimit-reset": "1",
 		}},
-		{"x, refused", gate.HeadersX, edge(web(), vip(), big), map[string]string{
+		{"x, refused", answer.X, edge(web(), vip(), big), map[string]string{
 			"x-ratelimit-limit": "100", "x-ratelimit-remaining": "0", "x-ratelimit-reset": "1",
 			"retry-after": "1", "content-type": "application/problem+json", "cache-control": "no-store",
 		}},
-		{"off", gate.HeadersOff, edge(pay()), nil},
-		{"off, refused", gate.HeadersOff, edge(vip(), big), map[string]string{
+		{"off", answer.Off, edge(pay()), nil},
+		{"off, refused", answer.Off, edge(vip(), big), map[string]string{
 			"retry-after": "1", "content-type": "application/problem+json", "cache-control": "no-store",
 		}},
 	} {

@@ -21,6 +21,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/internal/adapt"
 	"github.com/subak-io/subak/internal/adapt/adapttest"
 )
@@ -181,18 +182,15 @@ func TestAProbeCountsOnlyWhileRequestsPassUnseen(t *testing.T) {
 		w.lim.Origin().Tally(1)
 		ctx, stop := context.WithCancel(t.Context())
 		probes := make(chan struct{}, 1)
-		p := w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		g := w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			select {
 			case probes <- struct{}{}:
 			default: // the first probe has been counted by now
 				stop()
 			}
 			w.WriteHeader(http.StatusServiceUnavailable)
-		})))}).Prober()
-		p.Path = "/healthz"
-		p.Always = true
-		p.Interval = time.Millisecond
-		p.Run(ctx)
+		})))})
+		g.Watch(ctx, proxy.Probe{Path: "/healthz", Always: true, Interval: time.Millisecond})
 		if got := controller().Throttled; got != want {
 			t.Errorf("with %d admitted: %d ppm throttled, want %d", admitted, got, want)
 		}

@@ -19,7 +19,9 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/enforce/route"
+	"github.com/subak-io/subak/internal/base/fault"
 )
 
 // zone is a DNS server on loopback that gives every name the same addresses, or fails without any.
@@ -152,7 +154,7 @@ func awaitAnswers(t *testing.T, g *gate.Gate, want string) {
 	eventually(t, want, func() bool { return fmt.Sprint(answers(g, 6, "")) == "map["+want+"]" })
 }
 
-func faults(g *gate.Gate) string { return strings.Join(g.BackendFaults(), "\n") }
+func faults(g *gate.Gate) string { return strings.Join(fault.Strings(g.Faults()), "\n") }
 
 func TestAllAddressesOfANameAreUsedAndFollowDNS(t *testing.T) {
 	for _, scheme := range []string{"http", "h2c"} {
@@ -216,7 +218,7 @@ func TestANameThatDoesNotResolveYetIsUsedOnceItDoes(t *testing.T) {
 
 func TestAStickyKeyKeepsItsAddressOnEveryNode(t *testing.T) {
 	node := func(addresses ...string) *gate.Gate {
-		steering := &gate.Steering{Table: route.NewTable([]string{"app"}, []float64{1e6}), Sticky: gate.Sticky{Header: "X-Session"}}
+		steering := &proxy.Steering{Table: route.NewTable([]string{"app"}, []float64{1e6}), Sticky: proxy.Sticky{Header: "X-Session"}}
 		return newReplicas(t, "http", gate.Config{Steering: steering}, addresses...).proxy
 	}
 	a, b, used := node("127.0.0.1", "127.0.0.2", "127.0.0.3"), node("127.0.0.3", "127.0.0.1", "127.0.0.2"), map[string]int{}
@@ -233,31 +235,28 @@ func TestAStickyKeyKeepsItsAddressOnEveryNode(t *testing.T) {
 }
 
 // probing runs a gate's prober until the test ends or stop is called.
-func probing(t *testing.T, g *gate.Gate, edit func(*gate.Prober)) (stop func()) {
-	p := g.Prober()
-	p.Interval = 5 * time.Millisecond
-	p.Always = true
-	p.Path = "/healthz"
-	edit(p)
+func probing(t *testing.T, g *gate.Gate, edit func(*proxy.Probe)) (stop func()) {
+	p := proxy.Probe{Interval: 5 * time.Millisecond, Always: true, Path: "/healthz"}
+	edit(&p)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
-	go func() { p.Run(ctx); close(done) }()
+	go func() { g.Watch(ctx, p); close(done) }()
 	stop = func() { cancel(); <-done }
 	t.Cleanup(stop)
 	return stop
 }
 
-func steeringIf(steered bool, names ...string) *gate.Steering {
+func steeringIf(steered bool, names ...string) *proxy.Steering {
 	if !steered {
 		return nil
 	}
-	return &gate.Steering{Table: route.NewTable(names, []float64{1e6, 1e6}[:len(names)])}
+	return &proxy.Steering{Table: route.NewTable(names, []float64{1e6, 1e6}[:len(names)])}
 }
 
 func TestEachAddressIsProbed(t *testing.T) {
 	withAndWithoutSteering(t, func(t *testing.T, steered bool) {
 		r := newReplicas(t, "http", gate.Config{Steering: steeringIf(steered, "app")}, "127.0.0.1", "127.0.0.2", "127.0.0.3")
-		probing(t, r.proxy, func(*gate.Prober) {})
+		probing(t, r.proxy, func(*proxy.Probe) {})
 		r.sick.Store(2)
 		awaitAnswers(t, r.proxy, "1:3 3:3")
 		if !strings.Contains(faults(r.proxy), "at 127.0.0.2 is avoided because it answers 503 to GET /healthz") {
@@ -282,15 +281,15 @@ func TestProbesUseThePublicNameAndAWrongOneTakesNoSiteDown(t *testing.T) {
 		}
 		steering := steeringIf(steered, "a", "b")
 		g := newFixture(t, 1e6, 1e6).gate(gate.Config{Backends: to(mustURL(site("a", true).URL), mustURL(site("b", false).URL)), Steering: steering})
-		stop := probing(t, g, func(*gate.Prober) {})
+		stop := probing(t, g, func(*proxy.Probe) {})
 		eventually(t, "all probes to fail", func() bool {
-			return len(g.BackendFaults()) == 2 || steered && steering.Table.Health(0).Down != "" && steering.Table.Health(1).Down != ""
+			return len(fault.Strings(g.Faults())) == 2 || steered && steering.Table.Health(0).Down != "" && steering.Table.Health(1).Down != ""
 		})
 		if got := answers(g, 40, ""); got["a"]+got["b"] != 40 || min(got["a"], got["b"]) < 10 {
 			t.Errorf("while all probes fail: %v", got)
 		}
 		stop()
-		probing(t, g, func(p *gate.Prober) { p.Host, p.Headers = "example.com", map[string]string{"x-key": "k"} })
+		probing(t, g, func(p *proxy.Probe) { p.Host, p.Header = "example.com", http.Header{"X-Key": {"k"}} })
 		awaitAnswers(t, g, "a:6")
 	})
 }
@@ -305,17 +304,6 @@ func TestAProbesHostIsItsServerName(t *testing.T) {
 	s.Config.ErrorLog = log.New(io.Discard, "", 0)
 	s.StartTLS()
 	defer s.Close()
-	probing(t, newFixture(t, 1, 1).gate(gate.Config{Backends: to(mustURL(s.URL))}), func(p *gate.Prober) { p.Host = "example.com:8443" })
+	probing(t, newFixture(t, 1, 1).gate(gate.Config{Backends: to(mustURL(s.URL))}), func(p *proxy.Probe) { p.Host = "example.com:8443" })
 	eventually(t, "the name", func() bool { return name.Load() == "example.com" })
-}
-
-func TestAProberOfItsOwnStillFeedsATable(t *testing.T) {
-	table := route.NewTable([]string{"a"}, []float64{1})
-	table.Eject(0, "it was down")
-	p := &gate.Prober{Table: table, Backends: to(origin(t, echo)), Interval: time.Millisecond}
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan struct{})
-	go func() { p.Run(ctx); close(done) }()
-	defer func() { cancel(); <-done }()
-	eventually(t, "the backend's return", func() bool { return table.Health(0).Usable() })
 }

@@ -4,9 +4,9 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/httpserver"
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/internal/base/forwarding"

@@ -11,10 +11,9 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/httpserver"
-	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/incoming"
-	"github.com/subak-io/subak/enforce/orca"
 	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/enforce/route"
 )
@@ -43,7 +42,7 @@ func (s *ruleSet) compileBackendSets() error {
 	var errs []error
 	for _, r := range append(slices.Clone(s.cfg.Rules), Rule{}) {
 		backends, tenant := s.cfg.backendsOf(&r), cmp.Or(r.Tenant, s.cfg.Tenant)
-		w := charging.BackendSet{Several: len(backends) > 1, Tenant: tenant.canonical()}
+		w := charging.BackendSet{Several: len(backends) > 1, Tenant: tenant.Canonical()}
 		w.Accounts = w.Several && s.cfg.style() == answer.WithError && slices.ContainsFunc(backends, func(b Backend) bool { return b.SetHeaders != nil })
 		for i := 0; haveBudgets(backends) && i < len(backends); i++ {
 			b := cmp.Or(backends[i].Budgets, &BackendBudgets{})
@@ -200,24 +199,6 @@ func (c *Config) validateBackendSets(bad func(field, format string, args ...any)
 	if chosen && !isPlainProxy {
 		bad("backends", "those of rules, and those with budgets, need a listener that has backends and no check, steering or concurrency.per_backend")
 	}
-}
-
-// Steering makes a gate choose backends by a routing table instead of by their weights.
-type Steering struct {
-	// Table lists the backends in the order of Config.Backends. The caller must update the table
-	// with SetPlan, and must probe the backends that the gate marks as down.
-	Table *route.Table
-	// Sticky identifies the requests that should go to the same backend.
-	Sticky Sticky
-	// Metric selects which value in the backends' load reports represents their utilization.
-	Metric orca.Metric
-}
-
-// Sticky selects the part of a request that serves as its affinity key. At most one field may be
-// set.
-type Sticky struct {
-	Header, Cookie string
-	Client         bool
 }
 
 // Routes returns the gate's routing table, or nil without steering.

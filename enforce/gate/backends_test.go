@@ -16,7 +16,10 @@ import (
 
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/enforce/route"
+	"github.com/subak-io/subak/internal/base/fault"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 const (
@@ -122,8 +125,8 @@ func (d *deployment) paying(calls, tokens string) gate.Backend {
 func TestARuleMatchesTheModelAndHasItsOwnBackends(t *testing.T) {
 	a, usual, special := newAccount(t, nil), newDeployment(t, "Usual"), newDeployment(t, "Special")
 	a.open(gate.Config{Backends: []gate.Backend{usual.Backend}, Rules: []gate.Rule{
-		{Match: gate.Match{Path: "/files"}, Target: gate.Target{Budget: "origin", Class: "low"}},
-		{Match: gate.Match{Model: "gpt-4o*"}, Target: gate.Target{Budget: "origin", Class: "high"}, Backends: []gate.Backend{special.Backend}},
+		{Match: matchspec.Match{Path: "/files"}, Target: gate.Target{Budget: "origin", Class: "low"}},
+		{Match: matchspec.Match{Model: "gpt-4o*"}, Target: gate.Target{Budget: "origin", Class: "high"}, Backends: []gate.Backend{special.Backend}},
 	}})
 	form := "--b\r\nContent-Disposition: form-data; name=\"model\"\r\n\r\ngpt-4o-transcribe\r\n--b--\r\n"
 	for _, tc := range []struct{ path, body, header, want string }{
@@ -170,13 +173,13 @@ func TestTheBackendsOfARuleKeepTheirHealthOverAReload(t *testing.T) {
 	bad.fail(answering(http.StatusBadGateway))
 	low := gate.Target{Budget: "origin", Class: "low"}
 	cfg := gate.Config{Name: "edge", Default: low, Backends: []gate.Backend{usual.Backend}, Rules: []gate.Rule{
-		{Match: gate.Match{Model: "gpt-*"}, Target: low, Backends: []gate.Backend{bad.Backend, good.Backend}},
+		{Match: matchspec.Match{Model: "gpt-*"}, Target: low, Backends: []gate.Backend{bad.Backend, good.Backend}},
 	}}
 	a.open(cfg)
 	for range 12 {
 		wantStatus(t, a.call(t, chatPath, aChat), http.StatusOK)
 	}
-	cfg.Rules = append([]gate.Rule{{Match: gate.Match{Model: "o3"}, Target: low, Backends: []gate.Backend{usual.Backend}}}, cfg.Rules...)
+	cfg.Rules = append([]gate.Rule{{Match: matchspec.Match{Model: "o3"}, Target: low, Backends: []gate.Backend{usual.Backend}}}, cfg.Rules...)
 	next, err := a.current.Load().Renew(cfg, a.limits)
 	if err != nil {
 		t.Fatal(err)
@@ -186,8 +189,8 @@ func TestTheBackendsOfARuleKeepTheirHealthOverAReload(t *testing.T) {
 	for range 4 {
 		wantStatus(t, a.call(t, chatPath, aChat), http.StatusOK)
 	}
-	if bad.calls.Load() != 5 || len(next.BackendFaults()) != 1 {
-		t.Errorf("the failing backend got %d calls, and the faults are %q", bad.calls.Load(), next.BackendFaults())
+	if bad.calls.Load() != 5 || len(fault.Strings(next.Faults())) != 1 {
+		t.Errorf("the failing backend got %d calls, and the faults are %q", bad.calls.Load(), fault.Strings(next.Faults()))
 	}
 }
 
@@ -232,7 +235,7 @@ func TestNoCallFailsWhileOneOfTwoDeploymentsDoesAndATeamPaysOnce(t *testing.T) {
 				case "budgets":
 					cfg.Backends = []gate.Backend{bad.paying("calls-a", "tokens-a"), good.paying("calls-b", "tokens-b")}
 				case "steering":
-					cfg.Steering = &gate.Steering{Table: route.NewTable([]string{"bad", "good"}, []float64{1000, 1000})}
+					cfg.Steering = &proxy.Steering{Table: route.NewTable([]string{"bad", "good"}, []float64{1000, 1000})}
 				}
 				a.open(cfg)
 				body := aChat

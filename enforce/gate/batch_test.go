@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/tlsfiles"
 )
 
 // busySockets is a listener whose connections count their writes, which wait while busy is held.
@@ -41,7 +42,7 @@ func (c busySocket) Write(p []byte) (int, error) {
 func TestHTTP2FramesThatAreReadyTogetherShareAWrite(t *testing.T) {
 	const frames = 50
 	files, pool := certificate(t)
-	for scheme, files := range map[string]*gate.TLS{"http": nil, "https": files} {
+	for scheme, files := range map[string]*tlsfiles.Config{"http": nil, "https": files} {
 		t.Run(scheme, func(t *testing.T) {
 			ln, err := net.Listen("tcp", "127.0.0.1:0")
 			if err != nil {

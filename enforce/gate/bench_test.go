@@ -9,6 +9,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 // stub is a transport that responds without a network.
@@ -54,11 +55,11 @@ func BenchmarkGate(b *testing.B) {
 				Backends: to(mustURL("http://backend")), Check: gate.Check{Enabled: true, AdmittedFields: !tc.quiet}, QuietAdmitted: tc.quiet,
 				Default: low,
 				Rules: []gate.Rule{
-					{Match: gate.Match{Methods: []string{"POST"}, Path: "/api/*"}, Target: gate.Target{Budget: "origin", Class: "high"}},
-					{Match: gate.Match{Host: "*.example.com", Headers: map[string]string{"X-Verified": "1"}}, Target: gate.Target{Budget: "origin", Class: "high"}},
-					{Match: gate.Match{Network: prefixes("10.0.0.0/8")}, Target: gate.Target{Budget: "origin", Class: "high"}},
-					{Match: gate.Match{Path: "/two"}, Target: low, Charges: []gate.Charge{{Budget: "origin", Class: "high"}}},
-					{Match: gate.Match{Path: "/measured"}, Target: low, Charges: []gate.Charge{{Budget: "origin", Class: "high", Rule: cost.Rule{Measure: cost.Bytes, Max: 100}}}},
+					{Match: matchspec.Match{Methods: []string{"POST"}, Path: "/api/*"}, Target: gate.Target{Budget: "origin", Class: "high"}},
+					{Match: matchspec.Match{Host: "*.example.com", Headers: map[string]string{"X-Verified": "1"}}, Target: gate.Target{Budget: "origin", Class: "high"}},
+					{Match: matchspec.Match{Networks: prefixes("10.0.0.0/8")}, Target: gate.Target{Budget: "origin", Class: "high"}},
+					{Match: matchspec.Match{Path: "/two"}, Target: low, Charges: []gate.Charge{{Budget: "origin", Class: "high"}}},
+					{Match: matchspec.Match{Path: "/measured"}, Target: low, Charges: []gate.Charge{{Budget: "origin", Class: "high", Rule: cost.Rule{Measure: cost.Bytes, Max: 100}}}},
 				},
 			}, deps)
 			if err != nil {

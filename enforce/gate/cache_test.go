@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/fault"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 // miss is a request as a cache sends it, whose operator has set another Host and X-Forwarded-For for the origin.
@@ -29,7 +31,7 @@ func respond(g *gate.Gate, request string) response {
 }
 
 func TestAMissReturnsToTheCacheWithTheCountedHostAndNothingAdded(t *testing.T) {
-	visitor := gate.Match{Host: "shop.example", Network: []netip.Prefix{netip.MustParsePrefix("198.51.100.1/32")}}
+	visitor := matchspec.Match{Host: "shop.example", Networks: []netip.Prefix{netip.MustParsePrefix("198.51.100.1/32")}}
 	g := newFixture(t, 10, 10).gate(behindCache(gate.Config{
 		Backends: to(serve(t, http.HandlerFunc(echo))), OnUnknown: gate.UnknownDeny,
 		Rules: []gate.Rule{{Match: visitor, Target: gate.Target{Budget: "origin", Class: "high"}}},
@@ -65,8 +67,8 @@ func TestACustomersFailingOriginIsNoFaultOfTheCache(t *testing.T) {
 		for range 30 {
 			wantStatus(t, respond(g, miss), http.StatusBadGateway)
 		}
-		if blamed := len(g.BackendFaults()) > 0; blamed == cfg.BehindCache {
-			t.Errorf("with BehindCache %t, got the faults %v", cfg.BehindCache, g.BackendFaults())
+		if blamed := len(fault.Strings(g.Faults())) > 0; blamed == cfg.BehindCache {
+			t.Errorf("with BehindCache %t, got the faults %v", cfg.BehindCache, fault.Strings(g.Faults()))
 		}
 	}
 }

@@ -3,7 +3,7 @@ package gate
 import (
 	"net/http"
 
-	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/internal/incoming"
 )
 

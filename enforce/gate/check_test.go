@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 func TestCheckAnswersForTheOriginalRequest(t *testing.T) {
@@ -41,7 +42,7 @@ func TestCheckAnswersForTheOriginalRequest(t *testing.T) {
 			w := newFixture(t, 10, 10)
 			g := w.gate(gate.Config{
 				TrustedHops: tc.hops, Check: gate.Check{Enabled: true},
-				Rules: []gate.Rule{{Match: gate.Match{Methods: []string{"POST"}, Path: "/api/*"}, Target: gate.Target{Budget: "origin", Class: "high"}}},
+				Rules: []gate.Rule{{Match: matchspec.Match{Methods: []string{"POST"}, Path: "/api/*"}, Target: gate.Target{Budget: "origin", Class: "high"}}},
 			})
 			a := send(t, "GET", serve(t, g), "/v1/check", tc.header...)
 			wantStatus(t, a, tc.status)
@@ -63,7 +64,7 @@ func TestCheckMatchesTheForwardedHost(t *testing.T) {
 	w := newFixture(t, 10, 10)
 	u := serve(t, w.gate(gate.Config{
 		TrustedHops: 1, Check: gate.Check{Enabled: true},
-		Rules: []gate.Rule{{Match: gate.Match{Host: "shop.example"}, Target: gate.Target{Budget: "origin", Class: "high"}}},
+		Rules: []gate.Rule{{Match: matchspec.Match{Host: "shop.example"}, Target: gate.Target{Budget: "origin", Class: "high"}}},
 	}))
 	send(t, "GET", u, "/v1/check", "X-Forwarded-Uri: /", "X-Forwarded-Host: shop.example:443")
 	if got := w.counts(0).Admitted; got != 1 {
@@ -166,7 +167,7 @@ func TestAnAdmittedCheckAllocatesNothing(t *testing.T) {
 	g := w.gate(gate.Config{
 		TrustedHops: 1, Check: gate.Check{Enabled: true},
 		Rules: []gate.Rule{{
-			Match:  gate.Match{Methods: []string{"POST"}, Path: "/api/*", Host: "*.example", Network: prefixes("192.0.2.0/24")},
+			Match:  matchspec.Match{Methods: []string{"POST"}, Path: "/api/*", Host: "*.example", Networks: prefixes("192.0.2.0/24")},
 			Target: gate.Target{Budget: "origin", Class: "high"},
 		}},
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 // classOf sends one request, and finds the class that was charged from the limiter's counts.
@@ -41,7 +42,7 @@ func classOf(t *testing.T, cfg gate.Config, r *http.Request) string {
 func TestRulesMatchWhatTheySay(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
-		match  gate.Match
+		match  matchspec.Match
 		method string
 		uri    string
 		host   string
@@ -50,33 +51,33 @@ func TestRulesMatchWhatTheySay(t *testing.T) {
 		want   string
 	}{
 		{name: "empty rule matches all", want: "high"},
-		{name: "method", match: gate.Match{Methods: []string{"PUT", "POST"}}, method: "POST", want: "high"},
-		{name: "other method", match: gate.Match{Methods: []string{"POST"}}, want: "low"},
-		{name: "exact path", match: gate.Match{Path: "/a"}, uri: "/a?q=1", want: "high"},
-		{name: "exact path, longer", match: gate.Match{Path: "/a"}, uri: "/ab", want: "low"},
-		{name: "path prefix", match: gate.Match{Path: "/api/*"}, uri: "/api/v1/x", want: "high"},
-		{name: "path prefix needs the slash", match: gate.Match{Path: "/api/*"}, uri: "/apix", want: "low"},
-		{name: "path glob", match: gate.Match{Path: "/u/*/photo/*.jpg"}, uri: "/u/7/photo/a/b.jpg", want: "high"},
-		{name: "path glob, wrong end", match: gate.Match{Path: "/u/*/photo/*.jpg"}, uri: "/u/7/photo/b.png", want: "low"},
-		{name: "path glob does not overlap", match: gate.Match{Path: "/aba*ba"}, uri: "/aba", want: "low"},
-		{name: "dots cannot dodge", match: gate.Match{Path: "/api/*"}, uri: "/x/../api/y", want: "both"},
-		{name: "escaped dots cannot dodge", match: gate.Match{Path: "/api/*"}, uri: "/x/%2e%2e/api/y", want: "both"},
-		{name: "double slashes cannot dodge", match: gate.Match{Path: "/api/*"}, uri: "//api//y", want: "high"},
-		{name: "escapes cannot dodge", match: gate.Match{Path: "/api/*"}, uri: "/%61pi/y", want: "both"},
-		{name: "dots cannot claim", match: gate.Match{Path: "/api/*"}, uri: "/api/../x", want: "both"},
-		{name: "host", match: gate.Match{Host: "Shop.Example.com"}, host: "shop.example.COM:8080", want: "high"},
-		{name: "host with the root's dot", match: gate.Match{Host: "a.example"}, host: "a.example.", want: "high"},
-		{name: "host glob", match: gate.Match{Host: "*.example.com"}, host: "a.b.example.com", want: "high"},
-		{name: "host glob needs the label", match: gate.Match{Host: "*.example.com"}, host: "example.com", want: "low"},
-		{name: "ipv6 host", match: gate.Match{Host: "[::1]"}, host: "[::1]:80", want: "high"},
-		{name: "header", match: gate.Match{Headers: map[string]string{"x-verified": "1"}}, header: "X-Verified: 1", want: "high"},
-		{name: "header missing", match: gate.Match{Headers: map[string]string{"x-verified": "*"}}, want: "low"},
-		{name: "header glob", match: gate.Match{Headers: map[string]string{"User-Agent": "bot/*"}}, header: "User-Agent: bot/2", want: "high"},
-		{name: "second header value cannot claim", match: gate.Match{Headers: map[string]string{"X-Verified": "1"}}, header: "X-Verified: 1|X-Verified: 0", want: "low"},
-		{name: "network", match: gate.Match{Network: prefixes("10.0.0.0/8", "192.0.2.0/24")}, peer: "192.0.2.9:1", want: "high"},
-		{name: "other network", match: gate.Match{Network: prefixes("10.0.0.0/8")}, peer: "192.0.2.9:1", want: "low"},
-		{name: "ipv4 in ipv6", match: gate.Match{Network: prefixes("192.0.2.0/24")}, peer: "[::ffff:192.0.2.9]:1", want: "high"},
-		{name: "all must hold", match: gate.Match{Path: "/a", Methods: []string{"POST"}}, uri: "/a", want: "low"},
+		{name: "method", match: matchspec.Match{Methods: []string{"PUT", "POST"}}, method: "POST", want: "high"},
+		{name: "other method", match: matchspec.Match{Methods: []string{"POST"}}, want: "low"},
+		{name: "exact path", match: matchspec.Match{Path: "/a"}, uri: "/a?q=1", want: "high"},
+		{name: "exact path, longer", match: matchspec.Match{Path: "/a"}, uri: "/ab", want: "low"},
+		{name: "path prefix", match: matchspec.Match{Path: "/api/*"}, uri: "/api/v1/x", want: "high"},
+		{name: "path prefix needs the slash", match: matchspec.Match{Path: "/api/*"}, uri: "/apix", want: "low"},
+		{name: "path glob", match: matchspec.Match{Path: "/u/*/photo/*.jpg"}, uri: "/u/7/photo/a/b.jpg", want: "high"},
+		{name: "path glob, wrong end", match: matchspec.Match{Path: "/u/*/photo/*.jpg"}, uri: "/u/7/photo/b.png", want: "low"},
+		{name: "path glob does not overlap", match: matchspec.Match{Path: "/aba*ba"}, uri: "/aba", want: "low"},
+		{name: "dots cannot dodge", match: matchspec.Match{Path: "/api/*"}, uri: "/x/../api/y", want: "both"},
+		{name: "escaped dots cannot dodge", match: matchspec.Match{Path: "/api/*"}, uri: "/x/%2e%2e/api/y", want: "both"},
+		{name: "double slashes cannot dodge", match: matchspec.Match{Path: "/api/*"}, uri: "//api//y", want: "high"},
+		{name: "escapes cannot dodge", match: matchspec.Match{Path: "/api/*"}, uri: "/%61pi/y", want: "both"},
+		{name: "dots cannot claim", match: matchspec.Match{Path: "/api/*"}, uri: "/api/../x", want: "both"},
+		{name: "host", match: matchspec.Match{Host: "Shop.Example.com"}, host: "shop.example.COM:8080", want: "high"},
+		{name: "host with the root's dot", match: matchspec.Match{Host: "a.example"}, host: "a.example.", want: "high"},
+		{name: "host glob", match: matchspec.Match{Host: "*.example.com"}, host: "a.b.example.com", want: "high"},
+		{name: "host glob needs the label", match: matchspec.Match{Host: "*.example.com"}, host: "example.com", want: "low"},
+		{name: "ipv6 host", match: matchspec.Match{Host: "[::1]"}, host: "[::1]:80", want: "high"},
+		{name: "header", match: matchspec.Match{Headers: map[string]string{"x-verified": "1"}}, header: "X-Verified: 1", want: "high"},
+		{name: "header missing", match: matchspec.Match{Headers: map[string]string{"x-verified": "*"}}, want: "low"},
+		{name: "header glob", match: matchspec.Match{Headers: map[string]string{"User-Agent": "bot/*"}}, header: "User-Agent: bot/2", want: "high"},
+		{name: "second header value cannot claim", match: matchspec.Match{Headers: map[string]string{"X-Verified": "1"}}, header: "X-Verified: 1|X-Verified: 0", want: "low"},
+		{name: "network", match: matchspec.Match{Networks: prefixes("10.0.0.0/8", "192.0.2.0/24")}, peer: "192.0.2.9:1", want: "high"},
+		{name: "other network", match: matchspec.Match{Networks: prefixes("10.0.0.0/8")}, peer: "192.0.2.9:1", want: "low"},
+		{name: "ipv4 in ipv6", match: matchspec.Match{Networks: prefixes("192.0.2.0/24")}, peer: "[::ffff:192.0.2.9]:1", want: "high"},
+		{name: "all must hold", match: matchspec.Match{Path: "/a", Methods: []string{"POST"}}, uri: "/a", want: "low"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			uri := tc.uri
@@ -133,7 +134,7 @@ func TestHeaderRulesHoldForTrustedPeersOnly(t *testing.T) {
 			r.Header.Set("X-Verified", "1")
 			cfg := gate.Config{
 				TrustedHops: tc.hops, TrustedPeers: tc.trusted,
-				Rules: []gate.Rule{{Match: gate.Match{Headers: map[string]string{tc.header: "1"}}}},
+				Rules: []gate.Rule{{Match: matchspec.Match{Headers: map[string]string{tc.header: "1"}}}},
 			}
 			if got := classOf(t, cfg, r); got != tc.want {
 				t.Errorf("class %s, want %s", got, tc.want)
@@ -147,9 +148,9 @@ func TestFirstRuleThatMatchesDecidesAndCosts(t *testing.T) {
 	u := serve(t, w.gate(gate.Config{
 		Backends: to(serve(t, http.HandlerFunc(echo))),
 		Rules: []gate.Rule{
-			{Match: gate.Match{Path: "/expensive"}, Target: gate.Target{Budget: "origin", Class: "high", Cost: 7}},
-			{Match: gate.Match{Path: "/*"}, Target: gate.Target{Budget: "origin", Class: "low", Cost: 3}},
-			{Match: gate.Match{}, Target: gate.Target{Budget: "origin", Class: "high"}},
+			{Match: matchspec.Match{Path: "/expensive"}, Target: gate.Target{Budget: "origin", Class: "high", Cost: 7}},
+			{Match: matchspec.Match{Path: "/*"}, Target: gate.Target{Budget: "origin", Class: "low", Cost: 3}},
+			{Match: matchspec.Match{}, Target: gate.Target{Budget: "origin", Class: "high"}},
 		},
 	}))
 	wantStatus(t, send(t, "GET", u, "/expensive"), 200)
@@ -187,7 +188,7 @@ func TestClientAddressIsTheHopThatIsVouchedFor(t *testing.T) {
 			r.Header["X-Forwarded-For"] = tc.xff
 			cfg := gate.Config{
 				TrustedHops: tc.hops, TrustedPeers: tc.trusted,
-				Rules: []gate.Rule{{Match: gate.Match{Network: prefixes("10.0.0.0/8")}}},
+				Rules: []gate.Rule{{Match: matchspec.Match{Networks: prefixes("10.0.0.0/8")}}},
 			}
 			want := "low"
 			if tc.inside {
@@ -210,10 +211,10 @@ func TestForgedFieldsOfAnUntrustedPeerChangeNothing(t *testing.T) {
 		Backends: to(serve(t, http.HandlerFunc(echo))),
 		Check:    gate.Check{Enabled: true},
 		Rules: []gate.Rule{
-			{Match: gate.Match{Network: prefixes("10.0.0.0/8")}, Target: gate.Target{Budget: "origin", Class: "high"}},
-			{Match: gate.Match{Path: "/api/*"}, Target: gate.Target{Budget: "origin", Class: "high"}},
-			{Match: gate.Match{Methods: []string{"POST"}}, Target: gate.Target{Budget: "origin", Class: "high"}},
-			{Match: gate.Match{Host: "inside.example"}, Target: gate.Target{Budget: "origin", Class: "high"}},
+			{Match: matchspec.Match{Networks: prefixes("10.0.0.0/8")}, Target: gate.Target{Budget: "origin", Class: "high"}},
+			{Match: matchspec.Match{Path: "/api/*"}, Target: gate.Target{Budget: "origin", Class: "high"}},
+			{Match: matchspec.Match{Methods: []string{"POST"}}, Target: gate.Target{Budget: "origin", Class: "high"}},
+			{Match: matchspec.Match{Host: "inside.example"}, Target: gate.Target{Budget: "origin", Class: "high"}},
 		},
 	}))
 	a := send(t, "GET", u, "/x", forged...)
@@ -260,7 +261,7 @@ func TestUnknownRequestsFollowOnUnknownAndAreCounted(t *testing.T) {
 		w := newFixture(t, 1000, 1000)
 		g := w.gate(gate.Config{
 			Backends: to(serve(t, http.HandlerFunc(echo))), OnUnknown: tc.on,
-			Rules: []gate.Rule{{Match: gate.Match{Path: "/known"}, Target: gate.Target{Budget: "origin", Class: "high"}}},
+			Rules: []gate.Rule{{Match: matchspec.Match{Path: "/known"}, Target: gate.Target{Budget: "origin", Class: "high"}}},
 		})
 		u := serve(t, g)
 		wantStatus(t, send(t, "GET", u, "/known"), 200)
@@ -282,8 +283,8 @@ func TestConfigReportsEveryError(t *testing.T) {
 		Check:       gate.Check{Enabled: true, Path: "check", RefusalStatus: 200},
 		Default:     gate.Target{Budget: "nope", Class: "low"},
 		Rules: []gate.Rule{
-			{Match: gate.Match{Path: "api"}, Target: gate.Target{Budget: "origin", Class: "none", Cost: -1}},
-			{Match: gate.Match{}, Target: gate.Target{Budget: "origin", Class: "low", Cost: enforce.MaxCost + 1}},
+			{Match: matchspec.Match{Path: "api"}, Target: gate.Target{Budget: "origin", Class: "none", Cost: -1}},
+			{Match: matchspec.Match{}, Target: gate.Target{Budget: "origin", Class: "low", Cost: enforce.MaxCost + 1}},
 		},
 	}, w.deps())
 	if err == nil {

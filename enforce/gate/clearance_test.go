@@ -21,8 +21,10 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/accesslog"
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/edge/clearance"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 	"github.com/subak-io/subak/internal/keylimit/policy"
@@ -57,7 +59,7 @@ func newWebEdge(w *fixture, cfg gate.Config, limits ...policy.Limit) *webEdge {
 		cfg.Clearance = &clearance.Config{TTL: time.Hour, Challenge: true}
 	}
 	if cfg.Rules == nil {
-		cfg.Rules = []gate.Rule{{Match: gate.Match{Cleared: new(true)}, Target: gate.Target{Budget: "origin", Class: "high"}}}
+		cfg.Rules = []gate.Rule{{Match: matchspec.Match{Cleared: new(true)}, Target: gate.Target{Budget: "origin", Class: "high"}}}
 	}
 	if cfg.Backends == nil && !cfg.Check.Enabled {
 		cfg.Backends = to(serve(w.t, http.HandlerFunc(loginOrEcho)))
@@ -263,9 +265,9 @@ func TestEveryNavigationIsChallengedWhileItsClassIsOverloaded(t *testing.T) {
 func TestNobodyIsChallengedUnlessAClearanceHelps(t *testing.T) {
 	low := gate.Target{Budget: "origin", Class: "low"}
 	for name, cfg := range map[string]gate.Config{
-		"the same class":    {Rules: []gate.Rule{{Match: gate.Match{Cleared: new(true)}, Target: low}}},
-		"another path":      {Rules: []gate.Rule{{Match: gate.Match{Cleared: new(true), Path: "/shop/*"}, Target: gate.Target{Budget: "origin", Class: "high"}}}},
-		"denied if cleared": {Rules: []gate.Rule{{Match: gate.Match{Cleared: new(false)}, Target: low}}, OnUnknown: gate.UnknownDeny},
+		"the same class":    {Rules: []gate.Rule{{Match: matchspec.Match{Cleared: new(true)}, Target: low}}},
+		"another path":      {Rules: []gate.Rule{{Match: matchspec.Match{Cleared: new(true), Path: "/shop/*"}, Target: gate.Target{Budget: "origin", Class: "high"}}}},
+		"denied if cleared": {Rules: []gate.Rule{{Match: matchspec.Match{Cleared: new(false)}, Target: low}}, OnUnknown: gate.UnknownDeny},
 		"challenge is off":  {Clearance: &clearance.Config{TTL: time.Hour}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -311,7 +313,7 @@ func TestEachClearanceIsATenantAndOthersFallBackToTheirAddress(t *testing.T) {
 	w.limits[0].Limiter = w.lim
 	setMicro(w, 100*allocator.Unit)
 	w.now.Add(int64(time.Minute))
-	e := newWebEdge(w, gate.Config{Rules: []gate.Rule{}, Tenant: gate.TenantSource{Client: true, Clearance: true}})
+	e := newWebEdge(w, gate.Config{Rules: []gate.Rule{}, Tenant: charging.TenantSource{Client: true, Clearance: true}})
 	for _, who := range []string{e.cookie(1, 0), e.cookie(2, 0), "X-Forwarded-For: 127.0.0.1", "X-Forwarded-For: 127.0.0.2"} {
 		wantKind(t, e.get("/a", who), "200")
 		wantKind(t, e.get("/b", who), "429")

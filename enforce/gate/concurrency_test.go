@@ -9,26 +9,29 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/enforce/shed"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 // Each letter in teams is one request from the team of that name. The gate is renewed after each
 // request. Backend "a" has nearly all the weight.
 func TestRequestsInFlightAreLimitedByTenantAndBackend(t *testing.T) {
 	for name, tc := range map[string]struct {
-		limits      gate.Concurrency
+		limits      proxy.Concurrency
 		down, teams string
 		want        []int
 	}{
-		"tenant":      {gate.Concurrency{PerTenant: 2}, "", "xxxy", []int{200, 200, 429, 200}},
-		"backend":     {gate.Concurrency{PerBackend: 2}, "", "xxxxy", []int{200, 200, 200, 200, 503}},
-		"queue":       {gate.Concurrency{PerBackend: 1, Queue: 3, QueueTimeout: 1500 * time.Millisecond}, "", "xxxxxy", []int{200, 200, 200, 503, 503, 200}},
-		"one is down": {gate.Concurrency{PerBackend: 2}, "a", "xxx", []int{200, 200, 503}},
+		"tenant":      {proxy.Concurrency{PerTenant: 2}, "", "xxxy", []int{200, 200, 429, 200}},
+		"backend":     {proxy.Concurrency{PerBackend: 2}, "", "xxxxy", []int{200, 200, 200, 200, 503}},
+		"queue":       {proxy.Concurrency{PerBackend: 1, Queue: 3, QueueTimeout: 1500 * time.Millisecond}, "", "xxxxxy", []int{200, 200, 200, 503, 503, 200}},
+		"one is down": {proxy.Concurrency{PerBackend: 2}, "a", "xxx", []int{200, 200, 503}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w, at := newFixture(t, 0, 100), map[string]*atomic.Int64{"a": {}, "b": {}}
-			cfg := gate.Config{Concurrency: tc.limits, Tenant: gate.TenantSource{Header: "X-Team"}}
+			cfg := gate.Config{Concurrency: tc.limits, Tenant: charging.TenantSource{Header: "X-Team"}}
 			g := w.bubbleGate(&cfg, func(r *http.Request) (time.Duration, error) {
 				if r.URL.Host == tc.down {
 					return 0, errNoConnection
@@ -65,7 +68,7 @@ func TestAnOverloadedProxyShedsTheLowClassFirst(t *testing.T) {
 		w := newFixture(t, 1000, 1000)
 		g := w.bubbleGate(&gate.Config{
 			Shed:  shed.Load{Memory: 1}, // always exceeded
-			Rules: []gate.Rule{{Match: gate.Match{Path: "/high"}, Target: gate.Target{Budget: "origin", Class: "high"}}},
+			Rules: []gate.Rule{{Match: matchspec.Match{Path: "/high"}, Target: gate.Target{Budget: "origin", Class: "high"}}},
 		}, func(*http.Request) (time.Duration, error) { return 0, nil })
 		for range 10 {
 			time.Sleep(100 * time.Millisecond)

@@ -14,10 +14,12 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/enforce/route"
 	"github.com/subak-io/subak/enforce/shed"
+	"github.com/subak-io/subak/enforce/tlsfiles"
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/base/capacity"
 	"github.com/subak-io/subak/internal/base/matchspec"
@@ -39,7 +41,7 @@ type Config struct {
 	// Backends get the admitted requests, in proportion to their weights.
 	Backends []Backend
 	// Steering, if not nil, chooses the backends in place of their weights.
-	Steering *Steering
+	Steering *proxy.Steering
 	// Check configures the forward-auth endpoint.
 	Check Check
 	// TrustedHops is how many proxies in front of this listener append to X-Forwarded-For.
@@ -63,7 +65,7 @@ type Config struct {
 	// client address in that header replaces the peer's address. Used by NewServer.
 	ProxyProtocolFrom []netip.Prefix
 	// Headers selects the format of the rate limit headers in responses.
-	Headers HeaderMode
+	Headers answer.Fields
 	// QuietAdmitted omits the quota headers from responses to admitted requests, which saves about
 	// 0.4 us each.
 	QuietAdmitted bool
@@ -93,7 +95,7 @@ type Config struct {
 	Debug bool
 	// TLS, if not nil, makes this a listener for TLS, with HTTP/2 and HTTP/1.1.
 	// Used by NewServer.
-	TLS *TLS
+	TLS *tlsfiles.Config
 	// Limits bound the resources that clients can use.
 	Limits Limits
 	// Retry says when a request is tried at another backend.
@@ -101,7 +103,7 @@ type Config struct {
 	// Charges are budget classes that each request is charged to in addition to its rule's Target.
 	Charges []Charge
 	// Concurrency limits the requests in flight by tenant and backend.
-	Concurrency Concurrency
+	Concurrency proxy.Concurrency
 	// Shed is the process load above which requests get 503, starting with the class of lowest
 	// priority.
 	Shed shed.Load
@@ -116,7 +118,7 @@ type Config struct {
 	// addition to the request's charge. Its Cost is ignored.
 	Egress Target
 	// Tenant identifies a request's tenant, for classes that limit tenants.
-	Tenant TenantSource
+	Tenant charging.TenantSource
 	// Teams, if not nil, holds the API keys of the teams. Every request must present one, and the
 	// key's team becomes the request's tenant.
 	Teams *teams.Keys
@@ -197,13 +199,14 @@ type Charge struct {
 
 // Rule says how the requests that Match selects are charged and forwarded.
 type Rule struct {
-	Match Match
+	// Match must have no Descriptor and no Except, which only key limits support.
+	Match matchspec.Match
 	// Target may be zero in a rule that sets Backends, Wait or Tenant. With UnknownDefault, its
 	// requests are then charged to Config.Default. Key limits apply in any case.
 	Target  Target
-	Charges []Charge     // nil means the listener's
-	Egress  Target       // zero means the listener's
-	Tenant  TenantSource // zero means the listener's
+	Charges []Charge              // nil means the listener's
+	Egress  Target                // zero means the listener's
+	Tenant  charging.TenantSource // zero means the listener's
 	// Wait overrides Config.Wait for the rule's requests. 0 keeps the listener's value; a negative
 	// value disables waiting.
 	Wait time.Duration
@@ -215,46 +218,13 @@ type Rule struct {
 	Allow bool
 }
 
-// Match selects requests. All non-empty fields must match. In patterns, * stands for any run of
-// characters, including slashes.
-type Match struct {
-	Methods []string          // any of these; a request with a method override is also charged under the overriding method
-	Path    string            // pattern; compared with every form to which a backend might normalize the path
-	Host    string            // pattern; without port, case ignored
-	Headers map[string]string // name to pattern; every value sent must match
-	Network []netip.Prefix    // the client address must be in one of these prefixes
-	Model   string            // case-insensitive pattern for the name of the language model, taken from the request's body or path
-	Cleared *bool             // whether the request must have a valid clearance cookie, or must lack one
-
-	WithoutHeaders []string          // headers that must all be missing or empty, in a request from a trusted peer
-	Cookies, Query map[string]string // name to pattern; a request of which only some values match is also charged as if none did
-	ExceptNetwork  []netip.Prefix    // the client address must be in none of these prefixes
-}
-
-func (m Match) spec() matchspec.Match {
-	return matchspec.Match{
-		Methods: m.Methods, Path: m.Path, Host: m.Host, Query: m.Query, Headers: m.Headers, WithoutHeaders: m.WithoutHeaders, Cookies: m.Cookies,
-		Networks: m.Network, ExceptNetworks: m.ExceptNetwork, Cleared: m.Cleared, Model: m.Model,
-	}
-}
-
-// name identifies a match across configurations.
-func (m Match) name() string {
+// matchName identifies a match across configurations.
+func matchName(m matchspec.Match) string {
+	type fields matchspec.Match // String describes a match for people, and may describe two alike
 	cleared := m.Cleared
 	m.Cleared = nil // it would be printed as an address
-	return fmt.Sprint(m, cleared != nil, cleared != nil && *cleared)
+	return fmt.Sprint(fields(m), cleared != nil, cleared != nil && *cleared)
 }
-
-// HeaderMode selects the format of the rate limit headers in responses.
-type HeaderMode = answer.Fields
-
-// The header modes.
-const (
-	HeadersIETF    = answer.IETF    // RateLimit and RateLimit-Policy lists
-	HeadersDraft03 = answer.Draft03 // RateLimit-Limit, -Remaining, -Reset
-	HeadersX       = answer.X       // X-RateLimit-Limit, -Remaining, -Reset
-	HeadersOff     = answer.Off
-)
 
 // Unknown says what happens to a request that no rule matches.
 type Unknown uint8
@@ -387,7 +357,7 @@ func (c Config) Validate() error {
 	if c.BehindCache && (len(c.TrustedPeers) == 0 || c.RewriteHost) {
 		bad("behind_cache", "needs trusted_peers, and no rewrite_host")
 	}
-	if c.Headers > HeadersOff || c.OnUnknown > UnknownAllow || c.RetryBy > RetryOff {
+	if c.Headers > answer.Off || c.OnUnknown > UnknownAllow || c.RetryBy > RetryOff {
 		bad("headers, on_unknown or retry_by", "no such choice")
 	}
 	if len(c.Backends) == 0 && !c.Check.Enabled {

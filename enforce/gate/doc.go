@@ -13,7 +13,7 @@
 //  3. gate/rules.go finds the charges. internal/match/match.go parses and matches the request.
 //  4. gate/admit.go charges the key limits (package internal/keycheck), and then the budgets,
 //     through payOrFetch in gate/wait.go and pay in gate/backends.go.
-//  5. internal/charging/bill.go creates an admission ticket for each charge, and submits them to
+//  5. charging/bill.go creates an admission ticket for each charge, and submits them to
 //     DecideAll in enforce/all.go.
 //  6. enforce/ticket.go decides one ticket: it resolves the class, takes tokens and counts.
 //  7. tenant/tenant.go finds the tenant, if there is one, and charges its own limits.
@@ -32,15 +32,15 @@
 //   - In steps 4 to 8: the deadline of a check from another proxy (gate/deadline.go).
 //   - After step 4: a refused request may wait (gate/wait.go). internal/waiting/waiting.go then
 //     repeats steps 4 to 8, through gate/queued.go.
-//   - From step 5 to step 12: costs measured from the response (internal/charging/measure.go).
+//   - From step 5 to step 12: costs measured from the response (charging/measure.go).
 //   - In step 6: several tickets, of which all or none are charged (enforce/all.go).
 //   - After step 7: in a fair class, the capacity that a tenant must leave for other tenants
 //     (tenant/reserve.go).
 //   - In step 8: a bucket that holds a period (enforce/period.go).
-//   - After step 8: a wait for tokens from peers (internal/charging/fetch.go).
+//   - After step 8: a wait for tokens from peers (charging/fetch.go).
 //   - After step 9: a connection with too many refusals is paused (gate/pause.go).
 //   - In step 10: failover between backends with budgets (proxy/failover.go).
-//   - In step 12: pacing of the response by an egress budget (internal/charging/egress.go).
+//   - In step 12: pacing of the response by an egress budget (charging/egress.go).
 //
 // Calls to language models take further steps, in gate/models.go and package internal/modelcall. A
 // plain listener has no [modelcall.Listener], so skip whatever depends on call.model.

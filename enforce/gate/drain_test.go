@@ -11,11 +11,12 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/httpserver"
 )
 
 // pipeServer serves connections in memory, for virtual time.
 type pipeServer struct {
-	*gate.Server
+	*httpserver.Server
 	socket *pipes
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 // egressGate returns a gate that has, besides the request budget, an egress budget "out" with one
@@ -114,7 +115,7 @@ func TestARulesEgressComesBeforeTheListeners(t *testing.T) {
 	g := w.gate(gate.Config{
 		Backends: to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "12345") }))),
 		Rules: []gate.Rule{{
-			Match: gate.Match{Path: "/big/*"}, Target: gate.Target{Budget: "origin", Class: "low"}, Egress: gate.Target{Budget: "origin", Class: "high"},
+			Match: matchspec.Match{Path: "/big/*"}, Target: gate.Target{Budget: "origin", Class: "low"}, Egress: gate.Target{Budget: "origin", Class: "high"},
 		}},
 	})
 	u := serve(t, g)

@@ -13,10 +13,8 @@ import (
 // This file serves "subak config check --request". It takes the steps of serve.go and admit.go up to the
 // payment, and describes their results. A test of that command compares it with a running node.
 
-// dryRunEntry is embedded in Gate under a name that is not exported.
-type dryRunEntry = dryrun.Entry
-
-func (g *Gate) explain(r *http.Request, via dryrun.Frontend) dryrun.Result {
+// Explain describes what the gate would do with r, which it may change. With dryrun.Check, r is the check.
+func (g *Gate) Explain(r *http.Request, via dryrun.Frontend) dryrun.Result {
 	c := &call{}
 	c.model.Listener = g.models
 	defer c.release()
@@ -96,7 +94,7 @@ func (s *ruleSet) explain(f *match.Request) (rules []dryrun.Rule, unmatched bool
 	for i := range s.cfg.Rules {
 		rule := dryrun.Rule{Index: i, Applies: slices.Contains(found, i)}
 		if !rule.Applies {
-			rule.Unmet = match.Unmet(new(s.cfg.Rules[i].Match.spec()), f, (*match.Rule).Selects)
+			rule.Unmet = match.Unmet(&s.cfg.Rules[i].Match, f, (*match.Rule).Selects)
 		}
 		rules = append(rules, rule)
 	}

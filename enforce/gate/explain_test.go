@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/dryrun"
 	"github.com/subak-io/subak/internal/edge/clearance"
@@ -60,9 +62,9 @@ func TestADryRunPredictsTheStatusOfARequestAndChargesNothing(t *testing.T) {
 		Name: "edge", OnUnknown: gate.UnknownDeny, FreePreflights: true, TrustedHops: 1, TrustedPeers: prefixes("192.0.2.0/24"), ClientHeader: "X-Client",
 		Backends: to(mustURL("http://backend")), Check: gate.Check{Enabled: true}, Clearance: &clearance.Config{TTL: time.Hour, Challenge: true},
 		Rules: []gate.Rule{
-			{Match: gate.Match{Path: "/health"}, Allow: true},
-			{Match: gate.Match{Path: "/pay"}, Target: gate.Target{Budget: "origin", Class: "low", Cost: 3}, Tenant: gate.TenantSource{Header: "X-Team"}, Egress: high},
-			{Match: gate.Match{Path: "/plain"}, Target: high},
+			{Match: matchspec.Match{Path: "/health"}, Allow: true},
+			{Match: matchspec.Match{Path: "/pay"}, Target: gate.Target{Budget: "origin", Class: "low", Cost: 3}, Tenant: charging.TenantSource{Header: "X-Team"}, Egress: high},
+			{Match: matchspec.Match{Path: "/plain"}, Target: high},
 		},
 	}
 	for request, want := range map[string][]string{
@@ -93,7 +95,7 @@ func TestADryRunPredictsTheStatusOfARequestAndChargesNothing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := dryrun.Run(g, requestOf(request), dryrun.Proxy)
+		got := g.Explain(requestOf(request), dryrun.Proxy)
 		expectJSON(t, request, got, want...)
 		if w.counts(0) != (enforce.Counts{}) || w.counts(1) != (enforce.Counts{}) || g.InFlight() != 0 {
 			t.Errorf("%s: the dry run counts %+v and %+v", request, w.counts(0), w.counts(1))
@@ -109,7 +111,7 @@ func TestADryRunPredictsTheStatusOfARequestAndChargesNothing(t *testing.T) {
 
 func TestADryRunForAProxyWithQuotasTakesNoPathForACheck(t *testing.T) {
 	g := newFixture(t, 1, 1).gate(gate.Config{Check: gate.Check{Enabled: true}})
-	expectJSON(t, "quota", dryrun.Run(g, requestOf("GET /v1/check|X-Original-Uri: /pay"), dryrun.Quota), "frontend:quota", "path:/v1/check", "default:true")
+	expectJSON(t, "quota", g.Explain(requestOf("GET /v1/check|X-Original-Uri: /pay"), dryrun.Quota), "frontend:quota", "path:/v1/check", "default:true")
 }
 
 func TestADryRunOfAModelCallAuthenticatesItAndReadsItsModel(t *testing.T) {
@@ -134,6 +136,6 @@ func TestADryRunOfAModelCallAuthenticatesItAndReadsItsModel(t *testing.T) {
 		"GET /subak/limits" + key:                {"exempt:the node serves"},
 		"CONNECT /subak/limits" + key:            {"status:405", "!exempt"},
 	} {
-		expectJSON(t, request, dryrun.Run(g, requestOf(request), dryrun.Proxy), want...)
+		expectJSON(t, request, g.Explain(requestOf(request), dryrun.Proxy), want...)
 	}
 }

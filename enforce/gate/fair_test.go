@@ -13,6 +13,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/bucket"
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/tenant"
 )
@@ -20,14 +21,14 @@ import (
 // A flood of 100 requests/s and a client that sends 20 requests/s compete for a limit of 20
 // requests/s.
 func TestAFairClassFindsTenantKeyAndPriority(t *testing.T) {
-	all := gate.TenantSource{Header: "x-team", Key: "x-key", Priority: "priority"}
+	all := charging.TenantSource{Header: "x-team", Key: "x-key", Priority: "priority"}
 	type from struct{ host, team, key, priority string }
 	for name, c := range map[string]struct {
-		source        gate.TenantSource
+		source        charging.TenantSource
 		flood, client from
 		want          int // the client's admitted requests in 10 s
 	}{
-		"addresses by default": {gate.TenantSource{}, from{host: "1"}, from{host: "2"}, 100},
+		"addresses by default": {charging.TenantSource{}, from{host: "1"}, from{host: "2"}, 100},
 		"weights by name":      {all, from{"1", "a", "", "u=0"}, from{"1", "acme", "", ""}, 150},
 		"keys of one tenant":   {all, from{"1", "a", "k", ""}, from{"1", "a", "l", ""}, 100},
 		"addresses of one key": {all, from{"1", "a", "k", ""}, from{"2", "a", "k", ""}, 100},

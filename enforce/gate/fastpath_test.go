@@ -17,11 +17,14 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/httpserver"
+	"github.com/subak-io/subak/enforce/tlsfiles"
 	"github.com/subak-io/subak/internal/base/fastpath"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 // checks starts a listener that serves only forward-auth checks, and returns a connection to it.
-func checks(t *testing.T, files *gate.TLS, dial func(address string) (net.Conn, error)) (net.Conn, *bufio.Reader) {
+func checks(t *testing.T, files *tlsfiles.Config, dial func(address string) (net.Conn, error)) (net.Conn, *bufio.Reader) {
 	t.Helper()
 	w := newFixture(t, 1_000_000, 1_000_000)
 	cfg := gate.Config{Name: "checks", TLS: files, Check: gate.Check{Enabled: true}, Default: gate.Target{Budget: "origin", Class: "low"}}
@@ -50,7 +53,7 @@ func TestChecksOnOneConnectionAreAnsweredHoweverTheirBytesCome(t *testing.T) {
 		"clear": func(a string) (net.Conn, error) { return net.Dial("tcp", a) },
 		"TLS":   func(a string) (net.Conn, error) { return tls.Dial("tcp", a, &tls.Config{RootCAs: pool}) },
 	} {
-		var own *gate.TLS
+		var own *tlsfiles.Config
 		if name == "TLS" {
 			own = files
 		}
@@ -109,7 +112,7 @@ func TestHalfOfTheNextCheckHoldsUpNoResponse(t *testing.T) {
 }
 
 // ofChecks serves h as the handler of a listener that serves only forward-auth checks.
-func ofChecks(t *testing.T, lim gate.Limits, h http.HandlerFunc) (*url.URL, *gate.Server) {
+func ofChecks(t *testing.T, lim gate.Limits, h http.HandlerFunc) (*url.URL, *httpserver.Server) {
 	return serveWith(t, gate.Config{Name: "checks", Limits: lim, Check: gate.Check{Enabled: true}}, h)
 }
 
@@ -117,7 +120,7 @@ const plainCheck = "GET /v1/check HTTP/1.1\r\nHost: x\r\n\r\n"
 
 func nothing(http.ResponseWriter, *http.Request) {}
 
-func wantOpen(t *testing.T, srv *gate.Server, want float64) {
+func wantOpen(t *testing.T, srv *httpserver.Server, want float64) {
 	t.Helper()
 	waitFor(t, func() bool { return metric(t, serverCollector(srv), "budget_gate_connections") == want })
 }
@@ -284,7 +287,7 @@ func TestAHeadThatIsTooLargeForACheckIsA431(t *testing.T) {
 // shut down.
 func TestAcceptedConnectionsAreServedAfterTheListenerCloses(t *testing.T) {
 	files, pool := certificate(t)
-	for _, own := range []*gate.TLS{nil, files} {
+	for _, own := range []*tlsfiles.Config{nil, files} {
 		for _, checks := range []bool{false, true} {
 			t.Run(fmt.Sprintf("TLS=%v checks=%v", own != nil, checks), func(t *testing.T) {
 				srv, err := newServer(t, gate.Config{TLS: own, Check: gate.Check{Enabled: checks}}, likeGate{http.HandlerFunc(nothing)})
@@ -339,7 +342,7 @@ func TestAConnectionMixesRefusedAndForwardedRequestsOnOnePath(t *testing.T) {
 	deps.Transport = kept
 	g, err := gate.New(gate.Config{
 		Backends: to(mustURL("http://origin")), Default: gate.Target{Budget: "origin", Class: "high"},
-		Rules: []gate.Rule{{Match: gate.Match{Path: "/low"}, Target: gate.Target{Budget: "origin", Class: "low"}}},
+		Rules: []gate.Rule{{Match: matchspec.Match{Path: "/low"}, Target: gate.Target{Budget: "origin", Class: "low"}}},
 	}, deps)
 	if err != nil {
 		t.Fatal(err)

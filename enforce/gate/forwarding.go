@@ -52,16 +52,7 @@ func askerOf(name string) forwarding.Frontend {
 	return forwarding.NginxOrHAProxy
 }
 
-// sharedAddress reports a proxy whose clients all share the count of its address.
-func (g *Gate) sharedAddress() (forwarding.Finding, bool) {
+// SharedAddress reports a proxy whose clients all share the count of its address.
+func (g *Gate) SharedAddress() (forwarding.Finding, bool) {
 	return g.admitter.forwarding.Find(g.deps.Now())
-}
-
-// UntrustedProxy returns a warning, with its fix, about an untrusted proxy with a private address, whose
-// clients all share one limit. It returns "" if no such proxy was seen recently.
-func (g *Gate) UntrustedProxy() string {
-	if f, found := g.sharedAddress(); found && f.Private {
-		return f.Cause + "; fix: " + f.Fix
-	}
-	return ""
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 // FuzzHeaders fuzzes every header that a gate reads. The gate must not panic, and must respond with
@@ -22,8 +23,8 @@ func FuzzHeaders(f *testing.F) {
 		gates = append(gates, w.gate(gate.Config{
 			TrustedHops: hops, Check: gate.Check{Enabled: true}, Debug: true,
 			Rules: []gate.Rule{
-				{Match: gate.Match{Network: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, Path: "*a*b*"}, Target: gate.Target{Budget: "origin", Class: "high"}},
-				{Match: gate.Match{Host: "*.example", Methods: []string{"POST"}, Headers: map[string]string{"X-Forwarded-For": "*,*"}}, Target: gate.Target{Budget: "origin", Class: "high"}},
+				{Match: matchspec.Match{Networks: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, Path: "*a*b*"}, Target: gate.Target{Budget: "origin", Class: "high"}},
+				{Match: matchspec.Match{Host: "*.example", Methods: []string{"POST"}, Headers: map[string]string{"X-Forwarded-For": "*,*"}}, Target: gate.Target{Budget: "origin", Class: "high"}},
 			},
 		}))
 	}

@@ -12,13 +12,11 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
-	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/modelcall"
 	"github.com/subak-io/subak/enforce/proxy"
-	"github.com/subak-io/subak/internal/base/observe"
-	"github.com/subak-io/subak/internal/dryrun"
 	"github.com/subak-io/subak/internal/edge/clearance"
 	"github.com/subak-io/subak/internal/edge/page"
 	"github.com/subak-io/subak/internal/gateway/forecast"
@@ -27,9 +25,6 @@ import (
 
 // Gate is the handler of one listener. It passes each request through its parts (serve.go).
 type Gate struct {
-	dryRunEntry
-	front
-
 	cfg   Config
 	deps  Deps
 	trust match.Trust
@@ -92,11 +87,9 @@ func (g *Gate) Renew(cfg Config, limits enforce.Limits) (*Gate, error) {
 	}
 	next := &Gate{cfg: cfg, deps: g.deps, trust: trust, counters: g.counters}
 	next.deps.Limits = limits
-	next.dryRunEntry = dryrun.NewEntry(next.explain)
 	log, style := logOf(g.deps.Log, cfg.Name), cfg.style()
 	next.biller = g.biller.Renew(charging.Config{Style: style, ByAddress: cfg.RetryBy == RetryByAddress, ByRequest: cfg.RetryBy == RetryByRequest, Log: log})
 	next.rules = ruleSet{cfg: &next.cfg, deps: &next.deps, biller: next.biller, matched: g.rules.matched.renew(cfg.Rules)}
-	next.front = observe.NewFront(observed{next})
 	if err := errors.Join(cfg.Validate(), next.rules.compileRules(), next.rules.compileBackendSets()); err != nil {
 		return nil, err
 	}
@@ -131,26 +124,23 @@ func (g *Gate) InFlight() int64 { return g.proxy.InFlight() }
 // proxy converts c, which must be valid, to the reverse proxy's configuration, with the defaults
 // filled in.
 func (c *Config) proxy() proxy.Config {
-	l, tenant := c.Limits.withDefaults(), c.Tenant.canonical()
+	l, tenant := c.Limits.withDefaults(), c.Tenant.Canonical()
 	p := proxy.Config{
 		BehindCache: c.BehindCache,
 		Retries:     max(cmp.Or(c.Retry.Attempts, 1), 0), RewriteHost: c.RewriteHost, RuleHeaders: []string{tenant.Header, tenant.Key},
 		ResponseTimeout: max(cmp.Or(c.ResponseTimeout, time.Minute), 0), StreamIdle: l.StreamIdle,
 		BodyBytes: l.BodyBytes, BodyStall: l.BodyStall, WriteStall: l.WriteStall,
-		InFlight: l.InFlight, Concurrency: proxy.Concurrency(c.Concurrency), Shed: c.Shed, OnlyTeams: c.Teams != nil,
+		InFlight: l.InFlight, Concurrency: c.Concurrency, Steering: c.Steering, Shed: c.Shed, OnlyTeams: c.Teams != nil,
 	}
 	p.Backends, p.Gateway = forProxy(c.Backends), c.style() == answer.WithError
 	if c.Clearance != nil {
 		p.PrivateHeader, p.RuleHeaders = clearance.Header, append(p.RuleHeaders, clearance.Header)
 	}
-	if s := c.Steering; s != nil {
-		p.Steering = &proxy.Steering{Table: s.Table, Sticky: proxy.Sticky(s.Sticky), Metric: s.Metric}
-	}
 	for _, r := range c.Rules {
 		if len(r.Backends) > 0 {
-			p.Groups = append(p.Groups, proxy.Group{Name: r.Match.name(), Backends: forProxy(r.Backends)})
+			p.Groups = append(p.Groups, proxy.Group{Name: matchName(r.Match), Backends: forProxy(r.Backends)})
 		}
-		tenant := r.Tenant.canonical()
+		tenant := r.Tenant.Canonical()
 		p.RuleHeaders = append(p.RuleHeaders, tenant.Header, tenant.Key)
 		for _, name := range slices.AppendSeq(slices.Clone(r.Match.WithoutHeaders), maps.Keys(r.Match.Headers)) {
 			p.RuleHeaders = append(p.RuleHeaders, http.CanonicalHeaderKey(name))

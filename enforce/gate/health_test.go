@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/enforce/route"
 )
 
@@ -32,7 +33,7 @@ func newFarm(t *testing.T, backends string, steered bool, status func(backend, u
 	}
 	if steered {
 		f.table = route.NewTable(strings.Split(backends, ""), capacities)
-		cfg.Steering = &gate.Steering{Table: f.table}
+		cfg.Steering = &proxy.Steering{Table: f.table}
 	}
 	deps := f.deps()
 	deps.Transport = f

@@ -22,6 +22,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/accesslog"
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 	"github.com/subak-io/subak/internal/keylimit/policy"
@@ -362,7 +363,7 @@ func TestAnUpgradedConnectionKeepsItsSlotUntilItCloses(t *testing.T) {
 	}))
 	l := keylimittest.Limit(100)
 	l.Concurrent = 1
-	k, path := newKeyed(t, gate.Config{Rules: []gate.Rule{{Match: gate.Match{Path: "/high"}, Target: gate.Target{Budget: "origin", Class: "high"}}}, Backends: to(backend)}, l), filepath.Join(t.TempDir(), "access.log")
+	k, path := newKeyed(t, gate.Config{Rules: []gate.Rule{{Match: matchspec.Match{Path: "/high"}, Target: gate.Target{Budget: "origin", Class: "high"}}}, Backends: to(backend)}, l), filepath.Join(t.TempDir(), "access.log")
 	commit, _, err := k.log.Prepare(accesslog.All, path)
 	if err != nil {
 		t.Fatal(err)

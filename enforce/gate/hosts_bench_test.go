@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 // BenchmarkHostRules measures a request for the last of many domains, each with its own backend, and a
@@ -18,7 +19,7 @@ func BenchmarkHostRules(b *testing.B) {
 		cfg := gate.Config{Backends: to(mustURL("http://backend")), Default: low}
 		for i := range count {
 			host := fmt.Sprintf([]string{"*.shop-%d.example", "www.shop-%d.example"}[(count-i)%2], i)
-			cfg.Rules = append(cfg.Rules, gate.Rule{Match: gate.Match{Host: host}, Target: low, Backends: to(mustURL(fmt.Sprintf("http://10.1.%d.%d", i/256, i%256)))})
+			cfg.Rules = append(cfg.Rules, gate.Rule{Match: matchspec.Match{Host: host}, Target: low, Backends: to(mustURL(fmt.Sprintf("http://10.1.%d.%d", i/256, i%256)))})
 		}
 		g, err := gate.New(cfg, deps)
 		if err != nil {

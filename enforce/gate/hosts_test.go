@@ -14,6 +14,7 @@ import (
 	"golang.org/x/net/http2/hpack"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
@@ -131,7 +132,7 @@ func TestHostPatternsAreInNormalForm(t *testing.T) {
 			wantStatus(t, byKey.do("http://open.example/"), 200)
 
 			byRule := newKeyed(t, gate.Config{Rules: []gate.Rule{
-				{Match: gate.Match{Host: m.Host, Headers: m.Headers}, Target: gate.Target{Budget: "origin", Class: "high"}},
+				{Match: matchspec.Match{Host: m.Host, Headers: m.Headers}, Target: gate.Target{Budget: "origin", Class: "high"}},
 			}})
 			byRule.do("http://" + host + "/")
 			if got := byRule.counts(0).Admitted; got != 1 {

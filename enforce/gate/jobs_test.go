@@ -19,6 +19,7 @@ import (
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 	"github.com/subak-io/subak/internal/gateway/spending"
@@ -251,7 +252,7 @@ func TestABackgroundInteractionIsBilledLikeABackgroundResponse(t *testing.T) {
 }
 
 func TestAJobCannotBeFetchedWithoutSettlingIt(t *testing.T) {
-	for _, rules := range [][]gate.Rule{nil, {{Match: gate.Match{Path: "/v1/*"}, Allow: true}}} {
+	for _, rules := range [][]gate.Rule{nil, {{Match: matchspec.Match{Path: "/v1/*"}, Allow: true}}} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newJobCluster(t, jobOptions{rules: rules})
 			for _, route := range []string{"GET /v1/responses/resp_1", "GET /v1/files/file-2/content", "GET /v1/messages/batches/msgbatch_1/results"} {
@@ -293,7 +294,7 @@ func TestAJobOfLastMonthChargesThisMonthsLimitsOnlyItsExcess(t *testing.T) {
 }
 
 func TestATeamWithoutMoneyStartsNoPaidWorkUnderAnyRule(t *testing.T) {
-	for _, rules := range [][]gate.Rule{nil, {{Match: gate.Match{Path: "/v1/*"}, Allow: true}}} {
+	for _, rules := range [][]gate.Rule{nil, {{Match: matchspec.Match{Path: "/v1/*"}, Allow: true}}} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newJobCluster(t, jobOptions{rules: rules})
 			unknown := jobCall{route: "POST /v1/evals/eval_1/runs", body: `{}`, response: `{}`}

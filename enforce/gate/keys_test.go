@@ -12,10 +12,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 	"github.com/subak-io/subak/internal/keylimit/policy"
@@ -114,7 +116,7 @@ func TestAMonthlyLimitIsReportedWithItsLengthAndEnd(t *testing.T) {
 func TestARequestPaysItsKeysAndBudgetsAllOrNothing(t *testing.T) {
 	byClient := keylimittest.Limit(5, policy.Source{From: policy.Client})
 	byClient.Name = "per-client"
-	k := newKeyed(t, gate.Config{Rules: []gate.Rule{{Match: gate.Match{Path: "/dear"}, Target: gate.Target{Budget: "origin", Class: "high", Cost: 2}}}},
+	k := newKeyed(t, gate.Config{Rules: []gate.Rule{{Match: matchspec.Match{Path: "/dear"}, Target: gate.Target{Budget: "origin", Class: "high", Cost: 2}}}},
 		byClient, keylimittest.Limit(3))
 	wantHeader(t, k.do("/dear"), "RateLimit-Policy", `"origin/high";q=2;w=1`) // the budget is the tighter limit
 	for range 10 {
@@ -134,7 +136,7 @@ func TestARequestPaysItsKeysAndBudgetsAllOrNothing(t *testing.T) {
 func TestOnlyRulesThatAllowAndFreePreflightsAreExemptFromKeyLimits(t *testing.T) {
 	l := keylimittest.Limit(1)
 	l.Default = policy.Allowed{Blocked: true}
-	k := newKeyed(t, gate.Config{OnUnknown: gate.UnknownAllow, FreePreflights: true, Rules: []gate.Rule{{Match: gate.Match{Path: "/health"}, Allow: true}}}, l)
+	k := newKeyed(t, gate.Config{OnUnknown: gate.UnknownAllow, FreePreflights: true, Rules: []gate.Rule{{Match: matchspec.Match{Path: "/health"}, Allow: true}}}, l)
 	wantStatus(t, k.do("/health"), 200)
 	wantStatus(t, k.do("OPTIONS /", "Origin: x", "Access-Control-Request-Method: GET"), 200)
 	for _, target := range []string{"/", "/HEALTH", "/health/", "/health/../x", "OPTIONS /"} {
@@ -217,7 +219,7 @@ func TestEverySpellingOfAKeyHasItsMeaning(t *testing.T) {
 		{two, "/|A: a,b|B: c", "/|A: a,b|B: c", 429},
 	} {
 		l := keylimittest.Limit(1, c.per...)
-		k := newKeyed(t, gate.Config{Tenant: gate.TenantSource{Header: "X-Team"}}, l)
+		k := newKeyed(t, gate.Config{Tenant: charging.TenantSource{Header: "X-Team"}}, l)
 		first, second := strings.Split(c.first, "|"), strings.Split(c.second, "|")
 		wantStatus(t, k.do(first[0], first[1:]...), 200)
 		a := k.do(second[0], second[1:]...)

@@ -7,11 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/httpserver"
-	"github.com/subak-io/subak/enforce/tlsfiles"
 )
-
-// TLS names a listener's certificate files. They are watched; an invalid update is ignored.
-type TLS = tlsfiles.Config
 
 // Limits bound the resources that one listener's clients can use. In every field 0 means
 // the default; where it says so, a negative value means no limit.
@@ -93,16 +89,6 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// Concurrency limits one listener's requests in flight. 0 means no limit.
-type Concurrency struct {
-	PerTenant  int // further requests of the tenant get 429
-	PerBackend int // if all backends are full, requests get 503
-	// Queue is how many requests over these limits may wait for a slot instead of being refused,
-	// each for at most QueueTimeout.
-	Queue        int
-	QueueTimeout time.Duration
-}
-
 // Retry says how often a request goes to another backend after a failure to connect. The
 // request is charged only once.
 type Retry struct {
@@ -112,25 +98,3 @@ type Retry struct {
 }
 
 const attemptsMax = 10
-
-// TenantSource says how to identify a request's tenant. With the zero value, requests have no
-// tenant, except that a class with fair sharing uses the client's address.
-type TenantSource struct {
-	// Header names the request header whose value is the tenant. If TrustedPeers is set, the header
-	// is accepted only from those peers, because a client that can choose its tenant gets a fresh
-	// share with each new name.
-	Header string
-	// Client uses the client's address as the tenant. IPv6 addresses are grouped by /64.
-	Client bool
-	// Key names a request header that subdivides a tenant in a class with fair sharing: the
-	// tenant's capacity is divided among the header's distinct values. The header is trusted under
-	// the same conditions as Header. If Key is empty, the capacity is divided among the tenant's
-	// client addresses.
-	Key string
-	// Priority names a request header that is parsed by [enforce.ParsePriority]. It is accepted
-	// from any client.
-	Priority string
-	// Clearance uses the identity of the request's clearance as the tenant. A request without one falls
-	// back to Header or Client.
-	Clearance bool
-}

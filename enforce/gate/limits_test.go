@@ -21,10 +21,11 @@ import (
 	"golang.org/x/net/http2/hpack"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/httpserver"
 )
 
 // serveWith runs a gate's server with the limits of its configuration.
-func serveWith(t testing.TB, cfg gate.Config, h http.Handler) (*url.URL, *gate.Server) {
+func serveWith(t testing.TB, cfg gate.Config, h http.Handler) (*url.URL, *httpserver.Server) {
 	t.Helper()
 	srv, err := newServer(t, cfg, likeGate{h})
 	if err != nil {
@@ -50,7 +51,7 @@ func serveWith(t testing.TB, cfg gate.Config, h http.Handler) (*url.URL, *gate.S
 }
 
 // limited is a gate behind a server, both with the same limits, in front of h.
-func (w *fixture) limited(lim gate.Limits, h http.HandlerFunc) (*url.URL, *gate.Gate, *gate.Server) {
+func (w *fixture) limited(lim gate.Limits, h http.HandlerFunc) (*url.URL, *gate.Gate, *httpserver.Server) {
 	w.t.Helper()
 	cfg := gate.Config{Name: "edge", Limits: lim, Backends: to(serve(w.t, h))}
 	g := w.gate(cfg)
@@ -58,8 +59,8 @@ func (w *fixture) limited(lim gate.Limits, h http.HandlerFunc) (*url.URL, *gate.
 	return u, g, srv
 }
 
-func serverCollector(s *gate.Server) prometheus.Collector {
-	return gate.NewServerCollector(func() []*gate.Server { return []*gate.Server{s} })
+func serverCollector(s *httpserver.Server) prometheus.Collector {
+	return gate.NewServerCollector(func() []*httpserver.Server { return []*httpserver.Server{s} })
 }
 
 func reads(w http.ResponseWriter, r *http.Request) {

@@ -4,8 +4,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/cost"
-	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/httpserver"
 	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/internal/base/promseries"
 )
@@ -154,29 +155,29 @@ func collectProxy(c *collector[*Gate]) {
 
 // NewServerCollector returns a collector for the metrics of a process's current servers, of which
 // there must be one per listener name.
-func NewServerCollector(servers func() []*Server) prometheus.Collector {
-	c := &collector[*Server]{label: "listener", things: servers, name: func(s *Server) string { return s.name }}
-	c.one("gate_connections", "Open client connections.", func(s *Server) int64 { return s.server.Counts().Open })
-	c.one("gate_connections_refused_total", "Connections closed at once because there were too many.", func(s *Server) int64 { return s.server.Counts().Refused })
-	c.one("gate_client_connections_refused_total", "Connections closed at once because their client had reached limits.connections_per_client.", func(s *Server) int64 { return s.server.Counts().RefusedPerClient })
-	c.one("gate_connections_paused", "Connections that are not being read because they exceed limits.refusals. The requests that they hold back are in no counter.", (*Server).PausedConnections)
-	c.one("gate_misframed_total", "HTTP/1 connections refused because requests on them could be framed in two ways.", func(s *Server) int64 { return s.server.Counts().Misframed })
-	c.one("gate_unfinished_heads_closed_total", "Connections closed because unfinished request heads took too much memory; the oldest goes first.", func(s *Server) int64 { return s.server.Counts().Evicted })
-	c.one("gate_proxy_protocol_failures_total", "Connections from proxy_protocol_from that did not begin with a valid header.", func(s *Server) int64 { return s.server.Counts().BadProxyHeaders })
-	c.add("gate_tls_handshake_failures_total", "TLS handshakes that failed.", func(s *Server, put put) {
-		if s.server.Files() != nil {
-			put(s.server.Counts().FailedHandshakes)
+func NewServerCollector(servers func() []*httpserver.Server) prometheus.Collector {
+	c := &collector[*httpserver.Server]{label: "listener", things: servers, name: (*httpserver.Server).Name}
+	c.one("gate_connections", "Open client connections.", func(s *httpserver.Server) int64 { return s.Counts().Open })
+	c.one("gate_connections_refused_total", "Connections closed at once because there were too many.", func(s *httpserver.Server) int64 { return s.Counts().Refused })
+	c.one("gate_client_connections_refused_total", "Connections closed at once because their client had reached limits.connections_per_client.", func(s *httpserver.Server) int64 { return s.Counts().RefusedPerClient })
+	c.one("gate_connections_paused", "Connections that are not being read because they exceed limits.refusals. The requests that they hold back are in no counter.", func(s *httpserver.Server) int64 { return s.Counts().Paused })
+	c.one("gate_misframed_total", "HTTP/1 connections refused because requests on them could be framed in two ways.", func(s *httpserver.Server) int64 { return s.Counts().Misframed })
+	c.one("gate_unfinished_heads_closed_total", "Connections closed because unfinished request heads took too much memory; the oldest goes first.", func(s *httpserver.Server) int64 { return s.Counts().Evicted })
+	c.one("gate_proxy_protocol_failures_total", "Connections from proxy_protocol_from that did not begin with a valid header.", func(s *httpserver.Server) int64 { return s.Counts().BadProxyHeaders })
+	c.add("gate_tls_handshake_failures_total", "TLS handshakes that failed.", func(s *httpserver.Server, put put) {
+		if s.Files() != nil {
+			put(s.Counts().FailedHandshakes)
 		}
 	})
-	c.add("gate_tls_reloads_total", "Reloads of changed TLS files, by result. After a refusal the previous files stay in use.", func(s *Server, put put) {
-		if files := s.server.Files(); files != nil {
+	c.add("gate_tls_reloads_total", "Reloads of changed TLS files, by result. After a refusal the previous files stay in use.", func(s *httpserver.Server, put put) {
+		if files := s.Files(); files != nil {
 			loaded, refused := files.Counts()
 			put(loaded, "loaded")
 			put(refused, "refused")
 		}
 	}, "result")
-	c.add("gate_tls_expires_timestamp_seconds", "When the current certificate expires. With tls.dir, when the first name has no valid certificate left.", func(s *Server, put put) {
-		if files := s.server.Files(); files != nil {
+	c.add("gate_tls_expires_timestamp_seconds", "When the current certificate expires. With tls.dir, when the first name has no valid certificate left.", func(s *httpserver.Server, put put) {
+		if files := s.Files(); files != nil {
 			put(files.Expires().Unix())
 		}
 	})

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/enforce/answer"
-	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/modelcall"
 	"github.com/subak-io/subak/enforce/proxy"
@@ -164,7 +164,7 @@ func (rs *responder) replaceAccountHeaders(h http.Header, r *http.Request, c *ca
 
 func (rs *responder) addTeamHeaders(h http.Header, r *http.Request, c *call) {
 	switch {
-	case rs.cfg.Headers == HeadersOff:
+	case rs.cfg.Headers == answer.Off:
 	case c.billHasOutcome():
 		c.model.AddTeamHeaders(h, r, c.keyCheck, &c.bill)
 	default:

@@ -18,6 +18,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/gateway/objects"
 )
 
@@ -99,7 +100,7 @@ func storeNamed(t *testing.T, name string) *url.URL {
 
 func TestIsolatedTeamsReachOnlyTheirOwnObjects(t *testing.T) {
 	o := newObjectGateway(t, gate.Config{Isolate: true, Backends: to(storeNamed(t, "a")), Rules: []gate.Rule{
-		{Match: gate.Match{Path: "/v1/evals*", Methods: []string{"GET"}}, Allow: true}, {Match: gate.Match{Path: "/v1/*"}, Allow: true},
+		{Match: matchspec.Match{Path: "/v1/evals*", Methods: []string{"GET"}}, Allow: true}, {Match: matchspec.Match{Path: "/v1/*"}, Allow: true},
 	}})
 	id := o.create("POST /v1/files", uploadOf("user_data", "text"))
 	for _, route := range []string{"GET /v1/files/", "DELETE /v1/files/", "GET /v1/responses/", "GET /v1/batches/"} {
@@ -136,7 +137,7 @@ func TestAFollowUpGoesWhereItsObjectIs(t *testing.T) {
 		for _, budgets := range []*gate.BackendBudgets{nil, {Target: gate.Target{Budget: "origin", Class: "low"}}} {
 			backends := []gate.Backend{{URL: storeNamed(t, "a"), Budgets: budgets}, {URL: storeNamed(t, "b"), Budgets: budgets}}
 			o := newObjectGateway(t, gate.Config{Isolate: isolate, Backends: backends, Rules: []gate.Rule{
-				{Match: gate.Match{Model: "special"}, Target: gate.Target{Budget: "origin", Class: "low"}, Backends: to(storeNamed(t, "c"))},
+				{Match: matchspec.Match{Model: "special"}, Target: gate.Target{Budget: "origin", Class: "low"}, Backends: to(storeNamed(t, "c"))},
 			}})
 			file, response := o.create("POST /v1/files", uploadOf("user_data", "1")), ""
 			for _, model := range []string{"m", "m", "m", "special"} {
@@ -221,7 +222,7 @@ func TestIsolationOfStreamsSessionsAndLargeBodies(t *testing.T) {
 
 func TestATeamActsOnlyForASharedUserProfile(t *testing.T) {
 	o := newObjectGateway(t, gate.Config{Isolate: true, Backends: to(storeNamed(t, "a")), Rules: []gate.Rule{
-		{Match: gate.Match{Path: "/v1/user_profiles/uprof_shared"}, Allow: true},
+		{Match: matchspec.Match{Path: "/v1/user_profiles/uprof_shared"}, Allow: true},
 	}})
 	const header = "Anthropic-User-Profile-Id: "
 	wantStatus(t, send(t, "POST", o.url, "/v1/messages", asSearch, header+"uprof_shared"), 200)
@@ -234,7 +235,7 @@ func TestARefusedResponsesWebSocketMakesTheClientUseHTTP(t *testing.T) {
 		"isolation":                     func(cfg *gate.Config) { cfg.Isolate = true },
 		"no price for an unnamed model": nil,
 		"rules only for models": func(cfg *gate.Config) {
-			cfg.Rules = []gate.Rule{{Match: gate.Match{Model: "lark"}, Target: cfg.Default, Charges: cfg.Charges}}
+			cfg.Rules = []gate.Rule{{Match: matchspec.Match{Model: "lark"}, Target: cfg.Default, Charges: cfg.Charges}}
 			cfg.Default = gate.Target{}
 			cfg.Charges = nil
 			cfg.OnUnknown = gate.UnknownDeny

@@ -8,21 +8,16 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/internal/base/fault"
-	"github.com/subak-io/subak/internal/base/forwarding"
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/base/observe"
 )
 
-// front is embedded in Gate, under a name that is not exported.
-type front = observe.Front
+// Faults describes each backend address that is down or failing, apart from those that the routing
+// table already shows as unusable.
+func (g *Gate) Faults() []fault.Fault { return g.proxy.Faults() }
 
-// observed implements [observe.Frontend].
-type observed struct{ *Gate }
-
-func (g observed) Faults() []fault.Fault { return g.proxy.Faults() }
-
-func (g observed) SharedAddress() (forwarding.Finding, bool) { return g.sharedAddress() }
-
-func (g observed) Decisions(visit func(observe.Decision, int64)) {
+// Decisions implements [observe.Frontend].
+func (g *Gate) Decisions(visit func(observe.Decision, int64)) {
 	for _, class := range g.biller.Classes() {
 		d := observe.Decision{Budget: class.Budget, Class: class.Name}
 		visit(d, class.Decisions[cause.None].Load())
@@ -37,11 +32,12 @@ func (g observed) Decisions(visit func(observe.Decision, int64)) {
 	visit(observe.Decision{Cause: "shed"}, g.proxy.Count(proxy.Overloaded))
 }
 
-func (g observed) Rules() observe.Rules {
+// Rules implements [observe.Frontend].
+func (g *Gate) Rules() observe.Rules {
 	return observe.Rules{Counters: g.rules.matched.counters, Describe: func(i int) observe.Rule {
 		switch rules := g.cfg.Rules; {
 		case i < len(rules):
-			return observe.Rule{Place: fmt.Sprintf("rules[%d]", i), Match: rules[i].Match.describe(), Class: rules[i].Target.Class}
+			return observe.Rule{Place: fmt.Sprintf("rules[%d]", i), Match: describeMatch(rules[i].Match), Class: rules[i].Target.Class}
 		case i > 0:
 			return observe.Rule{Place: "default", Match: "requests that match no rule", Class: g.cfg.Default.Class}
 		}
@@ -49,8 +45,8 @@ func (g observed) Rules() observe.Rules {
 	}}
 }
 
-// describe omits the values of headers, cookies and parameters, because a rule may compare them with a secret.
-func (m Match) describe() string {
+// describeMatch omits the values of headers, cookies and parameters, because a rule may compare them with a secret.
+func describeMatch(m matchspec.Match) string {
 	hidden := func(patterns map[string]string) map[string]string {
 		patterns = maps.Clone(patterns)
 		for name, pattern := range patterns {
@@ -60,9 +56,8 @@ func (m Match) describe() string {
 		}
 		return patterns
 	}
-	spec := m.spec()
-	spec.Headers, spec.Cookies, spec.Query = hidden(m.Headers), hidden(m.Cookies), hidden(m.Query)
-	return spec.String()
+	m.Headers, m.Cookies, m.Query = hidden(m.Headers), hidden(m.Cookies), hidden(m.Query)
+	return m.String()
 }
 
 // ruleCounters counts the requests that each rule matches.
@@ -74,7 +69,7 @@ type ruleCounters struct {
 func (r *ruleCounters) renew(rules []Rule) (next ruleCounters) {
 	matches := make([]string, len(rules)+1)
 	for i := range rules {
-		matches[i] = rules[i].Match.name()
+		matches[i] = matchName(rules[i].Match)
 	}
 	next.counters, next.successor = r.successor.Next(matches)
 	return next

@@ -9,13 +9,13 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/base/observe"
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 func describeRules(g *gate.Gate) (all []string) {
-	rules := observe.Of(g).Rules()
+	rules := g.Rules()
 	for i, counter := range rules.Counters {
 		all = append(all, fmt.Sprint(counter.Recent(1), rules.Describe(i)))
 	}
@@ -25,9 +25,9 @@ func describeRules(g *gate.Gate) (all []string) {
 func TestEachRuleCountsARequestOnceAndIsDescribedWithoutSecrets(t *testing.T) {
 	w, high := newFixture(t, 100, 100), gate.Target{Budget: "origin", Class: "high"}
 	g := w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(echo))), Rules: []gate.Rule{
-		{Match: gate.Match{Methods: []string{"PUT"}, Headers: map[string]string{"X-Token": "secret"}, Cookies: map[string]string{"id": "*"}}, Target: high},
-		{Match: gate.Match{Path: "/a"}, Target: high},
-		{Match: gate.Match{Path: "/c", Model: "lark"}, Target: high},
+		{Match: matchspec.Match{Methods: []string{"PUT"}, Headers: map[string]string{"X-Token": "secret"}, Cookies: map[string]string{"id": "*"}}, Target: high},
+		{Match: matchspec.Match{Path: "/a"}, Target: high},
+		{Match: matchspec.Match{Path: "/c", Model: "lark"}, Target: high},
 	}})
 	for _, uri := range []string{"/a", "/a?_method=PUT", "/b"} {
 		g.ServeHTTP(httptest.NewRecorder(), requestOf("GET "+uri))
@@ -46,7 +46,7 @@ func TestEachRuleCountsARequestOnceAndIsDescribedWithoutSecrets(t *testing.T) {
 }
 
 func TestBesideKeyLimitsARequestIsUnknownOnlyIfThereAreRules(t *testing.T) {
-	for want, rules := range [][]gate.Rule{nil, {{Match: gate.Match{Path: "/health"}, Allow: true}}} {
+	for want, rules := range [][]gate.Rule{nil, {{Match: matchspec.Match{Path: "/health"}, Allow: true}}} {
 		k := newKeyed(t, gate.Config{Rules: rules}, keylimittest.Limit(5))
 		k.do("/v1/check")
 		if got := metric(t, collector(k.Gate), "budget_gate_unknown_total"); got != float64(want) {
@@ -77,7 +77,7 @@ func TestTheAdviceOnAnIgnoredProxyNamesTheProgramThatMustTrustIt(t *testing.T) {
 				k.ServeHTTP(httptest.NewRecorder(), requestOf(c.request+hop+"|"+named))
 			}
 		}
-		if got := k.UntrustedProxy(); !strings.Contains(strings.ToLower(got), strings.ToLower(c.want)) {
+		if got := untrustedProxy(k); !strings.Contains(strings.ToLower(got), strings.ToLower(c.want)) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
@@ -95,7 +95,7 @@ func TestAClientHeaderNeedsTrustedPeers(t *testing.T) {
 // To decide on a challenge, the gate also matches the request as if it had a clearance.
 func TestARuleDoesNotCountTheRequestsThatWouldMatchItWithAClearance(t *testing.T) {
 	for _, cleared := range []bool{false, true} {
-		rules := []gate.Rule{{Match: gate.Match{Cleared: &cleared}, Target: gate.Target{Budget: "origin", Class: "high"}}}
+		rules := []gate.Rule{{Match: matchspec.Match{Cleared: &cleared}, Target: gate.Target{Budget: "origin", Class: "high"}}}
 		e := newWebEdge(newFixture(t, 0, 0), gate.Config{Rules: rules})
 		e.gate.ServeHTTP(httptest.NewRecorder(), requestOf("GET /|"+navigation))
 		if got := describeRules(e.gate); strings.HasPrefix(got[0], "0") != cleared || strings.HasPrefix(got[1], "0") == cleared {

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 func TestTrailersPassThroughBothWays(t *testing.T) {
@@ -33,7 +34,7 @@ func TestTrailersPassThroughBothWays(t *testing.T) {
 			w := newFixture(t, 10, 10)
 			u := serve(t, w.gate(gate.Config{
 				Backends: to(backend),
-				Rules:    []gate.Rule{{Match: gate.Match{Headers: map[string]string{"X-Verified": "1"}}, Target: gate.Target{Budget: "origin", Class: "high"}}},
+				Rules:    []gate.Rule{{Match: matchspec.Match{Headers: map[string]string{"X-Verified": "1"}}, Target: gate.Target{Budget: "origin", Class: "high"}}},
 			}))
 			_, r := rawBytes(t, u, "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\nTE: trailers\r\n"+
 				"Trailer: X-Sum, X-Verified, X_Verified, Authorization\r\n\r\n3\r\nabc\r\n0\r\n"+
@@ -102,7 +103,7 @@ func TestRulesIgnoreAHeaderThatConnectionNames(t *testing.T) {
 	w := newFixture(t, 10, 0)
 	u := serve(t, w.gate(gate.Config{
 		Backends: to(serve(t, http.HandlerFunc(echo))),
-		Rules:    []gate.Rule{{Match: gate.Match{Headers: map[string]string{"X-Plan": "gold"}}, Target: gate.Target{Budget: "origin", Class: "high"}}},
+		Rules:    []gate.Rule{{Match: matchspec.Match{Headers: map[string]string{"X-Plan": "gold"}}, Target: gate.Target{Budget: "origin", Class: "high"}}},
 	}))
 	for conn, want := range map[string]int{"keep-alive": 200, "X-Plan": 429, "close, x-plan": 429} {
 		_, r := rawBytes(t, u, "GET / HTTP/1.1\r\nHost: a\r\nX-Plan: gold\r\nConnection: "+conn+"\r\n\r\n")

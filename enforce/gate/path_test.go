@@ -7,10 +7,11 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 func pathRule(pattern, class string, cost int64) gate.Rule {
-	return gate.Rule{Match: gate.Match{Path: pattern}, Target: gate.Target{Budget: "origin", Class: class, Cost: cost}}
+	return gate.Rule{Match: matchspec.Match{Path: pattern}, Target: gate.Target{Budget: "origin", Class: class, Cost: cost}}
 }
 
 // billed sends a forward-auth check for a path, and returns the amounts charged to the classes high

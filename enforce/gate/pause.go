@@ -107,6 +107,3 @@ func (c *call) refusedBy(request *http.Request) (r httpserver.Refusal) {
 	}
 	return r
 }
-
-// PausedConnections returns the number of connections that are paused because of Limits.Refusals.
-func (s *Server) PausedConnections() int64 { return s.server.Counts().Paused }

@@ -18,7 +18,9 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/httpserver"
 	"github.com/subak-io/subak/internal/base/fastpath/fastpathtest"
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/base/memnet"
 )
 
@@ -27,7 +29,7 @@ import (
 type site struct {
 	t      *testing.T
 	gate   *gate.Gate
-	server *gate.Server
+	server *httpserver.Server
 	socket *pipes
 	log    bytes.Buffer // read it after synctest.Wait
 	latest net.Conn     // the socket of the latest call of connect
@@ -58,9 +60,9 @@ func withSite(t *testing.T, cfg gate.Config, test func(*site)) {
 		cfg.OnUnknown = gate.UnknownDeny
 		cfg.RetryBy = gate.RetryOff
 		cfg.Rules = []gate.Rule{
-			{Match: gate.Match{Path: "/busy"}, Allow: true},
-			{Match: gate.Match{Path: "/queued"}, Target: gate.Target{Budget: "origin", Class: "low", Cost: 50}, Wait: time.Minute},
-			{Match: gate.Match{Path: "/limited"}, Target: gate.Target{Budget: "origin", Class: "low"}},
+			{Match: matchspec.Match{Path: "/busy"}, Allow: true},
+			{Match: matchspec.Match{Path: "/queued"}, Target: gate.Target{Budget: "origin", Class: "low", Cost: 50}, Wait: time.Minute},
+			{Match: matchspec.Match{Path: "/limited"}, Target: gate.Target{Budget: "origin", Class: "low"}},
 		}
 		s := &site{t: t, socket: newPipes()}
 		var err error
@@ -332,8 +334,8 @@ func TestRefusalsOfAnUntrustedProxyAreNoticed(t *testing.T) {
 			statusOn(s.t.Context(), c, "/denied", "X-Forwarded-For", fmt.Sprint("192.0.2.", i))
 		}
 		synctest.Wait()
-		if !strings.Contains(s.gate.UntrustedProxy(), "trusted_peers") {
-			t.Errorf("got the warning %q", s.gate.UntrustedProxy())
+		if !strings.Contains(untrustedProxy(s.gate), "trusted_peers") {
+			t.Errorf("got the warning %q", untrustedProxy(s.gate))
 		}
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/enforce/route"
 )
 
@@ -97,7 +98,7 @@ func newProviders(t *testing.T, setup string, names ...string) *providers {
 	}
 	if setup == "steering" {
 		p.table = route.NewTable(names, capacities)
-		cfg.Steering = &gate.Steering{Table: p.table}
+		cfg.Steering = &proxy.Steering{Table: p.table}
 	}
 	deps := p.deps()
 	deps.Transport, deps.Log = p, slog.New(slog.NewTextHandler(&p.logged, nil))

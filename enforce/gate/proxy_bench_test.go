@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 // bare starts a minimal backend that responds to every request with the same bytes.
@@ -145,8 +146,8 @@ func BenchmarkProxy(b *testing.B) {
 			g := w.gate(gate.Config{
 				Backends: to(backend),
 				Rules: []gate.Rule{
-					{Match: gate.Match{Methods: []string{"POST"}, Path: "/api/*"}, Target: gate.Target{Budget: "origin", Class: "high"}},
-					{Match: gate.Match{Path: "/admin/*"}, Target: gate.Target{Budget: "origin", Class: "high"}},
+					{Match: matchspec.Match{Methods: []string{"POST"}, Path: "/api/*"}, Target: gate.Target{Budget: "origin", Class: "high"}},
+					{Match: matchspec.Match{Path: "/admin/*"}, Target: gate.Target{Budget: "origin", Class: "high"}},
 				},
 			})
 			untuned := httputil.NewSingleHostReverseProxy(backend)

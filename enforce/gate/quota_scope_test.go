@@ -11,6 +11,7 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/adapt"
 	"github.com/subak-io/subak/internal/adapt/adapttest"
+	"github.com/subak-io/subak/internal/base/fault"
 )
 
 // callersBy lists ways in which a backend may tell its callers apart for per-caller quotas. The
@@ -121,7 +122,7 @@ func TestTheQuotasOfSomeCallersTakeNoBackendFromTheOthers(t *testing.T) {
 				send(2, "light")
 			}
 			send(12, heavy...)
-			if faults := g.BackendFaults(); len(faults) > 0 {
+			if faults := fault.Strings(g.Faults()); len(faults) > 0 {
 				t.Errorf("%d callers by %s: %v", len(heavy), by, faults)
 			}
 			wantHits(t, fmt.Sprint(len(heavy), " callers by ", by), send(20, "light"), "a:10 b:10")

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 )
 
@@ -28,12 +29,12 @@ var (
 
 // addQuotaBeside adds the gate's quota headers to a backend's response, unless the backend has
 // refused the request or reports a tighter limit.
-func addQuotaBeside(h http.Header, status int, fields HeaderMode, binding *keyapi.Result) {
+func addQuotaBeside(h http.Header, status int, fields answer.Fields, binding *keyapi.Result) {
 	theirs := readRemainder(h)
 	yields := refusedByLimit(h, status) || theirs.tighterThan(binding)
 	policy, list := h["Ratelimit-Policy"], h["Ratelimit"]
 	switch {
-	case fields == HeadersIETF && theirs.named: // the list format names each limit, so include both, the tighter one first
+	case fields == answer.IETF && theirs.named: // the list format names each limit, so include both, the tighter one first
 		binding.Answers.Tell(h, fields, binding.Limit)
 		h["Ratelimit-Policy"], h["Ratelimit"] = inOrder(h["Ratelimit-Policy"], policy, yields), inOrder(h["Ratelimit"], list, yields)
 	case !yields:
@@ -66,9 +67,9 @@ func inOrder(ours, theirs []string, theirsFirst bool) []string {
 	return append(ours[:len(ours):len(ours)], theirs...)
 }
 
-func removeFamily(h http.Header, fields HeaderMode) {
+func removeFamily(h http.Header, fields answer.Fields) {
 	family := draftFamily
-	if fields == HeadersX {
+	if fields == answer.X {
 		family = xFamily
 	}
 	for _, name := range family {

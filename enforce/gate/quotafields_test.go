@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 )
@@ -34,31 +35,31 @@ func TestTheTighterOfTwoSetsOfQuotaFieldsIsKeptWhole(t *testing.T) {
 		w.WriteHeader(status)
 	})))
 	for _, row := range []struct {
-		mode       gate.HeaderMode
+		mode       answer.Fields
 		status     int
 		sent, want string
 	}{
-		{gate.HeadersX, 429, "X-Ratelimit-Limit: 10|X-Ratelimit-Remaining: 0|X-Ratelimit-Reset: 30|Retry-After: 30", theirs},
-		{gate.HeadersX, 200, "X-Ratelimit-Limit: 10|X-Ratelimit-Remaining: 3.0", theirs},
-		{gate.HeadersX, 200, "X-Ratelimit-Remaining: 99|X-Ratelimit-Reset: " + in(time.Hour), theirs},
-		{gate.HeadersX, 200, "X-Ratelimit-Remaining: 99|X-Ratelimit-Reset: " + in(time.Second), ourX},
-		{gate.HeadersX, 200, looseX, ourX},
-		{gate.HeadersX, 200, "X-Ratelimit-Remaining: -1|X-Ratelimit-Used: 7", ourX},
-		{gate.HeadersX, 200, "X-Ratelimit-Remaining: NaN", ourX},
-		{gate.HeadersX, 200, "X-Rate-Limit-Remaining: 2", theirs},
-		{gate.HeadersX, 200, `Ratelimit: "b";r=2;t=9`, theirs},
-		{gate.HeadersX, 200, manyTokens, ourX + "|" + manyTokens},
-		{gate.HeadersX, 200, "Anthropic-Ratelimit-Tokens-Remaining: 0", theirs},
-		{gate.HeadersX, 429, "Retry-After: 5", theirs},
-		{gate.HeadersX, 503, "Retry-After: 5", theirs},
-		{gate.HeadersX, 202, "Retry-After: 5", ourX + "|Retry-After: 5"},
-		{gate.HeadersDraft03, 200, "Ratelimit-Limit: 10;w=21600|Ratelimit-Remaining: 7;w=21600", theirs},
-		{gate.HeadersDraft03, 200, "Ratelimit-Policy: 500;w=9|Ratelimit-Limit: 500|Ratelimit-Remaining: 400", ourTriple},
-		{gate.HeadersIETF, 429, "X-Ratelimit-Remaining: 0", theirs},
-		{gate.HeadersIETF, 200, looseX, ourList + "|" + looseX},
-		{gate.HeadersIETF, 200, "Ratelimit-Policy: 9;w=9|Ratelimit: limit=9, remaining=5, reset=9", theirs},
-		{gate.HeadersIETF, 200, "Ratelimit-Policy: 900;w=9|Ratelimit: limit=900, remaining=500, reset=9", ourList},
-		{gate.HeadersIETF, 200, `Ratelimit: "b";r=500;t=9, "c";r=1;t=9`, `Ratelimit-Policy: "per-key";q=100;w=60|Ratelimit: "b";r=500;t=9, "c";r=1;t=9, "per-key";r=99;t=60`},
+		{answer.X, 429, "X-Ratelimit-Limit: 10|X-Ratelimit-Remaining: 0|X-Ratelimit-Reset: 30|Retry-After: 30", theirs},
+		{answer.X, 200, "X-Ratelimit-Limit: 10|X-Ratelimit-Remaining: 3.0", theirs},
+		{answer.X, 200, "X-Ratelimit-Remaining: 99|X-Ratelimit-Reset: " + in(time.Hour), theirs},
+		{answer.X, 200, "X-Ratelimit-Remaining: 99|X-Ratelimit-Reset: " + in(time.Second), ourX},
+		{answer.X, 200, looseX, ourX},
+		{answer.X, 200, "X-Ratelimit-Remaining: -1|X-Ratelimit-Used: 7", ourX},
+		{answer.X, 200, "X-Ratelimit-Remaining: NaN", ourX},
+		{answer.X, 200, "X-Rate-Limit-Remaining: 2", theirs},
+		{answer.X, 200, `Ratelimit: "b";r=2;t=9`, theirs},
+		{answer.X, 200, manyTokens, ourX + "|" + manyTokens},
+		{answer.X, 200, "Anthropic-Ratelimit-Tokens-Remaining: 0", theirs},
+		{answer.X, 429, "Retry-After: 5", theirs},
+		{answer.X, 503, "Retry-After: 5", theirs},
+		{answer.X, 202, "Retry-After: 5", ourX + "|Retry-After: 5"},
+		{answer.Draft03, 200, "Ratelimit-Limit: 10;w=21600|Ratelimit-Remaining: 7;w=21600", theirs},
+		{answer.Draft03, 200, "Ratelimit-Policy: 500;w=9|Ratelimit-Limit: 500|Ratelimit-Remaining: 400", ourTriple},
+		{answer.IETF, 429, "X-Ratelimit-Remaining: 0", theirs},
+		{answer.IETF, 200, looseX, ourList + "|" + looseX},
+		{answer.IETF, 200, "Ratelimit-Policy: 9;w=9|Ratelimit: limit=9, remaining=5, reset=9", theirs},
+		{answer.IETF, 200, "Ratelimit-Policy: 900;w=9|Ratelimit: limit=900, remaining=500, reset=9", ourList},
+		{answer.IETF, 200, `Ratelimit: "b";r=500;t=9, "c";r=1;t=9`, `Ratelimit-Policy: "per-key";q=100;w=60|Ratelimit: "b";r=500;t=9, "c";r=1;t=9, "per-key";r=99;t=60`},
 	} {
 		w := newFixture(t, 2, 100_000)
 		deps := w.deps()

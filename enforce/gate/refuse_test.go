@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/gate"
 )
 
@@ -109,25 +110,25 @@ func TestHeaderModes(t *testing.T) {
 		"X-RateLimit-Limit", "X-RateLimit-Remaining", "X-RateLimit-Reset",
 	}
 	for _, tc := range []struct {
-		mode              gate.HeaderMode
+		mode              answer.Fields
 		admitted, refused map[string]string
 	}{
 		{
-			gate.HeadersIETF,
+			answer.IETF,
 			map[string]string{"RateLimit": `"origin/low";r=1;t=1`, "RateLimit-Policy": `"origin/low";q=2;w=1`},
 			map[string]string{"RateLimit": `"origin/low";r=0;t=1`, "RateLimit-Policy": `"origin/low";q=2;w=1`},
 		},
 		{
-			gate.HeadersDraft03,
+			answer.Draft03,
 			map[string]string{"RateLimit-Limit": "2", "RateLimit-Remaining": "1", "RateLimit-Reset": "1"},
 			map[string]string{"RateLimit-Limit": "2", "RateLimit-Remaining": "0", "RateLimit-Reset": "1"},
 		},
 		{
-			gate.HeadersX,
+			answer.X,
 			map[string]string{"X-RateLimit-Limit": "2", "X-RateLimit-Remaining": "1", "X-RateLimit-Reset": "1"},
 			map[string]string{"X-RateLimit-Limit": "2", "X-RateLimit-Remaining": "0", "X-RateLimit-Reset": "1"},
 		},
-		{gate.HeadersOff, nil, nil},
+		{answer.Off, nil, nil},
 	} {
 		w := newFixture(t, 10, 2)
 		u := serve(t, w.gate(gate.Config{Backends: to(serve(t, http.HandlerFunc(echo))), Headers: tc.mode}))

@@ -15,9 +15,12 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/bucket"
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/enforce/shed"
 )
 
@@ -133,7 +136,7 @@ func TestARepeatIsKnownAcrossARenewal(t *testing.T) {
 func TestOnlyTheNewestGateThatServesSetsTheSeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, 1000, 1000)
-		cfg := gate.Config{Concurrency: gate.Concurrency{PerTenant: 1}, Tenant: gate.TenantSource{Header: "X-Team"}}
+		cfg := gate.Config{Concurrency: proxy.Concurrency{PerTenant: 1}, Tenant: charging.TenantSource{Header: "X-Team"}}
 		old := w.bubbleGate(&cfg, func(*http.Request) (time.Duration, error) { time.Sleep(time.Second); return 0, nil })
 		cfg.Concurrency.PerTenant = 3
 		g := w.replace(old, cfg)
@@ -175,8 +178,8 @@ func TestRequestsUnderWayFollowTheirLimiterToItsSuccessor(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newFixture(t, 10_000, 10_000)
 			g := w.bubbleGate(&gate.Config{
-				Charges: tc.charges, Headers: gate.HeadersX, Tenant: gate.TenantSource{Client: true},
-				Concurrency: gate.Concurrency{PerTenant: 1, Queue: 1, QueueTimeout: time.Minute},
+				Charges: tc.charges, Headers: answer.X, Tenant: charging.TenantSource{Client: true},
+				Concurrency: proxy.Concurrency{PerTenant: 1, Queue: 1, QueueTimeout: time.Minute},
 			}, func(*http.Request) (time.Duration, error) { return time.Second, nil })
 			var clients sync.WaitGroup
 			first, second := httptest.NewRecorder(), httptest.NewRecorder()
@@ -205,7 +208,7 @@ func TestRequestsUnderWayFollowTheirLimiterToItsSuccessor(t *testing.T) {
 // old timestamp understates its tokens by the amount that has overflowed since then.
 func TestASlowResponseReportsTheCurrentQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newFixture(t, 100, 100).bubbleGate(&gate.Config{Headers: gate.HeadersX}, func(*http.Request) (time.Duration, error) { return time.Minute, nil })
+		g := newFixture(t, 100, 100).bubbleGate(&gate.Config{Headers: answer.X}, func(*http.Request) (time.Duration, error) { return time.Minute, nil })
 		var other sync.WaitGroup
 		defer other.Wait()
 		other.Go(func() { time.Sleep(30 * time.Second); statusFor(g, "/", "") })

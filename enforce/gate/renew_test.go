@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 func TestARenewedGateServesTheNewRulesAndGoesOnCounting(t *testing.T) {
@@ -13,7 +14,7 @@ func TestARenewedGateServesTheNewRulesAndGoesOnCounting(t *testing.T) {
 	cfg := gate.Config{Name: "edge", Backends: to(serve(t, http.HandlerFunc(echo))), Default: gate.Target{Budget: "origin", Class: "low"}}
 	old := w.gate(cfg)
 	send(t, "GET", serve(t, old), "/pay")
-	cfg.Rules = []gate.Rule{{Match: gate.Match{Path: "/pay"}, Target: gate.Target{Budget: "origin", Class: "high"}}}
+	cfg.Rules = []gate.Rule{{Match: matchspec.Match{Path: "/pay"}, Target: gate.Target{Budget: "origin", Class: "high"}}}
 	g, err := old.Renew(cfg, w.limits)
 	if err != nil {
 		t.Fatal(err)
@@ -57,7 +58,7 @@ func TestARuleWhoseBudgetIsMissingFollowsOnUnknown(t *testing.T) {
 		g, err := gate.New(gate.Config{
 			Name: "edge", Backends: to(serve(t, http.HandlerFunc(echo))), OnUnknown: tc.on,
 			Default: gate.Target{Budget: tc.gone, Class: "low"},
-			Rules:   []gate.Rule{{Match: gate.Match{Path: "/pay"}, Target: gate.Target{Budget: "other", Class: "high"}}},
+			Rules:   []gate.Rule{{Match: matchspec.Match{Path: "/pay"}, Target: gate.Target{Budget: "other", Class: "high"}}},
 		}, deps)
 		if err != nil {
 			t.Fatal(err)

@@ -81,7 +81,7 @@ func (rs *responder) addRelayedHeaders(h http.Header, r *http.Request, res *http
 // whose headers are already in h, or nil. now must be recent: a bucket that is read with an old
 // timestamp reports fewer tokens than it has.
 func (rs *responder) addQuota(h http.Header, res *http.Response, c *call, now int64) {
-	if rs.cfg.Headers == HeadersOff {
+	if rs.cfg.Headers == answer.Off {
 		return
 	}
 	switch binding := c.binding(now); {

@@ -4,11 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/match"
 )
@@ -140,7 +139,7 @@ func (s *ruleSet) compileRules() error {
 			errs = append(errs, fmt.Errorf("rules[%d]: %w", i, err))
 		}
 		s.readsMethods = s.readsMethods || len(r.Match.Methods) > 0
-		patterns[i] = match.Compile(r.Match.spec())
+		patterns[i] = match.Compile(r.Match)
 		s.charges = append(s.charges, charges)
 	}
 	if s.cfg.OnUnknown == UnknownDefault {
@@ -170,7 +169,7 @@ func (s *ruleSet) chargesOf(r Rule) ([]charging.Charge, error) {
 	}
 	if r.Target.Budget == "" && !haveBudgets(s.cfg.backendsOf(&r)) {
 		// A rule that only chooses backends, a wait or a tenant needs no budget. Any other rule does.
-		hasOtherPurpose := len(r.Backends) > 0 || r.Wait != 0 || r.Tenant != (TenantSource{})
+		hasOtherPurpose := len(r.Backends) > 0 || r.Wait != 0 || r.Tenant != (charging.TenantSource{})
 		if r.Target.Class != "" || !hasOtherPurpose {
 			_, err := s.class(r.Target)
 			return nil, err
@@ -193,8 +192,8 @@ func (s *ruleSet) chargesOf(r Rule) ([]charging.Charge, error) {
 
 // compileCharges returns the charge for target, unless target is zero, followed by the charges for
 // others. It returns nil only if one of the budgets is missing.
-func (s *ruleSet) compileCharges(target Target, others []Charge, tenant TenantSource) ([]charging.Charge, error) {
-	first := charging.Charge{Cost: max(target.Cost, 1), Tenant: tenant.canonical()}
+func (s *ruleSet) compileCharges(target Target, others []Charge, tenant charging.TenantSource) ([]charging.Charge, error) {
+	first := charging.Charge{Cost: max(target.Cost, 1), Tenant: tenant.Canonical()}
 	if target.Budget != "" {
 		var err error
 		if first.To, err = s.class(target); first.To == nil {
@@ -237,11 +236,4 @@ func (s *ruleSet) class(t Target) (*charging.Class, error) {
 		return nil, fmt.Errorf("no class %q in budget %q", t.Class, t.Budget)
 	}
 	return s.biller.Class(t.Budget, t.Class, limiter, index), nil
-}
-
-func (t TenantSource) canonical() charging.TenantSource {
-	t.Header = http.CanonicalHeaderKey(t.Header)
-	t.Key = http.CanonicalHeaderKey(t.Key)
-	t.Priority = http.CanonicalHeaderKey(t.Priority)
-	return charging.TenantSource(t)
 }

@@ -22,11 +22,13 @@ import (
 	"golang.org/x/net/http2"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/httpserver"
+	"github.com/subak-io/subak/enforce/tlsfiles"
 )
 
 // certificate writes certificate and key files for 127.0.0.1, and returns them with a pool that
 // trusts the certificate.
-func certificate(t testing.TB) (*gate.TLS, *x509.CertPool) {
+func certificate(t testing.TB) (*tlsfiles.Config, *x509.CertPool) {
 	t.Helper()
 	srv := httptest.NewTLSServer(nil)
 	defer srv.Close()
@@ -35,7 +37,7 @@ func certificate(t testing.TB) (*gate.TLS, *x509.CertPool) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files := &gate.TLS{CertFile: filepath.Join(t.TempDir(), "cert"), KeyFile: filepath.Join(t.TempDir(), "key")}
+	files := &tlsfiles.Config{CertFile: filepath.Join(t.TempDir(), "cert"), KeyFile: filepath.Join(t.TempDir(), "key")}
 	for name, b := range map[string]*pem.Block{
 		files.CertFile: {Type: "CERTIFICATE", Bytes: pair.Certificate[0]}, files.KeyFile: {Type: "PRIVATE KEY", Bytes: key},
 	} {
@@ -168,7 +170,7 @@ func TestACertificateIsReplacedUnderLoad(t *testing.T) {
 }
 
 func TestABadConfigurationMakesNoServer(t *testing.T) {
-	for _, cfg := range []gate.Config{{TLS: &gate.TLS{}}, {Limits: gate.Limits{InFlight: -1}}, {TLS: &gate.TLS{CertFile: "/none", KeyFile: "/none"}}} {
+	for _, cfg := range []gate.Config{{TLS: &tlsfiles.Config{}}, {Limits: gate.Limits{InFlight: -1}}, {TLS: &tlsfiles.Config{CertFile: "/none", KeyFile: "/none"}}} {
 		if _, err := gate.NewServer(cfg, nil, nil); err == nil {
 			t.Errorf("%+v: no error", cfg)
 		}
@@ -278,7 +280,7 @@ func TestShutdownIsBoundedAndCloseCutsTheRestOff(t *testing.T) {
 }
 
 // webSocket opens a WebSocket through a gate whose backend is h.
-func webSocket(t *testing.T, h http.Handler) (c net.Conn, r *bufio.Reader, srv *gate.Server) {
+func webSocket(t *testing.T, h http.Handler) (c net.Conn, r *bufio.Reader, srv *httpserver.Server) {
 	w := newFixture(t, 10, 10)
 	cfg := gate.Config{Name: "edge", Backends: to(serve(t, h))}
 	u, srv := serveWith(t, cfg, w.gate(cfg))

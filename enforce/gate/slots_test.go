@@ -14,6 +14,8 @@ import (
 
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/base/capacity"
+	"github.com/subak-io/subak/internal/base/fault"
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 	"github.com/subak-io/subak/internal/keylimit/policy"
@@ -50,7 +52,7 @@ func (n *stalledNode) listener(limits gate.Limits) *gate.Gate {
 	deps.Keys = n.keys
 	g, err := gate.New(gate.Config{
 		Name: "edge", Backends: n.backends, Limits: limits, Default: gate.Target{Budget: "origin", Class: "low"}, ResponseTimeout: -1, Wait: n.wait,
-		Rules: []gate.Rule{{Match: gate.Match{Path: "/high"}, Target: gate.Target{Budget: "origin", Class: "high"}}},
+		Rules: []gate.Rule{{Match: matchspec.Match{Path: "/high"}, Target: gate.Target{Budget: "origin", Class: "high"}}},
 	}, deps)
 	if err != nil {
 		n.t.Fatal(err)
@@ -89,22 +91,22 @@ func TestStalledRequestsLeaveRoomForHigherClassesAndOtherListeners(t *testing.T)
 	if got := n.counts(1).Offered; got != 45 {
 		t.Errorf("%d requests of the low class were charged", got)
 	}
-	if faults := g.BackendFaults(); len(faults) != 1 || !strings.Contains(faults[0], "limits.in_flight") {
+	if faults := fault.Strings(g.Faults()); len(faults) != 1 || !strings.Contains(faults[0], "limits.in_flight") {
 		t.Errorf("faults: %q", faults)
 	}
 	n.leave()
 	n.clients.Wait()
 	n.now.Add(int64(time.Minute))
-	if n.slots.Taken() != 0 || len(g.BackendFaults()) != 0 {
-		t.Errorf("afterwards, %d slots are taken, and the faults are %q", n.slots.Taken(), g.BackendFaults())
+	if n.slots.Taken() != 0 || len(fault.Strings(g.Faults())) != 0 {
+		t.Errorf("afterwards, %d slots are taken, and the faults are %q", n.slots.Taken(), fault.Strings(g.Faults()))
 	}
 }
 
 func TestAConfiguredLimitOnRequestsInFlightReplacesTheDefault(t *testing.T) {
 	n := newStalledNode(t)
 	g := n.listener(gate.Limits{InFlight: 100})
-	if got := n.fill(g, "/low"); got != 100 || len(g.BackendFaults()) != 0 {
-		t.Errorf("%d requests are in flight, and the faults are %q", got, g.BackendFaults())
+	if got := n.fill(g, "/low"); got != 100 || len(fault.Strings(g.Faults())) != 0 {
+		t.Errorf("%d requests are in flight, and the faults are %q", got, fault.Strings(g.Faults()))
 	}
 }
 
@@ -124,7 +126,7 @@ func TestAStalledDomainLeavesRoomForOtherDomains(t *testing.T) {
 		g := n.listener(limits)
 		for round := range 2 { // the second shows that the slots were released
 			first := n.fill(g, "http://www.a.example/high")
-			if faults := g.BackendFaults(); round == 0 && (len(faults) != 1 || !strings.Contains(faults[0], "*.a.example")) {
+			if faults := fault.Strings(g.Faults()); round == 0 && (len(faults) != 1 || !strings.Contains(faults[0], "*.a.example")) {
 				t.Errorf("%+v: faults: %q", limits, faults)
 			}
 			if n.refusal.Header().Get("Connection") != "close" {

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/http2"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 // recordingBackend records the raw request line, Host and body of every request.
@@ -89,8 +90,8 @@ func guardedGate(t *testing.T) (*fixture, *recordingBackend, *url.URL) {
 	g := w.gate(gate.Config{
 		Backends: to(b.serve(t)),
 		Rules: []gate.Rule{
-			{Match: gate.Match{Path: "/admin*"}, Target: gate.Target{Budget: "origin", Class: "high"}},
-			{Match: gate.Match{Host: "secret.example"}, Target: gate.Target{Budget: "origin", Class: "high"}},
+			{Match: matchspec.Match{Path: "/admin*"}, Target: gate.Target{Budget: "origin", Class: "high"}},
+			{Match: matchspec.Match{Host: "secret.example"}, Target: gate.Target{Budget: "origin", Class: "high"}},
 		},
 	})
 	return w, b, serve(t, g)

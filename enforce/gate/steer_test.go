@@ -20,6 +20,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/orca"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/enforce/route"
 )
 
@@ -31,13 +32,13 @@ type twoSites struct {
 	proxy            *gate.Gate
 }
 
-func newTwoSites(t *testing.T, sticky gate.Sticky) *twoSites {
+func newTwoSites(t *testing.T, sticky proxy.Sticky) *twoSites {
 	s := &twoSites{fixture: newFixture(t, 1e4, 1e4), status: map[string]int{"a": 200, "b": 200}, table: route.NewTable([]string{"a", "b"}, []float64{100, 100})}
 	deps := s.deps()
 	deps.Transport = s
 	var err error
 	s.proxy, err = gate.New(gate.Config{
-		Name: "edge", Default: gate.Target{Budget: "origin", Class: "low"}, Steering: &gate.Steering{Table: s.table, Sticky: sticky},
+		Name: "edge", Default: gate.Target{Budget: "origin", Class: "low"}, Steering: &proxy.Steering{Table: s.table, Sticky: sticky},
 		Backends: to(&url.URL{Scheme: "http", Host: "a"}, &url.URL{Scheme: "http", Host: "b"}),
 	}, deps)
 	if err != nil {
@@ -70,7 +71,7 @@ func (s *twoSites) burst(n int) string {
 }
 
 func TestSteeringEjectsAndReadmitsBackends(t *testing.T) {
-	s := newTwoSites(t, gate.Sticky{})
+	s := newTwoSites(t, proxy.Sticky{})
 	step := func(what string, n int, want string) {
 		t.Helper()
 		if got := s.burst(n); got != want {
@@ -92,7 +93,7 @@ func TestSteeringEjectsAndReadmitsBackends(t *testing.T) {
 }
 
 func TestStickyRequestsStayWithOneBackend(t *testing.T) {
-	for sticky, want := range map[gate.Sticky]int{{Header: "x-session"}: 1, {Header: "host"}: 1, {Cookie: "session"}: 1, {Client: true}: 1, {Cookie: "other"}: 2, {Cookie: "absent"}: 2} {
+	for sticky, want := range map[proxy.Sticky]int{{Header: "x-session"}: 1, {Header: "host"}: 1, {Cookie: "session"}: 1, {Client: true}: 1, {Cookie: "other"}: 2, {Cookie: "absent"}: 2} {
 		s := newTwoSites(t, sticky)
 		got := s.burst(20)
 		if len(s.attempts) != want {
@@ -116,7 +117,7 @@ func TestTheLoadReportOfARealGRPCServerIsReadAndRemoved(t *testing.T) {
 	defer server.Stop()
 	table := route.NewTable([]string{"a"}, []float64{100})
 	proxy := serve(t, newFixture(t, 10, 10).gate(gate.Config{
-		Backends: to(&url.URL{Scheme: "h2c", Host: ln.Addr().String()}), Steering: &gate.Steering{Table: table, Metric: orca.Auto},
+		Backends: to(&url.URL{Scheme: "h2c", Host: ln.Addr().String()}), Steering: &proxy.Steering{Table: table, Metric: orca.Auto},
 	}))
 	conn, err := grpc.NewClient(proxy.Host, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/httpserver"
 	"github.com/subak-io/subak/internal/base/memnet"
 )
 
@@ -41,7 +42,7 @@ func servePipes(t *testing.T, h http.Handler) *pipes {
 	return l
 }
 
-func servePipesWith(t *testing.T, cfg gate.Config, h http.Handler) (*pipes, *gate.Server) {
+func servePipesWith(t *testing.T, cfg gate.Config, h http.Handler) (*pipes, *httpserver.Server) {
 	srv, err := newServer(t, cfg, likeGate{h})
 	if err != nil {
 		t.Fatal(err)

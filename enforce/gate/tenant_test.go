@@ -12,7 +12,9 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/bucket"
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 // tenantFixture returns a fixture whose class low has 100/s and limits each tenant to a tenth of
@@ -57,9 +59,9 @@ func TestOneTenantAloneCannotSpendTheClassAndIsToldWhenToComeBack(t *testing.T) 
 		t.Run(tc.name, func(t *testing.T) {
 			w := tenantFixture(t)
 			g := w.gate(gate.Config{
-				Backends: to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204) }))), TrustedPeers: prefixes("10.0.0.0/8"), Tenant: gate.TenantSource{Header: "x-key"},
+				Backends: to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204) }))), TrustedPeers: prefixes("10.0.0.0/8"), Tenant: charging.TenantSource{Header: "x-key"},
 				Rules: []gate.Rule{{
-					Match: gate.Match{Path: "/by-address"}, Target: gate.Target{Budget: "origin", Class: "low"}, Tenant: gate.TenantSource{Client: true},
+					Match: matchspec.Match{Path: "/by-address"}, Target: gate.Target{Budget: "origin", Class: "low"}, Tenant: charging.TenantSource{Client: true},
 				}},
 			})
 			flood := func(i int) *httptest.ResponseRecorder {
@@ -103,7 +105,7 @@ func TestOneTenantAloneCannotSpendTheClassAndIsToldWhenToComeBack(t *testing.T) 
 }
 
 func TestTwoSourcesOfOneTenantAreAnError(t *testing.T) {
-	both := gate.TenantSource{Header: "X-Key", Client: true}
+	both := charging.TenantSource{Header: "X-Key", Client: true}
 	cfg := gate.Config{Check: gate.Check{Enabled: true}, Tenant: both, Rules: []gate.Rule{{Tenant: both}}}
 	err := cfg.Validate()
 	for _, want := range []string{"\ntenant: set either", "\nrules[0].tenant: set either"} {

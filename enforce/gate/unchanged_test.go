@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
@@ -76,7 +77,7 @@ func TestAPathThatNothingReadsReachesTheBackendUnchanged(t *testing.T) {
 	for _, scheme := range []string{"http", "h2c"} {
 		backend := serve(t, http.HandlerFunc(echo))
 		backend.Scheme = scheme
-		other := gate.Rule{Match: gate.Match{Host: "b", Path: "/login"}, Allow: true}
+		other := gate.Rule{Match: matchspec.Match{Host: "b", Path: "/login"}, Allow: true}
 		w := newFixture(t, 100, 100)
 		u := serve(t, w.gate(gate.Config{Backends: to(backend), Rules: []gate.Rule{other}}))
 		for _, target := range ambiguousTargets() {

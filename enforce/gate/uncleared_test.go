@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
@@ -56,7 +57,7 @@ func TestALimitForClearedRequestsHoldsUnlessItOnlyProtectsAKeysClass(t *testing.
 	small.Burst = 5
 	small.Default.Amounts[0].Period = time.Minute
 	blocked.Default = policy.Allowed{Blocked: true}
-	byBudget := []gate.Rule{{Match: gate.Match{Cleared: new(true)}, Target: gate.Target{Budget: "origin", Class: "low"}}}
+	byBudget := []gate.Rule{{Match: matchspec.Match{Cleared: new(true)}, Target: gate.Target{Budget: "origin", Class: "low"}}}
 	for name, c := range map[string]struct {
 		rules []gate.Rule
 		limit policy.Limit

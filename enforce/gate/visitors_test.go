@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/edge/clearance"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
@@ -173,7 +174,7 @@ func TestABackendGetsNoneOfSubaksCookies(t *testing.T) {
 }
 
 func TestWithoutHeadersARefusalNamesNoAmount(t *testing.T) {
-	e := newWebEdge(newFixture(t, 100, 100), gate.Config{Headers: gate.HeadersOff}, keylimittest.Limit(1, policy.Source{From: policy.Host}))
+	e := newWebEdge(newFixture(t, 100, 100), gate.Config{Headers: answer.Off}, keylimittest.Limit(1, policy.Source{From: policy.Host}))
 	e.get("/")
 	a := e.get("/")
 	wantStatus(t, a, 429)

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
@@ -139,7 +140,7 @@ func TestACallerThatHangsUpLeavesTheQueueWithoutAToken(t *testing.T) {
 }
 
 func TestACallerThatHangsUpWhileItWaitsForASlotIsNotSent(t *testing.T) {
-	p := newEmptyProxyWith(t, gate.Config{Concurrency: gate.Concurrency{PerBackend: 1, Queue: 1, QueueTimeout: time.Minute}}, false)
+	p := newEmptyProxyWith(t, gate.Config{Concurrency: proxy.Concurrency{PerBackend: 1, Queue: 1, QueueTimeout: time.Minute}}, false)
 	p.refill()
 	const head = "POST / HTTP/1.1\r\nHost: a\r\n"
 	p.paused.Lock()

@@ -19,9 +19,11 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 	"github.com/subak-io/subak/internal/keylimit/policy"
@@ -111,7 +113,7 @@ func TestABatchWaitsInOrderAtTheFullRateWhileASmallTeamPasses(t *testing.T) {
 		"a fair class":  {enforce.LimiterConfig{Burst: time.Second, Fair: []*tenant.FairConfig{{}}}, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := newWaitingGate(t, tc.limiter, gate.Config{Wait: 2 * time.Minute, Limits: gate.Limits{InFlight: 5}, Concurrency: gate.Concurrency{PerTenant: 2}})
+			p := newWaitingGate(t, tc.limiter, gate.Config{Wait: 2 * time.Minute, Limits: gate.Limits{InFlight: 5}, Concurrency: proxy.Concurrency{PerTenant: 2}})
 			p.batch(t, numbered(0, 400), http.StatusOK)
 			if n := metric(t, collector(p.Gate), "budget_gate_requests_waiting"); n != 400 {
 				t.Errorf("%s: the gauge says %v", name, n)
@@ -141,7 +143,7 @@ func TestABatchWaitsInOrderAtTheFullRateWhileASmallTeamPasses(t *testing.T) {
 func TestAWaitEndsWithItsTimeOrItsClientAndARuleHasItsOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rule := func(path string, wait time.Duration) gate.Rule {
-			return gate.Rule{Match: gate.Match{Path: path}, Target: gate.Target{Budget: "origin", Class: "all"}, Wait: wait}
+			return gate.Rule{Match: matchspec.Match{Path: path}, Target: gate.Target{Budget: "origin", Class: "all"}, Wait: wait}
 		}
 		p := newWaitingGate(t, enforce.LimiterConfig{}, gate.Config{Wait: time.Minute, Rules: []gate.Rule{rule("/chat", -1), rule("/brief", time.Second), rule("/usual", 0)}})
 		p.limiter.Schedule().Set(0, []bucket.Step{{Until: math.MaxInt64, Classes: []allocator.Rate{0}}})

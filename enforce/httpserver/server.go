@@ -36,6 +36,7 @@ import (
 
 // Config describes a server. It has no defaults; the fields are those of gate.Limits.
 type Config struct {
+	Name                       string // labels the listener in metrics
 	HeaderBytes                int
 	Connections                int // 0 means no limit
 	HeaderTimeout, IdleTimeout time.Duration
@@ -71,7 +72,9 @@ const frameMax = 16 << 10
 // would block the requests that could free it.
 const streamsMax, streamWindow = 250, 128 << 10
 
-// Server serves one listener.
+// Server serves one listener: HTTP/1.1, HTTP/2 over TLS and HTTP/2 in clear text with prior
+// knowledge. It enforces the limits of its Config, and refuses HTTP/1 whose framing is
+// ambiguous before anything reads it.
 type Server struct {
 	cfg    Config
 	http   *http.Server
@@ -283,6 +286,19 @@ func (s *Server) Counts() Counts {
 	}
 	return n
 }
+
+// ReloadTLS reloads the certificate files now. After an error the previous ones stay in
+// use. Without TLS it does nothing.
+func (s *Server) ReloadTLS() error {
+	if s.files == nil {
+		return nil
+	}
+	_, err := s.files.Reload()
+	return err
+}
+
+// Name returns the listener's name.
+func (s *Server) Name() string { return s.cfg.Name }
 
 // Files returns the certificate files, or nil without TLS.
 func (s *Server) Files() *tlsfiles.Files { return s.files }

@@ -43,8 +43,10 @@ func Leaving(request context.Context) <-chan struct{} {
 	return leaving
 }
 
-// Shutdown stops accepting connections, notifies the clients, and waits until their connections
-// have closed or ctx ends.
+// Shutdown stops accepting connections and notifies clients, with Connection: close in HTTP/1.1 and
+// GOAWAY in HTTP/2. WebSockets get a close frame (1001, going away) 8 s before ctx's deadline, or
+// immediately if it has none. Shutdown waits for requests in flight. If ctx ends first, it returns
+// ctx's error and leaves the remaining connections to Close.
 func (s *Server) Shutdown(ctx context.Context) error {
 	grace := Grace
 	s.leaving.begin()

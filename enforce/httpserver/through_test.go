@@ -17,6 +17,7 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/httpserver"
 	"github.com/subak-io/subak/enforce/internal/match"
+	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
 // wire is a transport that records each request as a backend would receive it, and responds with
@@ -54,7 +55,7 @@ func FuzzRequestHead(f *testing.F) {
 	high := gate.Target{Budget: "b", Class: "high"}
 	var rules []gate.Rule
 	var compiled []match.Rule
-	for _, m := range []gate.Match{{Path: "/admin*"}, {Host: "secret.example"}, {Headers: map[string]string{"X-Plan": "gold"}}} {
+	for _, m := range []matchspec.Match{{Path: "/admin*"}, {Host: "secret.example"}, {Headers: map[string]string{"X-Plan": "gold"}}} {
 		rules = append(rules, gate.Rule{Match: m, Target: high})
 		compiled = append(compiled, match.Compile(match.Pattern{Path: m.Path, Host: m.Host, Headers: m.Headers}))
 	}

@@ -242,7 +242,7 @@ func TestAMillionKeysStayInTheTableOfAHundredThousand(t *testing.T) {
 	name := make([]byte, 8)
 	take := func(i int) {
 		binary.BigEndian.PutUint64(name, uint64(i))
-		table.Take(HashBytes(seed, name), held)
+		table.Take(Hash(seed, string(name)), held)
 	}
 	for i := range keys {
 		take(i)

@@ -14,9 +14,6 @@ import (
 // set.
 func Hash(seed maphash.Seed, name string) uint64 { return max(maphash.String(seed, name), 2) }
 
-// HashBytes is like Hash for a byte slice, and returns the same key for the same bytes.
-func HashBytes(seed maphash.Seed, name []byte) uint64 { return max(maphash.Bytes(seed, name), 2) }
-
 // HashAddress returns the key of a client's address, or 0 if the address is invalid. Only the first
 // 64 bits of an IPv6 address count, because a site gets at least a /64. A NAT64, 6to4 or Teredo
 // address counts as its embedded IPv4 address. secret is the Hash of "".

@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/wire"

@@ -32,8 +32,8 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	responses "github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/httpserver"
-	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/base/bearer"

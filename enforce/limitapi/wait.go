@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/httpserver"
-	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/waiting"
 	"github.com/subak-io/subak/internal/queue"

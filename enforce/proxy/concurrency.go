@@ -17,10 +17,14 @@ import (
 // rate limit. So a request that is rejected here pays nothing. Also, no request waits for a slot
 // after it was charged, which could release a burst above the rate limit.
 
-// Concurrency is a gate.Concurrency, which explains the fields.
+// Concurrency limits one listener's requests in flight. 0 means no limit.
 type Concurrency struct {
-	PerTenant, PerBackend, Queue int
-	QueueTimeout                 time.Duration
+	PerTenant  int // further requests of the tenant get 429
+	PerBackend int // if all backends are full, requests get 503
+	// Queue is how many requests over these limits may wait for a slot instead of being refused,
+	// each for at most QueueTimeout.
+	Queue        int
+	QueueTimeout time.Duration
 }
 
 // concurrency counts and limits the requests in flight at a listener.

@@ -30,13 +30,19 @@ const (
 	firstProbes = 3
 )
 
-// Probe says how backends are probed; gate.Prober explains the fields.
+// Probe says how backends are probed.
 type Probe struct {
-	Interval   time.Duration
-	Path, Host string
-	Header     http.Header
-	Metric     orca.Metric
-	Always     bool
+	Interval time.Duration
+	// Path is requested with GET. If it is empty, a probe only opens a connection.
+	Path string
+	// Host replaces the backend's own name as Host, and as the server name in TLS.
+	Host string
+	// Header is sent with the request for Path.
+	Header http.Header
+	Metric orca.Metric
+	// Always probes healthy backends too. If it is false, only a failed client request reveals that a
+	// healthy backend has gone down.
+	Always bool
 	// Saw, if set, receives the outcome of each HTTP probe, as a signal of the backends' capacity.
 	Saw func(adapt.Outcome)
 }

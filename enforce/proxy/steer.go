@@ -12,14 +12,19 @@ import (
 	"github.com/subak-io/subak/enforce/route"
 )
 
-// Steering is a gate.Steering, which explains the fields.
+// Steering makes a proxy choose backends by a routing table instead of by their weights.
 type Steering struct {
-	Table  *route.Table
+	// Table lists the backends in the order of Config.Backends. The caller must update the table
+	// with SetPlan, and must probe the backends that the proxy marks as down.
+	Table *route.Table
+	// Sticky identifies the requests that should go to the same backend.
 	Sticky Sticky
+	// Metric selects which value in the backends' load reports represents their utilization.
 	Metric orca.Metric
 }
 
-// Sticky is a gate.Sticky.
+// Sticky selects the part of a request that serves as its affinity key. At most one field may be
+// set.
 type Sticky struct {
 	Header, Cookie string
 	Client         bool

@@ -1,8 +1,6 @@
 package tenant
 
 import (
-	"cmp"
-
 	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/keyed"
 )
@@ -50,9 +48,6 @@ func (f *Fair) inherit(old *Fair) {
 	f.registry.setWeights(f.cfg.Weights)
 	f.suspendLending()
 }
-
-// Weight returns a tenant's configured weight.
-func (f *Fair) Weight(name string) Weight { return cmp.Or(lookUp(f.cfg.Weights, name), UnitWeight) }
 
 // Capacity returns the total rate of the class's resource, for dominant resource fairness, or 0 if
 // f is nil.

@@ -20,23 +20,6 @@ func (t *Tenant) Spendable(v bucket.View, q bucket.Quota) bucket.Quota {
 	return q
 }
 
-// Quota reduces the class's quota to the tokens that fairness and the tenant's own limits allow.
-func (t *Tenant) Quota(v bucket.View, q bucket.Quota) bucket.Quota {
-	q = t.Spendable(v, q)
-	if t.keptInside(v.Now()) != cause.None {
-		q.Tokens = 0
-	}
-	if t.limit != nil {
-		if own := t.limit.At(v.Now()).Quota(0); own.Tokens <= q.Tokens {
-			q = own
-		}
-	}
-	if t.bounded {
-		q = t.boundQuota(v, q.Tokens)
-	}
-	return q
-}
-
 // SmallestBucket returns the least of size and the sizes of the tenant's own buckets, in
 // micro-units. It ignores sizes of 0, which mean that the node has no share yet.
 func (t *Tenant) SmallestBucket(now, size int64) int64 {
@@ -55,9 +38,9 @@ func (t *Tenant) SmallestBucket(now, size int64) int64 {
 	return size
 }
 
-func (t *Tenant) boundQuota(v bucket.View, maximum int64) bucket.Quota {
+func (t *Tenant) boundQuota(v bucket.View) bucket.Quota {
 	c := t.table.tenantRate.Terms(v, t.cost)
-	return t.table.tenantRate.Quota(v, c.Cap, t.table.bounds.Level(t.key, c), maximum)
+	return t.table.tenantRate.Quota(v, c.Cap, t.table.bounds.Level(t.key, c), math.MaxInt64)
 }
 
 // Tightest describes whichever of the tenant's own limits has the fewest units remaining, and
@@ -99,7 +82,7 @@ func (t *Tenant) Refusing(v bucket.View, why cause.Cause) (l binding.Limit) {
 }
 
 func (t *Tenant) describeBound(v bucket.View) (binding.Limit, allocator.Rate) {
-	q := t.boundQuota(v, math.MaxInt64)
+	q := t.boundQuota(v)
 	return t.table.tenantRate.Limit(v, q), q.Rate
 }
 

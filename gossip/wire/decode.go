@@ -69,26 +69,6 @@ func NewDecoder(root uint64, dir *ledger.Directory, vectors *Vectors, epochs fun
 // as lost, and every row is read.
 func (d *Decoder) SetMerged(merged func(ledger.NodeID) *ledger.Row) { d.merged = merged }
 
-// SetRoot sets the cluster's root hash, for a node that did not have it at startup.
-func (d *Decoder) SetRoot(root uint64) { d.root = root }
-
-// Node returns the ID of the publisher in a row's header. It returns false while the epoch is
-// unknown, and for publishers that are members of neither the epoch nor its parent.
-func (d *Decoder) Node(h Header) (ledger.NodeID, bool) {
-	if !h.Kind.isRow() {
-		return 0, false
-	}
-	ep := d.epochs(h.Epoch)
-	if ep == nil {
-		return 0, false
-	}
-	n, err := d.names.of(ep)
-	if err != nil || h.Ref >= len(n.ids) {
-		return 0, false
-	}
-	return n.ids[h.Ref], true
-}
-
 // Decode reads one packet. The result shares no memory with it, but may with
 // earlier results, so it must not be changed.
 //

@@ -64,9 +64,6 @@ func NewEncoder(root uint64, dir *ledger.Directory, vectors *Vectors) *Encoder {
 // that receivers that missed some rows can still apply it.
 func (e *Encoder) SetLimit(bytes int) { e.limit = min(bytes, MaxDelta) }
 
-// SetRoot sets the cluster's root hash, for a node that did not have it at startup.
-func (e *Encoder) SetRoot(root uint64) { e.root = root }
-
 // start begins a packet of n fields after the ones all packets share.
 // Writing to a bytes.Buffer cannot fail, so the library's errors are always nil
 // and are not looked at, here and in the other methods.

@@ -110,12 +110,12 @@ func TestAJoinerWithoutARootReadsAnyLineageUntilItIsSet(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	to.dec.SetRoot(0)
+	to.dec.root = 0
 	m, err := to.dec.Decode(packets[0])
 	if err != nil || m.Epoch == nil || m.Epoch.Root != testRoot {
 		t.Fatalf("got %+v %v", m, err)
 	}
-	to.dec.SetRoot(m.Epoch.Root + 1)
+	to.dec.root = m.Epoch.Root + 1
 	if _, err := to.dec.Decode(packets[0]); ReasonOf(err) != ReasonForeignRoot {
 		t.Errorf("after the root was set: %v", err)
 	}
@@ -123,7 +123,7 @@ func TestAJoinerWithoutARootReadsAnyLineageUntilItIsSet(t *testing.T) {
 
 func TestAnEpochWhoseRootsDisagreeIsRefused(t *testing.T) {
 	s := threeNodes()
-	s.dec.SetRoot(0)
+	s.dec.root = 0
 	packet := pack(t, uint64(16), uint64(KindEpoch), tag, uint64(1), uint64(2), uint64(0), uint64(0),
 		uint64(testRoot+1), uint64(1), uint64(0), []byte{1})
 	if _, err := s.dec.Decode(packet); ReasonOf(err) != ReasonMismatch {
@@ -133,7 +133,7 @@ func TestAnEpochWhoseRootsDisagreeIsRefused(t *testing.T) {
 
 func TestAnEncoderWritesOnlyItsOwnLineage(t *testing.T) {
 	from, to, ep := pairOf(t, 22)
-	from.enc.SetRoot(testRoot + 1)
+	from.enc.root = testRoot + 1
 	if _, _, err := from.enc.Row(fullRow(22), ep); ReasonOf(err) != ReasonForeignRoot {
 		t.Errorf("row of another lineage's epoch: %v", err)
 	}
@@ -144,7 +144,7 @@ func TestAnEncoderWritesOnlyItsOwnLineage(t *testing.T) {
 
 func TestOnlyALineageRequestIsAcceptedFromANodeWithoutLineage(t *testing.T) {
 	from, to, _ := pairOf(t, 22)
-	from.enc.SetRoot(0)
+	from.enc.root = 0
 	if m, err := to.dec.Decode(from.enc.LineageWanted()); err != nil || m.Kind != KindLineageWanted {
 		t.Errorf("request of a node without a lineage arrives as %+v %v", m, err)
 	}
@@ -153,7 +153,7 @@ func TestOnlyALineageRequestIsAcceptedFromANodeWithoutLineage(t *testing.T) {
 			t.Errorf("another packet of it: %v", err)
 		}
 	}
-	from.enc.SetRoot(testRoot + 1)
+	from.enc.root = testRoot + 1
 	if _, err := to.dec.Decode(from.enc.LineageWanted()); ReasonOf(err) != ReasonForeignRoot {
 		t.Errorf("request of a node of another lineage: %v", err)
 	}

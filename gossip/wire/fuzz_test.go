@@ -46,7 +46,6 @@ func FuzzPeek(f *testing.F) {
 		if err == nil && (peekErr != nil || h.Kind != m.Kind) {
 			t.Fatalf("decoded %v, peeked %v with %v", m.Kind, h.Kind, peekErr)
 		}
-		to.dec.Node(h)
 	})
 }
 

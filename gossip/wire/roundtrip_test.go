@@ -176,7 +176,7 @@ func mustSecondOpinion(t fataler, packet []byte) {
 }
 
 func TestARowIsPeekedAsThePublisherOfTheEpoch(t *testing.T) {
-	from, to, ep := pairOf(t, 22)
+	from, _, ep := pairOf(t, 22)
 	r := fullRow(22)
 	r.Node = 9
 	r.Heard[9] = ledger.Heard{}
@@ -188,29 +188,8 @@ func TestARowIsPeekedAsThePublisherOfTheEpoch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	id, ok := to.dec.Node(h)
-	if !ok || to.dir.Name(id) != "pop-009" {
-		t.Errorf("publisher is %v %v, want pop-009", id, ok)
-	}
-}
-
-func TestOnlyPublishersOfAKnownEpochsRostersAreTranslated(t *testing.T) {
-	s := threeNodes()
-	row := Header{Kind: KindRow, Epoch: testEpoch, Ref: 2}
-	for name, spoil := range map[string]func(h *Header){
-		"not a row":        func(h *Header) { h.Kind = KindEpoch },
-		"unknown epoch":    func(h *Header) { h.Epoch.Hash++ },
-		"outside rosters":  func(h *Header) { h.Ref = 3 },
-		"epoch of nothing": func(h *Header) { s.known[ledger.EpochID{}] = &ledger.Epoch{}; h.Epoch = ledger.EpochID{} },
-	} {
-		h := row
-		spoil(&h)
-		if id, ok := s.dec.Node(h); ok {
-			t.Errorf("%s: translated to %d", name, id)
-		}
-	}
-	if id, ok := s.dec.Node(row); !ok || s.dir.Name(id) != "c" {
-		t.Errorf("ref 2 is %d %v, want c", id, ok)
+	if h.Ref != 9 {
+		t.Errorf("the publisher is at position %d, want 9", h.Ref)
 	}
 }
 

@@ -23,8 +23,8 @@ func TestVectorsEvictTheLeastRecentlyUsed(t *testing.T) {
 		t.Fatal("dropped below the limit")
 	}
 	put(maxVectors)
-	if v.Has(second) || !v.Has(first) || v.Len() != maxVectors || v.Bytes() != 8*maxVectors {
-		t.Errorf("first %v second %v, %d vectors of %d bytes", v.Has(first), v.Has(second), v.Len(), v.Bytes())
+	if v.Has(second) || !v.Has(first) || v.Len() != maxVectors || v.bytes != 8*maxVectors {
+		t.Errorf("first %v second %v, %d vectors of %d bytes", v.Has(first), v.Has(second), v.Len(), v.bytes)
 	}
 }
 
@@ -34,8 +34,8 @@ func TestVectorsAreBoundedInBytes(t *testing.T) {
 	for i := range 4 * maxVectorBytes / len(big) {
 		binary.BigEndian.PutUint64(big, uint64(i))
 		v.put(digestOf(big), big)
-		if v.Bytes() > maxVectorBytes {
-			t.Fatalf("%d bytes held", v.Bytes())
+		if v.bytes > maxVectorBytes {
+			t.Fatalf("%d bytes held", v.bytes)
 		}
 	}
 	if v.Len() != maxVectorBytes/len(big) {

@@ -38,9 +38,6 @@ func (v *Vectors) Has(digest uint64) bool { return v.byDigest[digest] != nil }
 // Len returns the number of vectors stored.
 func (v *Vectors) Len() int { return len(v.byDigest) }
 
-// Bytes returns the size of the vectors stored, in bytes.
-func (v *Vectors) Bytes() int { return v.bytes }
-
 func digestOf(incs []byte) uint64 { return xxhash.Sum64(incs) }
 
 // get returns the vector of that digest, which must not be changed, or nil.

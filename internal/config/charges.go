@@ -13,6 +13,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/enforce/shed"
 	"github.com/subak-io/subak/internal/base/yamlfile"
 )
@@ -71,11 +72,11 @@ func gateCharges(list []Charge) (out []gate.Charge) {
 	return out
 }
 
-func (c *Concurrency) bounds() gate.Concurrency {
+func (c *Concurrency) bounds() proxy.Concurrency {
 	if c == nil {
-		return gate.Concurrency{}
+		return proxy.Concurrency{}
 	}
-	return gate.Concurrency(*c)
+	return proxy.Concurrency(*c)
 }
 
 func (s *Shed) load() shed.Load {

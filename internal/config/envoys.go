@@ -1,8 +1,8 @@
 package config
 
 import (
+	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/envoy"
-	"github.com/subak-io/subak/enforce/gate"
 )
 
 // Service returns the configuration of the Envoy rate limit service. The quota service uses the
@@ -10,7 +10,7 @@ import (
 func (e *Envoy) Service() envoy.Config {
 	c := envoy.Config{
 		Name: e.Name, Shadow: e.Shadow, OnUnknown: e.OnUnknown.Gate(), Client: e.ClientKey,
-		Headers: enumValue[gate.HeaderMode](e.Headers), RetryJitter: e.RetryJitter, Metadata: e.Metadata,
+		Headers: enumValue[answer.Fields](e.Headers), RetryJitter: e.RetryJitter, Metadata: e.Metadata,
 		Default: envoy.Target{Budget: e.Default.Budget, Class: e.Default.Class},
 	}
 	for _, d := range e.Domains {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/tlsfiles"
 	"github.com/subak-io/subak/internal/base/yamlfile"
@@ -14,7 +16,7 @@ import (
 // Gate returns the listener's configuration for package gate, which handles its requests.
 func (l *Listener) Gate() (gate.Config, error) {
 	g := gate.Config{
-		Name: l.Name, TrustedHops: int(l.TrustedHops), Headers: enumValue[gate.HeaderMode](l.Headers), OnUnknown: l.OnUnknown.Gate(),
+		Name: l.Name, TrustedHops: int(l.TrustedHops), Headers: enumValue[answer.Fields](l.Headers), OnUnknown: l.OnUnknown.Gate(),
 		TrustedPeers: l.TrustedPeers, ClientHeader: l.ClientHeader, RetryBy: enumValue[gate.RetryBy](l.RetryBy), RetryJitter: l.RetryJitter,
 		ResponseTimeout: l.ResponseTimeout, Debug: l.Debug, AddHeaders: l.AddHeaders, FreePreflights: l.FreePreflights,
 		Default: l.Default.target(), TLS: l.TLS.Files(), Limits: l.Limits.bounds(), Retry: l.Retry.choice(),
@@ -41,7 +43,7 @@ func (l *Listener) Gate() (gate.Config, error) {
 			return gate.Config{}, fmt.Errorf("listener %q: %w", l.Name, err)
 		}
 		g.Rules = append(g.Rules, gate.Rule{
-			Match: r.Match.gate(), Allow: r.Allow, Backends: backends, Charges: gateCharges(r.Charges),
+			Match: r.Match.Spec(), Allow: r.Allow, Backends: backends, Charges: gateCharges(r.Charges),
 			Target: gate.Target{Budget: r.Budget, Class: r.Class, Cost: r.Cost},
 			Tenant: r.Tenant.source(), Egress: r.Egress.target(), Wait: gateWait(r.Wait),
 		})
@@ -93,11 +95,11 @@ func (r Retry) choice() gate.Retry {
 	return gate.Retry{Attempts: r.Attempts}
 }
 
-func (t *TenantSource) source() gate.TenantSource {
+func (t *TenantSource) source() charging.TenantSource {
 	if t == nil {
-		return gate.TenantSource{}
+		return charging.TenantSource{}
 	}
-	return gate.TenantSource{Header: t.Header, Client: t.Client || t.Clearance, Key: t.Key, Priority: t.Priority, Clearance: t.Clearance}
+	return charging.TenantSource{Header: t.Header, Client: t.Client || t.Clearance, Key: t.Key, Priority: t.Priority, Clearance: t.Clearance}
 }
 
 func (t *Target) target() gate.Target {

@@ -14,9 +14,12 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/tlsfiles"
+	"github.com/subak-io/subak/internal/base/matchspec"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -156,22 +159,22 @@ listeners:
 		Name:     "l",
 		Backends: []gate.Backend{{URL: &url.URL{Scheme: "http", Host: "h:1"}, Weight: 3}, {URL: &url.URL{Scheme: "https", Host: "i"}, Weight: 1}},
 		Check:    gate.Check{Enabled: true, Path: "/c", RefusalStatus: 429}, TrustedHops: 2,
-		TrustedPeers: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, Headers: gate.HeadersDraft03,
+		TrustedPeers: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, Headers: answer.Draft03,
 		RetryBy: gate.RetryByAddress, RetryJitter: 3 * time.Second, ResponseTimeout: 7 * time.Second, Debug: true,
 		OnUnknown: gate.UnknownAllow, Default: gate.Target{Budget: "origin", Class: "lo"},
-		TLS: &gate.TLS{CertFile: "/c", KeyFile: "/k", ClientCAFile: "/a", MinVersion: tls.VersionTLS13},
+		TLS: &tlsfiles.Config{CertFile: "/c", KeyFile: "/k", ClientCAFile: "/a", MinVersion: tls.VersionTLS13},
 		Limits: gate.Limits{
 			HeaderBytes: 1024, BodyBytes: 2_000_000, InFlight: 3, Connections: 4, ConnectionsPerClient: 2, Refusals: 1.5,
 			HeaderTimeout: 5 * time.Second, BodyStall: -1, WriteStall: 6 * time.Second, IdleTimeout: 8 * time.Second, StreamIdle: 9 * time.Second,
 		},
-		Retry: gate.Retry{Attempts: -1}, Tenant: gate.TenantSource{Client: true}, Egress: gate.Target{Budget: "out", Class: "hi"},
+		Retry: gate.Retry{Attempts: -1}, Tenant: charging.TenantSource{Client: true}, Egress: gate.Target{Budget: "out", Class: "hi"},
 		Rules: []gate.Rule{{
-			Match: gate.Match{
+			Match: matchspec.Match{
 				Methods: []string{"GET"}, Path: "/a*", Host: "h", Headers: map[string]string{"X-A": "1"},
-				Network: []netip.Prefix{netip.MustParsePrefix("::/0")},
+				Networks: []netip.Prefix{netip.MustParsePrefix("::/0")},
 			},
 			Target: gate.Target{Budget: "origin", Class: "hi", Cost: 2},
-			Tenant: gate.TenantSource{Header: "X-Key"}, Egress: gate.Target{Budget: "out", Class: "lo"},
+			Tenant: charging.TenantSource{Header: "X-Key"}, Egress: gate.Target{Budget: "out", Class: "lo"},
 		}},
 	}
 	if diff := cmp.Diff(want, got, compareAddresses()); diff != "" {
@@ -203,7 +206,7 @@ envoy:
 	got := c.Envoy[0].Service()
 	want := envoy.Config{
 		Name: "e", Shadow: true, OnUnknown: gate.UnknownDeny, Default: envoy.Target{Budget: "origin", Class: "lo"},
-		Client: "remote_address", Headers: gate.HeadersX, RetryJitter: 2 * time.Second, Metadata: true,
+		Client: "remote_address", Headers: answer.X, RetryJitter: 2 * time.Second, Metadata: true,
 		Domains: []envoy.Domain{
 			{Name: "any text", Budget: "origin", Class: "hi", Rules: []envoy.Rule{
 				{Match: map[string]string{"a": "b*", "c": ""}, Class: "lo", Cost: 3, Tenant: "a"},
@@ -246,7 +249,7 @@ func TestEveryTenantFieldReachesTheLimiter(t *testing.T) {
 // Each enum value in the file maps to a distinct constant of the gate or the allocator.
 func TestEveryChoiceHasItsOwnMeaning(t *testing.T) {
 	distinct(t, TLSVersion("").Choices(), func(s string) any { return TLSVersion(s).number() })
-	means(t, map[Headers]gate.HeaderMode{"ietf": gate.HeadersIETF, "draft03": gate.HeadersDraft03, "x": gate.HeadersX, "off": gate.HeadersOff})
+	means(t, map[Headers]answer.Fields{"ietf": answer.IETF, "draft03": answer.Draft03, "x": answer.X, "off": answer.Off})
 	means(t, map[OnUnknown]gate.Unknown{ToDefault: gate.UnknownDefault, Deny: gate.UnknownDeny, Allow: gate.UnknownAllow})
 	means(t, map[RetryBy]gate.RetryBy{"request": gate.RetryByRequest, "address": gate.RetryByAddress, "off": gate.RetryOff})
 	means(t, map[Mode]allocator.Mode{PoolFirst: allocator.PoolFirst, Paper: allocator.Paper, ClassFirst: allocator.ClassFirst})

@@ -3,7 +3,6 @@ package config
 import (
 	"net/netip"
 
-	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/base/matchspec"
 )
 
@@ -64,14 +63,6 @@ func (m *Match) Spec() matchspec.Match {
 		spec.Except = append(spec.Except, m.Except[i].Spec())
 	}
 	return spec
-}
-
-// gate converts the match of a listener's rule.
-func (m *Match) gate() gate.Match {
-	return gate.Match{
-		Methods: m.Method, Path: m.Path, Host: m.Host, Query: m.Query, Headers: m.Header, WithoutHeaders: m.WithoutHeader, Cookies: m.Cookie,
-		Network: m.Network, ExceptNetwork: m.ExceptNetwork, Cleared: m.Cleared, Model: m.Model,
-	}
 }
 
 // policy converts the matches of a key limit or class.

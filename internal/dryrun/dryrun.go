@@ -1,11 +1,8 @@
 // Package dryrun describes what a listener would charge for one request, and why.
 //
-// Package gate fills in a [Result] with the code that decides real requests, and charges nothing. This
-// package lets "subak config check --request" reach that code without adding to the public API of gate.
-// The JSON keys are part of that command's output.
+// Package gate fills in a [Result] with the code that decides real requests, and charges nothing. The JSON
+// keys are part of the output of "subak config check --request".
 package dryrun
-
-import "net/http"
 
 // Frontend is the way in which a request reaches a listener.
 type Frontend string
@@ -16,21 +13,6 @@ const (
 	Check Frontend = "check" // another proxy sends a forward-auth check
 	Quota Frontend = "quota" // a proxy with quotas asks about the request
 )
-
-// Entry is embedded in a gate. Only [Run] can use it.
-type Entry struct {
-	run func(*http.Request, Frontend) Result
-}
-
-// NewEntry returns the entry for a gate's own function.
-func NewEntry(run func(*http.Request, Frontend) Result) Entry { return Entry{run} }
-
-func (e *Entry) entry() *Entry { return e }
-
-// Run describes what a *gate.Gate would do with r, which it may change. With Check, r is the check.
-func Run(gate interface{ entry() *Entry }, r *http.Request, via Frontend) Result {
-	return gate.entry().run(r, via)
-}
 
 // Result is what one listener does with a request.
 type Result struct {

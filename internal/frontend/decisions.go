@@ -35,15 +35,15 @@ func (m *Manager) Decisions(visit func(Decision, int64)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, d := range m.listeners {
-		observe.Of(d.kind.gate.Load()).Decisions(of(Listener, d.kind.cfg.Name))
+		d.kind.gate.Load().Decisions(of(Listener, d.kind.cfg.Name))
 	}
 	for _, d := range m.envoys {
 		if s := d.kind.service(); s != nil {
-			observe.Of(s).Decisions(of(Envoy, d.kind.cfg.Name))
+			s.Decisions(of(Envoy, d.kind.cfg.Name))
 		}
 	}
 	for _, d := range m.apis {
-		d.kind.counts.Decisions(of(LimitAPI, ""))
+		d.kind.handler.Decisions(of(LimitAPI, ""))
 	}
 }
 
@@ -61,12 +61,12 @@ func (m *Manager) RuleSets() (all []RuleSet) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, d := range m.listeners {
-		all = append(all, RuleSet{Listener, d.kind.cfg.Name, observe.Of(d.kind.gate.Load()).Rules(), d.kind.cfg.Quota.Enabled})
+		all = append(all, RuleSet{Listener, d.kind.cfg.Name, d.kind.gate.Load().Rules(), d.kind.cfg.Quota.Enabled})
 	}
 	for _, d := range m.envoys {
 		set := RuleSet{Kind: Envoy, Frontend: d.kind.cfg.Name, Delegates: d.kind.cfg.Quota.Enabled}
 		if s := d.kind.service(); s != nil {
-			set.Rules = observe.Of(s).Rules()
+			set.Rules = s.Rules()
 		}
 		all = append(all, set)
 		if limits := d.kind.limits; limits != nil {

@@ -52,6 +52,7 @@ import (
 	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/envoy/quota"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/httpserver"
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/base/bearer"
 	"github.com/subak-io/subak/internal/base/capacity"
@@ -387,7 +388,7 @@ func (m *Manager) PausedConnections() (connections int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, d := range m.listeners {
-		connections += d.lease.server.(*gate.Server).PausedConnections()
+		connections += d.lease.server.(*httpserver.Server).Counts().Paused
 	}
 	return connections
 }
@@ -406,7 +407,7 @@ func (m *Manager) Close() (err error) {
 func (m *Manager) Collectors() []prometheus.Collector {
 	return append(accessCollectors(m.deps.access),
 		gate.NewCollector(m.gates()),
-		gate.NewServerCollector(listParts(m, &m.listeners, func(d *frontend[*listener]) *gate.Server { return d.lease.server.(*gate.Server) })),
+		gate.NewServerCollector(listParts(m, &m.listeners, func(d *frontend[*listener]) *httpserver.Server { return d.lease.server.(*httpserver.Server) })),
 		gate.NewLimitCollector(m.deps.Budgets),
 		envoy.NewCollector(m.services()),
 		quota.NewCollector(m.quotaServices),

@@ -2,15 +2,14 @@ package frontend
 
 import (
 	"net"
-	"net/http"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/limitapi"
 	"github.com/subak-io/subak/internal/base/bearer"
-	"github.com/subak-io/subak/internal/base/observe"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
@@ -21,22 +20,14 @@ type limitAPI struct {
 	deps    Deps
 	tokens  *atomic.Pointer[bearer.Tokens]
 	cfg     atomic.Pointer[config.LimitAPI] // nil until the frontend is open
-	handler http.Handler
-	metrics prometheus.Collector
-	counts  decisionCounts
-}
-
-// decisionCounts is a part of the handler, whose type is internal to the public package gate.
-type decisionCounts interface {
-	Decisions(visit func(observe.Decision, int64))
+	handler *limitapi.Handler
 }
 
 var _ kind[config.LimitAPI] = (*limitAPI)(nil)
 
 func (m *Manager) newLimitAPI() *limitAPI {
 	d := &limitAPI{deps: m.deps, tokens: &m.apiTokens}
-	d.handler, d.metrics = gate.NewLimitAPI(gate.Deps{Now: m.deps.Relaxed, Hash: m.deps.Tenant, Access: m.deps.access, Keys: m.deps.Keys, Room: m.deps.waitQueue}, d)
-	d.counts = d.handler.(decisionCounts)
+	d.handler = limitapi.New(limitapi.Deps{Node: d, Now: m.deps.Relaxed, Hash: m.deps.Tenant, Access: m.deps.access, Keys: m.deps.Keys, Queue: m.deps.waitQueue})
 	return d
 }
 
@@ -121,11 +112,11 @@ func (*limitAPI) ParseAmounts(texts []string) (policy.Allowed, error) {
 // limitAPIMetrics exports the metrics of the limit API while it is open.
 type limitAPIMetrics struct{ *Manager }
 
-func (m limitAPIMetrics) Describe(out chan<- *prometheus.Desc) { m.newLimitAPI().metrics.Describe(out) }
+func (m limitAPIMetrics) Describe(out chan<- *prometheus.Desc) { m.newLimitAPI().handler.Describe(out) }
 
 func (m limitAPIMetrics) Collect(out chan<- prometheus.Metric) {
 	for _, d := range m.limitAPIs() {
-		d.metrics.Collect(out)
+		d.handler.Collect(out)
 	}
 }
 

@@ -3,7 +3,6 @@ package frontend
 import (
 	"github.com/subak-io/subak/internal/base/fault"
 	"github.com/subak-io/subak/internal/base/forwarding"
-	"github.com/subak-io/subak/internal/base/observe"
 	"github.com/subak-io/subak/internal/model/api"
 )
 
@@ -31,7 +30,7 @@ func (m *Manager) SharedAddresses() []SharedAddress {
 
 func (m *Manager) sharedAddressesLocked() (all []SharedAddress) {
 	for _, d := range m.listeners {
-		if f, found := observe.Of(d.kind.gate.Load()).SharedAddress(); found {
+		if f, found := d.kind.gate.Load().SharedAddress(); found {
 			all = append(all, SharedAddress{d.kind.cfg.Name, f})
 		}
 	}

@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"context"
+	"net/http"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -9,9 +10,9 @@ import (
 
 	"github.com/subak-io/subak/allocator/steer"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/enforce/route"
 	"github.com/subak-io/subak/internal/base/fault"
-	"github.com/subak-io/subak/internal/base/observe"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core/steering"
 	"github.com/subak-io/subak/internal/model/api"
@@ -29,13 +30,13 @@ type worker interface{ Run(context.Context) }
 
 // steering returns the backend selection settings for the listener's next gate, or nil if steering
 // is off.
-func (d *listener) steering(l *config.Listener) *gate.Steering {
+func (d *listener) steering(l *config.Listener) *proxy.Steering {
 	if !l.Steering.On() {
 		return nil
 	}
-	s := &gate.Steering{Table: d.routeTable(l), Metric: l.Metric()}
+	s := &proxy.Steering{Table: d.routeTable(l), Metric: l.Metric()}
 	if l.Sticky != nil {
-		s.Sticky = gate.Sticky(*l.Sticky)
+		s.Sticky = proxy.Sticky(*l.Sticky)
 	}
 	return s
 }
@@ -75,7 +76,7 @@ func (s *steeringWorkers) follow(cfg *config.Config, listeners []*frontend[*list
 		if d.kind.keys != nil {
 			workers = append(workers, d.kind.keys)
 		}
-		workers = append(workers, prober(l, g))
+		workers = append(workers, prober{g, probeOf(l)})
 		if !l.Steering.On() {
 			continue
 		}
@@ -92,17 +93,26 @@ func (s *steeringWorkers) follow(cfg *config.Config, listeners []*frontend[*list
 	s.next <- workers
 }
 
-func prober(l *config.Listener, g *gate.Gate) *gate.Prober {
-	p := g.Prober()
+// prober is the worker that probes the backends of a gate.
+type prober struct {
+	gate  *gate.Gate
+	probe proxy.Probe
+}
+
+func (p prober) Run(ctx context.Context) { p.gate.Watch(ctx, p.probe) }
+
+func probeOf(l *config.Listener) proxy.Probe {
 	// Probe healthy backends too if probes are configured, or if exported weights or sticky routing
 	// need the probes' latency measurements.
 	needsLatencies := l.Steering.On() && (l.ExportWeights != nil || l.Sticky != nil)
-	p.Always = l.Probe != nil || needsLatencies
+	p := proxy.Probe{Interval: time.Second, Header: http.Header{}, Always: l.Probe != nil || needsLatencies}
 	if c := l.Probe; c != nil {
 		p.Path = c.Path
 		p.Interval = c.Interval
 		p.Host = c.Host
-		p.Headers = c.Headers
+		for name, value := range c.Headers {
+			p.Header.Set(name, value)
+		}
 	}
 	return p
 }
@@ -182,7 +192,7 @@ func (m *Manager) Alarms() []api.Alarm {
 	defer m.mu.Unlock()
 	var backends, weights, unbooked []fault.Fault
 	for _, d := range m.listeners {
-		for _, f := range observe.Of(d.kind.gate.Load()).Faults() {
+		for _, f := range d.kind.gate.Load().Faults() {
 			backends = append(backends, f.WithPrefix("at listener %s, ", d.kind.cfg.Name))
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/httpserver"
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core/loop"
@@ -19,7 +19,7 @@ const leaveMax = 1500 * time.Millisecond
 const (
 	// lastRequests is how long a closing frontend may still receive requests: its shutdown grace
 	// period, plus time to read a request that arrives at the end of that period.
-	lastRequests = gate.ShutdownGrace + 100*time.Millisecond
+	lastRequests = httpserver.Grace + 100*time.Millisecond
 	// shareMax is the maximum time for which a stopping node delays its removal from the roster
 	// because it still needs its share of the budget, either for quotas assigned to Envoys or for
 	// rate-limited response bodies.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
@@ -95,8 +94,6 @@ type Deps struct {
 	// Hash hashes a tenant's name in the same way as the node's other frontends. If nil, tenants
 	// are not counted.
 	Hash func(string) uint64
-	// Deprecated: The service does not log. Use OnCut and OnFull to report its events.
-	Log *slog.Logger
 	// Note, if set, persists the assignments so that they survive a restart of the node, and
 	// reports whether it succeeded. It is called before a changed assignment is sent, and once a
 	// second. No assignment is sent while Note returns false.

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/proxy"
 )

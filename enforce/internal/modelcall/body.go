@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/internal/incoming"
 	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/internal/gateway/llm"

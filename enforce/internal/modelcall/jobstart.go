@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/subak-io/subak/enforce/charging"
 	"github.com/subak-io/subak/enforce/cost"
-	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/incoming"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/internal/base/money"

@@ -85,10 +85,10 @@ func TestTheHandlerSeesWhatIsAdmittedAndNothingElse(t *testing.T) {
 func TestARefusalIsThatOfAListener(t *testing.T) {
 	for name, f := range map[string]struct {
 		fields answer.Fields
-		mode   gate.HeaderMode
+		mode   answer.Fields
 	}{
-		"ietf": {answer.IETF, gate.HeadersIETF}, "draft03": {answer.Draft03, gate.HeadersDraft03},
-		"x": {answer.X, gate.HeadersX}, "off": {answer.Off, gate.HeadersOff},
+		"ietf": {answer.IETF, answer.IETF}, "draft03": {answer.Draft03, answer.Draft03},
+		"x": {answer.X, answer.X}, "off": {answer.Off, answer.Off},
 	} {
 		w := newFixture()
 		g, err := gate.New(gate.Config{

@@ -109,13 +109,13 @@ func (c *Checker) explainAt(l *config.Listener, r *Request) (dryrun.Result, erro
 	var result dryrun.Result
 	switch {
 	case l.BehindCache:
-		result = dryrun.Run(g, r.throughCache(proxyOf(l)), dryrun.Proxy)
+		result = g.Explain(r.throughCache(proxyOf(l)), dryrun.Proxy)
 	case len(l.Backends) > 0:
-		result = dryrun.Run(g, r.received(), dryrun.Proxy)
+		result = g.Explain(r.received(), dryrun.Proxy)
 	case l.Quota.Enabled:
-		result = dryrun.Run(g, r.passedOn(), dryrun.Quota)
+		result = g.Explain(r.passedOn(), dryrun.Quota)
 	default:
-		result = dryrun.Run(g, r.check(proxyOf(l), l.Check.Path, l.TrustedPeers), dryrun.Check)
+		result = g.Explain(r.check(proxyOf(l), l.Check.Path, l.TrustedPeers), dryrun.Check)
 	}
 	c.complete(&result, l)
 	result.Notes = slices.Concat(notesOn(&result, l, r), c.notes)

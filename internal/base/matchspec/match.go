@@ -1,8 +1,8 @@
 // Package matchspec has the conditions that select requests, for a listener's rules and for key limits.
 // It describes and compares matches. Package enforce/internal/match tests requests against them.
 //
-// The configuration (config.Match) and the exported API (gate.Match) have their own field names, which cannot
-// change, and convert to this type. Tests with package fieldtest fail wherever a new field is not yet handled.
+// The configuration (config.Match) has its own field names, which cannot change, and converts
+// to this type. Tests with package fieldtest fail wherever a new field is not yet handled.
 package matchspec
 
 import (

@@ -1,7 +1,6 @@
 // Package observe is what a node sees of its frontends and limits, for the views that operators read.
 //
-// The frontends are public types. They embed a [Front], so that the node can reach these figures with [Of]
-// although the public API does not have them. counter.go counts the requests that a rule or limit matches.
+// counter.go counts the requests that a rule or limit matches.
 package observe
 
 import (
@@ -9,7 +8,7 @@ import (
 	"github.com/subak-io/subak/internal/base/forwarding"
 )
 
-// Frontend is a listener, an Envoy frontend or the limit API. Its methods are safe for concurrent use.
+// Frontend is a listener. An Envoy frontend and the limit API have some of the methods. All methods are safe for concurrent use.
 type Frontend interface {
 	// Decisions visits the frontend's cumulative counts of requests. It may visit a Decision several times.
 	Decisions(visit func(Decision, int64))
@@ -31,17 +30,6 @@ type Decision struct {
 
 // Refused is the Cause of a count that distinguishes none.
 const Refused = "refused"
-
-// Front is embedded in the public type of a frontend.
-type Front struct{ frontend Frontend }
-
-// NewFront returns the Front of f.
-func NewFront(f Frontend) Front { return Front{f} }
-
-func (f *Front) behind() Frontend { return f.frontend }
-
-// Of returns the Frontend of a value that embeds a Front.
-func Of(front interface{ behind() Frontend }) Frontend { return front.behind() }
 
 // Rules has the counters of a frontend's rules, in the order of its configuration. It is immutable.
 type Rules struct {

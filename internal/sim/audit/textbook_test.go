@@ -5,6 +5,7 @@ package audit
 import (
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/subak-io/subak/enforce/drf"
@@ -21,6 +22,27 @@ func TestFalseCostsGainOnlyWithIndivisibleTasks(t *testing.T) {
 	}
 }
 
+// wholeMinMax is like drf.Whole for two resources of the same supply, but chooses the tenant whose dominant
+// share would be lowest after receiving the request.
+func wholeMinMax(all []drf.Tenant) []int64 {
+	got, left := make([]int64, len(all)), [2]int64{supply, supply}
+	after := func(i int) int64 { return (got[i] + 1) * slices.Max(all[i].Cost) }
+	for {
+		next := -1
+		for i, t := range all {
+			fits := t.Cost[0] <= left[0] && t.Cost[1] <= left[1]
+			if fits && (next < 0 || after(i) < after(next)) {
+				next = i
+			}
+		}
+		if next < 0 {
+			return got
+		}
+		got[next]++
+		left[0], left[1] = left[0]-all[next].Cost[0], left[1]-all[next].Cost[1]
+	}
+}
+
 func TestTheSurveyedRulesAreThoseOfPackageDRF(t *testing.T) {
 	r, capacity := rand.New(rand.NewPCG(1, 0)), []int64{supply, supply}
 	for range 500 {
@@ -31,7 +53,7 @@ func TestTheSurveyedRulesAreThoseOfPackageDRF(t *testing.T) {
 		}
 		fractions, _ := drf.Divisible(capacity, all)
 		greedy, _ := drf.Whole(capacity, all)
-		minMax, _ := drf.WholeMinMax(capacity, all)
+		minMax := wholeMinMax(all)
 		exact, _ := fractions[0].Float64()
 		if math.Abs(divisibleRule(tasks)-exact) > 1e-9 || wholeTaskRule(0)(tasks) != float64(greedy[0]) || wholeTaskRule(1)(tasks) != float64(minMax[0]) {
 			t.Fatalf("%v: want %v, %d and %d", tasks, exact, greedy[0], minMax[0])

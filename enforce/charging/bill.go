@@ -26,12 +26,34 @@ type Charge struct {
 	Egress   *Class // the class that is charged for the response bytes; nil for none
 }
 
-// TenantSource is a gate.TenantSource with the names in canonical form.
+// TenantSource says how to identify a request's tenant. With the zero value, requests have no
+// tenant, except that a class with fair sharing uses the client's address.
 type TenantSource struct {
-	Header        string
-	Client        bool
-	Key, Priority string
-	Clearance     bool
+	// Header names the request header whose value is the tenant. If TrustedPeers is set, the header
+	// is accepted only from those peers, because a client that can choose its tenant gets a fresh
+	// share with each new name.
+	Header string
+	// Client uses the client's address as the tenant. IPv6 addresses are grouped by /64.
+	Client bool
+	// Key names a request header that subdivides a tenant in a class with fair sharing: the
+	// tenant's capacity is divided among the header's distinct values. The header is trusted under
+	// the same conditions as Header. If Key is empty, the capacity is divided among the tenant's
+	// client addresses.
+	Key string
+	// Priority names a request header that is parsed by [enforce.ParsePriority]. It is accepted
+	// from any client.
+	Priority string
+	// Clearance uses the identity of the request's clearance as the tenant. A request without one falls
+	// back to Header or Client.
+	Clearance bool
+}
+
+// Canonical returns t with the names of its headers in the canonical form, which this package needs.
+func (t TenantSource) Canonical() TenantSource {
+	t.Header = http.CanonicalHeaderKey(t.Header)
+	t.Key = http.CanonicalHeaderKey(t.Key)
+	t.Priority = http.CanonicalHeaderKey(t.Priority)
+	return t
 }
 
 // Merge returns the union of two lists of charges, and modifies neither. Charges to the same token
