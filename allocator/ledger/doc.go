@@ -91,7 +91,7 @@
 //
 // # Where the code is
 //
-// This package validates rows and epochs, converts them, and orders the steps. Start with Merge
+// This package validates rows and epochs, and orders the steps. Start with Merge
 // (merge.go), Control (ledger.go), Adopt (epochs.go), Settle (loans.go) and Publish (publish.go).
 // pending.go has the rules for a change that an unreachable member keeps from being activated.
 // The state and the rules are in the components under internal. Each imports only components that

@@ -9,19 +9,6 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// EpochID orders config epochs: by version, then by hash. Two epochs are the
-// same only if both agree (rule "exact-epoch").
-type EpochID struct {
-	Version uint64
-	Hash    uint64
-}
-
-// Less reports whether a comes before b.
-func (a EpochID) Less(b EpochID) bool { return model.EpochID(a).Less(model.EpochID(b)) }
-
-// String shows the epoch as version and hash.
-func (a EpochID) String() string { return fmt.Sprintf("%d-%016x", a.Version, a.Hash) }
-
 // Member is one node in a config epoch's membership roster.
 type Member struct {
 	ID     NodeID
@@ -55,21 +42,6 @@ type Epoch struct {
 	// Body is the canonical encoding of the configuration, from which the other fields were
 	// derived.
 	Body []byte
-}
-
-// BudgetBase says how a config epoch divides one budget among the members.
-type BudgetBase struct {
-	Name    string
-	Classes int              // number of classes, 1 to 64
-	Base    []allocator.Rate // by roster position: the node's total over classes
-	// Takeover lets the other nodes use the base of an absent node: all of it after a planned stop,
-	// and otherwise only its soft part, which is SoftPPM parts per million of the base.
-	Takeover bool
-	SoftPPM  int64
-}
-
-func (b *BudgetBase) model() *model.Budget {
-	return &model.Budget{Name: b.Name, Classes: b.Classes, Base: b.Base, Takeover: b.Takeover, SoftPPM: b.SoftPPM}
 }
 
 // Position returns the roster position of id, or -1.
@@ -177,18 +149,15 @@ func (e *Epoch) validateBudget(i int) error {
 // model converts a valid epoch to the form that the internal components read.
 func (e *Epoch) model() *model.Epoch {
 	m := &model.Epoch{
-		ID: model.EpochID(e.ID), Parent: model.EpochID(e.Parent), Auto: e.Auto, Scales: e.Scales, Takeover: e.HasTakeover(), Tie: e.TieBreaker(),
+		ID: e.ID, Parent: e.Parent, Auto: e.Auto, Scales: e.Scales, Takeover: e.HasTakeover(), Tie: e.TieBreaker(),
 		Roster: make([]int, len(e.Roster)), Weights: make([]int64, len(e.Roster)),
-		ParentRoster: appendInts(nil, e.ParentRoster), Forced: map[int]uint64{},
+		ParentRoster: appendInts(nil, e.ParentRoster), Forced: map[int]uint64{}, Budgets: slices.Clone(e.Budgets),
 	}
 	for i, member := range e.Roster {
 		m.Roster[i], m.Weights[i] = int(member.ID), member.Weight
 	}
 	for k, inc := range e.Forced {
 		m.Forced[int(k)] = inc
-	}
-	for _, b := range e.Budgets {
-		m.Budgets = append(m.Budgets, *b.model())
 	}
 	m.Index()
 	return m

@@ -107,19 +107,19 @@ func (l *Ledger) learn(e *Epoch) {
 // layoutInUse reports whether y, the cached budget order of a config epoch, must not be evicted.
 // That is so if the epoch is the current one, or a peer's newest gossip row was published under it.
 func (l *Ledger) layoutInUse(y *loanbook.Layout) bool {
-	return EpochID(y.Epoch().ID) == l.epoch.ID || l.peers.UsesLayout(y)
+	return y.Epoch().ID == l.epoch.ID || l.peers.UsesLayout(y)
 }
 
 // Knows reports whether config epoch id is registered, which is necessary to read the gossip rows
 // published under it.
-func (l *Ledger) Knows(id EpochID) bool { return l.books.Layout(model.EpochID(id)) != nil }
+func (l *Ledger) Knows(id EpochID) bool { return l.books.Layout(id) != nil }
 
 // Epoch returns the adopted epoch.
 func (l *Ledger) Epoch() *Epoch { return l.epoch }
 
 // Active returns the last epoch that this node activated. It is zero if this incarnation has
 // activated none and the persisted state names none.
-func (l *Ledger) Active() EpochID { return EpochID(l.chain.Active()) }
+func (l *Ledger) Active() EpochID { return l.chain.Active() }
 
 // MayEdit reports whether an operator may edit the configuration at this node: its base must be
 // usable and its adopted epoch active (rule "active-parent").

@@ -275,12 +275,12 @@ func (x *encoder) actor(i int, p *actor) {
 func (x *encoder) standing(now int64, l *Ledger) {
 	in := mirrorsOf(l)
 	x.byte(byte(len(in.books)), byte(in.listed))
-	x.epoch(EpochID(in.chain.cur.ID))
+	x.epoch(in.chain.cur.ID)
 	x.epoch(l.Active())
 	x.flag(in.chain.strayed)
 	x.flag(in.chain.replaceable)
 	x.flag(in.chain.otherRoster)
-	x.pending((*Pending)(in.chain.steady))
+	x.pending(in.chain.steady)
 	x.flag(in.withheld)
 	x.flag(in.chain.acked)
 	if len(l.epoch.Forced) > 0 && !l.chain.IsActive() {

@@ -129,7 +129,7 @@ func (x *encoder) takeover(now int64, l *Ledger) {
 		x.age(now, l.chain.AdoptedAt(), 3*x.w.longest)
 	}
 	for _, r := range t.rosters {
-		x.epoch(EpochID(r.epoch.ID))
+		x.epoch(r.epoch.ID)
 	}
 	x.byte(255)
 	for k := range t.nodes {

@@ -23,7 +23,6 @@ type Ledger struct {
 	epoch  *Epoch // the adopted epoch, as the caller passed it
 	last   *Row   // the newest row that this node published
 	digest uint32
-	steps  []loanbook.Step // scratch
 	// activeBody is the Body of the active epoch during a change, if it is known.
 	activeBody []byte
 	// listed is set if the active epoch and all that were adopted since are known to list their nodes, so

@@ -15,23 +15,12 @@ func (l *Ledger) Budgets() int { return len(l.books.Listed()) }
 
 func (l *Ledger) book(b int) *loanbook.Book { return l.books.All()[b] }
 
-// Step is one interval of a rate schedule: Rate applies while the lease clock is before Until.
-type Step struct {
-	Until int64
-	Rate  allocator.Rate
-}
-
 // Steps appends to dst[:0] the schedule of rates that this node may enforce for budget b from now
 // on: its unlent base, plus each borrowed loan until that loan ends. Rates never rise, and the last
 // Until is math.MaxInt64 (rule "self-expiry"). Apply the steps to the data plane before sending the
 // newest row (rule "lower-first").
 func (l *Ledger) Steps(now int64, b int, dst []Step) []Step {
-	l.steps = l.book(b).Steps(now, l.incarnation.Usable(), l.steps)
-	dst = dst[:0]
-	for _, s := range l.steps {
-		dst = append(dst, Step(s))
-	}
-	return dst
+	return l.book(b).Steps(now, l.incarnation.Usable(), dst)
 }
 
 // Settle turns the target rates of budget b (one total per node, by roster position) into loans. It
@@ -134,7 +123,7 @@ func (l *Ledger) Foresee(b int, r *Row) (before, after Leased) {
 		return before, after
 	}
 	before.Amount, before.End = l.book(b).From(k)
-	if y := l.books.Layout(model.EpochID(r.Epoch)); y != nil && len(r.Sections) == len(y.Epoch().Budgets) {
+	if y := l.books.Layout(r.Epoch); y != nil && len(r.Sections) == len(y.Epoch().Budgets) {
 		row := r.toPeerRow(l.cfg.Self, y)
 		after.Amount, after.End = l.lending.Preview(l.book(b), k, &row)
 	}

@@ -1,9 +1,6 @@
 package ledger
 
-import (
-	"github.com/subak-io/subak/allocator/ledger/internal/model"
-	"github.com/subak-io/subak/allocator/ledger/internal/peers"
-)
+import "github.com/subak-io/subak/allocator/ledger/internal/peers"
 
 // Outcome is the result of passing a row to [Ledger.Merge].
 type Outcome uint8
@@ -60,12 +57,12 @@ func (l *Ledger) Merge(now int64, r *Row) Outcome {
 		return BelowFloor
 	case l.peers.Stale(k, h):
 		return Stale
-	case l.supersede(peers.Heard(r.heardOf(self))):
+	case l.supersede(r.heardOf(self)):
 		return OwnNameHigher
 	case l.disk.SavesFailing() && l.NewLife(r):
 		return Unsaved
 	}
-	y := l.books.Layout(model.EpochID(r.Epoch))
+	y := l.books.Layout(r.Epoch)
 	if y == nil {
 		return UnknownEpoch
 	}
@@ -141,5 +138,5 @@ func (l *Ledger) HighestOf(k NodeID) uint64 {
 // acknowledges. Publication times are kept only for rows of the current incarnation, for at least
 // one loan term.
 func (l *Ledger) EchoOf(r *Row) (published int64, ok bool) {
-	return l.peers.Sent(peers.Heard(r.heardOf(l.cfg.Self)))
+	return l.peers.Sent(r.heardOf(l.cfg.Self))
 }

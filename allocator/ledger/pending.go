@@ -6,34 +6,13 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 )
 
-// Pending summarizes the epochs that a node has adopted since its last activation. It exists only
-// while the node is steady: all those epochs are children of the active one, keep its members and
-// weights, and declare no node dead (rule "steady"). A steady node can resume its ceilings after a
-// restart, and serve added budgets, although an unreachable member keeps the change from being
-// activated. A Pending is immutable.
-type Pending struct {
-	// Added lists, in the adopted epoch's order, the budgets that the active epoch lacks and in which
-	// no base has risen since this node first saw them (rule "added-only-falls").
-	Added []string `json:"added,omitempty"`
-	// Dropped lists the budgets that the adopted epoch lacks, but the active or a pending epoch has.
-	Dropped []string `json:"dropped,omitempty"`
-	// Retuned lists the budgets whose takeover may differ between those epochs, in its setting or in
-	// the bases to which it applies (rule "resume-with-votes").
-	Retuned []string `json:"retuned,omitempty"`
-	// Resized lists those of the retuned budgets that differ only in their bases.
-	Resized []string `json:"resized,omitempty"`
-	// Least bounds the portions in the retuned budgets that have takeover in all those epochs (rule
-	// "least-portions").
-	Least []model.Least `json:"least,omitempty"`
-}
-
 // PendingAfter returns the value that Stored.Pending would have if the valid epoch e were adopted
 // next. It changes nothing.
 func (l *Ledger) PendingAfter(e *Epoch) *Pending {
 	if e.ID == l.epoch.ID {
-		return (*Pending)(l.chain.Steady())
+		return l.chain.Steady()
 	}
-	return (*Pending)(l.chain.SteadyAfter(e.model()))
+	return l.chain.SteadyAfter(e.model())
 }
 
 // servePending raises the ceilings that need no activation. This incarnation must be proved.

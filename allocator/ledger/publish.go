@@ -142,7 +142,7 @@ func (l *Ledger) fillLoans(b *loanbook.Book, r *Row, s *Section) {
 func (l *Ledger) heardVector(now int64) []Heard {
 	heard := make([]Heard, l.peers.Len())
 	for k := range heard {
-		heard[k] = Heard(l.peers.HeardOf(k))
+		heard[k] = l.peers.HeardOf(k)
 	}
 	guests, gone := l.chain.Outsiders(now, l.incarnation.StartedAt())
 	for _, k := range gone {

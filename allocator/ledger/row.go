@@ -69,9 +69,6 @@ func (r *Row) heardOf(id NodeID) Heard {
 	return Heard{}
 }
 
-// Heard identifies one row by its publisher's incarnation and sequence number.
-type Heard struct{ Inc, Seq uint64 }
-
 // Section holds the data about one budget in a gossip row.
 type Section struct {
 	// Ceiling is the part of its base that the publisher may use or lend. After a restart it is 0

@@ -15,8 +15,8 @@ type rowLists Row
 // toPeerRow converts r to the form that the internal components read. y is the layout of r's epoch.
 func (r *Row) toPeerRow(self NodeID, y *loanbook.Layout) peers.Row {
 	return peers.Row{
-		Inc: r.Inc, Seq: r.Seq, Term: r.Term, Epoch: model.EpochID(r.Epoch), Acked: r.Acked, Recovering: r.Recovering,
-		Echo: peers.Heard(r.heardOf(self)), Ballot: r.Tagged.Part(TagTakeover), Support: r.Tagged.Part(tagSupport),
+		Inc: r.Inc, Seq: r.Seq, Term: r.Term, Epoch: r.Epoch, Acked: r.Acked, Recovering: r.Recovering,
+		Echo: r.heardOf(self), Ballot: r.Tagged.Part(TagTakeover), Support: r.Tagged.Part(tagSupport),
 		Layout: y, Lists: (*rowLists)(r),
 	}
 }
@@ -29,7 +29,7 @@ func unwrapRow(r *peers.Row) *Row {
 	return (*Row)(r.Lists.(*rowLists))
 }
 
-func (r *rowLists) HeardOf(k int) peers.Heard { return peers.Heard((*Row)(r).heardOf(NodeID(k))) }
+func (r *rowLists) HeardOf(k int) peers.Heard { return (*Row)(r).heardOf(NodeID(k)) }
 
 func (r *rowLists) AppendWait(dst []int) []int { return appendInts(dst, r.Extra) }
 
@@ -95,14 +95,14 @@ func (r *Row) wellFormed(n int) bool {
 		return false
 	}
 	for i := range r.Heard {
-		if !r.Heard[i].wellFormed() {
+		if !validHeard(r.Heard[i]) {
 			return false
 		}
 	}
 	return !slices.ContainsFunc(r.Extra, func(id NodeID) bool { return id < 0 || int(id) >= n })
 }
 
-func (h Heard) wellFormed() bool {
+func validHeard(h Heard) bool {
 	if h.Inc == 0 {
 		return h.Seq == 0 // a sequence number needs an incarnation
 	}
@@ -117,7 +117,7 @@ func (r *Row) isFor(self NodeID) bool {
 	if r.Only == nil {
 		return true // not a per-peer copy
 	}
-	return r.Heard == nil && r.Only.Of == self && r.Only.wellFormed()
+	return r.Heard == nil && r.Only.Of == self && validHeard(r.Only.Heard)
 }
 
 // fits checks the row's sections against its epoch. n is the number of known node names.

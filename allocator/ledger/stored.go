@@ -9,7 +9,6 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger/internal/epochchain"
 	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
-	"github.com/subak-io/subak/allocator/ledger/internal/model"
 	"github.com/subak-io/subak/allocator/ledger/internal/restart"
 	"github.com/subak-io/subak/allocator/ledger/internal/takeover"
 )
@@ -169,9 +168,9 @@ func (l *Ledger) Stored() Stored {
 	d, c := l.cfg.Directory, l.chain.Persisted()
 	s := Stored{
 		Incarnation: l.incarnation.Highest(), Term: l.cfg.Term, Epoch: l.epoch.ID, Body: l.epoch.Body,
-		Active: EpochID(c.Active), Strayed: c.Strayed, Replaceable: c.Replaceable, Recovering: l.incarnation.Recovering(),
+		Active: c.Active, Strayed: c.Strayed, Replaceable: c.Replaceable, Recovering: l.incarnation.Recovering(),
 		Wait: d.sortedNames(c.Wait), LentTo: d.sortedNames(l.disk.Borrowers()), LentUnknown: l.incarnation.LentUnknown(),
-		OtherRoster: c.OtherRoster, Pending: (*Pending)(c.Steady),
+		OtherRoster: c.OtherRoster, Pending: c.Steady,
 	}
 	if l.incarnation.Quarantined() {
 		s.Term = l.incarnation.FormerTerm() // the previous incarnation's loans may still be outstanding
@@ -245,12 +244,12 @@ func (l *Ledger) resume(now int64, s *Stored, quick bool) {
 	}
 	l.grow()
 	l.chain.Resume(epochchain.Persisted{
-		Active: model.EpochID(s.Active), Strayed: s.Strayed, Replaceable: s.Replaceable, OtherRoster: s.OtherRoster,
-		Wait: wait, Steady: (*epochchain.Steady)(s.Pending),
+		Active: s.Active, Strayed: s.Strayed, Replaceable: s.Replaceable, OtherRoster: s.OtherRoster,
+		Wait: wait, Steady: s.Pending,
 	})
 	l.disk.Resume(lent)
 	carried := l.incarnation.Resume(now, &restart.Persisted{
-		Incarnation: s.Incarnation, Term: s.Term, Epoch: model.EpochID(s.Epoch),
+		Incarnation: s.Incarnation, Term: s.Term, Epoch: s.Epoch,
 		Recovering: s.Recovering, LentUnknown: s.LentUnknown, LentTo: lent, Quick: quick,
 	})
 	if carried || s.Pending != nil {

@@ -2,30 +2,15 @@ package ledger
 
 import "github.com/subak-io/subak/allocator"
 
-// Vote is a node's takeover vote on another member, which its rows carry. The numbers are part of
-// the wire format.
-type Vote uint8
-
-// The votes.
-const (
-	NoVote Vote = iota
-	Alive       // the member may use the part of its capacity that is subject to takeover
-	Gone        // other nodes may take over that part of the member's capacity
-	Left        // the member stopped as planned: other nodes may use its entire base
-)
-
-// String names the vote for logs and metrics.
-func (v Vote) String() string { return [...]string{"none", "alive", "gone", "left"}[v&3] }
-
 // VoteOf returns voter's takeover vote on node about, from voter's newest row regardless of its
 // age. voter may be this node.
 func (l *Ledger) VoteOf(voter, about NodeID) Vote {
-	return Vote(l.voter.VoteOf(int(voter), int(about)))
+	return l.voter.VoteOf(int(voter), int(about))
 }
 
 // Verdict returns Gone or Left while this node has received a majority of such takeover votes on k,
 // and NoVote otherwise. It counts the votes merged before the last Control.
-func (l *Ledger) Verdict(now int64, k NodeID) Vote { return Vote(l.tenure.Verdict(now, int(k))) }
+func (l *Ledger) Verdict(now int64, k NodeID) Vote { return l.tenure.Verdict(now, int(k)) }
 
 // VotesDue reports whether peers are waiting for the takeover votes in this node's next row. If so,
 // publish soon.

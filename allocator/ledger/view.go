@@ -49,7 +49,7 @@ func (l *Ledger) View(now int64, b int, v *View) {
 			v.Live[i], v.Ceilings[i] = true, l.lending.Offered(now, bk)
 			if !l.books.Frozen() {
 				v.noteDemand(i, bk.Demand)
-				v.notePressure(i, Pressure(bk.Pressure))
+				v.notePressure(i, bk.Pressure)
 			}
 		} else if v.Live[i] = l.peers.Live(now, int(m.ID)); v.Live[i] {
 			r := l.peers.Row(int(m.ID))

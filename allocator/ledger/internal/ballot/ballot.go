@@ -10,7 +10,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// Vote is a node's takeover vote on another member, with the same numbers as ledger.Vote.
+// Vote is a node's takeover vote on another member, which its rows carry. The numbers are part of
+// the wire format.
 type Vote uint8
 
 // The votes.
@@ -20,6 +21,9 @@ const (
 	Gone        // other nodes may take over that part of the member's capacity
 	Left        // the member stopped as planned: other nodes may use its entire base
 )
+
+// String names the vote for logs and metrics.
+func (v Vote) String() string { return [...]string{"none", "alive", "gone", "left"}[v&3] }
 
 // Ballot holds a node's votes. It is the extension field of a row with TagTakeover:
 //

@@ -15,10 +15,21 @@ import (
 // activated elsewhere, quorums are still counted in one roster, so any two of them share a node.
 
 // Steady summarizes the epochs that a steady node has adopted since its last activation. It is
-// immutable. ledger.Pending explains the fields.
+// immutable, and is stored as JSON.
 type Steady struct {
-	Added, Dropped, Retuned, Resized []string
-	Least                            []model.Least
+	// Added lists, in the adopted epoch's order, the budgets that the active epoch lacks and in which
+	// no base has risen since this node first saw them (rule "added-only-falls").
+	Added []string `json:"added,omitempty"`
+	// Dropped lists the budgets that the adopted epoch lacks, but the active or a pending epoch has.
+	Dropped []string `json:"dropped,omitempty"`
+	// Retuned lists the budgets whose takeover may differ between those epochs, in its setting or in
+	// the bases to which it applies (rule "resume-with-votes").
+	Retuned []string `json:"retuned,omitempty"`
+	// Resized lists those of the retuned budgets that differ only in their bases.
+	Resized []string `json:"resized,omitempty"`
+	// Least bounds the portions in the retuned budgets that have takeover in all those epochs (rule
+	// "least-portions").
+	Least []model.Least `json:"least,omitempty"`
 }
 
 // LeastOf returns the entry of Least for a budget, or nil.

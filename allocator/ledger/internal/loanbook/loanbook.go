@@ -58,12 +58,27 @@ type Book struct {
 	tracked     bool           // see Books.Track
 }
 
-// Pressure has the fields of ledger.Pressure.
+// Pressure is additional information about one budget's load that a node reports with its demand.
+// It only guides the allocation and has no effect on safety.
 type Pressure struct {
-	Section  int
-	Repeats  []allocator.Rate
-	Tenants  uint64
+	// Section is the budget's index in the sections of a row.
+	Section int
+	// Repeats is the demand of early retries per class, which has lower priority, in multiples of
+	// ledger.DemandGrain. It is nil if there is none.
+	Repeats []allocator.Rate
+	// Tenants has bit k set while a tenant of class k demands more than its fair share.
+	Tenants uint64
+	// Refusing is set if the budget has a low rate and the node has just refused one of its
+	// requests.
 	Refusing bool
+}
+
+// None reports whether p is empty.
+func (p Pressure) None() bool { return p.Repeats == nil && p.Tenants == 0 && !p.Refusing }
+
+// Equal reports whether p and o have the same content.
+func (p Pressure) Equal(o Pressure) bool {
+	return p.Section == o.Section && p.Tenants == o.Tenants && p.Refusing == o.Refusing && slices.Equal(p.Repeats, o.Repeats)
 }
 
 // Step is a rate that applies while the lease clock is before Until.

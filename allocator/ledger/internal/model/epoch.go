@@ -1,18 +1,26 @@
 package model
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/subak-io/subak/allocator"
 )
 
-// EpochID orders epochs: by version, then by hash.
-type EpochID struct{ Version, Hash uint64 }
+// EpochID orders config epochs: by version, then by hash. Two epochs are the
+// same only if both agree (rule "exact-epoch").
+type EpochID struct {
+	Version uint64
+	Hash    uint64
+}
 
 // Less reports whether a comes before b.
 func (a EpochID) Less(b EpochID) bool {
 	return a.Version < b.Version || a.Version == b.Version && a.Hash < b.Hash
 }
+
+// String shows the epoch as version and hash.
+func (a EpochID) String() string { return fmt.Sprintf("%d-%016x", a.Version, a.Hash) }
 
 // Epoch holds the fields of a valid ledger.Epoch that the protocol rules read. ledger.Epoch
 // explains them.
@@ -33,11 +41,13 @@ type Epoch struct {
 	place   []int32
 }
 
-// Budget is one budget's part of an epoch, as in ledger.BudgetBase.
+// Budget says how a config epoch divides one budget among the members.
 type Budget struct {
-	Name     string
-	Classes  int
-	Base     []allocator.Rate
+	Name    string
+	Classes int              // number of classes, 1 to 64
+	Base    []allocator.Rate // by roster position: the node's total over classes
+	// Takeover lets the other nodes use the base of an absent node: all of it after a planned stop,
+	// and otherwise only its soft part, which is SoftPPM parts per million of the base.
 	Takeover bool
 	SoftPPM  int64
 	// Least is set only in the budget that stands for several epochs after a restart. It then decides the
