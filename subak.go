@@ -17,9 +17,14 @@
 // [github.com/subak-io/subak/enforce/limit/grpclimit] as gRPC interceptors. Both also take
 // [Node.Keys], for limits such as 100 a minute for every API key. Unit tests use [OpenForTest].
 //
+// # Stability
+//
+// The Go API is this package, enforce/limit and its three subpackages, with the types that they expose. All other
+// packages of the module may change at any time.
+//
 // # Changes
 //
-// A budget, class or key limit that a release of the program adds works from the first replica that has it.
+// A budget, class or key limit that a new version of the program adds works from the first replica that has it.
 // Changes and removals apply once all replicas of the program have the same limits, also in a rollback. A restart
 // with unchanged limits changes nothing. Several programs can share a cluster: each changes only its own limits, and
 // limits with the same name are shared.
@@ -183,7 +188,7 @@ func identify(cfg *config.Config, name string) error {
 }
 
 // Class returns the handle of a class; keep and reuse it. The error is [limit.ErrUnknown]
-// if the budgets in force have no such class, and this release of the program does not add it.
+// if the budgets in force have no such class, and this version of the program does not add it.
 func (n *Node) Class(budget, class string) (*limit.Class, error) {
 	return n.node.Class(budget, class)
 }

@@ -1,6 +1,8 @@
 // Package allocator computes how one budget (a cluster-wide rate limit) is divided among nodes and
 // service classes, given their demand.
 //
+// Its API may change at any time.
+//
 // Every node runs the same computation on the demand that it has received by gossip. The result is
 // a target rate for each cell, which is one class at one location (node). Package ledger then moves
 // capacity between nodes towards those targets, and [Allocator.Split] divides a node's current

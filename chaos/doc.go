@@ -1,6 +1,8 @@
 // Package chaos holds the types that the fault-injection campaigns share: modes, runners, results,
 // counters, and the shrinking and printing of failing schedules.
 //
+// Its API may change at any time.
+//
 // A [Runner] turns a seed and a [Mode] into a [Result], deterministically and in virtual time. A
 // campaign runs many seeds. It fails on a violation, and also if a required [Counter] stayed at
 // zero, because then some fault was never tested.

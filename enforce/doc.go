@@ -1,6 +1,6 @@
 // Package enforce admits or refuses requests, using only the local node's share of a budget.
 //
-// Programs use it through package limit. Apart from the types that limit exposes, its API may change in any release.
+// Programs use it through package limit. Apart from the types that limit exposes, its API may change at any time.
 //
 // A [Limiter] enforces one budget. The node sets its share through [Limiter.Schedule], and measures demand
 // from its [Counts]. [Limiter.Decide] admits or refuses a request, and [Reason] lists the outcomes. A

@@ -2,6 +2,8 @@
 // hashicorp/memberlist. It does not interpret them: package wire encodes and decodes the packets,
 // and package ledger applies their content. The package's Example shows the caller's loop.
 //
+// Its API may change at any time.
+//
 // # Model
 //
 // Every node periodically publishes a row, the packet with its current state. Publish sends it

@@ -141,6 +141,7 @@ suite_api() { ## every release's Go API, flags, routes, configuration fields and
     make build
     build_releases
     go_test -tags upgrade -count 1 -v -parallel 4 -run "^TestAPI/$release" ./testbed/upgrade
+    tagged # the Go programs in the manual of the last release
 }
 
 suite_upgrade() { ## upgrade a cluster of each release under load, and roll it back; TIER=ci for the last release

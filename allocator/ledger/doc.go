@@ -1,6 +1,8 @@
 // Package ledger lends capacity between nodes, so that their rates never add up to more than a
 // budget. It needs no leader and no synchronized clocks.
 //
+// Its API may change at any time.
+//
 // Package [allocator] computes the target rate of every node and class. This package moves each
 // node's total towards its target, safely. It has no notion of class priority: borrowing between
 // classes is decided in package allocator (classlevel.go), and only the resulting node totals

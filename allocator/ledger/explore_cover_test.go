@@ -32,7 +32,7 @@ func fieldTreatment() map[string]map[string]string {
 	)
 	return map[string]map[string]string{
 		"ledger.Ledger": {
-			"cfg": constant, "epoch": derived, "last": "", "digest": shown, "steps": scratch, "activeBody": shown, "listed": "no roster changes by itself here",
+			"cfg": constant, "epoch": derived, "last": "", "digest": shown, "activeBody": shown, "listed": "no roster changes by itself here",
 			"hardUnder": "no world has two quick restarts during a change of nodes with takeover",
 			"books":     "", "peers": "", "chain": "", "incarnation": "", "disk": "", "tenure": "", "voter": "", "lending": "it has only scratch",
 		},
@@ -88,7 +88,6 @@ func fieldTreatment() map[string]map[string]string {
 			"unsaved": shown, "flags": shown, "busyUntil": shown, "rowDue": shown, "renewOftenUntil": shown,
 		},
 		"takeover.candidate": {"cast": shown, "echo": "", "goneFrom": "", "aliveFrom": "", "gone": "", "unsaved": "no disk is full here", "left": "", "final": derived},
-		"ledger.Pending":     {"Added": oneBudget, "Dropped": oneBudget, "Retuned": "", "Resized": "", "Least": ""},
 		"epochchain.Steady":  {"Added": oneBudget, "Dropped": oneBudget, "Retuned": "", "Resized": "", "Least": ""},
 		"model.Least":        {"Budget": "a world has one budget", "Limit": "", "Base": "", "Soft": ""},
 		"ledger.StoredVotes": {"Term": constant, "Gone": "", "Left": "", "Forgotten": "", "InForce": "", "Returning": "", "Final": derived},
@@ -97,7 +96,7 @@ func fieldTreatment() map[string]map[string]string {
 			"Clock": "the ledger does not read it", "Group": constant, "Heard": "", "Only": "", "Extra": "", "Sections": "", "Pressures": shown,
 		},
 		"ledger.Entry":   {"Of": "", "Heard": ""},
-		"ledger.Heard":   {"Inc": "", "Seq": ""},
+		"peers.Heard":    {"Inc": "", "Seq": ""},
 		"ledger.Section": {"Ceiling": "", "Demand": "", "Loans": "", "Caps": ""},
 		"ledger.Loan":    {"To": "", "Amount": ""},
 		"ledger.Cap":     {"Lender": "", "Seq": "", "Amount": ""},
@@ -109,8 +108,7 @@ func fieldTreatment() map[string]map[string]string {
 		"ledger.StoredCeiling":  {"Budget": "a world has one budget", "Ceiling": ""},
 		"ledger.StoredFraction": {"Budget": "a world has one budget", "Base": "", "Limit": ""},
 		"ledger.StoredFloor":    {"Node": "", "Incarnation": ""},
-		"ledger.Step":           {"Until": "", "Rate": ""},
-		"ledger.EpochID":        {"Version": "", "Hash": ""},
+		"loanbook.Step":         {"Until": "", "Rate": ""},
 		"ledger.actor":          {"l": "", "plane": "", "written": "written as whether the disk is up to date"},
 	}
 }

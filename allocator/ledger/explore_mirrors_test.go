@@ -305,7 +305,6 @@ func cloneSlices[S ~[]E, E any](list ...*S) {
 
 func dropScratch(l *Ledger) {
 	in := mirrorsOf(l)
-	l.steps = nil
 	in.chain.scratch = nil
 	in.tenure.sorted = nil
 	in.tenure.steps = nil

@@ -1,6 +1,8 @@
 // Package steer splits the traffic of many sources over several backends so as to minimize the mean
 // delay of all requests, when routes and backends get slower with load.
 //
+// Its API may change at any time.
+//
 // A backend's price is the delay that one more request adds to all requests there, its own
 // included. At the optimum, every route that a source uses has the same marginal cost (the route's
 // plus the backend's price), and no unused route is cheaper. This is the Wardrop condition of

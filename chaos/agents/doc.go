@@ -1,6 +1,8 @@
 // Package agents tests the model gateway with the traffic of coding agents: long conversations that
 // the provider has mostly cached, beside the calls of other teams.
 //
+// Its API may change at any time.
+//
 // Complete nodes run in virtual time, with the files of subak init, in front of the mock provider of
 // package provider. The reference is the same callers at that provider directly. Where they overload
 // it, the provider serves them from one fair queue.

@@ -1,6 +1,8 @@
 // Package keylimits tests per-key limits under faults. It has a randomized campaign (campaign.go)
 // and scripted scenarios (the test files). Both run the real replication core on the simulated
 // network of package keynet.
+//
+// Its API may change at any time.
 package keylimits
 
 import "github.com/subak-io/subak/internal/sim/keynet"

@@ -3,6 +3,8 @@
 // real lineage agents then run on package engine. The checks verify that the shares stay within the
 // limit, that allowances are not overspent, and that service returns after the faults.
 //
+// Its API may change at any time.
+//
 //	runner.go, plan.go, feature.go            a run, its random setup, and coverage of feature pairs
 //	faults.go, orchestrator.go, operator.go   the faults and operations that affect the cluster
 //	process.go, agent.go, gossip.go           models of packages node and gossip

@@ -1,6 +1,8 @@
 // Package nodes tests complete nodes, with their real files, gossip and life cycle, under random
 // faults.
 //
+// Its API may change at any time.
+//
 // A seed determines a [Plan]: a configuration and a list of faults. [Run] executes the plan on a
 // [Cluster], while clients send requests and a simulated operator blocks keys and reads counts,
 // bills and alarms. All responses are recorded in a history, which package history checks.

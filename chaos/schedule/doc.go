@@ -1,6 +1,8 @@
 // Package schedule tests the product's ledgers under arbitrary orders of events, without a timing
 // model.
 //
+// Its API may change at any time.
+//
 // # Model
 //
 // A world contains up to 60 nodes and 5 budgets. At each step the adversary does one thing: a node

@@ -1,6 +1,8 @@
 // Package timed injects faults into complete simulated nodes that run on package engine, with
 // realistic delays.
 //
+// Its API may change at any time.
+//
 // A seed selects a cluster of 3 to 60 nodes and a schedule of [Fault] values. A schedule can be
 // printed, shrunk and replayed. Each round of faults ends with a Heal, which starts a recovery
 // period of several seconds without faults.

@@ -1,6 +1,8 @@
 // Package answer writes the HTTP responses for refused requests, and the rate limit headers for all
 // requests. All frontends use it, so that clients get the same response from each.
 //
+// Apart from [Fields], which package httplimit exposes, its API may change at any time.
+//
 // Every frontend passes in one [enforce.Binding], the limit to report. fields.go renders it as
 // headers and document.go as a problem document. grpc.go and sdk.go adapt refusals to gRPC clients
 // and to the SDKs of language models. The Envoy frontend uses the same text, encoded as protobuf.

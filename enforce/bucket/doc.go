@@ -1,6 +1,8 @@
 // Package bucket implements the token buckets of one budget at one node. It deals with rates and
 // classes only. Package admit calls it for each request, and package tenant adds fairness on top.
 //
+// Its API may change at any time.
+//
 // Start at take.go, which checks and takes tokens. group.go and segment.go turn a share into
 // buckets, and depth.go sizes them. tenant_rate.go, allowance.go and shared.go add per-tenant
 // rates, long-window allowances and shared buckets. stripe.go, lease.go, refusal_cache.go and

@@ -1,5 +1,7 @@
 // Package charging charges the requests of the HTTP frontend (package gate) to their budgets.
 //
+// Its API may change at any time.
+//
 //   - bill.go charges a request at admission; backends.go adds the charges of a backend, and
 //     handles failover.
 //   - await.go and queued.go describe a refused request to the wait queue and to package waiting.

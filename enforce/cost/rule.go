@@ -1,5 +1,7 @@
 // Package cost charges requests whose cost is known only from their response.
 //
+// Its API may change at any time.
+//
 // [Bill.Admit] charges an estimate (bill.go, estimate.go). A [Meter] raises the charge while the
 // response arrives, and corrects it at the end (meter.go; tokens.go for language models). A charge
 // that exceeds the tokens in a bucket becomes a debt, which must be repaid before the bucket admits

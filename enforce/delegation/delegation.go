@@ -1,6 +1,8 @@
 // Package delegation sets aside part of a class's share for proxies, such as Envoy, which enforce
 // that rate themselves until a given time. The local buckets (package bucket) get the rest.
 //
+// Its API may change at any time.
+//
 // A delegated rate is removed from the local buckets before Delegate returns, and stays removed
 // until it expires, even across schedule changes. So delegated and local rates together never
 // exceed the node's current share. A proxy may always keep its rate. It may increase the rate only

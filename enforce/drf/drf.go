@@ -1,6 +1,8 @@
 // Package drf divides several resources by dominant resource fairness (Ghodsi et al., NSDI 2011):
 // weighted max-min fairness on the largest fraction that each tenant takes of any resource.
 //
+// Its API may change at any time.
+//
 // The functions are pure and exact. They compute the allocation to which fair classes converge when
 // requests are charged to several budgets; admission itself does not call them.
 package drf

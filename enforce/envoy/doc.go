@@ -2,6 +2,8 @@
 // (envoy.service.ratelimit.v3.RateLimitService), and the gRPC server for it. It is the counterpart
 // of package gate for Envoy. Package quota adds Envoy's quota protocol to the same server.
 //
+// Its API may change at any time.
+//
 // # Model
 //
 // A call names a domain and some descriptors, which are lists of keys with values. The domain

@@ -2,6 +2,8 @@
 // for nginx, Caddy, HAProxy and Traefik. It matches a request against the rules, charges its
 // limits, and then forwards or refuses it.
 //
+// Its API may change at any time.
+//
 // # The path of a request
 //
 // Read these files under enforce/ in this order. The functions that they call elsewhere can be

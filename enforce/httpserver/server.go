@@ -2,6 +2,8 @@
 // in clear text with prior knowledge. Package gate supplies the handler; this package knows nothing
 // of rules or backends.
 //
+// Its API may change at any time.
+//
 // net/http parses the requests and calls the handler. Below it, each connection is wrapped to time
 // out a client that stalls (conn.go), and in HTTP/1 to refuse ambiguous framing (framing.go) and to
 // decide when a request ends (guarded.go). For a FastHandler, simple requests bypass

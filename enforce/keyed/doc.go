@@ -1,6 +1,8 @@
 // Package keyed is a bounded table of token buckets by key: one for each tenant of a class, however
 // many names a client invents. [Tags] is its counterpart for fair classes.
 //
+// Its API may change at any time.
+//
 // # Model
 //
 // A bucket is one word: the credit that its key has spent. The caller computes the credit granted

@@ -1,6 +1,8 @@
 // Package limitapi serves the HTTP API at which programs in any language ask for decisions.
 // docs/reference/limit-api.md describes it for callers.
 //
+// Its API may change at any time.
+//
 // It counts nothing itself. Key limits go through package keycheck, budgets through package
 // charging, and waiting calls into the node's wait queue, just as the requests of a listener do. A
 // request is validated entirely before anything is charged.

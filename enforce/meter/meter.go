@@ -2,6 +2,8 @@
 // follows large changes immediately and is otherwise stable. It uses only integers, so it is
 // deterministic.
 //
+// Its API may change at any time.
+//
 // A jump is a change that exceeds both 4 sigma and JumpPPM over the last 1, 4 or 16 intervals. A
 // large step shows in one interval; a small step needs more counts to stand out from noise. Sigma
 // is that of a Poisson process, scaled by the measured dispersion (from unequal costs and bursts).

@@ -1,5 +1,7 @@
 // Package orca reads the load reports that backends attach to their responses (Open Request
 // Cost Aggregation, gRPC proposal A51).
+//
+// Its API may change at any time.
 package orca
 
 import (

@@ -2,6 +2,8 @@
 // requests to its backends, and relays their responses. It knows nothing of rules or budgets, and
 // writes no error response itself, but returns a [Problem].
 //
+// Its API may change at any time.
+//
 // A request counts as in flight from [Proxy.Arrive], takes a [Seat] if concurrency is limited
 // (concurrency.go), and then becomes an [Exchange] (forward.go, send.go, resend.go), of which the
 // node has room for a limited number (slots.go). outbound.go builds the request for the backend,

@@ -3,6 +3,8 @@
 // [Plan] each tick and collects the requests' measurements (sample.go). Requests follow the latest
 // plan (table.go), so they never wait for the loop.
 //
+// Its API may change at any time.
+//
 // Backends are identified by index. Timestamps are nanoseconds on the caller's clock, and rates are
 // requests per second. A [Table] is safe for concurrent use.
 package route

@@ -1,6 +1,8 @@
 // Package seats limits the number of requests in flight, in total and per tenant, with a short wait
 // queue. A seat is one concurrency slot. The reverse proxy of package gate uses it.
 //
+// Its API may change at any time.
+//
 // A free seat goes to the waiting tenant that holds the fewest, and within a tenant to the oldest
 // request. A full queue drops the newest request of the tenant with the most waiting. So a tenant
 // cannot starve others by sending more.

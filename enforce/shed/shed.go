@@ -1,6 +1,8 @@
 // Package shed drops requests while the process is overloaded, starting with the class of lowest
 // priority. The reverse proxy of package gate uses it.
 //
+// Its API may change at any time.
+//
 // A shedding level rises while a load limit is exceeded, and falls more slowly while none is. The
 // level's range is divided into equal bands, one per class of a budget. As the level passes through
 // a class's band, the class loses a growing fraction of its requests. It loses none before all

@@ -2,6 +2,8 @@
 // them. A tenant is an API key, a customer or a client address. Package admit calls [Table.Find]
 // once per request; the resulting [Tenant] gives access to:
 //
+// Its API may change at any time.
+//
 //   - the per-tenant bucket ("bound" in identifiers), which keeps any one tenant from using up the
 //     class;
 //   - in a [Fair] class, the tenant's position in the fair order;

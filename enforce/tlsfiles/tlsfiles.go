@@ -1,6 +1,8 @@
 // Package tlsfiles loads a TLS server's certificate, key and client CAs from files, and reloads
 // them when the files change.
 //
+// Its API may change at any time.
+//
 // A renewal rarely replaces all files at once, so they may not match for a moment. An invalid set
 // is counted and tried again at the next poll, while the previous one stays in use. Handshakes read
 // one pointer; a new set applies to handshakes that begin later. Sessions do not survive a reload,

@@ -2,6 +2,8 @@
 // periodic gossip message, see [ledger.Row]), the incarnation vectors that rows refer to,
 // config epochs, and chunks of larger messages. Package gossip carries the packets.
 //
+// Its API may change at any time.
+//
 // Start with encode_row.go and decode_row.go. The *_delta.go files handle deltas and
 // per-peer copies, and reader.go is the strict msgpack parser.
 //

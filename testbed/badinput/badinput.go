@@ -2,6 +2,8 @@
 // sends random bytes and nearly valid packets to their gossip ports. As a cluster member with the
 // key, it sends invalid gossip rows. It also sends invalid admin requests.
 //
+// Its API may change at any time.
+//
 // Nothing that is sent is valid, because no protocol can enforce a budget against rows forged with
 // the key. Well-formed packets carry an invalid number or length, or are too short or too long. The
 // nodes must reject them, count them and keep serving.

@@ -1,5 +1,7 @@
 // Package checker decides whether a recorded testbed run met the expectations of its scenario.
 //
+// Its API may change at any time.
+//
 // Package scenario defines the expectations, and package run records the evidence. checker.go maps
 // each kind of expectation to the function that checks it. expected.go derives expected values, and
 // injected.go verifies that the faults took effect.

@@ -2,6 +2,8 @@
 // render work from this record alone, so checks and reports can be repeated without running
 // anything.
 //
+// Its API may change at any time.
+//
 // Units: times are time.Duration since the start of the load (negative before it), rates are
 // requests/s, and counts are requests unless a name says bytes. Series have one value for each bin
 // (sampling interval) of length Run.Bin, from time 0. Nodes and classes are identified by their

@@ -1,5 +1,7 @@
 // Package fleet runs real processes for tests. It has two ways to run subak:
 //
+// Its API may change at any time.
+//
 //   - A [Fleet] is a cluster on loopback. The test gives it a configuration, and the fleet chooses
 //     addresses, keys and flags. The test starts and stops each [Node], queries its admin API, sends it
 //     load, and measures the requests that it admits.

@@ -1,6 +1,8 @@
 // Package frontends checks that Subak is the same limiter at every frontend. Each promise is written
 // once, and runs through each frontend at each distance.
 //
+// Its API may change at any time.
+//
 // A cluster is five machines, which are network namespaces. Each has a real node, its own frontend,
 // clients and a listener of the one origin. The files are those that subak init and subak snippet write.
 // A request counts as served if the origin got it, and every run checks the bound there.

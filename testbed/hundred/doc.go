@@ -3,4 +3,6 @@
 // Visitors and a flood keep arriving through a power cut, a partition, a change of the limit and a deploy,
 // and the tests judge what an origin receives.
 // The package contains only tests; run them as root with make suite NAME=hundred.
+//
+// Its API may change at any time.
 package hundred

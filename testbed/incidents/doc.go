@@ -2,4 +2,6 @@
 // on an emulated network and fills their disks, and reads subak status and the alerts of a real
 // Prometheus. It also counts what reaches an origin during maintenance and deploys.
 // It contains only tests; run them as root with make suite NAME=incidents.
+//
+// Its API may change at any time.
 package incidents

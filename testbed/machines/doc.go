@@ -3,4 +3,6 @@
 // The tests count the requests at an origin, and read what subak status tells an operator.
 // The suite sick compares what callers get beside a sick node with what they get beside a dead one.
 // The package contains only tests; run them as root with make suite NAME=machines or NAME=sick.
+//
+// Its API may change at any time.
 package machines

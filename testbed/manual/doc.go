@@ -1,5 +1,7 @@
 // Package manual tests the pages in docs/, and follows their examples as a reader would.
 //
+// Its API may change at any time.
+//
 // In the README, start/ and guides/, every fenced block is one of these:
 //
 //   - A file, whose first line is a comment with its name. Some command must use it. A YAML
@@ -19,6 +21,7 @@
 // The commands of docs/operate/on-call.md run against three nodes, in oncall_slow_test.go.
 //
 // The guide to the Node.js and Python clients runs in make suite NAME=clients, which installs them.
+// The Go code in the manual of the last release runs against this tree in make suite NAME=api.
 // The guide to caches runs in make suite NAME=frontends, which takes the blocks from the page.
 //
 // # Generated tables

@@ -2,6 +2,8 @@
 // pages during a flood, a class within its reserve, small responses beside downloads, and the
 // named cases of the scorecard.
 //
+// Its API may change at any time.
+//
 // Most cases run a cluster on loopback and, at the same time, one node that has the whole budget. Both
 // get the same arrivals, and each has its own origin, where the bound is checked. A cluster should
 // admit what the one node admits, at most a few round trips later.

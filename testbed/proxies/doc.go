@@ -2,6 +2,8 @@
 // real node, the real proxy and real clients on loopback. Only the addresses in the files are
 // changed. Some files are written by hand and are not in the manual; docs_test.go lists them.
 //
+// Its API may change at any time.
+//
 // The node's class "uncleared" has no tokens and its class "confirmed" has plenty. So the response
 // shows which class a request was charged to, and no test waits for a bucket.
 //

@@ -2,6 +2,8 @@
 // Package report formats it for a terminal, as a Markdown summary for the docs, and as an HTML
 // page.
 //
+// Its API may change at any time.
+//
 // Units are those of package evidence. A long series is reduced to the minimum and maximum of each
 // column of pixels, never to a mean, so that no peak is hidden. The same outcomes give the same
 // bytes, and all functions are safe for concurrent use.

@@ -4,6 +4,8 @@
 // on an emulated network (package wan), offers load, injects faults on schedule and counts arrivals
 // at an origin server.
 //
+// Its API may change at any time.
+//
 // run.go has the life cycle of a run, build.go the setup, faults.go and nodes.go the faults, and
 // collect.go assembles the record.
 //

@@ -2,6 +2,8 @@
 // directory files that describes the nodes, the load, the faults and the expectations (the field
 // claims) of a run. Package run runs a scenario, and package checker checks its expectations.
 //
+// Its API may change at any time.
+//
 // scenario.go, fault.go and expectation.go define the file format.
 //
 // # Model

@@ -2,6 +2,8 @@
 // use their default retries. The nodes run the configuration that subak init writes, in front of a
 // simulated provider account that enforces its limits.
 //
+// Its API may change at any time.
+//
 // coding_test.go simulates the long, cached sessions of coding agents (session_test.go) at that account.
 //
 // The scenarios of scenario_test.go turn retries off. They use stored objects, batches and paid

@@ -5,6 +5,8 @@
 // according to a table of rules, one for each ordered pair of hosts. Programs in the hosts use real
 // TCP and UDP sockets over IPv4 and IPv6; only the links are emulated.
 //
+// Its API may change at any time.
+//
 // The switch delays, drops and blocks packets. The fate of a pair's k-th packet depends only on the
 // seed, the pair, k and the rule, so counts are reproducible. Timing is real, and only as exact as
 // the machine.

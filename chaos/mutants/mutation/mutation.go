@@ -1,5 +1,7 @@
 // Package mutation provides the functions that patched sources call at run time. The product never
 // imports it.
+//
+// Its API may change at any time.
 package mutation
 
 import (

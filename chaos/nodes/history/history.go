@@ -1,6 +1,8 @@
 // Package history records the responses that a cluster's clients and operator received, and checks
 // them against the documented guarantees.
 //
+// Its API may change at any time.
+//
 // A [History] has two sources. The responses come from the product: decisions, counts, bills and
 // alarms. The [Event] values come from the test harness that injected the faults. Whether a copy of
 // some state has survived is computed from the events alone (faults.go), so the product's own

@@ -4,6 +4,8 @@
 // (poll.go); proxy.go explains how they differ, asking.go which quotas they get, and steady.go how their
 // idle classes stay out of polls.
 //
+// Its API may change at any time.
+//
 // quota.go and stream.go are the I/O layer. planner.go, pool.go and sub.go decide the assignments,
 // meter.go estimates demand, and plausibility.go caps implausible reports.
 //
