@@ -19,6 +19,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/subak-io/subak/chaos/nodes/apiserver"
 	"github.com/subak-io/subak/chaos/nodes/history"
 	"github.com/subak-io/subak/internal/base/clock"
 	"github.com/subak-io/subak/internal/base/memnet"
@@ -36,7 +37,7 @@ type virtual struct {
 	net       *network
 	transport *http.Transport
 	backend   http.Handler
-	kube      *apiServer
+	kube      *apiserver.Fake
 	began     time.Time
 	name      func(machine int) string
 	load      func(machine int, text string) *config.Config
@@ -69,7 +70,7 @@ func newVirtual(t *testing.T, p *Plan, root string, log slog.Handler) *virtual {
 	v := &virtual{t: t, plan: p, root: root, log: log, net: newNetwork(p.Seed), began: time.Now(), processes: make([]*process, p.Nodes)}
 	v.name, v.load, v.replaced = v.currentName, v.parse, make([]int, p.Nodes)
 	v.transport = &http.Transport{DialContext: v.net.Dial, DisableCompression: true, MaxIdleConnsPerHost: 4}
-	v.kube = &apiServer{pods: v.pods, objects: map[string]object{}}
+	v.kube = apiserver.New(v.pods)
 	for machine := range p.Nodes {
 		v.dirs = append(v.dirs, filepath.Join(root, history.Name(machine)))
 		v.addresses = append(v.addresses, gossipAddress(machine))

@@ -1,4 +1,7 @@
-package nodes
+// Package apiserver fakes the parts of the Kubernetes API that the witness uses: the list of pods, and
+// versioned objects that are updated by merge patches. testbed/kube tests the same client against a
+// real API server.
+package apiserver
 
 import (
 	"encoding/json"
@@ -9,10 +12,8 @@ import (
 	"sync"
 )
 
-// apiServer fakes the parts of the Kubernetes API that the witness uses: the list of pods, and
-// versioned objects that are updated by merge patches. testbed/kube tests the same client against a
-// real API server.
-type apiServer struct {
+// Fake is an API server. It is safe for concurrent use.
+type Fake struct {
 	pods func() []string
 
 	mu      sync.Mutex
@@ -21,7 +22,24 @@ type apiServer struct {
 
 type object = map[string]any
 
-func (s *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+// New returns a server that has only the objects of a new Helm release, and lists the given pods.
+func New(pods func() []string) *Fake { return &Fake{pods: pods, objects: map[string]object{}} }
+
+// MarshalJSON returns all objects, by their paths.
+func (s *Fake) MarshalJSON() ([]byte, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return json.Marshal(s.objects)
+}
+
+// UnmarshalJSON adds the objects that [Fake.MarshalJSON] has returned.
+func (s *Fake) UnmarshalJSON(text []byte) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return json.Unmarshal(text, &s.objects)
+}
+
+func (s *Fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if strings.HasSuffix(r.URL.Path, "/pods") {
 		var items []object
 		for _, pod := range s.pods() {
