@@ -2,7 +2,7 @@
 # clients-test.sh VERSION [GO TEST FLAGS]: lints and type-checks the clients, installs their packages
 # outside the checkout, and runs testbed/clients and the clients' guide with that installation.
 # It also installs them from a git URL, and limits an application with each.
-# It then repeats the first part with the clients and test suites of each release, or of the commit RELEASE.
+# It then repeats the first part with the clients and test suites of the last release.
 # The nodes are always today's.
 set -Eeuo pipefail
 cd "$(dirname "$0")/.."
@@ -52,25 +52,21 @@ git init --quiet --bare "$work/subak.git"
 "${repository[@]}" commit --quiet --no-verify --message "the clients"
 run_suites clients-git "git+file://$work/subak.git" testbed/clients -run TestCurrentApplications ./testbed/clients
 
-releases=$(scripts/released.sh "${RELEASE:-}")
-while read -r released <&3; do
-    commit=$(basename "$released" | cut -c1-7) src=$released/src
-    [[ -d $src/clients ]] || continue # v0.4.0 is the first release with clients
-    if git diff --quiet "$commit" -- clients testbed/clients scripts/packaging/clients.sh ':!*.go'; then
-        echo "clients-$commit: its clients and test programs are today's, which have passed"
-        continue
-    fi
-    suites=$src/testbed/clients
-    [[ -f $suites/node_modules/.package-lock.json ]] ||
-        npm ci --prefix "$suites" --prefer-offline --ignore-scripts --no-audit --no-fund --loglevel error
-    mkdir "$work/dist-$commit"
-    "$src/scripts/packaging/clients.sh" "$commit" "$work/dist-$commit"
-    run_suites "clients-$commit" "$work/dist-$commit" "$suites" -skip TestCurrent ./testbed/clients
+commit=$(tail -n 1 .ci/released | cut -c1-7) src=$(scripts/released.sh)/src
+if git diff --quiet "$commit" -- clients testbed/clients scripts/packaging/clients.sh ':!*.go'; then
+    echo "clients-$commit: its clients and test programs are today's, which have passed"
+    exit 0
+fi
+suites=$src/testbed/clients
+[[ -f $suites/node_modules/.package-lock.json ]] ||
+    npm ci --prefix "$suites" --prefer-offline --ignore-scripts --no-audit --no-fund --loglevel error
+mkdir "$work/dist-$commit"
+"$src/scripts/packaging/clients.sh" "$commit" "$work/dist-$commit"
+run_suites "clients-$commit" "$work/dist-$commit" "$suites" -skip TestCurrent ./testbed/clients
 
-    # Programs that were written for the release must also work with today's clients. While its files
-    # are unchanged, the first run has shown that. The suites "load" and "slow" belong to tests that this run leaves out.
-    unused=(-x __pycache__ -x node_modules -x '*.go' -x load.test.mjs -x test_load.py -x slow.test.mjs -x test_slow.py)
-    if grep -qv '^Only in testbed/clients' < <(LC_ALL=C diff -rq "${unused[@]}" "$suites" testbed/clients || true); then
-        run_suites "programs-$commit" "$work/dist" "$suites" -skip TestCurrent ./testbed/clients
-    fi
-done 3<<<"$releases"
+# Programs that were written for the release must also work with today's clients. While its files
+# are unchanged, the first run has shown that. The suites "load" and "slow" belong to tests that this run leaves out.
+unused=(-x __pycache__ -x node_modules -x '*.go' -x load.test.mjs -x test_load.py -x slow.test.mjs -x test_slow.py)
+if grep -qv '^Only in testbed/clients' < <(LC_ALL=C diff -rq "${unused[@]}" "$suites" testbed/clients || true); then
+    run_suites "programs-$commit" "$work/dist" "$suites" -skip TestCurrent ./testbed/clients
+fi

@@ -26,7 +26,7 @@ packages() {
     (umask 077 && TZ=Asia/Tokyo DIST=$work/again scripts/package.sh "$1" >/dev/null)
     diff "$work"/{new,again}/SHA256SUMS || fail "two builds of this tree differ"
 
-    released=$(scripts/released.sh "$(tail -n 1 .ci/released)")
+    released=$(scripts/released.sh)
     BINARY=$released/subak FORMATS=deb DIST=$work/old scripts/package.sh v0.0.0-previous >/dev/null
 }
 

@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# released.sh [COMMIT]: unpacks and builds each commit in .ci/released, or the one that begins with COMMIT, once.
-# Prints a line for each, oldest first: the directory that contains its source (src) and its binary (subak).
+# released.sh unpacks and builds the last commit in .ci/released, once.
+# It prints the directory that contains the source (src) and the binary (subak).
 set -euo pipefail
 cd "$(dirname "$0")/.."
+commit=$(tail -n 1 .ci/released)
+dir=$PWD/bin/released/$commit
 
-build() {
-    local commit=$1 dir=$2 main=./cmd/subak
+if [[ ! -x $dir/subak ]]; then
     if [[ ${CI:-} == true && $(git rev-parse --is-shallow-repository) == true ]]; then
         git fetch --quiet --unshallow >&2 || true # many CI services clone without history
     fi
@@ -16,13 +17,6 @@ build() {
     echo "building the released commit ${commit:0:7}" >&2
     mkdir -p "$dir/src"
     git archive "$commit" | tar -x -C "$dir/src"
-    [[ -d $dir/src/$main ]] || main=./cmd/node # v0.1.0
-    CGO_ENABLED=0 GOGC=400 go -C "$dir/src" build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=${commit:0:7}" -o ../subak $main
-}
-
-commits=$(grep "^${1:-}" .ci/released) || { echo "$1 is not a released commit (.ci/released)" >&2 && exit 1; }
-for commit in $commits; do
-    dir=$PWD/bin/released/$commit
-    [[ -x $dir/subak ]] || build "$commit" "$dir"
-    echo "$dir"
-done
+    CGO_ENABLED=0 GOGC=400 go -C "$dir/src" build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=${commit:0:7}" -o ../subak ./cmd/subak
+fi
+echo "$dir"

@@ -129,30 +129,29 @@ suite_tables() { ## compare the manual's simulated tables with their commands' o
 
 # Releases and packages
 
-# build_releases builds the releases of this tier, before any test that depends on timing, or that runs in a network
-# namespace and so cannot download their modules. It sets release to the name that the last one has in subtests, or to
-# nothing for all releases.
-build_releases() {
-    release=$([[ $tier == full ]] || tail -n 1 .ci/released | cut -c1-7)
-    scripts/released.sh "$release" >/dev/null
+# build_release builds the last release, before any test that depends on timing, or that runs in a network namespace
+# and so cannot download its modules.
+build_release() {
+    scripts/released.sh >/dev/null
 }
 
-suite_api() { ## every release's Go API, flags, routes, configuration fields and metrics are still there; TIER=ci for the last release
+suite_api() { ## the last release's Go programs, commands, flags, routes, configuration fields and metrics are still there
     make build
-    build_releases
-    go_test -tags upgrade -count 1 -v -parallel 4 -run "^TestAPI/$release" ./testbed/upgrade
+    build_release
+    go_test -tags upgrade -count 1 -v -parallel 4 -run '^TestAPI' ./testbed/upgrade
     tagged # the Go programs in the manual of the last release
 }
 
-suite_upgrade() { ## upgrade a cluster of each release under load, and roll it back; TIER=ci for the last release
+suite_upgrade() { ## upgrade a cluster of the last release under load, and roll it back; RUN=TestFreeze freezes its data
     make build
-    build_releases
-    slice "Upgrade/$release"
-    tagged -parallel 4 -skip '^TestAPI'
+    build_release
+    slice Upgrade
+    [[ -n $run ]] || flags+=(-skip '^Test(API|Freeze)')
+    tagged -parallel 4
 }
 
 suite_install() { ## go install and go get from a local git URL, run as one cluster
-    build_releases
+    build_release
     tagged
 }
 
@@ -187,7 +186,7 @@ suite_demos() { ## each form of subak demo
 }
 
 suite_recovery() { ## accidents: nothing is lost, and service returns
-    build_releases
+    build_release
     slice TestCampaignOnRealProcesses
     tagged -parallel 8
 }
@@ -207,7 +206,7 @@ suite_sick() { ## callers at healthy nodes fare no worse beside a sick node than
 }
 
 suite_hundred() { ## up to 100 nodes under pages and a flood, through a power cut, a partition and a deploy; as root, on an idle machine; RUN=TestBudget for one, FLAGS='-nodes 20 -tick 200ms'
-    scripts/released.sh 633ef2e >/dev/null # the tests' network namespace cannot download its modules
+    build_release
     tagged
 }
 
@@ -218,7 +217,7 @@ suite_promises() { ## every promise through every frontend, on an idle machine; 
 
 suite_frontends() { ## wishes, recipes, caches and released files at every frontend; RUN=Wishes/prefix/caddy for some
     setup
-    build_releases
+    build_release
     # Separately, or it would hide a pattern below that matches nothing.
     if [[ $tier == ci && -z $run ]]; then
         tagged -run PartialRun
@@ -236,7 +235,7 @@ suite_pages() { ## pages and downloads during a flood, beside one node; PAGES=fi
 
 suite_edge() { ## domains' caps, clearance and the challenge, in Chromium and behind proxies
     setup
-    build_releases
+    build_release
     tagged
 }
 
@@ -253,12 +252,12 @@ suite_scaling() { ## 3 to 20 to 2 nodes under load; FLAGS='-nodes 30 -limit 300 
     go_test -tags slow -count 1 -v ./testbed/scaling -nodes 20 -limit 150
 }
 
-suite_idle() { ## start, CPU time and traffic of up to 100 idle nodes, beside those of 633ef2eb; as root, on an idle machine
-    scripts/released.sh 633ef2e >/dev/null # the tests' network namespace cannot download its modules
+suite_idle() { ## start, CPU time and traffic of up to 100 idle nodes, beside those of the last release; as root, on an idle machine
+    build_release
     tagged
 }
 
-suite_cpu() { ## CPU time of 22 nodes under light traffic, beside that of afb79ce0; FLAGS='-rate 0' for idle nodes
+suite_cpu() { ## CPU time of 22 nodes under light traffic, beside that of the last release; FLAGS='-rate 0' for idle nodes
     tagged
 }
 
@@ -290,11 +289,10 @@ suite_relaychoice() { ## the relays that serf's coordinates choose, beside rando
 
 # Clients
 
-suite_clients() { ## lint and build the Node.js and Python clients, and run them and those of each release beside Redis; TIER=ci for the last release
+suite_clients() { ## lint and build the Node.js and Python clients, and run them and those of the last release beside Redis
     setup clients
-    build_releases
-    scripts/released.sh bdeecd9 >/dev/null # every tier has a test with its node, from before batches
-    RELEASE=$release scripts/clients-test.sh "$VERSION" -run "$run"
+    build_release
+    scripts/clients-test.sh "$VERSION" -run "$run"
 }
 
 suite_clients-burst() { ## compare the clients' stores with Redis at up to 10,000 simultaneous calls

@@ -4,6 +4,9 @@ package clients
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"strings"
 	"syscall"
@@ -15,10 +18,11 @@ import (
 func TestCurrentClientsBatchAndWait(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, `listen: "$LISTENER"`)
-	f := fleet.New(t, singleNode(`listen: "$LISTENER"`))
-	old := f.Node("a").Start(fleet.Options{Binary: fleet.Released(t, "bdeecd9"), Disk: true, Flags: []string{"--bootstrap"}})
-	f.AwaitReady(old)
-	env := []string{"NODES=" + n.Listener, "OLD=" + old.Listener}
+	// A proxy in front of the node may forward only the routes of single calls.
+	routes := http.NewServeMux()
+	routes.Handle("/v1/batch", http.NotFoundHandler())
+	routes.Handle("/", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: n.Listener}))
+	env := []string{"NODES=" + n.Listener, "UNBATCHED=" + fleet.Origin(t, routes.ServeHTTP)}
 	eachSuite(t, "batch", func(t *testing.T, command []string) { check(t, run(t, env, command...)) })
 }
 

@@ -2,7 +2,7 @@
 
 package clients
 
-// The tests whose names start with TestCurrent do not run with the clients of earlier releases.
+// The tests whose names start with TestCurrent do not run with the clients of the last release.
 
 import (
 	"bufio"

@@ -115,14 +115,9 @@ func (p *proxyFiles) nginxWithChecks() {
 	p.runNginx("", fmt.Sprintf(proxyNginxSite, "always", text, operator.LinesToAdd(text)+"location @site"))
 }
 
-func (p *proxyFiles) nginxWithQuotas() { p.nginxWithModule(p.snippet("nginx", "--lua")) }
-
-func (p *proxyFiles) nginxWithModule(module string) {
-	text := p.snippet("nginx", "--fallback=refuse", "--module", p.write("nginx.lua", module))
+func (p *proxyFiles) nginxWithQuotas() {
+	text := p.snippet("nginx", "--fallback=refuse", "--module", p.write("nginx.lua", p.snippet("nginx", "--lua")))
 	server := "location / {\n" + operator.LinesToAdd(text) + "}\nlocation @origin"
-	if !strings.Contains(module, "function M.pass(") { // of an earlier release
-		server = "server_rewrite_by_lua_block { package.loaded.subak.limit() }\nlocation /"
-	}
 	p.runNginx(operator.NginxLua(""), fmt.Sprintf(proxyNginxSite, "", text, server))
 }
 

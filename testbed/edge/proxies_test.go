@@ -186,16 +186,3 @@ func TestACachedRefusalOfTheFloodSparesOtherClasses(t *testing.T) {
 		}
 	}
 }
-
-// The Lua module of v0.4.0 passes every header of a decision to the client.
-func TestAnOutdatedLuaModuleGivesNobodyTheCookie(t *testing.T) {
-	s := newProxiedSite(t, proxySetup{listener: proxyWithQuotas, start: func(s *proxiedSite) {
-		p := newProxyFiles(s, "/usr/sbin/nginx")
-		p.nginxWithModule(p.machine.MustRun(t, rolloutV040(t), "snippet", "nginx", "--lua"))
-	}}, ", clearance: {challenge: true}", "{cleared: true}")
-	r := newGuest(t, proxiedHost).navigate(s.url("/"))
-	s.wantNoInternalHeaders(r)
-	if !r.served() || r.granted() != nil {
-		t.Errorf("got %v, want the page without a cookie", r)
-	}
-}

@@ -20,7 +20,7 @@ func TestRotatingTheGossipKeyEndsTheClearancesOfItsHolders(t *testing.T) {
 		return nodes + fmt.Sprintf("gossip: {keys: [\"%s\"]}\n", strings.Join(keys, `", "`)) + r.listener(rolloutClears) + limits
 	}
 	r.Config, outside.Config = withKeys(rolloutListed, r.Key), withKeys("nodes: [{name: stray}]\n", r.Key)
-	nodes := r.Start(fleet.Options{Disk: true, Flags: []string{"--bootstrap"}, Binary: fleet.Released(t, "fb2bc646")}, "ams", "fra", "sin")
+	nodes := r.Start(fleet.Options{Disk: true, Flags: []string{"--bootstrap"}, Binary: fleet.Released(t)}, "ams", "fra", "sin")
 	stray := outside.Node("stray").Start(fleet.Options{Flags: []string{"--bootstrap", "--cluster-single"}})
 	r.AwaitCounting(r.Running()...)
 	clearedAt := func(n *fleet.Node) guest { return newGuest(t, "shop.example").loggedIn(r.Fleet, "http://"+n.Listener) }
@@ -46,7 +46,7 @@ func TestRotatingTheGossipKeyEndsTheClearancesOfItsHolders(t *testing.T) {
 	for _, n := range nodes {
 		n.Stop(r.Patience)
 		r.AwaitReady(n.Start(fleet.Options{Disk: true}))
-		wantAll("a cookie of v0.5.0", released, true)
+		wantAll("the release's cookie", released, true)
 		wantAll("an upgraded node's cookie", clearedAt(n), true)
 	}
 	wantAll("the cookie of a node with the gossip key", clearedAt(stray), true)

@@ -34,7 +34,7 @@ const ListenerConfig = `
 listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, default: {budget: origin}}]
 `
 
-// Binary returns the executable under test: $SUBAK_BINARY, such as an earlier release, or else the one
+// Binary returns the executable under test: $SUBAK_BINARY, such as the last release, or else the one
 // that [Main] built.
 func Binary() string { return cmp.Or(os.Getenv("SUBAK_BINARY"), rig.Subak()) }
 

@@ -48,8 +48,8 @@ type deployment struct {
 	computer *computer
 	distance distance
 	frontend frontend
-	// generators are the executables that write the proxies' files. The machines use them in turn.
-	generators []string
+	// generator is the executable that writes the proxies' files.
+	generator string
 	// size is the number of machines, if that is not five.
 	size int
 }
@@ -70,7 +70,7 @@ type cluster struct {
 
 // newCluster returns a cluster in one data centre, which is closed when the test ends.
 func newCluster(t *testing.T, shared *computer, f frontend, size int, p policy) *cluster {
-	d := deployment{computer: shared, distance: distances()[0], frontend: f, generators: []string{cmp.Or(*snippetsFlag, fleet.Binary())}, size: size}
+	d := deployment{computer: shared, distance: distances()[0], frontend: f, generator: cmp.Or(*snippetsFlag, fleet.Binary()), size: size}
 	c := &cluster{deployment: d, policy: p, owner: t}
 	t.Cleanup(c.close)
 	return c
@@ -107,7 +107,7 @@ func (c *cluster) launch(t *testing.T) {
 		m := newMachine(t, c, host)
 		c.machines = append(c.machines, m)
 		m.CopyFrom(t, files)
-		m.generator = c.generators[i%len(c.generators)]
+		m.generator = c.generator
 		m.installNode(t, starts[i])
 		m.startNode(t)
 	}

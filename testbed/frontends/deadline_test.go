@@ -14,9 +14,6 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// lastWithoutTimeout is the last release whose snippets give up after 300 ms, and do not state that.
-const lastWithoutTimeout = "bdeecd9a"
-
 const strictAmount = 5
 
 // fourContinents has Amsterdam, Frankfurt, New York, São Paulo and Singapore.
@@ -37,13 +34,8 @@ func frontendNamed(name string) frontend {
 
 // startStrict starts distant nodes with a strict key limit. generator writes the proxies' files.
 func startStrict(t *testing.T, shared *computer, f frontend, generator string) *cluster {
-	if edit := f.edit; edit != nil {
-		f.edit = func(t *testing.T, file string) string { return forEveryRelease(t, edit(t, file)) }
-	} else {
-		f.edit = forEveryRelease
-	}
 	c := &cluster{
-		deployment: deployment{computer: shared, distance: fourContinents(), frontend: f, generators: []string{generator}},
+		deployment: deployment{computer: shared, distance: fourContinents(), frontend: f, generator: generator},
 		policy:     policy{limit: 1000, each: strictAmount, strict: true},
 		owner:      t,
 	}
@@ -87,45 +79,10 @@ func TestDeadlineCoversAStrictKeyOnFourContinents(t *testing.T) {
 	}
 }
 
-func TestDeadlineMissedByAReleasedSnippetIsChargedAndReported(t *testing.T) {
-	released := fleet.Released(t, lastWithoutTimeout)
-	shared := newComputer(t)
-	for _, name := range []string{"auth-request", "caddy", "traefik"} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			f := frontendNamed(name)
-			if name == "auth-request" {
-				f.proxy = nginxAtEntrance{nginx{workers: 1}}
-			}
-			c := startStrict(t, shared, f, released)
-			m := c.machines[singapore]
-			if name == "auth-request" { // no command generates this file, so restore the release's two lines
-				m.killProxy()
-				m.edit(t, "site.conf", "?timeout=1500ms;", ";")
-				m.edit(t, "site.conf", "1500ms;", "300ms;")
-				m.startProxy(t)
-				m.awaitReady(t)
-			}
-			for _, key := range useStrictKeys(t, c, strictAmount) {
-				if key.refused() > 0 {
-					t.Errorf("a key within its limit was refused: %s", key)
-				}
-				// Unlike the proxy, this check waits for the decision.
-				if status, _ := m.call(http.MethodGet, checksAddress+"/v1/check", key[0].header(), ""); status == http.StatusOK {
-					t.Errorf("%s has used its amount, but is still admitted", key[0].key)
-				}
-			}
-			if status, _ := m.shell(fleet.Binary() + " status"); !strings.Contains(status, "gives up on checks") {
-				t.Errorf("subak status has no alarm:\n%s", status)
-			}
-		})
-	}
-}
-
 // A node that took this timeout from the client would refuse the request before any vote.
 func TestDeadlineIsNotTheClientsToChoose(t *testing.T) {
 	shared := newComputer(t)
-	for files, generator := range map[string]string{"current": fleet.Binary(), "released": fleet.Released(t, lastWithoutTimeout)} {
+	for files, generator := range map[string]string{"current": fleet.Binary(), "released": fleet.Released(t)} {
 		for _, name := range []string{"caddy", "traefik"} {
 			t.Run(files+"/"+name, func(t *testing.T) {
 				t.Parallel()

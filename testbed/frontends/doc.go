@@ -16,7 +16,7 @@
 //	make suite NAME=frontends RUN=RealSite                       # a site with a cache, files and access rules
 //	make suite NAME=frontends RUN=Cache                          # the guide to caches: floods, and sites as they were before
 //	make suite NAME=frontends RUN='Recipe|WordPress'             # the other guides' words, on sites with rules of their own
-//	make suite NAME=frontends RUN=Released                       # the proxies' files of each release
+//	make suite NAME=frontends RUN=Released                       # the proxies' files of the last release
 //	make suite NAME=frontends RUN=Deadline                       # strict keys on four continents
 //	make suite NAME=frontends RUN=LowLimit                       # floods at 5/s to 100/s, on one node and on five
 //	make suite NAME=frontends RUN=Init                           # what subak init prints, on one machine

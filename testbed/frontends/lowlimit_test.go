@@ -59,8 +59,8 @@ func TestLowLimit(t *testing.T) {
 			for _, name := range names {
 				t.Run(name, func(t *testing.T) {
 					t.Parallel()
-					generators := []string{cmp.Or(*snippetsFlag, fleet.Binary())}
-					d := deployment{computer: shared, distance: distances()[0], frontend: frontendNamed(name), generators: generators, size: clusterSizes()[nodes]}
+					generator := cmp.Or(*snippetsFlag, fleet.Binary())
+					d := deployment{computer: shared, distance: distances()[0], frontend: frontendNamed(name), generator: generator, size: clusterSizes()[nodes]}
 					for _, c := range lowLimitCases() {
 						t.Run(c.name, func(t *testing.T) {
 							t.Parallel()

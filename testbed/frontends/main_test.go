@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 
 func TestPromises(t *testing.T) {
 	shared := newComputer(t)
-	generators := []string{cmp.Or(*snippetsFlag, fleet.Binary())}
+	generator := cmp.Or(*snippetsFlag, fleet.Binary())
 	results := &table{}
 	page := reportPage
 	if *update {
@@ -42,7 +42,7 @@ func TestPromises(t *testing.T) {
 			for _, f := range frontends() {
 				t.Run(f.name, func(t *testing.T) {
 					t.Parallel()
-					checkPromises(t, deployment{computer: shared, distance: d, frontend: f, generators: generators}, results)
+					checkPromises(t, deployment{computer: shared, distance: d, frontend: f, generator: generator}, results)
 				})
 			}
 		})

@@ -4,7 +4,6 @@ package frontends
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -53,15 +52,6 @@ func (n nginx) command(t *testing.T, m *machine, modules, site string) []string 
 }
 
 func (nginx) reload(t *testing.T, m *machine) { must(t, m.proxy.Signal(syscall.SIGHUP)) }
-
-// nginxAtEntrance runs the forward-auth recipe of earlier manuals, of which only the site's address changes.
-type nginxAtEntrance struct{ nginx }
-
-func (n nginxAtEntrance) install(t *testing.T, m *machine) []string {
-	recipe, err := os.ReadFile("../proxies/nginx.conf")
-	must(t, err)
-	return n.command(t, m, "", replaceOnce(t, string(recipe), "listen 80;", "listen "+siteAddress+";"))
-}
 
 // nginxSecondServer is an nginx without Lua, with the two files of subak snippet.
 type nginxSecondServer struct{ nginx }

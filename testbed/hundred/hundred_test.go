@@ -22,9 +22,6 @@ var (
 	patience    = flag.Duration("patience", 3*time.Minute, "how long the cluster may take to form or to heal")
 )
 
-// release runs on every second node of a mixed cluster.
-const release = "633ef2e"
-
 func sizeOr(byDefault int) int { return cmp.Or(*size, byDefault) }
 
 func term() time.Duration { return 15 * *tick }
@@ -38,12 +35,12 @@ func (s *scenario) settling() time.Duration {
 func TestMain(m *testing.M) { fleet.Main(m, wan.Isolate, nameserver.UseFirstHost) }
 
 // Some tests have fewer than a hundred nodes, which would saturate two cores. The heartbeats of key limits do not slow
-// down with the tick, and the older release needs more CPU time. Rows take another path from 64 nodes on.
+// down with the tick. Rows take another path from 64 nodes on. In a mixed cluster, every second node runs the last release.
 
 func TestBudget(t *testing.T)      { play(t, budgetJob(sizeOr(100)), fleet.Binary()) }
 func TestEdge(t *testing.T)        { play(t, edgeJob(sizeOr(66)), fleet.Binary()) }
-func TestMixedBudget(t *testing.T) { play(t, budgetJob(sizeOr(66)), fleet.Released(t, release)) }
-func TestMixedEdge(t *testing.T)   { play(t, edgeJob(sizeOr(40)), fleet.Released(t, release)) }
+func TestMixedBudget(t *testing.T) { play(t, budgetJob(sizeOr(66)), fleet.Released(t)) }
+func TestMixedEdge(t *testing.T)   { play(t, edgeJob(sizeOr(40)), fleet.Released(t)) }
 
 func TestEdgeWithoutFaults(t *testing.T) {
 	s := newScenario(t, edgeJob(sizeOr(100)), fleet.Binary())
@@ -179,7 +176,7 @@ func (s *scenario) partition() {
 	})
 }
 
-// lowerLimit runs the command at a node without a flood. In a mixed cluster, that node runs the older release.
+// lowerLimit runs the command at a node without a flood. In a mixed cluster, that node runs the last release.
 func (s *scenario) lowerLimit() {
 	p := s.begin("lowering the limit", steady)
 	lowered := s.limit * 3 / 4

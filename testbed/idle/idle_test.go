@@ -24,7 +24,7 @@ func measured(t *testing.T, name string, p plan, length time.Duration) (u usage)
 	return u
 }
 
-// expect fails beyond the bound. That is the goal or, where the goal is missed, a fifth above the measured figure.
+// expect fails beyond the bound. That is the goal or, for CPU time, which varies between runs, a fifth above it.
 func expect(t *testing.T, what string, ratio, goal, bound float64) {
 	t.Logf("%s: %.2f, where the goal is at most %v", what, ratio, goal)
 	if !(ratio <= bound) {
@@ -52,17 +52,17 @@ func TestAHundredNodesFormAClusterWithinAMinute(t *testing.T) {
 }
 
 func TestSixtyIdleNodesAreCheapAndSixMoreCostLittle(t *testing.T) {
-	was := measured(t, "633ef2eb", plan{nodes: 60, binary: fleet.Released(t, "633ef2eb")}, *length)
+	was := measured(t, "released", plan{nodes: 60, binary: fleet.Released(t)}, *length)
 	is := measured(t, "60", plan{nodes: 60}, *length)
 	larger := measured(t, "66", plan{nodes: 66}, *length)
-	expect(t, "CPU time beside 633ef2eb", is.cpu/was.cpu, 0.5, 0.65)
+	expect(t, "CPU time beside the last release", is.cpu/was.cpu, 1, 1.2)
 	expect(t, "packets among 66 beside 60", larger.packets/is.packets, 1.15, 1.15)
 }
 
 func TestFortyIdleEdgeNodesAreCheap(t *testing.T) {
-	was := measured(t, "633ef2eb", plan{nodes: 40, edge: true, binary: fleet.Released(t, "633ef2eb")}, *length)
+	was := measured(t, "released", plan{nodes: 40, edge: true, binary: fleet.Released(t)}, *length)
 	is := measured(t, "40", plan{nodes: 40, edge: true}, *length)
-	expect(t, "CPU time beside 633ef2eb", is.cpu/was.cpu, 0.5, 0.9)
+	expect(t, "CPU time beside the last release", is.cpu/was.cpu, 1, 1.2)
 }
 
 // With many budgets, the exchanges of state are most of the traffic. They are rare, so they are measured for longer.

@@ -60,7 +60,7 @@ func newUser(t *testing.T) *user {
 	u.must(err)
 	u.env = append(rig.CleanEnv(), "TREE="+tree, "PROGRAM="+tree+"/testbed/install/testdata/main.go")
 	u.env = append(u.env,
-		"RELEASED="+u.sh("", `"$TREE/scripts/released.sh" "$(tail -n 1 "$TREE/.ci/released")"`),
+		"RELEASED="+u.sh("", `"$TREE/scripts/released.sh"`),
 		// Dependencies come from this machine's module cache, which is only read.
 		"GOPROXY="+u.sh("", `echo "file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY | sed 's/direct$/off/')"`),
 		"GOMODCACHE="+u.home+"/modules", "GOBIN="+u.home+"/bin", "GOPRIVATE=github.com/subak-io", "GOSUMDB=off",

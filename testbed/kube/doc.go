@@ -15,8 +15,8 @@
 //     behind NAT.
 //   - Deployment: autoscaling, a crash, a rollout with a new limit, and deleting all pods.
 //   - Witness: a crash of most or all pods, losing all volumes, scaling to zero, partitions, an
-//     unresponsive API server, each permission of the Role, a deleted ConfigMap, and upgrading an
-//     older release.
+//     unresponsive API server, each permission of the Role, a deleted ConfigMap, and upgrading the
+//     last release.
 //
 // Other tests cover the Jobs (pods that they cannot reach, mistyped paths, a parent chart, and texts
 // that Helm changes) and the first call of a sidecar's worker.

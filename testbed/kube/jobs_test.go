@@ -180,7 +180,7 @@ config:
 	r.helm("uninstall")
 
 	// The released Jobs run the present image here, which must not need what only the present chart gives it.
-	r.helm("install", append(values, releasedChart(t, olderJobs), withHeaders("X-Old: 2"))...)
+	r.helm("install", append(values, releasedChart(t), withHeaders(`X-Old: "2"`))...)
 	r.awaitShared(3, 3, 30)
 	pods := r.nodes()
 	r.upgrade()

@@ -4,6 +4,8 @@ package kube
 
 import (
 	"net/http"
+	"os"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -13,7 +15,9 @@ import (
 // A kubelet starts the worker as soon as the sidecar's startup probe has passed.
 func TestTheFirstCallOfEachWorkerIsServed(t *testing.T) {
 	t.Parallel()
-	withoutWait := "--values=" + releasedChart(t, olderJobs) + "/examples/sidecar.yaml"
+	sidecar, err := os.ReadFile(chart + "/examples/sidecar.yaml")
+	check(err)
+	withoutWait := valuesFile(t, regexp.MustCompile(`(?m)^ +wait: .*\n`).ReplaceAllString(string(sidecar), ""))
 	for name, values := range map[string][]string{
 		"low-limit":  {example("sidecar"), "--set=config.budgets[0].limit=60/min"},
 		"no-wait":    {withoutWait},

@@ -10,27 +10,20 @@ import (
 	"testing"
 )
 
-// These are the commits of releases with an older Helm chart.
-const (
-	beforeWitness = "9c4feb8" // the last without a witness
-	olderJobs     = "23095f4" // the last whose Jobs lacked the pods' variables and mounts
-)
-
-func releasedChart(t *testing.T, commit string) string {
+// releasedChart returns the chart of the last release.
+func releasedChart(t *testing.T) string {
 	dir := t.TempDir()
-	if out, err := exec.Command("sh", "-c", `git -C ../.. archive "$0" docker/chart | tar -x -C "$1"`, commit, dir).CombinedOutput(); err != nil {
+	if out, err := exec.Command("sh", "-c", `cd ../.. && git archive "$(tail -n 1 .ci/released)" docker/chart | tar -x -C "$0"`, dir).CombinedOutput(); err != nil {
 		t.Fatalf("this test needs the repository's history: %v\n%s", err, out)
 	}
 	return dir + "/docker/chart/subak"
 }
 
-func TestHelmTemplateAddsNoWitnessUnasked(t *testing.T) {
+func TestHelmTemplateRendersWhatTheLastReleaseDid(t *testing.T) {
 	t.Parallel()
-	r, old := release{t, "default"}, releasedChart(t, beforeWitness)
-	harmless := regexp.MustCompile(`(?m)^( *#.*|.*SUBAK_USAGE_HAND_OVER.*)\n`)
-	// The example "sidecar" is omitted, because its output differs on purpose: it uses a native
-	// sidecar container.
-	for _, name := range []string{"gateway", "pop", "autoscaled"} {
+	r, old := release{t, "default"}, releasedChart(t)
+	harmless := regexp.MustCompile(`(?m)^ *#.*\n`)
+	for _, name := range []string{"gateway", "pop", "autoscaled", "sidecar"} {
 		was, is := r.helm("template", old, example(name), "--no-hooks"), r.helm("template", chart, example(name), "--no-hooks")
 		if harmless.ReplaceAllString(was, "") != harmless.ReplaceAllString(is, "") {
 			t.Errorf("%s was:\n%s\nand is:\n%s", name, was, is)
@@ -38,7 +31,7 @@ func TestHelmTemplateAddsNoWitnessUnasked(t *testing.T) {
 	}
 }
 
-func TestAnOldReleaseGetsAWitnessOnlyWhenAsked(t *testing.T) {
+func TestAReleaseWithoutAWitnessGetsOneOnlyWhenAsked(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(release){
 		"gateway":    func(r release) { r.awaitUnstarted(3); r.annotate() },
@@ -48,19 +41,14 @@ func TestAnOldReleaseGetsAWitnessOnlyWhenAsked(t *testing.T) {
 			t.Parallel()
 			r := newRelease(t, "old-"+name, "restricted")
 			values := []string{example(name), "--no-hooks", "--disable-openapi-validation", slower, withLimit(30), "--set=shutdownDelaySeconds=0"}
-			r.helm("install", append([]string{releasedChart(t, beforeWitness)}, values...)...)
+			r.helm("install", append([]string{releasedChart(t), "--set=config.membership.without_majority=refuse"}, values...)...)
 			start(r)
 			r.awaitShared(3, 3, 30)
 			first, load := r.nodes(), flood(30, r)
 			r.upgrade("--no-hooks")
-			r.helm("upgrade", append([]string{chart}, values...)...)
-			if get(r.witnessPath()).has("kind") {
-				t.Fatal("an upgrade has added a witness")
-			}
-			if name == "autoscaled" { // its pods differ by one new environment variable
-				r.awaitReplaced(first, 3)
-				r.awaitShared(3, 3, 30)
-				first = r.nodes()
+			unasked := r.helm("upgrade", append([]string{chart, "--dry-run=server"}, values...)...)
+			if get(r.witnessPath()).has("kind") || strings.Contains(unasked, "kind: RoleBinding") {
+				t.Fatal("an upgrade adds a witness")
 			}
 			if !slices.Equal(first, r.nodes()) {
 				t.Fatal("an upgrade has restarted pods")

@@ -42,7 +42,7 @@ var (
 
 // The programs of the released manual must work, unchanged, when they are built with this tree.
 func TestTheGoCodeOfTheReleasedManualStillWorks(t *testing.T) {
-	source := filepath.Join(filepath.Dir(fleet.Released(t, "697cd6b")), "src")
+	source := filepath.Join(filepath.Dir(fleet.Released(t)), "src")
 	programs, excerpts := 0, []string(nil)
 	for _, path := range slices.Concat(glob(t, source+"/README.md"), glob(t, source+"/docs/*.md"), glob(t, source+"/docs/*/*.md")) {
 		if filepath.Base(filepath.Dir(path)) == "internals" {

@@ -23,15 +23,9 @@ func TestCampaignOnRealProcesses(t *testing.T) {
 	runCampaign(t, nodes.GenerateShort(cmp.Or(*campaignSeed, 1), false), "")
 }
 
-func TestCampaignBesideEachReleaseWithKeyLimits(t *testing.T) {
-	const firstWithKeyLimits = 2 // the index of v0.3.0 in .ci/released
+func TestCampaignBesideTheLastRelease(t *testing.T) {
 	t.Parallel()
-	for _, commit := range fleet.ReleasedCommits(t)[firstWithKeyLimits:] {
-		t.Run(commit, func(t *testing.T) {
-			t.Parallel()
-			runCampaign(t, nodes.GenerateShort(cmp.Or(*campaignSeed, 2), true), fleet.Released(t, commit))
-		})
-	}
+	runCampaign(t, nodes.GenerateShort(cmp.Or(*campaignSeed, 2), true), fleet.Released(t))
 }
 
 func runCampaign(t *testing.T, plan *nodes.Plan, release string) {

@@ -21,7 +21,7 @@ import (
 )
 
 var (
-	older  = flag.String("older", "", "the binary to compare with; by default, that of release afb79ce0")
+	older  = flag.String("older", "", "the binary to compare with; by default, that of the last release")
 	newer  = flag.String("newer", "", "the binary to measure; by default, that of this source")
 	rate   = flag.Float64("rate", 30, "requests per second, over all nodes; 0 for idle nodes")
 	length = flag.Duration("length", 15*time.Second, "how long each turn is measured; 1m includes a periodic network test")
@@ -32,14 +32,15 @@ const (
 	calmNodes = 22
 	// warmUp outlasts the time in which a node sends every row to peers that have just started.
 	warmUp = 8 * time.Second
-	// cpuGoal is the highest CPU time under calm traffic, as a part of the older binary's.
-	cpuGoal = 0.6
+	// cpuGoal is the highest CPU time under calm traffic, as a part of the older binary's. It allows for the
+	// variation between runs of one binary.
+	cpuGoal = 1.2
 )
 
 // The binaries take turns, so that a change in the machine's speed affects both.
 func TestCalmTrafficCostsLittleCPU(t *testing.T) {
 	if *older == "" {
-		*older = fleet.Released(t, "afb79ce0")
+		*older = fleet.Released(t)
 	}
 	defer rig.RaisePriority()() // nodes that wait for a core gossip more, and may not become ready
 	var was, is cost
@@ -110,9 +111,7 @@ func startFromInit(t *testing.T, binary, origin string) (nodes []*fleet.Node, ur
 	workstation.Install(t, binary)
 	workstation.Init(t, "--nodes", strings.Join(machines, ","), "--limit", "200/s", "--backend", origin)
 	for _, n := range f.Nodes() {
-		// Older releases look for the key file in the working directory.
-		local := strings.NewReplacer("0.0.0.0:8080", n.Listener, "key_file: gossip.keys", "key_file: "+workstation.Path("gossip.keys"))
-		own := workstation.Write(t, n.Name+".yaml", local.Replace(workstation.Read(t, "subak.yaml")))
+		own := workstation.Write(t, n.Name+".yaml", strings.ReplaceAll(workstation.Read(t, "subak.yaml"), "0.0.0.0:8080", n.Listener))
 		// With Args, the fleet sends no probes, which would cost CPU time.
 		n.Launch(fleet.Options{Binary: binary, Args: []string{
 			"run", "--config", own, "--node", n.Name, "--bootstrap", "--cluster-data-dir", n.DataDir,

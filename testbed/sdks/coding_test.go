@@ -114,7 +114,7 @@ func TestLongCallsWithinTheirSharePassBesideAFlood(t *testing.T) {
 	const calls, interval = 3, 20 * time.Second // 450k tokens a minute, of a share of 1M
 	t.Parallel()
 	a := newCachingAccount(t, openAILimits)
-	g := newGateway(t, "openai", a.url, openAILimits).withEarlierFile().start()
+	g := newGateway(t, "openai", a.url, openAILimits).withPlainRefusals().start()
 	batch, long := g.callerOf("batch"), g.callerOf("search")
 	stop := batch.flood(20, func() invocation { return uncached(g.sdk, 20_000, 100) })
 	g.await("the flood to empty the bucket", func() bool { return a.Totals().Input > openAILimits.Tokens })
@@ -134,7 +134,7 @@ func TestLongCallsWithinTheirSharePassBesideAFlood(t *testing.T) {
 func TestAnthropicsLimitOnOutputIsKept(t *testing.T) {
 	t.Parallel()
 	a := newCachingAccount(t, anthropicLimits)
-	g := newGateway(t, "anthropic", a.url, anthropicLimits).withEarlierFile().start()
+	g := newGateway(t, "anthropic", a.url, anthropicLimits).withPlainRefusals().start()
 	batch := g.callerOf("batch")
 	stop := batch.flood(70, func() invocation { return uncached(g.sdk, 500, 1000) })
 	g.await("the flood to use more output than the bucket holds, and to be refused", func() bool {

@@ -76,7 +76,7 @@ func TestNoCallFailsWhileOneDeploymentServesAndAnOutageCostsNothing(t *testing.T
 
 func TestASpentAllowanceFailsAtOnceWithItsName(t *testing.T) {
 	eachSDK(t, func(t *testing.T, sdk string) {
-		g := newGateway(t, sdk, newAccount(t, roomy).url, roomy).withEarlierFile()
+		g := newGateway(t, sdk, newAccount(t, roomy).url, roomy).withPlainRefusals()
 		g.add("    wait: 2m\n" + teamLimits)
 		g.edit(scaffold.SharedFile, func(file string) string {
 			return strings.Replace(file, "{fair: true}", "{fair: true, named: [{name: batch, allowances: [2/month]}]}", 1)

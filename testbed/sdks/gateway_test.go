@@ -140,9 +140,9 @@ func (g *gateway) add(text string) {
 	g.edit(scaffold.SharedFile, func(file string) string { return file + text })
 }
 
-// withEarlierFile removes the settings that subak init did not write in earlier releases. A call that
+// withPlainRefusals removes the settings wait and spent_status. A call that
 // exceeds its team's share is then refused, and every refusal has the status 429.
-func (g *gateway) withEarlierFile() *gateway {
+func (g *gateway) withPlainRefusals() *gateway {
 	g.edit(scaffold.SharedFile, func(file string) string {
 		return regexp.MustCompile(`    wait: .*\n|, spent_status: 402`).ReplaceAllString(file, "")
 	})

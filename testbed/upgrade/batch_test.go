@@ -20,10 +20,9 @@ func TestAPIKeepsTheAnswersOfABatch(t *testing.T) {
 [{"name": "words", "key": "listed"}, {"name": "own", "key": "listed", "limit": "5/hour"}]
 {"name": "words"}
 `
-	since(t, v070, func(t *testing.T, old release) {
-		list := func(binary string) []string { return batchAnswers(t, newLimitAPI(t, binary).Node("ams"), calls) }
-		kept(t, "parts of a batch's answers", list(old.binary), list(present))
-	})
+	old := lastRelease(t)
+	list := func(binary string) []string { return batchAnswers(t, newLimitAPI(t, binary).Node("ams"), calls) }
+	kept(t, "parts of a batch's answers", list(old.binary), list(present))
 }
 
 // batchAnswers lists the status, the verdict and the JSON keys of each call's answer.

@@ -14,7 +14,7 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// Together these responses have every kind of token that v0.3.0 bills. The last is billed by estimate.
+// Together these responses have every kind of token that the basic lines of a bill have. The last is billed by estimate.
 var billedResponses = []string{
 	`{"choices":[],"usage":{"prompt_tokens":1000,"completion_tokens":500,"total_tokens":1500,"prompt_tokens_details":{"cached_tokens":101,"audio_tokens":102},
 	  "completion_tokens_details":{"reasoning_tokens":103,"audio_tokens":104,"image_tokens":105}}}`,
@@ -36,7 +36,7 @@ listeners: [{name: gateway, listen: "$LISTENER", auth: {key_file: %q}, backends:
 `
 )
 
-// releasedRows returns the rows of the bill's CSV that have the kinds of v0.3.0. It fails if a
+// releasedRows returns the rows of the bill's CSV that have billedKinds. It fails if a
 // column has changed, a kind is missing, or another row adds dollars to a spreadsheet's sum.
 func releasedRows(t *testing.T, n *fleet.Node) (rows string) {
 	t.Helper()
@@ -60,36 +60,41 @@ func releasedRows(t *testing.T, n *fleet.Node) (rows string) {
 	return rows
 }
 
+// newBilledNode returns a fleet for one node, whose provider returns billedResponses in turn and counts its calls.
+func newBilledNode(t *testing.T) (*fleet.Fleet, *atomic.Int64) {
+	var served atomic.Int64
+	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, billedResponses[int(served.Add(1))%len(billedResponses)])
+	}))
+	t.Cleanup(provider.Close)
+	f := fleet.New(t, "")
+	f.Config = fmt.Sprintf(billedFile, f.File(billedPrices), f.File("search "+teamKey("search")+"\n"), provider.URL)
+	return f, &served
+}
+
 func TestUpgradeAndRollbackKeepEveryRowAndColumnOfTheBill(t *testing.T) {
-	since(t, v030, func(t *testing.T, old release) {
-		var served atomic.Int64
-		provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			_, _ = io.Copy(io.Discard, r.Body)
-			w.Header().Set("Content-Type", "application/json")
-			fmt.Fprint(w, billedResponses[int(served.Add(1))%len(billedResponses)])
-		}))
-		t.Cleanup(provider.Close)
-		f := fleet.New(t, "")
-		f.Config = fmt.Sprintf(billedFile, f.File(billedPrices), f.File("search "+teamKey("search")+"\n"), provider.URL)
-		var before string
-		for round, binary := range []string{old.binary, present, old.binary, present} {
-			n := f.Node("a").Start(fleet.Options{Disk: true, Binary: binary})
-			f.AwaitReady(n)
-			if round > 0 {
-				if after := releasedRows(t, n); after != before {
-					t.Fatalf("%s reads\n%sfor\n%s", binary, after, before)
-				}
+	old := lastRelease(t)
+	f, served := newBilledNode(t)
+	var before string
+	for round, binary := range []string{old.binary, present, old.binary, present} {
+		n := f.Node("a").Start(fleet.Options{Disk: true, Binary: binary})
+		f.AwaitReady(n)
+		if round > 0 {
+			if after := releasedRows(t, n); after != before {
+				t.Fatalf("%s reads\n%sfor\n%s", binary, after, before)
 			}
-			for range billedResponses {
-				f.Await("a call passes", func() bool { return call(t, n, teamKey("search"), 1000) == http.StatusOK })
-			}
-			f.Await("the bill is complete, with one estimated call from each round", func() bool {
-				bill, err := n.Admin.Usage(t.Context(), "")
-				return err == nil && bill.Complete && len(bill.Lines) == 1 && bill.Lines[0].Calls == served.Load() && bill.Lines[0].Guessed == int64(round+1)
-			})
-			before = releasedRows(t, n)
-			n.Stop(patience)
-			readsItsFiles(t, []*fleet.Node{n})
 		}
-	})
+		for range billedResponses {
+			f.Await("a call passes", func() bool { return call(t, n, teamKey("search"), 1000) == http.StatusOK })
+		}
+		f.Await("the bill is complete, with one estimated call from each round", func() bool {
+			bill, err := n.Admin.Usage(t.Context(), "")
+			return err == nil && bill.Complete && len(bill.Lines) == 1 && bill.Lines[0].Calls == served.Load() && bill.Lines[0].Guessed == int64(round+1)
+		})
+		before = releasedRows(t, n)
+		n.Stop(patience)
+		readsItsFiles(t, []*fleet.Node{n})
+	}
 }

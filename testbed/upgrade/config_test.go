@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/frozen"
 )
 
 // leaves lists the scalars of a JSON text as path=value.
@@ -39,30 +40,10 @@ func leaves(t *testing.T, text string) (all []string) {
 	return all
 }
 
-// withNewDefaults returns the values that the current tree must print for a file, given those of a
-// release. Only these defaults may differ: the earlier mode broke the guarantee of reserves, and the
-// earlier timeouts cut transfers that nginx completes. A file that names the earlier value keeps it.
-func withNewDefaults(config string, values []string) []string {
-	for _, change := range []struct{ named, before, after string }{
-		{"mode: pool-first", `.budgets[].mode="pool-first"`, `.budgets[].mode="class-first"`},
-		{"body_stall: 30s", `.limits.body_stall="30s"`, `.limits.body_stall="1m0s"`},
-		{"write_stall: 30s", `.limits.write_stall="30s"`, `.limits.write_stall="1m0s"`},
-	} {
-		if strings.Contains(config, change.named) {
-			continue
-		}
-		for i, v := range values {
-			values[i] = strings.Replace(v, change.before, change.after, 1)
-		}
-	}
-	return values
-}
-
-func TestAPIKeepsTheMeaningOfConfigurationFiles(t *testing.T) { since(t, v010, keepsConfiguration) }
-
 // The example configuration sets every field, and the short one leaves the fields at their
 // defaults.
-func keepsConfiguration(t *testing.T, old release) {
+func TestAPIKeepsTheMeaningOfConfigurationFiles(t *testing.T) {
+	old := lastRelease(t)
 	for _, text := range []string{run(t, old.binary, "config", "example"), `
 cluster: {name: edge, single: true}
 nodes: [{name: ams}]
@@ -78,39 +59,40 @@ func keepsMeaning(t *testing.T, old release, config string) {
 	must(t, os.WriteFile(file, []byte(config), 0o600))
 	run(t, present, "config", "check", file)
 	args := []string{"config", "print", "--json", file}
-	kept(t, "configuration values", withNewDefaults(config, leaves(t, run(t, old.binary, args...))), leaves(t, run(t, present, args...)))
+	kept(t, "configuration values", leaves(t, run(t, old.binary, args...)), leaves(t, run(t, present, args...)))
 }
 
 // Most users' configuration files are derived from those that a release's manual shows or its subak
 // init writes.
-func TestAPIKeepsTheMeaningOfTheFilesThatReleasesTaught(t *testing.T) {
-	since(t, v010, func(t *testing.T, old release) {
-		compared := 0
-		for _, dir := range slices.Concat(filesOfTheManual(t, old), filesOfInit(t, old)) {
-			values := func(binary string) (string, error) {
-				cmd := exec.Command(binary, "config", "print", "--json", filepath.Join(dir, "subak.yaml"))
-				cmd.Dir, cmd.Env = dir, append(rig.CleanEnv(), "OPENAI_API_KEY=sk-"+rig.NewKey())
-				out, err := cmd.Output()
-				return string(out), err
-			}
-			before, err := values(old.binary)
-			if err != nil { // a fragment, or a file that needs a second file
-				continue
-			}
-			binary, err := filepath.Abs(present)
-			must(t, err)
-			after, err := values(binary)
-			if err != nil {
-				t.Fatalf("this tree refuses (%v):\n%s", err, read(t, filepath.Join(dir, "subak.yaml")))
-			}
-			kept(t, "values of "+filepath.Base(dir), withNewDefaults(read(t, filepath.Join(dir, "subak.yaml")), leaves(t, before)), leaves(t, after))
-			compared++
+func TestAPIKeepsTheMeaningOfTheFilesThatTheReleaseTaught(t *testing.T) {
+	old := lastRelease(t)
+	compared := 0
+	for _, dir := range slices.Concat(filesOfTheManual(t, old), filesOfInit(t, old)) {
+		before, err := printConfig(old.binary, dir)
+		if err != nil { // a fragment, or a file that needs a second file
+			continue
 		}
-		t.Logf("compared %d files", compared)
-		if compared < 2 {
-			t.Error("the release has more valid files than that")
+		binary, err := filepath.Abs(present)
+		must(t, err)
+		after, err := printConfig(binary, dir)
+		if err != nil {
+			t.Fatalf("this tree refuses (%v):\n%s", err, read(t, filepath.Join(dir, "subak.yaml")))
 		}
-	})
+		kept(t, "values of "+filepath.Base(dir), leaves(t, before), leaves(t, after))
+		compared++
+	}
+	t.Logf("compared %d files", compared)
+	if compared < 2 {
+		t.Error("the release has more valid files than that")
+	}
+}
+
+// printConfig returns the values of the file subak.yaml in dir, as JSON.
+func printConfig(binary, dir string) (string, error) {
+	cmd := exec.Command(binary, "config", "print", "--json", filepath.Join(dir, "subak.yaml"))
+	cmd.Dir, cmd.Env = dir, append(rig.CleanEnv(), frozen.ProviderKey)
+	out, err := cmd.Output()
+	return string(out), err
 }
 
 // filesOfTheManual saves the release's sample files and each YAML block of its manual, each as
@@ -144,27 +126,15 @@ func filesOfTheManual(t *testing.T, old release) (dirs []string) {
 	return dirs
 }
 
-// filesOfInit runs the release's subak init for each job, if the release has that command, and
-// returns the output directories.
+// filesOfInit runs the release's subak init for each job, and returns the output directories.
 func filesOfInit(t *testing.T, old release) (dirs []string) {
-	if _, err := os.Stat(packageDir(old.source, "internal/admin/scaffold", "internal/starter")); err != nil {
-		return nil
-	}
-	jobs := []string{"limit", "per-client", "per-key", "fair", "nginx", "haproxy", "caddy", "traefik", "envoy", "gateway"}
-	if old.version >= v040 {
-		jobs = append(jobs, "api")
-	}
-	if old.version >= v050 {
-		jobs = append(jobs, "edge")
-	}
-	if old.version >= v070 {
-		for _, proxy := range []string{"nginx", "haproxy", "caddy", "traefik", "envoy"} {
-			for _, job := range []string{"per-client", "per-key", "fair"} {
-				jobs = append(jobs, job+" --proxy="+proxy)
-			}
-			if proxy != "envoy" { // which cannot send the job's pages
-				jobs = append(jobs, "edge --proxy="+proxy)
-			}
+	jobs := []string{"limit", "per-client", "per-key", "fair", "nginx", "haproxy", "caddy", "traefik", "envoy", "gateway", "api", "edge"}
+	for _, proxy := range []string{"nginx", "haproxy", "caddy", "traefik", "envoy"} {
+		for _, job := range []string{"per-client", "per-key", "fair"} {
+			jobs = append(jobs, job+" --proxy="+proxy)
+		}
+		if proxy != "envoy" { // which cannot send the job's pages
+			jobs = append(jobs, "edge --proxy="+proxy)
 		}
 	}
 	for _, job := range jobs {
@@ -182,16 +152,15 @@ func filesOfInit(t *testing.T, old release) (dirs []string) {
 
 // The schemas list every field and route, including those that no test cluster uses.
 func TestAPIKeepsWhatTheSchemasDescribe(t *testing.T) {
-	since(t, v030, func(t *testing.T, old release) {
-		for what, args := range map[string][]string{"parts of the configuration's schema": {"config", "schema"}, "parts of the OpenAPI description": {"openapi"}} {
-			list := func(binary string) []string {
-				var v any
-				must(t, json.Unmarshal([]byte(run(t, binary, args...)), &v))
-				return slices.DeleteFunc(jsonKeys("", v), func(path string) bool { return !namesAPart.MatchString(path) || strings.Contains(path, ".examples.") })
-			}
-			kept(t, what, list(old.binary), list(present))
+	old := lastRelease(t)
+	for what, args := range map[string][]string{"parts of the configuration's schema": {"config", "schema"}, "parts of the OpenAPI description": {"openapi"}} {
+		list := func(binary string) []string {
+			var v any
+			must(t, json.Unmarshal([]byte(run(t, binary, args...)), &v))
+			return slices.DeleteFunc(jsonKeys("", v), func(path string) bool { return !namesAPart.MatchString(path) || strings.Contains(path, ".examples.") })
 		}
-	})
+		kept(t, what, list(old.binary), list(present))
+	}
 }
 
 // namesAPart matches the JSON path of a field in the schema, or of a route's method in the OpenAPI

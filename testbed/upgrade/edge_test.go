@@ -17,7 +17,7 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// These tests check what v0.5.0 introduced for a web edge: version 3 of the epoch, clearance cookies
+// These tests check the state of a web edge: version 3 of the epoch, clearance cookies
 // and files of keys.
 
 const siteFile = `
@@ -52,12 +52,18 @@ type pageResponse struct {
 	body    string
 }
 
+func (p pageRequest) header() map[string]string {
+	return map[string]string{"Host": cmp.Or(p.host, "Shop.Example:8443"), "Accept": "text/html", "Cookie": p.cookie, "X-Forwarded-For": cmp.Or(p.client, "192.0.2.1")}
+}
+
 func (p pageRequest) send(t *testing.T, n *fleet.Node) pageResponse {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+n.Listener+p.path, nil)
 	must(t, err)
-	req.Host = cmp.Or(p.host, "Shop.Example:8443")
-	req.Header = http.Header{"Accept": {"text/html"}, "Cookie": {p.cookie}, "X-Forwarded-For": {cmp.Or(p.client, "192.0.2.1")}}
+	for name, value := range p.header() {
+		req.Header.Set(name, value)
+	}
+	req.Host = req.Header.Get("Host")
 	resp, err := (&http.Client{Timeout: patience}).Do(req)
 	must(t, err)
 	defer resp.Body.Close()
@@ -102,29 +108,29 @@ key_limits:
     classes: [{name: cleared, reserve: 60%%, match: {cleared: true}}, {name: uncleared, reserve: 40%%}]
 `
 
+// The two requests of each pair have the same key under edgeLimits.
+var edgePairs = [][2]pageRequest{
+	{{path: "/host", host: "a.example"}, {path: "/host", host: "A.example:8080"}},
+	{{path: "/network", client: "198.51.100.1"}, {path: "/network", client: "198.51.100.2"}},
+	{{path: "/?action=edit"}, {path: "/wiki?action=edit"}},
+	{{path: "/", cookie: "plan=free"}, {path: "/", cookie: "theme=dark; plan=free"}},
+}
+
 // The nodes' files allow one request for each key, so the nodes know of more only from the epoch.
 func TestUpgradeKeepsVersion3OfTheEpoch(t *testing.T) {
-	since(t, v050, func(t *testing.T, old release) {
-		for name, by := range map[string]transfer{"disks": byDisks, "network": byNetwork} {
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
-				keepsVersion3(newSite(t, old.binary, fmt.Sprintf(edgeLimits, 1)), old, by)
-			})
-		}
-	})
+	old := lastRelease(t)
+	for name, by := range map[string]transfer{"disks": byDisks, "network": byNetwork} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			keepsVersion3(newSite(t, old.binary, fmt.Sprintf(edgeLimits, 1)), old, by)
+		})
+	}
 }
 
 func keepsVersion3(g *gateway, old release, by transfer) {
-	// The two requests of each pair have the same key.
-	pairs := [][2]pageRequest{
-		{{path: "/host", host: "a.example"}, {path: "/host", host: "A.example:8080"}},
-		{{path: "/network", client: "198.51.100.1"}, {path: "/network", client: "198.51.100.2"}},
-		{{path: "/?action=edit"}, {path: "/wiki?action=edit"}},
-		{{path: "/", cookie: "plan=free"}, {path: "/", cookie: "theme=dark; plan=free"}},
-	}
 	for round, binary := range []string{present, old.binary} {
 		want := g.changeKeyLimits(fmt.Sprintf(edgeLimits, 3*(round+1)))
-		for _, pair := range pairs {
+		for _, pair := range edgePairs {
 			g.wantServed(pair[0], 1)
 		}
 		by(g, binary)
@@ -133,7 +139,7 @@ func keepsVersion3(g *gateway, old release, by transfer) {
 				g.t.Errorf("%s has the epoch %+v, want %+v", binary, got, want)
 			}
 		}
-		for _, pair := range pairs {
+		for _, pair := range edgePairs {
 			g.wantServed(pair[1], 2)
 			g.wantRefused(pair[1])
 		}
@@ -151,29 +157,26 @@ key_limits:
 
 // A visitor must not be challenged again after a deploy, and must not get a new amount either.
 func TestUpgradeAcceptsTheClearancesOfTheOtherVersion(t *testing.T) {
-	since(t, v050, func(t *testing.T, old release) {
-		byEachTransfer(t, func(t *testing.T, by transfer) {
-			g := newSite(t, old.binary, clearedLimits)
-			if old.version >= v060 {
-				g.keepGossipKeys()
+	old := lastRelease(t)
+	byEachTransfer(t, func(t *testing.T, by transfer) {
+		g := newSite(t, old.binary, clearedLimits)
+		g.keepGossipKeys()
+		g.wantServed(pageRequest{path: "/members"}, 1)
+		var visitors []pageRequest
+		for _, binary := range []string{present, old.binary} {
+			for _, cookie := range []string{g.logIn(), g.solveChallenge()} {
+				visitors = append(visitors, pageRequest{path: "/members", cookie: cookie})
 			}
-			g.wantServed(pageRequest{path: "/members"}, 1)
-			var visitors []pageRequest
-			for _, binary := range []string{present, old.binary} {
-				for _, cookie := range []string{g.logIn(), g.solveChallenge()} {
-					visitors = append(visitors, pageRequest{path: "/members", cookie: cookie})
-				}
-				by(g, binary)
-				g.wantRefused(pageRequest{path: "/members"})
-				for _, v := range visitors {
-					g.wantServed(v, 2)
-				}
+			by(g, binary)
+			g.wantRefused(pageRequest{path: "/members"})
+			for _, v := range visitors {
+				g.wantServed(v, 2)
 			}
-			for _, v := range visitors[:2] { // these have been served by both versions
-				g.wantServed(v, 1)
-				g.wantRefused(v)
-			}
-		})
+		}
+		for _, v := range visitors[:2] { // these have been served by both versions
+			g.wantServed(v, 1)
+			g.wantRefused(v)
+		}
 	})
 }
 
@@ -207,36 +210,42 @@ func (g *gateway) awaitChallenge(pattern *regexp.Regexp) (token []string) {
 	return token
 }
 
+const domains = "domain,limit\nexample.com,3/month\n*.shop.example,4/month\nbücher.example,5/month\nblog.example,7/month\nretired.example,blocked\n"
+
+var domainCounts = []struct {
+	hosts  [3]string // they share a count
+	amount int
+}{
+	{[3]string{"example.com", "Example.COM:8443", "example.com."}, 3},
+	{[3]string{"a.shop.example", "b.shop.example", "c.d.shop.example"}, 4},
+	{[3]string{"xn--bcher-kva.example", "XN--BCHER-KVA.example", "xn--bcher-kva.example:80"}, 5},
+	{[3]string{"unlisted.example", "mail.example.com", "shop.example"}, 6},
+	{[3]string{"blog.example", "www.blog.example", "blog.example"}, 7},
+}
+
+// newDomains starts a site whose key limit has the file domains.
+func newDomains(t *testing.T, old release) *gateway {
+	file := filepath.Join(t.TempDir(), "domains.csv")
+	must(t, os.WriteFile(file, []byte(domains), 0o600))
+	return newSite(t, old.binary, fmt.Sprintf("key_limits: [{name: site, per: {host: true}, keys_file: %q, limit: 6/month}]\n", file))
+}
+
 // A host's count is stored under the name that the file gives it, so both versions must derive the
 // same name from each kind of line.
 func TestUpgradeKeepsTheCountsOfAFileOfKeys(t *testing.T) {
-	const domains = "domain,limit\nexample.com,3/month\n*.shop.example,4/month\nbücher.example,5/month\nblog.example,7/month\nretired.example,blocked\n"
-	counts := []struct {
-		hosts  [3]string // they share a count
-		amount int
-	}{
-		{[3]string{"example.com", "Example.COM:8443", "example.com."}, 3},
-		{[3]string{"a.shop.example", "b.shop.example", "c.d.shop.example"}, 4},
-		{[3]string{"xn--bcher-kva.example", "XN--BCHER-KVA.example", "xn--bcher-kva.example:80"}, 5},
-		{[3]string{"unlisted.example", "mail.example.com", "shop.example"}, 6},
-		{[3]string{"blog.example", "www.blog.example", "blog.example"}, 7}, // only the present version gets the www
-	}
-	since(t, v050, func(t *testing.T, old release) {
-		byEachTransfer(t, func(t *testing.T, by transfer) {
-			file := filepath.Join(t.TempDir(), "domains.csv")
-			must(t, os.WriteFile(file, []byte(domains), 0o600))
-			g := newSite(t, old.binary, fmt.Sprintf("key_limits: [{name: site, per: {host: true}, keys_file: %q, limit: 6/month}]\n", file))
-			for round, binary := range []string{present, old.binary} {
-				for _, c := range counts {
-					g.wantServed(pageRequest{host: c.hosts[round]}, 1)
-				}
-				by(g, binary)
-				g.wantRefused(pageRequest{host: "retired.example"})
+	old := lastRelease(t)
+	byEachTransfer(t, func(t *testing.T, by transfer) {
+		g := newDomains(t, old)
+		for round, binary := range []string{present, old.binary} {
+			for _, c := range domainCounts {
+				g.wantServed(pageRequest{host: c.hosts[round]}, 1)
 			}
-			for _, c := range counts {
-				g.wantServed(pageRequest{host: c.hosts[2]}, c.amount-2)
-				g.wantRefused(pageRequest{host: c.hosts[2]})
-			}
-		})
+			by(g, binary)
+			g.wantRefused(pageRequest{host: "retired.example"})
+		}
+		for _, c := range domainCounts {
+			g.wantServed(pageRequest{host: c.hosts[2]}, c.amount-2)
+			g.wantRefused(pageRequest{host: c.hosts[2]})
+		}
 	})
 }

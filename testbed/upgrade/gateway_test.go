@@ -15,7 +15,7 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// These tests check that the state that v0.3.0 introduced survives an upgrade and a rollback: key
+// These tests check that the state of a gateway survives an upgrade and a rollback: key
 // counts, the secret for hashing keys, overrides, the bill and stored tokens.
 
 // Each call uses 1,000 output tokens and costs $1. The generous timeouts keep a busy machine from
@@ -32,6 +32,12 @@ key_limits:
 listeners:
   - {name: gateway, listen: "$LISTENER", auth: {key_file: %q}, backends: [{url: %q}], budget: origin, charges: [{budget: tokens, measure: llm-tokens}]}
 `
+
+// These formats take a number of output tokens.
+const (
+	chatRequest = `{"model":"m","max_tokens":%d,"messages":[]}`
+	completion  = `{"choices":[],"usage":{"prompt_tokens":0,"completion_tokens":%d,"total_tokens":%[1]d}}`
+)
 
 var keyLimits = []string{"plain", "strict", "spend"}
 
@@ -53,7 +59,7 @@ func newProvider(t *testing.T, tokens int) string {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		w.Header().Set("Content-Type", "application/json")
-		fmt.Fprintf(w, `{"choices":[],"usage":{"prompt_tokens":0,"completion_tokens":%d,"total_tokens":%[1]d}}`, tokens)
+		fmt.Fprintf(w, completion, tokens)
 	}))
 	t.Cleanup(server.Close)
 	return server.URL
@@ -71,7 +77,7 @@ func newGateway(t *testing.T, roster string) *gateway {
 
 // call returns the status code of one call to a model.
 func call(t *testing.T, n *fleet.Node, key string, maxTokens int) int {
-	body := fmt.Sprintf(`{"model":"m","max_tokens":%d,"messages":[]}`, maxTokens)
+	body := fmt.Sprintf(chatRequest, maxTokens)
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+n.Listener+"/v1/chat/completions", strings.NewReader(body))
 	must(t, err)
 	req.Header = http.Header{"Authorization": {"Bearer " + key}, "Content-Type": {"application/json"}}
@@ -108,6 +114,14 @@ func (g *gateway) setOverrides() {
 	n := g.Running()[0]
 	n.MustRun("key", "block", "plain", "blocked", "--note", "ticket 7")
 	n.MustRun("key", "set", "spend", "raised", "$250/month")
+}
+
+// fill starts the nodes of a release, sets the overrides, and makes a call at each node.
+func (g *gateway) fill(old release) {
+	g.startListed(old.binary, first...)
+	g.setOverrides()
+	g.spend()
+	g.checkState()
 }
 
 // checkState fails unless every node has the overrides, and the counts and the bill of all served calls.
@@ -167,93 +181,93 @@ func (g *gateway) stateAt(n *fleet.Node) (lines []string) {
 // All nodes are down at each change of version, so the state survives only in their files. The
 // gossip key changes too, so the hash secret cannot be derived from it again.
 func TestUpgradeKeepsKeyCountsOverridesAndBillsOnDisk(t *testing.T) {
-	since(t, v030, func(t *testing.T, old release) {
-		g := newGateway(t, listed)
-		for i, binary := range []string{old.binary, present, old.binary} {
-			g.changeGossipKey()
-			o := fleet.Options{Disk: true, Binary: binary}
-			if i == 0 {
-				o.Flags = first
-			}
-			nodes := g.Start(o, "ams", "fra", "sin")
-			g.awaitServing()
-			if i == 0 {
-				g.setOverrides()
-			} else {
-				g.checkState()
-			}
-			g.spend()
-			g.checkState()
-			if codes := g.Stop(patience, nodes...); slices.Max(codes) != 0 || slices.Min(codes) != 0 {
-				t.Errorf("%s: the nodes exit with %v", binary, codes)
-			}
-			readsItsFiles(t, nodes)
+	old := lastRelease(t)
+	g := newGateway(t, listed)
+	for i, binary := range []string{old.binary, present, old.binary} {
+		g.changeGossipKey()
+		o := fleet.Options{Disk: true, Binary: binary}
+		if i == 0 {
+			o.Flags = first
 		}
-	})
+		nodes := g.Start(o, "ams", "fra", "sin")
+		g.awaitServing()
+		if i == 0 {
+			g.setOverrides()
+		} else {
+			g.checkState()
+		}
+		g.spend()
+		g.checkState()
+		if codes := g.Stop(patience, nodes...); slices.Max(codes) != 0 || slices.Min(codes) != 0 {
+			t.Errorf("%s: the nodes exit with %v", binary, codes)
+		}
+		readsItsFiles(t, nodes)
+	}
 }
 
 // Without disks, the state can only pass from one version to the other over the network.
 func TestUpgradeKeepsKeyCountsOverridesAndBillsWithoutDisks(t *testing.T) {
-	since(t, v030, func(t *testing.T, old release) {
-		g := newGateway(t, auto)
-		nodes := g.Start(fleet.Options{Binary: old.binary, Flags: founderIsA}, "a", "b", "c")
-		g.awaitServing()
-		g.setOverrides()
-		for round, binary := range []string{present, old.binary} {
-			for i, n := range nodes {
-				g.spend()
-				nodes[i] = g.Node(fmt.Sprintf("pod-%d-%d", round, i)).Start(fleet.Options{Binary: binary, Seeds: g.Running()})
-				g.awaitServing()
-				if code := n.Stop(patience); code != 0 {
-					t.Fatalf("%s exits with %d", n.Name, code)
-				}
-				g.awaitServing()
+	old := lastRelease(t)
+	g := newGateway(t, auto)
+	nodes := g.Start(fleet.Options{Binary: old.binary, Flags: founderIsA}, "a", "b", "c")
+	g.awaitServing()
+	g.setOverrides()
+	for round, binary := range []string{present, old.binary} {
+		for i, n := range nodes {
+			g.spend()
+			nodes[i] = g.Node(fmt.Sprintf("pod-%d-%d", round, i)).Start(fleet.Options{Binary: binary, Seeds: g.Running()})
+			g.awaitServing()
+			if code := n.Stop(patience); code != 0 {
+				t.Fatalf("%s exits with %d", n.Name, code)
 			}
-			g.checkState()
+			g.awaitServing()
 		}
-	})
+		g.checkState()
+	}
 }
 
 // During an upgrade, operators must be able to block a key through a node of either version.
 func TestUpgradePassesOverridesBetweenVersions(t *testing.T) {
-	since(t, v030, func(t *testing.T, old release) {
-		g := newGateway(t, listed)
-		released := g.Node("ams").Start(fleet.Options{Disk: true, Binary: old.binary, Flags: first})
-		upgraded := g.Start(fleet.Options{Disk: true, Binary: present, Flags: first}, "fra", "sin")[0]
-		g.awaitServing()
-		released.MustRun("key", "block", "plain", "blocked", "--note", "ticket 7")
-		upgraded.MustRun("key", "set", "spend", "raised", "$250/month")
-		g.spend()
-		g.checkState()
-		for _, n := range g.Running() {
-			if alarms := n.Status().Alarms; len(alarms) > 0 {
-				t.Errorf("%s has alarms: %v", n.Name, alarms)
-			}
+	old := lastRelease(t)
+	g := newGateway(t, listed)
+	released := g.Node("ams").Start(fleet.Options{Disk: true, Binary: old.binary, Flags: first})
+	upgraded := g.Start(fleet.Options{Disk: true, Binary: present, Flags: first}, "fra", "sin")[0]
+	g.awaitServing()
+	released.MustRun("key", "block", "plain", "blocked", "--note", "ticket 7")
+	upgraded.MustRun("key", "set", "spend", "raised", "$250/month")
+	g.spend()
+	g.checkState()
+	for _, n := range g.Running() {
+		if alarms := n.Status().Alarms; len(alarms) > 0 {
+			t.Errorf("%s has alarms: %v", n.Name, alarms)
 		}
-		keepsMetrics(t, released.AdminAddress, upgraded.AdminAddress)
-		keepsRoutes(t, old, released.AdminAddress, upgraded.AdminAddress)
-	})
+	}
+	keepsMetrics(t, released.AdminAddress, upgraded.AdminAddress)
+	keepsRoutes(t, old, released.AdminAddress, upgraded.AdminAddress)
 }
 
-// The bucket holds tokens for three calls and refills one call's worth in 20 minutes. So a call
-// after the upgrade passes only if the tokens stored by the previous version were restored.
-func TestUpgradeKeepsSavedTokens(t *testing.T) {
-	since(t, v030, func(t *testing.T, old release) {
-		const tokens = 60_000
-		f := fleet.New(t, fmt.Sprintf(`
+const (
+	savedCall   = 60_000 // tokens
+	savingsFile = `
 cluster: {single: true}
 nodes: [{name: a}]
 budgets: [{name: origin, limit: 1000/s}, {name: tokens, limit: 210k tokens/h}]
 listeners: [{name: gateway, listen: "$LISTENER", backends: [{url: %q}], budget: origin, charges: [{budget: tokens, measure: llm-tokens}]}]
-`, newProvider(t, tokens)))
-		for i, binary := range []string{old.binary, present, old.binary} {
-			n := f.Node("a").Start(fleet.Options{Disk: true, Binary: binary})
-			f.AwaitReady(n)
-			f.Await(fmt.Sprint("call ", i+1, " passes"), func() bool { return call(t, n, "", tokens) == http.StatusOK })
-			if i == 2 && call(t, n, "", tokens) == http.StatusOK {
-				t.Error("a change of version has filled the bucket")
-			}
-			n.Stop(patience)
+`
+)
+
+// The bucket holds tokens for three calls and refills one call's worth in 20 minutes. So a call
+// after the upgrade passes only if the tokens stored by the previous version were restored.
+func TestUpgradeKeepsSavedTokens(t *testing.T) {
+	old := lastRelease(t)
+	f := fleet.New(t, fmt.Sprintf(savingsFile, newProvider(t, savedCall)))
+	for i, binary := range []string{old.binary, present, old.binary} {
+		n := f.Node("a").Start(fleet.Options{Disk: true, Binary: binary})
+		f.AwaitReady(n)
+		f.Await(fmt.Sprint("call ", i+1, " passes"), func() bool { return call(t, n, "", savedCall) == http.StatusOK })
+		if i == 2 && call(t, n, "", savedCall) == http.StatusOK {
+			t.Error("a change of version has filled the bucket")
 		}
-	})
+		n.Stop(patience)
+	}
 }

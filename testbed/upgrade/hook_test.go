@@ -16,36 +16,35 @@ import (
 
 // The chart's hook runs the new image before any pod has it.
 func TestUpgradeWithAFailedScaleDownKeepsAllPods(t *testing.T) {
-	since(t, v070, func(t *testing.T, old release) {
-		s := emptyShop(t, old, abc...)
-		s.term = 5 * time.Second // so that the peers do not notice a crash before the hook has begun
-		s.bootstrap(noProgram, "api=40/s")
-		a, c := s.machines["a"], s.machines["c"]
-		values := s.File(strings.Replace(s.fileOf(a), ", {name: c}]", "]", 1))
-		hook := func(timeout string) *exec.Cmd {
-			cmd := exec.CommandContext(t.Context(), present, "chart-hook", "shrink", values, "--admin", a.AdminAddress, "--wait-max", timeout)
-			cmd.Env, cmd.Stdout, cmd.Stderr = rig.CleanEnv(), t.Output(), t.Output()
-			return cmd
-		}
+	old := lastRelease(t)
+	s := emptyShop(t, old, abc...)
+	s.term = 5 * time.Second // so that the peers do not notice a crash before the hook has begun
+	s.bootstrap(noProgram, "api=40/s")
+	a, c := s.machines["a"], s.machines["c"]
+	values := s.File(strings.Replace(s.fileOf(a), ", {name: c}]", "]", 1))
+	hook := func(timeout string) *exec.Cmd {
+		cmd := exec.CommandContext(t.Context(), present, "chart-hook", "shrink", values, "--admin", a.AdminAddress, "--wait-max", timeout)
+		cmd.Env, cmd.Stdout, cmd.Stderr = rig.CleanEnv(), t.Output(), t.Output()
+		return cmd
+	}
 
-		before, terminated := a.Status().Epoch, hook("1m")
-		c.Kill()
-		must(t, terminated.Start())
-		s.Await("the hook has changed the roster", func() bool { return a.Status().Epoch != before })
-		must(t, terminated.Process.Signal(syscall.SIGTERM))
-		if terminated.Wait() == nil {
-			t.Fatal("the terminated hook has succeeded")
-		}
-		s.deploy(noProgram, "api=40/s", "c")
-		s.expectRate("api", 40, "c")
+	before, terminated := a.Status().Epoch, hook("1m")
+	c.Kill()
+	must(t, terminated.Start())
+	s.Await("the hook has changed the roster", func() bool { return a.Status().Epoch != before })
+	must(t, terminated.Process.Signal(syscall.SIGTERM))
+	if terminated.Wait() == nil {
+		t.Fatal("the terminated hook has succeeded")
+	}
+	s.deploy(noProgram, "api=40/s", "c")
+	s.expectRate("api", 40, "c")
 
-		c.Kill()
-		s.Await("c is unreachable", func() bool {
-			return slices.ContainsFunc(a.Status().Members, func(m api.Member) bool { return !m.Live })
-		})
-		before = a.Status().Epoch
-		if err := hook("1s").Run(); err == nil || a.Status().Epoch != before {
-			t.Fatalf("while a pod is down, the hook returns %v, and turns epoch %v into %v", err, before, a.Status().Epoch)
-		}
+	c.Kill()
+	s.Await("c is unreachable", func() bool {
+		return slices.ContainsFunc(a.Status().Members, func(m api.Member) bool { return !m.Live })
 	})
+	before = a.Status().Epoch
+	if err := hook("1s").Run(); err == nil || a.Status().Epoch != before {
+		t.Fatalf("while a pod is down, the hook returns %v, and turns epoch %v into %v", err, before, a.Status().Epoch)
+	}
 }

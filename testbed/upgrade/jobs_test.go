@@ -19,13 +19,28 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
+const (
+	jobResponse = `{"id":%q,"object":"response","model":"m","background":true,"status":%q,"usage":%s}`
+	jobUsage    = `{"input_tokens":0,"output_tokens":1000,"total_tokens":1000}`
+)
+
+// newJobGateway starts a gateway that isolates the teams search and other. edits are pairs of old and new text in its file.
+func newJobGateway(t *testing.T, old release, edits ...string) *gateway {
+	g := &gateway{Fleet: newFleet(t, listed), t: t}
+	teams := g.File("search " + teamKey("search") + "\nother " + teamKey("other") + "\n")
+	edit := strings.NewReplacer(append([]string{"auth: {", "auth: {isolate: true, "}, edits...)...)
+	g.Config = listed + edit.Replace(fmt.Sprintf(gatewayFile, teams, newJobProvider(t)))
+	g.startListed(old.binary, first...)
+	return g
+}
+
 // newJobProvider starts a fake provider of background responses, each of which uses 1,000 output
 // tokens. It knows only the IDs that it has issued, so it rejects one that still has its tag.
 func newJobProvider(t *testing.T) string {
 	var started atomic.Int64
 	respond := func(w http.ResponseWriter, id, status, usage string) {
 		w.Header().Set("Content-Type", "application/json")
-		fmt.Fprintf(w, `{"id":%q,"object":"response","model":"m","background":true,"status":%q,"usage":%s}`, id, status, usage)
+		fmt.Fprintf(w, jobResponse, id, status, usage)
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /v1/responses", func(w http.ResponseWriter, r *http.Request) {
@@ -35,7 +50,7 @@ func newJobProvider(t *testing.T) string {
 	mux.HandleFunc("GET /v1/responses/{id}", func(w http.ResponseWriter, r *http.Request) {
 		id := r.PathValue("id")
 		if n, err := strconv.ParseInt(strings.TrimPrefix(id, "resp_"), 10, 64); err == nil && n <= started.Load() {
-			respond(w, id, "completed", `{"input_tokens":0,"output_tokens":1000,"total_tokens":1000}`)
+			respond(w, id, "completed", jobUsage)
 		} else {
 			http.Error(w, "no such response", http.StatusGone)
 		}
@@ -46,75 +61,69 @@ func newJobProvider(t *testing.T) string {
 }
 
 // A team starts a background response at one version, and fetches it at the other. That needs two
-// formats of v0.4.0: the tag in the ID that the team has stored, and the job's note, without which
+// formats: the tag in the ID that the team has stored, and the job's note, without which
 // the estimate of $5 is not replaced by the cost of $1.
 func TestUpgradeAcceptsTheTagsAndSettlesTheJobsOfTheOtherVersion(t *testing.T) {
-	since(t, v040, func(t *testing.T, old release) {
-		byEachTransfer(t, func(t *testing.T, by transfer) {
-			g := &gateway{Fleet: newFleet(t, listed), t: t}
-			teams := g.File("search " + teamKey("search") + "\nother " + teamKey("other") + "\n")
-			g.Config = listed + strings.Replace(fmt.Sprintf(gatewayFile, teams, newJobProvider(t)), "auth: {", "auth: {isolate: true, ", 1)
-			g.startListed(old.binary, first...)
-			for settled, binary := range []string{present, old.binary} {
-				id := g.startJob()
-				g.checkJobs(settled+5, 1)
-				by(g, binary)
-				g.checkJobs(settled+5, 1)
-				if code, body := send(t, g.Node("fra"), "GET /v1/responses/"+id, teamKey("other"), ""); code != http.StatusNotFound {
-					t.Errorf("%s: another team gets %d %s", binary, code, body)
-				}
-				for _, n := range g.Running() { // only the first fetch is billed
-					if got := g.responseID(n, "GET /v1/responses/"+id, ""); got != id {
-						t.Errorf("%s returns the ID %s, want %s", binary, got, id)
-					}
-					g.checkJobs(settled+1, 0)
-				}
+	old := lastRelease(t)
+	byEachTransfer(t, func(t *testing.T, by transfer) {
+		g := newJobGateway(t, old)
+		for settled, binary := range []string{present, old.binary} {
+			id := g.startJob()
+			g.checkJobs(settled+5, 1)
+			by(g, binary)
+			g.checkJobs(settled+5, 1)
+			if code, body := send(t, g.Node("fra"), "GET /v1/responses/"+id, teamKey("other"), ""); code != http.StatusNotFound {
+				t.Errorf("%s: another team gets %d %s", binary, code, body)
 			}
-		})
+			for _, n := range g.Running() { // only the first fetch is billed
+				if got := g.responseID(n, "GET /v1/responses/"+id, ""); got != id {
+					t.Errorf("%s returns the ID %s, want %s", binary, got, id)
+				}
+				g.checkJobs(settled+1, 0)
+			}
+		}
 	})
 }
 
 // The new cluster has tagged an ID and counted dollars under its own secret before the restore.
 func TestUpgradeRestoresAJobIntoAClusterThatHasServed(t *testing.T) {
-	since(t, v040, func(t *testing.T, old release) {
-		g := &gateway{Fleet: newFleet(t, listed), t: t}
-		teams := g.File("search " + teamKey("search") + "\n")
-		g.Config = listed + strings.Replace(fmt.Sprintf(gatewayFile, teams, newJobProvider(t)), "auth: {", "auth: {isolate: true, ", 1)
-		g.startListed(old.binary, first...)
-		id := g.startJob()
-		g.checkJobs(5, 1)
-		bySnapshotAfter(g, present, func() { g.responseID(g.Node("fra"), "GET /v1/responses/"+g.startJob(), "") })
-		g.checkJobs(6, 1)
-		g.responseID(g.Node("sin"), "GET /v1/responses/"+id, "")
-		g.checkJobs(2, 0)
-	})
+	old := lastRelease(t)
+	g := newJobGateway(t, old)
+	id := g.startJob()
+	g.checkJobs(5, 1)
+	bySnapshotAfter(g, present, func() { g.responseID(g.Node("fra"), "GET /v1/responses/"+g.startJob(), "") })
+	g.checkJobs(6, 1)
+	g.responseID(g.Node("sin"), "GET /v1/responses/"+id, "")
+	g.checkJobs(2, 0)
 }
 
 // The node that settles a job is alone, so it cannot correct the strict limit. No other node has a copy of
 // that correction, and a second fetch does not repeat it.
 func TestUpgradeRepeatsTheCorrectionsOfTheOtherVersion(t *testing.T) {
-	since(t, v090, func(t *testing.T, old release) {
-		g := &gateway{Fleet: newFleet(t, listed), t: t}
-		teams := g.File("search " + teamKey("search") + "\n")
-		// A strict limit that matched the fetch would refuse it without a majority.
-		edits := strings.NewReplacer("auth: {", "auth: {isolate: true, ", "100/month, strict: true", "100/month",
-			"$100/month", "$100/month, strict: true, match: {method: [POST]}")
-		g.Config = listed + edits.Replace(fmt.Sprintf(gatewayFile, teams, newJobProvider(t)))
-		g.startListed(old.binary, first...)
-		ams := g.Node("ams")
-		for settled, binary := range []string{present, old.binary} {
-			id := g.startJob()
-			g.checkJobs(settled+5, 1)
-			g.stop(g.Node("fra")) // in turn and gracefully, so that ams gets the job's note
-			g.stop(g.Node("sin"))
-			g.responseID(ams, "GET /v1/responses/"+id, "")
-			g.Await("the correction is saved", func() bool {
-				_, err := os.Stat(filepath.Join(ams.DataDir, "keys", "corrections.json"))
-				return err == nil
-			})
-			byDisks(g, binary)
-			g.checkJobs(settled+1, 0)
-		}
+	old := lastRelease(t)
+	g := newJobGateway(t, old, strictDollars...)
+	for settled, binary := range []string{present, old.binary} {
+		g.leaveCorrection(settled)
+		byDisks(g, binary)
+		g.checkJobs(settled+1, 0)
+	}
+}
+
+// strictDollars are edits that make the limit in dollars the only strict one. It does not match a fetch, which it
+// would refuse without a majority.
+var strictDollars = []string{"100/month, strict: true", "100/month", "$100/month", "$100/month, strict: true, match: {method: [POST]}"}
+
+// leaveCorrection starts a job after a number of settled ones, and settles it while only ams runs.
+func (g *gateway) leaveCorrection(settled int) {
+	ams := g.Node("ams")
+	id := g.startJob()
+	g.checkJobs(settled+5, 1)
+	g.stop(g.Node("fra")) // in turn and gracefully, so that ams gets the job's note
+	g.stop(g.Node("sin"))
+	g.responseID(ams, "GET /v1/responses/"+id, "")
+	g.Await("the correction is saved", func() bool {
+		_, err := os.Stat(filepath.Join(ams.DataDir, "keys", "corrections.json"))
+		return err == nil
 	})
 }
 

@@ -12,22 +12,21 @@ import (
 
 // Without a peer, a restarted node serves only if it can read the file "alive" of its previous process.
 func TestUpgradeAndRollbackOfACutOffNodeAreQuickRestarts(t *testing.T) {
-	since(t, v060, func(t *testing.T, old release) {
-		g := newSite(t, old.binary, "")
-		g.Node("fra").Kill()
-		g.Node("sin").Kill()
-		alone, previous := g.Node("ams"), ""
-		for _, binary := range []string{present, old.binary} {
-			g.Await("the process has recorded that it is alive", func() bool { return aliveRecord(alone) != previous })
-			g.stop(alone)
-			previous = aliveRecord(alone)
-			alone.Start(fleet.Options{Disk: true, Binary: binary})
-			g.Await(binary+" serves its third of the limit", func() bool {
-				s := alone.Status()
-				return s.Ready && s.Budgets[0].Ceiling == 1000
-			})
-		}
-	})
+	old := lastRelease(t)
+	g := newSite(t, old.binary, "")
+	g.Node("fra").Kill()
+	g.Node("sin").Kill()
+	alone, previous := g.Node("ams"), ""
+	for _, binary := range []string{present, old.binary} {
+		g.Await("the process has recorded that it is alive", func() bool { return aliveRecord(alone) != previous })
+		g.stop(alone)
+		previous = aliveRecord(alone)
+		alone.Start(fleet.Options{Disk: true, Binary: binary})
+		g.Await(binary+" serves its third of the limit", func() bool {
+			s := alone.Status()
+			return s.Ready && s.Budgets[0].Ceiling == 1000
+		})
+	}
 }
 
 // aliveRecord returns the content of the node's file "alive", or "" if it has none yet.

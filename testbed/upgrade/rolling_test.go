@@ -114,6 +114,18 @@ func (r *trio) await(node int, what string, met func(api.Status) bool) api.Statu
 	return api.Status{}
 }
 
+// eventually is like [trio.await], but tolerates nodes that are down or cannot read their peers'
+// messages.
+func (r *trio) eventually(node int, what string, met func(api.Status) bool) (s api.Status) {
+	r.t.Helper()
+	r.Await(r.nodes[node].Name+" has "+what, func() bool {
+		var err error
+		s, err = r.nodes[node].Admin.Status(r.t.Context())
+		return err == nil && met(s)
+	})
+	return s
+}
+
 func hasBase(s api.Status) bool { return s.Epoch.Active && s.Budgets[0].Ceiling == limit/nodes }
 
 func (r *trio) startAll() {
@@ -180,16 +192,15 @@ func (r *trio) change(node int) {
 	}
 }
 
-func TestUpgradeNodeByNodeAndBackUnderLoad(t *testing.T) { since(t, v010, nodeByNodeAndBack) }
-
-func nodeByNodeAndBack(t *testing.T, from release) {
-	old, r := from.binary, newTrio(t, from)
+func TestUpgradeNodeByNodeAndBackUnderLoad(t *testing.T) {
+	old := lastRelease(t)
+	r := newTrio(t, old)
 	r.startAll()
 	r.load = startLoad(r)
 	t.Logf("%d nodes share %d/s, term %s", nodes, limit, term)
 	t.Log("step      node stop   base back  borrows to  admitted  version")
-	restart, _ := r.replace("restart", nodes-1, old)
-	for _, to := range []struct{ step, binary string }{{"upgrade", present}, {"roll back", old}} {
+	restart, _ := r.replace("restart", nodes-1, old.binary)
+	for _, to := range []struct{ step, binary string }{{"upgrade", present}, {"roll back", old.binary}} {
 		var times []time.Duration
 		for node := range nodes {
 			took, stalled := r.replace(to.step, node, to.binary)
@@ -208,12 +219,11 @@ func nodeByNodeAndBack(t *testing.T, from release) {
 	r.load.finish(t)
 }
 
-func TestUpgradeOpensTheOtherVersionsStateFiles(t *testing.T) { since(t, v010, opensStateFiles) }
-
 // With every node down, no peer can supply the state if a node fails to read its state file. In the
 // first start, the nodes run different versions, so both versions must derive the same
 // configuration epoch from the same configuration file.
-func opensStateFiles(t *testing.T, old release) {
+func TestUpgradeOpensTheOtherVersionsStateFiles(t *testing.T) {
+	old := lastRelease(t)
 	r := newTrio(t, old)
 	r.binaries[0] = present
 	r.startAll()

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -44,7 +43,7 @@ func ask(t *testing.T, method, address, path string) answer {
 // response names that method.
 func keepsRoutes(t *testing.T, old release, oldNode, newNode string) {
 	var routes []string
-	sources, _ := filepath.Glob(packageDir(old.source, "internal/admin/web", "internal/web") + "/*.go")
+	sources, _ := filepath.Glob(old.source + "/internal/admin/web/*.go")
 	for _, file := range slices.DeleteFunc(sources, func(f string) bool { return strings.HasSuffix(f, "_test.go") }) {
 		for _, m := range regexp.MustCompile(`"(/v1/\w+|/healthz|/readyz|/metrics)"`).FindAllStringSubmatch(read(t, file), -1) {
 			routes = append(routes, m[1]+"?budget=origin&class=high")
@@ -105,7 +104,7 @@ func withParent(paths, others []string) []string {
 }
 
 func sourceKeys(t *testing.T, source string) (keys []string) {
-	files, _ := filepath.Glob(packageDir(source, "internal/model/api", "internal/api") + "/*.go")
+	files, _ := filepath.Glob(source + "/internal/model/api/*.go")
 	for _, file := range files {
 		for _, m := range regexp.MustCompile(`json:"(\w+)`).FindAllStringSubmatch(read(t, file), -1) {
 			keys = append(keys, m[1])
@@ -124,13 +123,4 @@ func eventually(met func() bool) {
 	for deadline := time.Now().Add(patience / 2); !met() && time.Now().Before(deadline); {
 		time.Sleep(100 * time.Millisecond)
 	}
-}
-
-// packageDir returns the directory of a package in a source tree. Releases up to v0.3.0 have the
-// package at its former path.
-func packageDir(source, current, former string) string {
-	if _, err := os.Stat(filepath.Join(source, current)); err == nil {
-		return filepath.Join(source, current)
-	}
-	return filepath.Join(source, former)
 }

@@ -22,7 +22,7 @@ import (
 )
 
 // thisTree is the counterpart of a release for the code under test.
-var thisTree = release{version: v090 + 1, source: "../..", binary: present}
+var thisTree = release{source: "../..", binary: present}
 
 // shop is a cluster of binaries and of programs that embed a node. Its tests judge by the responses to
 // requests. Limits are written as "api=40/s, key login=5/hour", where a key limit counts each user.

@@ -17,26 +17,30 @@ import (
 // siteLimits admits one uncleared request for /members at all hosts of a line together.
 const siteLimits = "key_limits: [{name: uncleared, per: {host: true}, keys_file: %q, match: {path: /members, cleared: false}, limit: 1/month}]\n"
 
-// v0.6.0 introduced "same as", the cookies of a site, and cookies that depend on a gossip key. The
-// second round has the latter, unless the state is transferred over the network.
+// newSiteOfHosts starts a site with several hosts, which has admitted its one uncleared request.
+func newSiteOfHosts(t *testing.T, old release) *gateway {
+	file := filepath.Join(t.TempDir(), "domains.csv")
+	must(t, os.WriteFile(file, []byte("shop.example,1/month\n*.shop.example,same as shop.example\n"), 0o600))
+	g := newSite(t, old.binary, fmt.Sprintf(siteLimits, file))
+	g.keepGossipKeys()
+	g.wantServed(pageRequest{path: "/members"}, 1)
+	return g
+}
+
+// The second round has cookies that depend on a gossip key, unless the state is transferred over the network.
 func TestUpgradeAcceptsTheSiteCookiesOfTheOtherVersion(t *testing.T) {
-	since(t, v060, func(t *testing.T, old release) {
-		byEachTransfer(t, func(t *testing.T, by transfer) {
-			file := filepath.Join(t.TempDir(), "domains.csv")
-			must(t, os.WriteFile(file, []byte("shop.example,1/month\n*.shop.example,same as shop.example\n"), 0o600))
-			g := newSite(t, old.binary, fmt.Sprintf(siteLimits, file))
-			g.keepGossipKeys()
-			g.wantServed(pageRequest{path: "/members"}, 1)
-			var cookies []string
-			for _, binary := range []string{present, old.binary} {
-				cookies = append(cookies, g.logInToSite(), g.solveSiteChallenge())
-				by(g, binary)
-				g.wantRefused(pageRequest{host: "static.shop.example", path: "/members"})
-				for _, cookie := range cookies {
-					g.wantServed(pageRequest{host: "static.shop.example", path: "/members", cookie: cookie}, nodes)
-				}
+	old := lastRelease(t)
+	byEachTransfer(t, func(t *testing.T, by transfer) {
+		g := newSiteOfHosts(t, old)
+		var cookies []string
+		for _, binary := range []string{present, old.binary} {
+			cookies = append(cookies, g.logInToSite(), g.solveSiteChallenge())
+			by(g, binary)
+			g.wantRefused(pageRequest{host: "static.shop.example", path: "/members"})
+			for _, cookie := range cookies {
+				g.wantServed(pageRequest{host: "static.shop.example", path: "/members", cookie: cookie}, nodes)
 			}
-		})
+		}
 	})
 }
 
@@ -51,7 +55,7 @@ func (g *gateway) logInToSite() string {
 	return r.cookies[i].Name + "=" + r.cookies[i].Value
 }
 
-// solveSiteChallenge is solveChallenge for that cookie, as the script of v0.6.0 writes it.
+// solveSiteChallenge is solveChallenge for that cookie, as the release's script writes it.
 func (g *gateway) solveSiteChallenge() string {
 	g.t.Helper()
 	token := g.awaitChallenge(regexp.MustCompile(`data-token="challenge\.([0-9a-f]+)\.\d+\.(\w+)\.`))

@@ -8,54 +8,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/testbed/fleet"
 )
-
-func TestUpgradePassesSizesThroughReleasedNodes(t *testing.T) { between(t, v010, v020, passesSizesOn) }
-
-// No node's configuration file has the budget's period or request cost, so nodes can get them only
-// from the cluster's configuration epoch.
-func passesSizesOn(t *testing.T, old release) {
-	r := newTrio(t, old)
-	r.startAll()
-	restart := func(node int, binary string) api.Status {
-		r.restart(node, binary)
-		return r.await(node, "its base", hasBase)
-	}
-	allActive := func(version uint64) {
-		for i := range nodes {
-			r.await(i, "the change", func(s api.Status) bool { return s.Epoch.Version == version && hasBase(s) })
-		}
-	}
-	check := func(s api.Status, period, cost int64) {
-		t.Helper()
-		if b := s.Budgets[0]; b.PeriodSeconds != period || b.LargestCost != cost {
-			t.Fatalf("%s has a period of %d s and a cost of %d, want %d and %d", s.Node, b.PeriodSeconds, b.LargestCost, period, cost)
-		}
-	}
-
-	restart(0, present)
-	file := strings.Replace(read(t, r.nodes[0].File), fmt.Sprintf("limit: %d/s", limit), fmt.Sprintf("limit: %d/min, typical_cost: 3", 60*limit), 1)
-	_, err := r.nodes[0].Admin.Change(t.Context(), api.ChangeRequest{File: file})
-	must(t, err)
-	allActive(2)
-
-	restart(0, old.binary) // loads a state file that the current build wrote
-	r.nodes[1].Stop(stopGrace)
-	r.nodes[1].LoseDisk()
-	restart(1, old.binary) // a released node joins late
-	r.nodes[2].Stop(stopGrace)
-	r.nodes[2].LoseDisk()
-	check(restart(2, present), 60, 3) // gets the period and cost from peers that run the release
-	check(restart(1, present), 60, 3) // loads a state file that the release wrote
-	allActive(2)
-
-	r.budget.high = 50
-	r.apply(0, api.ChangeRequest{})
-	allActive(3)
-	check(r.await(1, "its base", hasBase), 0, 0) // the release created a config epoch without period and cost
-}
 
 const slowWithCosts = listed + `
 gossip: {tick: 100ms, term: 1s}
@@ -64,9 +18,8 @@ listeners:
   - {name: door, listen: "$LISTENER", budget: origin, check: {enabled: true, path: /check}, rules: [{match: {path: /big}, cost: 5}]}
 `
 
-func TestUpgradeAgreesOnSizesBesideAReleasedNode(t *testing.T) { since(t, v020, agreesOnSizes) }
-
-func agreesOnSizes(t *testing.T, old release) {
+func TestUpgradeAgreesOnSizesBesideAReleasedNode(t *testing.T) {
+	old := lastRelease(t)
 	f := fleet.New(t, slowWithCosts)
 	ams, fra, sin := f.Node("ams"), f.Node("fra"), f.Node("sin")
 	agree := func(period, cost int64) {

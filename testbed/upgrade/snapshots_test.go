@@ -19,38 +19,36 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// These tests check the snapshots, losses and archived months that v0.4.0 introduced.
+// These tests check snapshots, losses and archived months.
 
 func TestUpgradeRestoresKeyCountsOverridesAndBillsFromASnapshot(t *testing.T) {
-	since(t, v040, func(t *testing.T, old release) {
-		g := newGateway(t, listed)
-		g.startListed(old.binary, first...)
-		g.setOverrides()
-		for _, binary := range []string{present, old.binary} {
-			g.spend()
-			g.checkState()
-			bySnapshot(g, binary)
-			g.checkState()
-		}
-	})
+	old := lastRelease(t)
+	g := newGateway(t, listed)
+	g.startListed(old.binary, first...)
+	g.setOverrides()
+	for _, binary := range []string{present, old.binary} {
+		g.spend()
+		g.checkState()
+		bySnapshot(g, binary)
+		g.checkState()
+	}
 }
 
 func TestUpgradeRestoresAllowancesAndUsageFromASnapshot(t *testing.T) {
-	since(t, v040, func(t *testing.T, old release) {
-		g, admitted := &gateway{Fleet: newFleet(t, listed), t: t}, tally{}
-		g.startListed(old.binary, first...)
-		for _, binary := range []string{present, old.binary} {
-			for _, tenant := range allTenants {
-				admitted.spend(g.Fleet, tenant, 12)
-			}
-			awaitCounted(t, g.Fleet, admitted["trial"])
-			g.awaitUsage(admitted)
-			bySnapshot(g, binary)
-			awaitCounted(t, g.Fleet, admitted["trial"])
-			g.awaitUsage(admitted)
+	old := lastRelease(t)
+	g, admitted := &gateway{Fleet: newFleet(t, listed), t: t}, tally{}
+	g.startListed(old.binary, first...)
+	for _, binary := range []string{present, old.binary} {
+		for _, tenant := range allTenants {
+			admitted.spend(g.Fleet, tenant, 12)
 		}
-		admitted.spendAll(t, g.Fleet)
-	})
+		awaitCounted(t, g.Fleet, admitted["trial"])
+		g.awaitUsage(admitted)
+		bySnapshot(g, binary)
+		awaitCounted(t, g.Fleet, admitted["trial"])
+		g.awaitUsage(admitted)
+	}
+	admitted.spendAll(t, g.Fleet)
 }
 
 // awaitUsage is like awaitClusterUsage, but accepts totals that a restore has marked as incomplete.
@@ -74,27 +72,23 @@ func losses(t *testing.T, n *fleet.Node) (all []string) {
 
 // A version that dropped a loss would call a bill or an export complete although it is not.
 func TestUpgradeKeepsOpenAndAcceptedLosses(t *testing.T) {
-	since(t, v040, func(t *testing.T, old release) {
-		byEachTransfer(t, func(t *testing.T, by transfer) {
-			g := newGateway(t, listed)
-			g.startListed(old.binary, first...)
-			g.setOverrides()
-			g.spend()
-			g.checkState()
-			bySnapshot(g, old.binary) // reports a loss for each kind of state
-			for _, binary := range []string{present, old.binary} {
-				ams := g.Node("ams")
-				open := slices.DeleteFunc(losses(t, ams), func(l string) bool { return strings.Fields(l)[2] != api.LossOpen })
-				if len(open) < 2 {
-					t.Fatalf("the open losses are %q, want one to accept and one to keep", open)
-				}
-				ams.MustRun("loss", "accept", strings.Fields(open[0])[0])
-				want := losses(t, ams)
-				g.checkLosses(want)
-				by(g, binary)
-				g.checkLosses(want)
+	old := lastRelease(t)
+	byEachTransfer(t, func(t *testing.T, by transfer) {
+		g := newGateway(t, listed)
+		g.fill(old)
+		bySnapshot(g, old.binary) // reports a loss for each kind of state
+		for _, binary := range []string{present, old.binary} {
+			ams := g.Node("ams")
+			open := slices.DeleteFunc(losses(t, ams), func(l string) bool { return strings.Fields(l)[2] != api.LossOpen })
+			if len(open) < 2 {
+				t.Fatalf("the open losses are %q, want one to accept and one to keep", open)
 			}
-		})
+			ams.MustRun("loss", "accept", strings.Fields(open[0])[0])
+			want := losses(t, ams)
+			g.checkLosses(want)
+			by(g, binary)
+			g.checkLosses(want)
+		}
 	})
 }
 
@@ -112,33 +106,38 @@ func (g *gateway) checkLosses(want []string) {
 // The release archives the counts, so this tree finds last month only if it derives the same IDs for
 // the archived counts and for the flags of their month.
 func TestUpgradeKeepsTheArchiveOfLastMonth(t *testing.T) {
-	since(t, v040, func(t *testing.T, old release) {
-		byEachTransfer(t, func(t *testing.T, by transfer) {
-			began := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -10) // no month ends during the test
-			began = began.AddDate(0, 0, min(0, 28-began.Day()))
-			g := &gateway{Fleet: fleet.New(t, fmt.Sprintf("cluster: {first_day: %d}\n", began.Day())+listed+monthlyLimits), t: t}
-			spend := func(requests int) {
-				expectAdmitted(t, g.Fleet, "plain", "customer", requests, requests)
-				expectAdmitted(t, g.Fleet, "strict", "customer", requests, requests)
-			}
-			g.startListed(old.binary, first...)
-			spend(17)
-			nodes := g.Running()
-			g.stop(nodes...)
-			for _, n := range nodes {
-				for _, name := range []string{"counts", "counts.vote"} { // the second has a copy of the strict counts
-					backdateCounts(t, filepath.Join(n.DataDir, "keys", name), began.AddDate(0, 1, 0).Sub(began))
-				}
-			}
-			g.startListed(old.binary)
-			spend(5)
+	old := lastRelease(t)
+	byEachTransfer(t, func(t *testing.T, by transfer) {
+		g := newTwoMonths(t, old)
+		for _, binary := range []string{present, old.binary} {
+			by(g, binary)
 			g.checkMonths(17, 5)
-			for _, binary := range []string{present, old.binary} {
-				by(g, binary)
-				g.checkMonths(17, 5)
-			}
-		})
+		}
 	})
+}
+
+// newTwoMonths starts a cluster in which the key customer has used 17 requests last month, and 5 this month.
+func newTwoMonths(t *testing.T, old release) *gateway {
+	began := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -10) // no month ends during the test
+	began = began.AddDate(0, 0, min(0, 28-began.Day()))
+	g := &gateway{Fleet: fleet.New(t, fmt.Sprintf("cluster: {first_day: %d}\n", began.Day())+listed+monthlyLimits), t: t}
+	spend := func(requests int) {
+		expectAdmitted(t, g.Fleet, "plain", "customer", requests, requests)
+		expectAdmitted(t, g.Fleet, "strict", "customer", requests, requests)
+	}
+	g.startListed(old.binary, first...)
+	spend(17)
+	nodes := g.Running()
+	g.stop(nodes...)
+	for _, n := range nodes {
+		for _, name := range []string{"counts", "counts.vote"} { // the second has a copy of the strict counts
+			backdateCounts(t, filepath.Join(n.DataDir, "keys", name), began.AddDate(0, 1, 0).Sub(began))
+		}
+	}
+	g.startListed(old.binary)
+	spend(5)
+	g.checkMonths(17, 5)
+	return g
 }
 
 // backdateCounts makes the counts in a file of a stopped node look older, because a test can neither

@@ -17,11 +17,11 @@ var ofRelease = flag.Bool("last-release", false, "run the tests of sources on th
 
 // underTest returns the version to run, and makes the test parallel.
 func underTest(t *testing.T) release {
-	t.Parallel()
-	if !*ofRelease {
-		return thisTree
+	if *ofRelease {
+		return lastRelease(t)
 	}
-	return released(t, lastRelease(t))
+	t.Parallel()
+	return thisTree
 }
 
 func TestAWorkersReloadKeepsTheBudgetOfAnotherProgram(t *testing.T) {

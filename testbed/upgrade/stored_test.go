@@ -19,7 +19,7 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// These tests check that the persisted state that v0.2.0 introduced survives an upgrade and a
+// These tests check that allowances, usage, votes and membership survive an upgrade and a
 // rollback. They check behavior that an operator can observe, not the layout of the files.
 
 const (
@@ -49,6 +49,8 @@ var (
 	first      = []string{"--bootstrap"}
 	founderIsA = []string{"--bootstrap", "--founder", "a"}
 	allTenants = []string{"trial", "acme", "walk-in"}
+	// slowerBudgets is a file to apply, with a limit of 48/s.
+	slowerBudgets = listed + strings.Replace(rest[strings.Index(rest, "budgets:"):strings.Index(rest, "listeners:")], "60/s", "48/s", 1)
 )
 
 // newFleet returns a new cluster. Near the end of a month it first waits for the next one, because
@@ -148,10 +150,9 @@ func readsItsFiles(t *testing.T, nodes []*fleet.Node) {
 	}
 }
 
-func TestUpgradeKeepsAllowancesAndUsageOnDisk(t *testing.T) { since(t, v020, keepsCountsOnDisk) }
-
 // All nodes are down at each change of version, so the counts survive only in their files.
-func keepsCountsOnDisk(t *testing.T, old release) {
+func TestUpgradeKeepsAllowancesAndUsageOnDisk(t *testing.T) {
+	old := lastRelease(t)
 	f, admitted := newFleet(t, listed), tally{}
 	for i, binary := range []string{old.binary, present, old.binary, present} {
 		o := fleet.Options{Disk: true, Binary: binary}
@@ -167,9 +168,7 @@ func keepsCountsOnDisk(t *testing.T, old release) {
 		if i == 3 {
 			admitted.spendAll(t, f)
 		}
-		if binary == present {
-			awaitClusterUsage(t, f, nodes[0], admitted)
-		}
+		awaitClusterUsage(t, f, nodes[0], admitted)
 		if codes := f.Stop(patience, nodes...); slices.Max(codes) != 0 || slices.Min(codes) != 0 {
 			t.Errorf("%s: the nodes exit with %v", binary, codes)
 		}
@@ -180,16 +179,15 @@ func keepsCountsOnDisk(t *testing.T, old release) {
 	}
 }
 
-func TestUpgradeOpensTheVotesOfTakeover(t *testing.T) { since(t, v020, opensVotes) }
-
 // One node is dead. The other nodes are killed after they have taken over its capacity, so their
 // state files record that takeover. A node that could not read its state file would lose the
 // applied limit.
-func opensVotes(t *testing.T, old release) {
+func TestUpgradeOpensTheVotesOfTakeover(t *testing.T) {
+	old := lastRelease(t)
 	f := newFleet(t, listed)
 	nodes := f.Start(fleet.Options{Disk: true, Binary: old.binary, Flags: first}, "ams", "fra", "sin")
 	f.AwaitShared(nodes...)
-	nodes[0].MustRun("apply", "--wait", "-f", f.File(listed+strings.Replace(rest[strings.Index(rest, "budgets:"):strings.Index(rest, "listeners:")], "60/s", "48/s", 1)))
+	nodes[0].MustRun("apply", "--wait", "-f", f.File(slowerBudgets))
 	load := f.Offer(fleet.Traffic{Rate: 100})
 	nodes[2].Kill()
 	for _, binary := range []string{present, old.binary} {
@@ -216,22 +214,21 @@ func opensVotes(t *testing.T, old release) {
 }
 
 func TestUpgradeWithAutomaticMembership(t *testing.T) {
-	since(t, v020, func(t *testing.T, old release) {
-		for name, c := range map[string]struct {
-			disk            bool
-			founding, other string
-		}{
-			"founded by the release, with disks":    {true, old.binary, present},
-			"founded by the release, without disks": {false, old.binary, present},
-			"founded by this tree, with disks":      {true, present, old.binary},
-			"founded by this tree, without disks":   {false, present, old.binary},
-		} {
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
-				replacesAllNodes(t, c.disk, c.founding, c.other)
-			})
-		}
-	})
+	old := lastRelease(t)
+	for name, c := range map[string]struct {
+		disk            bool
+		founding, other string
+	}{
+		"founded by the release, with disks":    {true, old.binary, present},
+		"founded by the release, without disks": {false, old.binary, present},
+		"founded by this tree, with disks":      {true, present, old.binary},
+		"founded by this tree, without disks":   {false, present, old.binary},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			replacesAllNodes(t, c.disk, c.founding, c.other)
+		})
+	}
 }
 
 // A rolling deploy moves all nodes to the other version, and a second deploy moves them back. Nodes
@@ -244,7 +241,7 @@ func replacesAllNodes(t *testing.T, disk bool, founding, other string) {
 	for round, binary := range []string{other, founding} {
 		for i, n := range nodes {
 			admitted.spend(f, "trial", 6)
-			awaitCounted(t, f, admitted["trial"]) // v0.2.0 does not wait for the counts to propagate
+			awaitCounted(t, f, admitted["trial"])
 			if !disk {
 				nodes[i] = f.Node(fmt.Sprintf("pod-%d-%d", round, i)).Start(fleet.Options{Binary: binary, Seeds: f.Running()})
 				f.AwaitShared(f.Running()...)
@@ -267,15 +264,14 @@ func replacesAllNodes(t *testing.T, disk bool, founding, other string) {
 }
 
 func TestAPIKeepsWhatTenantsAndMembershipShow(t *testing.T) {
-	since(t, v020, func(t *testing.T, old release) {
-		keepsMeaning(t, old, "cluster: {name: edge}\nnode: {name: a}\n"+auto+strings.NewReplacer(
-			"$LISTENER", "127.0.0.1:8080", "gossip: {", `gossip: {listen: "127.0.0.1:7946", seeds: ["127.0.0.1:7948"], `).Replace(rest))
-		f := newFleet(t, auto)
-		a := f.Node("a").Start(fleet.Options{Disk: true, Binary: old.binary, Flags: founderIsA})
-		b := f.Node("b").Start(fleet.Options{Disk: true, Binary: present})
-		f.AwaitShared(a, b)
-		f.Offer(fleet.Traffic{Rate: 20, Tenants: allTenants}).AwaitRate(5)
-		keepsMetrics(t, a.AdminAddress, b.AdminAddress)
-		keepsRoutes(t, old, a.AdminAddress, b.AdminAddress)
-	})
+	old := lastRelease(t)
+	keepsMeaning(t, old, "cluster: {name: edge}\nnode: {name: a}\n"+auto+strings.NewReplacer(
+		"$LISTENER", "127.0.0.1:8080", "gossip: {", `gossip: {listen: "127.0.0.1:7946", seeds: ["127.0.0.1:7948"], `).Replace(rest))
+	f := newFleet(t, auto)
+	a := f.Node("a").Start(fleet.Options{Disk: true, Binary: old.binary, Flags: founderIsA})
+	b := f.Node("b").Start(fleet.Options{Disk: true, Binary: present})
+	f.AwaitShared(a, b)
+	f.Offer(fleet.Traffic{Rate: 20, Tenants: allTenants}).AwaitRate(5)
+	keepsMetrics(t, a.AdminAddress, b.AdminAddress)
+	keepsRoutes(t, old, a.AdminAddress, b.AdminAddress)
 }

@@ -1,6 +1,6 @@
 //go:build upgrade
 
-// Package upgrade tests that this tree is compatible with each released commit; see
+// Package upgrade tests that this tree is compatible with the last release; see
 // docs/internals/releases.md. Run it with make suite NAME=upgrade and make suite NAME=api, which build
 // bin/subak first.
 package upgrade
@@ -21,47 +21,14 @@ import (
 
 const present = "../../bin/subak"
 
-// The releases, as indexes into the list in .ci/released.
-const (
-	v010 = iota
-	v020
-	v030
-	v040
-	v050
-	v060
-	v070
-	v080
-	v090
-)
+// release is a version of Subak, unpacked and built.
+type release struct{ source, binary string }
 
-// release is a released commit, unpacked and built.
-type release struct {
-	version        int // such as v030
-	source, binary string
-}
-
-// since runs a subtest for the given release and for each later one, all in parallel.
-func since(t *testing.T, first int, test func(*testing.T, release)) {
-	between(t, first, lastRelease(t), test)
-}
-
-// between is like since, but stops at the release last. It is for features that later releases
-// already have.
-func between(t *testing.T, first, last int, test func(*testing.T, release)) {
+// lastRelease returns the release that this tree must be compatible with, and makes the test parallel.
+func lastRelease(t *testing.T) release {
 	t.Parallel()
-	for version := first; version <= last; version++ {
-		t.Run(fleet.ReleasedCommits(t)[version], func(t *testing.T) {
-			t.Parallel()
-			test(t, released(t, version))
-		})
-	}
-}
-
-func lastRelease(t *testing.T) int { return len(fleet.ReleasedCommits(t)) - 1 }
-
-func released(t *testing.T, version int) release {
-	binary := fleet.Released(t, fleet.ReleasedCommits(t)[version])
-	return release{version, filepath.Join(filepath.Dir(binary), "src"), binary}
+	binary := fleet.Released(t)
+	return release{filepath.Join(filepath.Dir(binary), "src"), binary}
 }
 
 func must(t *testing.T, err error) {
@@ -105,9 +72,8 @@ func kept(t *testing.T, what string, old, now []string) {
 	t.Logf("compared %d %s", len(old), what)
 }
 
-func TestAPIKeepsCommandsAndFlags(t *testing.T) { since(t, v010, keepsCommandsAndFlags) }
-
-func keepsCommandsAndFlags(t *testing.T, old release) {
+func TestAPIKeepsCommandsAndFlags(t *testing.T) {
+	old := lastRelease(t)
 	flag := regexp.MustCompile(`\\fB(-[\w-]+)\\fP`)
 	list := func(binary string) (names []string) {
 		dir := t.TempDir()
@@ -125,13 +91,12 @@ func keepsCommandsAndFlags(t *testing.T, old release) {
 }
 
 func TestAPIKeepsMetricsAndRoutes(t *testing.T) {
-	since(t, v010, func(t *testing.T, old release) {
-		r := newTrio(t, old)
-		r.binaries[1] = present
-		r.startAll()
-		keepsMetrics(t, r.nodes[0].AdminAddress, r.nodes[1].AdminAddress)
-		keepsRoutes(t, old, r.nodes[0].AdminAddress, r.nodes[1].AdminAddress)
-	})
+	old := lastRelease(t)
+	r := newTrio(t, old)
+	r.binaries[1] = present
+	r.startAll()
+	keepsMetrics(t, r.nodes[0].AdminAddress, r.nodes[1].AdminAddress)
+	keepsRoutes(t, old, r.nodes[0].AdminAddress, r.nodes[1].AdminAddress)
 }
 
 // keepsMetrics checks that a current node exports all metrics and labels of a released node. The
@@ -164,14 +129,11 @@ func keepsMetrics(t *testing.T, oldNode, newNode string) {
 }
 
 // A small cluster does not send every kind of packet. The codec's golden packets cover the
-// remaining kinds. This test compares them with each release's, so that a wire format change cannot
+// remaining kinds. This test compares them with the release's, so that a wire format change cannot
 // be hidden by updating them.
 func TestUpgradeKeepsTheGoldenPackets(t *testing.T) {
+	old := lastRelease(t)
 	run(t, "go", "test", "-run", "IsStable", "../../gossip/wire")
-	since(t, v010, keepsGoldenPackets)
-}
-
-func keepsGoldenPackets(t *testing.T, old release) {
 	// A golden packet in hex is the array header, the major version, the minor version (which may
 	// increase), and the payload.
 	packet := regexp.MustCompile(`"((?:9[0-9a-f]|dc00[0-9a-f]{2})[0-9a-f])[0-9a-f]([0-9a-f]{4,})"}`)
@@ -186,6 +148,6 @@ func keepsGoldenPackets(t *testing.T, old release) {
 	}
 	kept(t, "golden packets", list(old.source), list("../.."))
 	if t.Failed() {
-		t.Fatal("the wire format has changed: append a field or add a kind of packet instead (docs/reference/compatibility.md)")
+		t.Fatal("the wire format has changed: append a field or add a kind of packet instead (docs/internals/releases.md)")
 	}
 }

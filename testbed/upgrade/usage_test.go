@@ -43,29 +43,28 @@ func usedByName(usage *api.TenantUsage) tally {
 // Without disks, the usage totals are handed to the next node at each step, in every combination of
 // old and new version.
 func TestUpgradeAndRollbackWithoutDisksCountUsageOnce(t *testing.T) {
-	since(t, v030, func(t *testing.T, old release) {
-		f, admitted := newFleet(t, auto), tally{}
-		a := f.Start(fleet.Options{Binary: old.binary, Flags: founderIsA}, "a")[0]
-		f.AwaitShared(a)
-		add := func(name, binary string) *fleet.Node {
-			admitted.spend(f, "acme", 4)
-			n := f.Start(fleet.Options{Binary: binary, Seeds: f.Running()}, name)[0]
-			f.AwaitShared(f.Running()...)
-			admitted.spend(f, "walk-in", 4)
-			return n
-		}
-		b := add("b", present)
-		a.Stop(patience)
-		awaitClusterUsage(t, f, b, admitted)
+	old := lastRelease(t)
+	f, admitted := newFleet(t, auto), tally{}
+	a := f.Start(fleet.Options{Binary: old.binary, Flags: founderIsA}, "a")[0]
+	f.AwaitShared(a)
+	add := func(name, binary string) *fleet.Node {
+		admitted.spend(f, "acme", 4)
+		n := f.Start(fleet.Options{Binary: binary, Seeds: f.Running()}, name)[0]
+		f.AwaitShared(f.Running()...)
+		admitted.spend(f, "walk-in", 4)
+		return n
+	}
+	b := add("b", present)
+	a.Stop(patience)
+	awaitClusterUsage(t, f, b, admitted)
 
-		c := add("c", old.binary) // after this complete rollback, only the usage totals remain
-		b.Stop(patience)
-		d := add("d", present)
-		c.Stop(patience)
-		awaitClusterUsage(t, f, d, admitted)
+	c := add("c", old.binary) // after this complete rollback, only the usage totals remain
+	b.Stop(patience)
+	d := add("d", present)
+	c.Stop(patience)
+	awaitClusterUsage(t, f, d, admitted)
 
-		e := add("e", present)
-		d.Stop(patience)
-		awaitClusterUsage(t, f, e, admitted)
-	})
+	e := add("e", present)
+	d.Stop(patience)
+	awaitClusterUsage(t, f, e, admitted)
 }

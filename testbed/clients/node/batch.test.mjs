@@ -1,4 +1,4 @@
-// Calls that share a request, and calls that wait. OLD is a node of a release without batches.
+// Calls that share a request, and calls that wait. UNBATCHED is a proxy that does not forward batches.
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
@@ -9,7 +9,7 @@ import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { ExhaustedError, Subak } from "subak-client";
 
-const { NODES, OLD } = process.env;
+const { NODES, UNBATCHED } = process.env;
 const connect = (nodes, options) => new Subak({ nodes, fail: "closed", timeoutMs: 30_000, ...options });
 const many = (size, call) => Promise.all(Array.from({ length: size }, (_, i) => call(i)));
 const lines = { "content-type": "application/x-ndjson" };
@@ -35,7 +35,7 @@ async function checkBurst(client, size, prefix = "") {
   });
 }
 
-test("a burst shares requests, until its node is rolled back", async (t) => {
+test("a burst shares requests, until its node stops taking batches", async (t) => {
   let node = NODES;
   const { address, paths } = await serve(t, (request, response) => forward(node, request, response));
   const client = connect(address);
@@ -43,7 +43,7 @@ test("a burst shares requests, until its node is rolled back", async (t) => {
   await checkBurst(client, 512);
   await checkBurst(client, 20, "é".repeat(2000));
   assert.deepEqual(paths.splice(0), ["/v1/limit", ...Array(4).fill("/v1/batch")]);
-  node = OLD;
+  node = UNBATCHED;
   await checkBurst(client, 3);
   await checkBurst(client, 3);
   assert.deepEqual(paths, ["/v1/batch", ...Array(6).fill("/v1/limit")]);
@@ -79,7 +79,7 @@ for (const [fault, fail] of Object.entries({
       open = response.writeHead(200, lines);
       open.write('[{"index":0,"status":200,"body":{"allowed":true}}]\n');
     });
-    for (const next of [NODES, OLD]) {
+    for (const next of [NODES, UNBATCHED]) {
       const [client, key] = [connect([address, next]), randomUUID()];
       await Promise.all([client.limit("words", key).then(() => fail(open)), checkBurst(client, 3)]);
       assert.equal((await client.limit("words", key)).used, 1);

@@ -1,4 +1,4 @@
-"""Calls that share a request, and calls that wait. OLD is a node of a release without batches."""
+"""Calls that share a request, and calls that wait. UNBATCHED is a proxy that does not forward batches."""
 
 import asyncio
 import http.client
@@ -15,7 +15,7 @@ from unittest import mock
 
 from subak import AsyncSubak, CallError, ExhaustedError, Subak, UnavailableError
 
-NODES, OLD = os.environ["NODES"], os.environ["OLD"]
+NODES, UNBATCHED = os.environ["NODES"], os.environ["UNBATCHED"]
 UNAVAILABLE = b"HTTP/1.1 503 X\r\ncontent-length: 0\r\n\r\n"
 LINES = b"HTTP/1.1 200 OK\r\ncontent-type: application/x-ndjson\r\ntransfer-encoding: chunked\r\n\r\n"
 
@@ -119,7 +119,7 @@ class Asyncio(BothClients, unittest.IsolatedAsyncioTestCase):
         decisions = await asyncio.gather(*(client.limit("words", f"{prefix}{uuid.uuid4()}", cost=c) for c in costs))
         self.assertEqual([decision.used for decision in decisions], costs)
 
-    async def test_a_burst_shares_requests_until_its_node_is_rolled_back(self):
+    async def test_a_burst_shares_requests_until_its_node_stops_taking_batches(self):
         node = NODES
         client = self.connect(self.serve(lambda request: forward(node, request)))
         await self.check_burst(client, 1)
@@ -127,7 +127,7 @@ class Asyncio(BothClients, unittest.IsolatedAsyncioTestCase):
         await self.check_burst(client, 20, "k" * 4000)
         self.assertEqual(self.paths, ["/v1/limit"] + 4 * ["/v1/batch"])
         self.paths.clear()
-        node = OLD
+        node = UNBATCHED
         await self.check_burst(client, 3)
         await self.check_burst(client, 3)
         self.assertEqual(self.paths, ["/v1/batch"] + 6 * ["/v1/limit"])
@@ -191,7 +191,7 @@ class Asyncio(BothClients, unittest.IsolatedAsyncioTestCase):
         address = self.serve(respond)
         unavailable = chunk(b'[{"index":1,"status":503,"body":{"error":"no"}}]\n') + chunk(b"")
         for ending in chunk(b"["), chunk(b"[null]\n"), unavailable:
-            for following in NODES, OLD:
+            for following in NODES, UNBATCHED:
                 client, key = self.connect([address, following]), str(uuid.uuid4())
                 await self.check_burst(client, 1)  # a request on a reused connection must not be repeated either
                 first = self.start(client.limit, "words", key)

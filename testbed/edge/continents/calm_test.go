@@ -25,11 +25,10 @@ func TestCalmDomainsAcrossContinents(t *testing.T) {
 	t.Run("a full link stays local", c.fullLinkStaysLocal)
 }
 
-// v0.5.0 has classes, but decides them only at the owner.
-func TestAFloodKeepsItsCapBesideAnEarlierRelease(t *testing.T) {
-	earlier := fleet.Released(t, "fb2bc646")
+func TestAFloodKeepsItsCapBesideTheLastRelease(t *testing.T) {
+	released := fleet.Released(t)
 	defer rig.RaisePriority()()
-	c := startCDN(t, [nodes]string{1: earlier, 3: earlier})
+	c := startCDN(t, [nodes]string{1: released, 3: released})
 	t.Run("an idle node challenges", c.idleNodeChallenges)
 	var floods sync.WaitGroup
 	for range 6 { // so that both releases own some

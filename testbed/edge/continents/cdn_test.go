@@ -81,7 +81,7 @@ func start(t *testing.T, l layout) *cdn {
 	t.Cleanup(func() { network.Close() })
 	c := &cdn{layout: l, net: network, arrived: map[string]int{}}
 	c.heal()
-	// An earlier release would reject the newer settings of init's files.
+	// The last release might reject the newer settings of init's files.
 	files, starts := c.initialize(t, cmp.Or(cmp.Or(l.binaries...), fleet.Binary()))
 	for i, host := range network.Hosts() {
 		m := fleet.NewMachine(t, host.Name, host)

@@ -39,18 +39,17 @@ func (c *cdn) costOfARequest(t *testing.T) time.Duration {
 	return (c.cpuTime(t) - before) / (workers * each)
 }
 
-// v0.8.0 is the last release whose caps are not conserved.
-func TestAConservedCapCostsWhatAnotherDid(t *testing.T) {
-	earlier := nearNodes(4)
-	for i := range earlier.binaries {
-		earlier.binaries[i] = fleet.Released(t, "23095f4e")
+func TestAConservedCapCostsNoMoreThanInTheLastRelease(t *testing.T) {
+	released := nearNodes(4)
+	for i := range released.binaries {
+		released.binaries[i] = fleet.Released(t)
 	}
-	before, now := start(t, earlier), start(t, nearNodes(4))
+	before, now := start(t, released), start(t, nearNodes(4))
 	var was, is []time.Duration
 	for range 7 {
 		was, is = append(was, before.costOfARequest(t)), append(is, now.costOfARequest(t))
 	}
-	t.Logf("a request takes %v of the nodes' CPU time, and took %v with v0.8.0: %v and %v", median(is), median(was), is, was)
+	t.Logf("a request takes %v of the nodes' CPU time, and took %v in the last release: %v and %v", median(is), median(was), is, was)
 	if median(is) > median(was)*5/4 {
 		t.Error("that is over a quarter more")
 	}
