@@ -35,7 +35,7 @@ func TestThePreviousReleaseUndoesAChangeThatHasNoCommand(t *testing.T) {
 		time.Sleep(4 * time.Second)
 		passed := s.logins(s.replicas[0], "ann")
 		time.Sleep(2 * time.Second)
-		if advice := s.blamed(); passed > 2 || !strings.Contains(advice, "If that was a mistake, deploy the previous release") {
+		if advice := s.blamed(); passed > 2 || !strings.Contains(advice, "If that was a mistake, deploy the previous version") {
 			s.Fatalf("%d logins passed, and the advice is %q", passed, advice)
 		}
 		s.deploy(release(previous), 0, 1, 2)

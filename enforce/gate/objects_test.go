@@ -31,7 +31,7 @@ type objectGateway struct {
 
 func newObjectGateway(t *testing.T, cfg gate.Config) *objectGateway {
 	o, deps := &objectGateway{t: t}, newFixture(t, 1e9, 1e9).deps()
-	o.keys.Store(&objects.Keys{List: []*objects.Key{objects.NewKey([]byte("secret"))}, AllStrip: true})
+	o.keys.Store(&objects.Keys{List: []*objects.Key{objects.NewKey([]byte("secret"))}})
 	cfg.Teams = twoTeams(t)
 	cfg.Default = gate.Target{Budget: "origin", Class: "low"}
 	deps.TagKeys = &o.keys

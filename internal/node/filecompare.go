@@ -24,8 +24,7 @@ const (
 	// raised, even if a rollout is still progressing from node to node.
 	fileGraceMax = 10 * time.Minute
 	// digestsValidFor is how long the file digests received from a peer stay valid. A peer stops
-	// sending digests if it shuts down, is rolled back to an older release, or no longer has any
-	// team key files or prices.
+	// sending digests if it shuts down, or no longer has any team key files or prices.
 	digestsValidFor = 35 * time.Second
 
 	// A digest message is a list of entries. Each entry is two big-endian 64-bit integers: the hash

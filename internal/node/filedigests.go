@@ -25,8 +25,7 @@ const (
 )
 
 // fileDigests is the state of the protocol by which nodes compare their team key files and prices.
-// The digests are sent as chunked messages. Older releases do not recognize the tag of these
-// messages, and silently ignore them.
+// The digests are sent as chunked messages.
 type fileDigests struct {
 	mu         sync.Mutex // guards the fields below
 	comparison fileComparison

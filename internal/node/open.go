@@ -82,7 +82,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	})
 	n.refusals = n.newRefusals()
 	n.changes = changes.New(changes.Deps{
-		Config: cfg, Source: opts.source(), Log: n.log, Calls: n.calls, CheckFrontends: n.frontends.CheckChange, Peers: func() []gossip.Member { return n.gossip.Members() },
+		Config: cfg, Source: opts.source(), Log: n.log, Calls: n.calls, CheckFrontends: n.frontends.CheckChange,
 		ClockSkew:         n.clocks.SpreadWithLostPeers,
 		CheckKeysFiles:    n.keyFiles.CheckChange,
 		HasFrontendLimits: func() bool { return len(n.RateLimits()) > 0 || n.frontends.HasLimitAPI() },

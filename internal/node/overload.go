@@ -37,7 +37,7 @@ func (n *Node) newOverload() *overload.Budgets {
 func (n *Node) newRefusals() *refusals.Collector {
 	return refusals.New(refusals.Deps{
 		Name: n.cfg.Node.Name, RPC: &n.rpc, Peers: n.keyAdmin.peers,
-		Frontends: n.frontends, Keys: n.keyAdmin.Manager, Budgets: n.overload, Embedded: n.opts.Program != "",
+		Frontends: n.frontends, Keys: n.keyAdmin.Manager, Embedded: n.opts.Program != "",
 		Now: n.clock.Now, Health: n.health, Status: n.briefStatus,
 		InForce: func() (gate.Budgets, *epoch.Document) {
 			f := n.inForce.Load()

@@ -23,7 +23,7 @@ func (n *Node) markAlive(t loop.Turn) {
 }
 
 // beginHandover invalidates the record, because no restart after a handover may be a quick one (rule
-// "retire-after-handover"). The ledger ensures that too, but that of v0.6.0 would not after a rollback.
+// "retire-after-handover"). The ledger ensures that too.
 func (n *Node) beginHandover() {
 	n.handingOver = true
 	if n.state != nil && n.bootID != "" {

@@ -30,7 +30,7 @@ func (n *Node) setSecrets(s config.Secrets) error {
 	if len(s.Tokens) > 0 { // sort the tokens, since their order makes no difference
 		stamp = fmt.Append(nil, slices.Sorted(slices.Values(s.Tokens)), slices.Sorted(slices.Values(s.ReadTokens)))
 	}
-	if len(s.KeysTokens) > 0 { // without any, the stamp equals that of a release without such tokens
+	if len(s.KeysTokens) > 0 { // peers compare the stamp, so its input must not change
 		stamp = fmt.Append(stamp, slices.Sorted(slices.Values(s.KeysTokens)))
 	}
 	n.gossip.SetStamp(stamp)

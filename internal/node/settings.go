@@ -16,7 +16,7 @@ import (
 )
 
 // settingsOf returns the settings that give stored state its meaning. Snapshots store the text and
-// later releases compare it, so it must never be reworded. The secrets of the key hash are not
+// a restore compares it, so it must never be reworded. The secrets of the key hash are not
 // listed, because they travel with the state.
 func settingsOf(doc *epoch.Document) snapshot.Settings {
 	s := keySettingsOf(doc)

@@ -280,7 +280,10 @@ func refusedChange(err error) error {
 	case http.StatusBadRequest: // the message lists the file's errors, each with its fix
 		return &failure{exitBroken, errors.New(refused.Message), ""}
 	case http.StatusConflict, http.StatusNotFound:
-		f := cmp.Or(refused.Fault, parseOlderMessage(refused.Message))
+		f := refused.Fault
+		if f.IsZero() { // not every error has parts
+			f.What, f.Fix, _ = strings.Cut(refused.Message, "; fix: ")
+		}
 		return &failure{exitRefused, errors.New(f.What), f.Fix}
 	}
 	return err

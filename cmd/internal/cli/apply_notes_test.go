@@ -1,16 +1,13 @@
 package cli
 
 import (
-	"encoding/json"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
-	"github.com/subak-io/subak/internal/base/fault"
 	"github.com/subak-io/subak/internal/model/api"
 )
 
@@ -32,7 +29,7 @@ func TestOnlyAnOperatorWhoseRevertChangesNothingIsToldWhatTheFlagMeans(t *testin
 		"the chart's Job":   {"chart-hook apply", unchanged, past, []string{"not " + note}},
 	} {
 		address, _ := serveChange(t, http.StatusOK, c.made, c.then)
-		got := subak(t, nil, append(strings.Fields(c.args), file(t, podValues), "--admin", address)...)
+		got := subak(t, emptyJob(), append(strings.Fields(c.args), file(t, podValues), "--admin", address)...)
 		wantTexts(t, name, got, c.want...)
 		if got.code != exitOK {
 			t.Errorf("%s: got %+v", name, got)
@@ -40,11 +37,9 @@ func TestOnlyAnOperatorWhoseRevertChangesNothingIsToldWhatTheFlagMeans(t *testin
 	}
 }
 
-func TestLimitSaysWhatIsMissingOrWhichNodeIsTooOld(t *testing.T) {
+func TestLimitSaysWhatIsMissingOrRefused(t *testing.T) {
 	for _, c := range []struct{ args, refusal, want string }{
 		{"api", "", "the new value is missing"},
-		{"api 1/s --pin", `unknown field "pin"`, "pins are unknown to the version"},
-		{"api --unpin", `unknown field "unpin"`, "pins are unknown to the version"},
 		{"api 1/s --pin", "the rate is too low", "the rate is too low"},
 	} {
 		address, _ := serveChange(t, http.StatusBadRequest, api.Error{Error: c.refusal})
@@ -52,30 +47,12 @@ func TestLimitSaysWhatIsMissingOrWhichNodeIsTooOld(t *testing.T) {
 	}
 }
 
-// Without keep_overrides, the hook would end the operator's subak limit, so only an old pod may get such a request.
-func TestTheApplyHookOmitsKeepOverridesOnlyForAPodThatDoesNotKnowIt(t *testing.T) {
-	for refusal, succeeds := range map[string]bool{`unknown field "keep_overrides"`: true, "another error": false} {
-		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			var asked api.ChangeRequest
-			var response any = spreading(3)
-			if err := json.NewDecoder(r.Body).Decode(&asked); err != nil || asked.KeepOverrides {
-				w.WriteHeader(http.StatusBadRequest)
-				response = api.Error{Error: refusal}
-			}
-			_ = json.NewEncoder(w).Encode(response)
-		}))
-		t.Cleanup(server.Close)
-		got := subak(t, nil, "chart-hook", "apply", file(t, podValues), "--wait-max", "1ns", "--admin", server.Listener.Addr().String())
-		if (got.code == exitOK) != succeeds {
-			t.Errorf("after %q: got %+v", refusal, got)
-		}
-	}
-}
-
-func TestThePostponementOfAnOlderReleaseIsFoundAmongItsWarnings(t *testing.T) {
-	got := parseOlderPostponement([]string{"another warning", "the change is postponed; fix: start n3"})
-	if want := (fault.Fault{What: "the change is postponed", Fix: "start n3"}); got != want {
-		t.Errorf("got %+v, want %+v", got, want)
+// Without keep_overrides, the hook would end the operator's subak limit.
+func TestTheApplyHookKeepsOverrides(t *testing.T) {
+	address, asked := serveChange(t, http.StatusOK, spreading(3), spreading(3))
+	got := subak(t, emptyJob(), "chart-hook", "apply", file(t, podValues), "--wait-max", "1ns", "--admin", address)
+	if got.code != exitOK || !asked.KeepOverrides {
+		t.Errorf("got %+v after %+v", got, *asked)
 	}
 }
 
@@ -86,7 +63,7 @@ func TestTheReferencesOfAChangeStartAtItsFile(t *testing.T) {
 	}
 	for _, args := range []string{"apply -f", "chart-hook apply"} {
 		address, _ := serveChange(t, http.StatusOK, api.Change{State: api.ChangeNone}, api.Change{})
-		if got := subak(t, nil, append(strings.Fields(args), path, "--admin", address)...); got.code != exitOK {
+		if got := subak(t, emptyJob(), append(strings.Fields(args), path, "--admin", address)...); got.code != exitOK {
 			t.Errorf("%s: got %+v", args, got)
 		}
 	}

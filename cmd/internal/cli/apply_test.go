@@ -127,7 +127,6 @@ func TestAChangeThatDoesNotComeIntoForceFailsWithTheReason(t *testing.T) {
 	}{
 		"faults":        {400, api.Error{Error: "invalid change:\nf.yaml:3: budgets[0].limit: is missing; fix: write it\nf.yaml:9: x: y; fix: z"}, none, exitBroken, []string{"f.yaml:3: budgets[0].limit", "fix: write it", "f.yaml:9"}},
 		"conflict":      {409, api.Error{Error: "change refused: it is older; fix: say --revert"}, none, exitRefused, []string{"it is older", "  fix: say --revert"}},
-		"older node":    {409, api.Error{Error: "change refused: it is older; mend: say --revert"}, none, exitRefused, []string{"it is older", "  fix: say --revert"}},
 		"busy":          {503, api.Error{Error: "the decision loop does not answer"}, none, exitRefused, []string{"does not answer"}},
 		"another won":   {200, spreading(1), lost, exitRefused, []string{"superseded by another change", "4-00000000000000bb won", "fix: check the current state"}},
 		"not in time":   {200, spreading(1), spreading(1), exitBroken, []string{"not in force yet: waits for sin", "the change continues"}},

@@ -42,20 +42,12 @@ func (c *changeRunner) runChartHook(ctx context.Context, step, file string) erro
 		return err
 	}
 	draft := config.ReadDraft(file, []byte(text))
-	if job != nil {
-		err = job.check(file, draft) // the token's file is in the environment, as in a pod
-	} else {
-		c.tokenFile, err = c.checkUnderOlderChart(file)
-	}
-	if err != nil {
+	if err := job.check(file, draft); err != nil { // the token's file is in the environment, as in a pod
 		return err
 	}
 	c.wait, c.path = true, file
 	switch step {
 	case "check":
-		if job == nil {
-			return nil
-		}
 		// Only this step checks texts, because it does not run in a rollback, whose values cannot be edited.
 		return job.checkTexts(draft)
 	case "shrink":
@@ -68,7 +60,7 @@ func (c *changeRunner) runChartHook(ctx context.Context, step, file string) erro
 		// so would not apply it.
 		return c.applyWithRetries(ctx, text, !draft.Nodes.Auto())
 	}
-	return &failure{exitUsage, fmt.Errorf("unknown step %q", step), "use the chart and the image of the same release"}
+	return &failure{exitUsage, fmt.Errorf("unknown step %q", step), fixChart}
 }
 
 // shrinkRoster removes nodes from the membership roster before a scale-down, while their pods still
@@ -120,12 +112,6 @@ func (c *changeRunner) shrinkRoster(ctx context.Context, job *chartJob, nodes []
 // given cause. It may, because it could be a repair or Argo CD's first sync, unless it would delete pods of
 // a cluster that is serving. Those would stay on the roster, and their part of each limit would be lost.
 func (c *changeRunner) leaveRoster(ctx context.Context, job *chartJob, nodes []config.Node, cause error) error {
-	if job == nil { // an older chart has no Service that shows the ready pods
-		if _, down := errors.AsType[*api.Unreachable](cause); !down {
-			return cause
-		}
-		return c.printLine("no pod responds, so the roster is left as it is: %v", cause)
-	}
 	ready, surplus, err := job.countPods(ctx, nodes)
 	if err != nil {
 		return &failure{exitUnreachable, fmt.Errorf("%w; DNS does not say whether this is a scale-down: %w", cause, err),
@@ -156,11 +142,10 @@ func rosterFile(nodes []config.Node) string {
 func (c *changeRunner) awaitAllPods(ctx context.Context, file string) error {
 	return retry(ctx, c.waitMax, func() error {
 		plan, err := c.propose(ctx, api.ChangeRequest{File: file, Replace: true, DryRun: true})
-		postponed := cmp.Or(plan.Postponed, parseOlderPostponement(plan.Warnings))
-		if postponed.IsZero() {
+		if plan.Postponed.IsZero() {
 			return err
 		}
-		return &failure{exitRefused, errors.New("a pod is down, so the roster is left as it is"), cmp.Or(postponed.Fix, "see subak status") + "; then upgrade again"}
+		return &failure{exitRefused, errors.New("a pod is down, so the roster is left as it is"), cmp.Or(plan.Postponed.Fix, "see subak status") + "; then upgrade again"}
 	})
 }
 
@@ -195,7 +180,7 @@ func (c *changeRunner) restoreRoster(ctx context.Context, former []config.Node, 
 // change if replace is set, and otherwise waits for it.
 func (c *changeRunner) applyWithRetries(ctx context.Context, file string, replace bool) error {
 	err := retry(ctx, c.waitMax, func() error {
-		return asHook(api.ChangeRequest{File: file, Replace: replace}, func(r api.ChangeRequest) error { return c.change(ctx, r) })
+		return c.change(ctx, asHook(api.ChangeRequest{File: file, Replace: replace}))
 	})
 	if _, down := errors.AsType[*api.Unreachable](err); down {
 		return &failure{exitUnreachable, err, "no pod is ready or reachable: see why with kubectl exec POD -- subak status, then upgrade again"}
@@ -205,24 +190,17 @@ func (c *changeRunner) applyWithRetries(ctx context.Context, file string, replac
 
 // propose submits a change without following it.
 func (c *changeRunner) propose(ctx context.Context, r api.ChangeRequest) (made api.Change, err error) {
-	err = c.withClient(ctx, func(ctx context.Context, client *api.Client) error {
-		return asHook(r, func(r api.ChangeRequest) (err error) {
-			made, err = client.Change(ctx, r)
-			return refusedChange(err)
-		})
+	err = c.withClient(ctx, func(ctx context.Context, client *api.Client) (err error) {
+		made, err = client.Change(ctx, asHook(r))
+		return refusedChange(err)
 	})
 	return made, err
 }
 
-// asHook sends a request that may revert to an earlier configuration, and keeps the values of subak limit.
-func asHook(r api.ChangeRequest, send func(api.ChangeRequest) error) error {
+// asHook returns a request that may revert to an earlier configuration, and keeps the values of subak limit.
+func asHook(r api.ChangeRequest) api.ChangeRequest {
 	r.Revert, r.KeepOverrides = true, true
-	err := send(r)
-	if err != nil && strings.Contains(err.Error(), `unknown field "keep_overrides"`) { // the pod runs v0.6.0 or older
-		r.KeepOverrides = false
-		err = send(r)
-	}
-	return err
+	return r
 }
 
 // retry calls attempt once a second until it succeeds, the time is over or ctx ends. It returns the last error.

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -14,24 +13,11 @@ import (
 )
 
 const (
+	fixChart  = "use the chart and the image of the same version"
 	fixValues = "correct config in the chart's values"
 	fixSecret = "create or correct the release's Secret: its entries gossip-keys, admin-token and, with a ServiceMonitor, read-token each need a line from subak keygen; any other token needs extraVolumes and extraVolumeMounts"
 	fixFiles  = "correct the path in config, or extraVolumes and extraVolumeMounts, or create the file first"
 )
-
-// checkUnderOlderChart checks what the Job of an older chart can, and returns the admin token's file.
-func (p *program) checkUnderOlderChart(file string) (tokenFile string, err error) {
-	cfg, err := config.LoadShared([]string{file}, nil, nil)
-	if err != nil {
-		return "", &failure{exitBroken, err, fixValues}
-	}
-	// Of that Job's variables, only this one is a setting of the nodes.
-	cfg.Admin.ReadTokenFile = cmp.Or(p.getenv(config.EnvPrefix+"ADMIN_READ_TOKEN_FILE"), cfg.Admin.ReadTokenFile)
-	if _, err := cfg.Secrets(); err != nil {
-		return "", &failure{exitBroken, err, fixSecret}
-	}
-	return cfg.Admin.TokenFile, nil
-}
 
 // check loads the configuration and opens its files as a starting pod does. It leaves out what the
 // pods may have although the Job does not.
@@ -158,7 +144,7 @@ func accessLogUse(c config.AccessLog) fileUse {
 }
 
 // checkTexts rejects the texts that Helm may have changed. It accepts those that the pods already
-// have, so that a release whose values an older Job has accepted can be upgraded.
+// have, so that a running installation can always be upgraded.
 func (j *chartJob) checkTexts(draft config.Draft) error {
 	text, _ := os.ReadFile(j.InstalledFile) // without it, all values are new
 	installed := config.ReadDraft(j.InstalledFile, text).Retyped

@@ -139,9 +139,8 @@ func TestTheCheckJobNamesNewTextsThatHelmMayHaveChanged(t *testing.T) {
 	}
 }
 
-func TestTheJobOfAnOlderChartNeedsNoneOfThePodsMounts(t *testing.T) {
-	values := file(t, jobFile+listenerWith("refusal_page: /etc/pages/busy.html, add_headers: {X-A: 2}"))
-	if got := subak(t, []string{"SUBAK_NODE=the-job"}, "chart-hook", "check", values); got.code != 0 {
+func TestAJobThatTheChartDoesNotDescribeIsRefused(t *testing.T) {
+	if got := subak(t, nil, "chart-hook", "check", file(t, jobFile)); got.code != exitUsage || !strings.Contains(got.err, fixChart) {
 		t.Errorf("got %+v", got)
 	}
 }
@@ -156,8 +155,6 @@ func TestAShrinkJobWithoutAResponseStopsOnlyAScaleDownOfServingPods(t *testing.T
 		"the Secret comes later":           {pods: three, ready: three, noToken: true, want: "separate upgrades"},
 		"the token is wrong":               {pods: three[:2], ready: three[:2], status: http.StatusUnauthorized, want: "older admin-token"},
 		"DNS is blocked too":               {dns: &net.DNSError{IsTimeout: true}, want: "the cluster's DNS"},
-		"an older chart behind a proxy":    {olderChart: true, status: http.StatusForbidden, want: "403"},
-		"an older chart":                   {olderChart: true},
 		"a first sync":                     {},
 		"no scale-down":                    {pods: three[:2], ready: three[:2]},
 		"no pod is ready":                  {pods: three},
@@ -169,11 +166,11 @@ func TestAShrinkJobWithoutAResponseStopsOnlyAScaleDownOfServingPods(t *testing.T
 
 // unansweredCase is an upgrade to the pods n0 and n1. Pod nI has the address 10.0.0.I.
 type unansweredCase struct {
-	pods, ready         []string
-	status              int // of the response to the Job, or 0 for none
-	dns                 error
-	noToken, olderChart bool
-	want                string // in the error or its fix, or "" if the Job succeeds
+	pods, ready []string
+	status      int // of the response to the Job, or 0 for none
+	dns         error
+	noToken     bool
+	want        string // in the error or its fix, or "" if the Job succeeds
 }
 
 func (c unansweredCase) lookup(_ context.Context, host string) ([]string, error) {
@@ -204,9 +201,6 @@ func (c unansweredCase) run(t *testing.T) {
 	if c.noToken {
 		secret := volumeWith(t)
 		hook.env, job.Mounts = []string{config.EnvTokenFile + "=" + filepath.Join(secret, "admin-token")}, map[string]supply{secret: supplyOptional}
-	}
-	if c.olderChart {
-		job = nil
 	}
 	got := ""
 	if err := hook.shrinkRoster(t.Context(), job, []config.Node{{Name: "n0"}, {Name: "n1"}}); err != nil {

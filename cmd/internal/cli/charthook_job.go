@@ -15,8 +15,7 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// envChartJob is the variable in which the chart passes a chartJob as JSON. Older charts do not set
-// it, and do not give their Jobs the pods' variables and mounts either.
+// envChartJob is the variable in which the chart passes a chartJob as JSON.
 const envChartJob = "CHART_JOB"
 
 // chartJob describes the surroundings of one of the chart's Jobs.
@@ -44,15 +43,14 @@ const (
 	supplyIncomplete supply = "incomplete" // yes
 )
 
-// chartJob returns nil under an older chart.
 func (p *program) chartJob() (*chartJob, error) {
 	text := p.getenv(envChartJob)
 	if text == "" {
-		return nil, nil
+		return nil, &failure{exitUsage, errors.New(envChartJob + " is not set"), fixChart}
 	}
 	j := &chartJob{lookup: net.DefaultResolver.LookupHost}
 	if err := json.Unmarshal([]byte(text), j); err != nil {
-		return nil, &failure{exitUsage, fmt.Errorf("%s: %w", envChartJob, err), "use the chart and the image of the same release"}
+		return nil, &failure{exitUsage, fmt.Errorf("%s: %w", envChartJob, err), fixChart}
 	}
 	j.env = slices.DeleteFunc(slices.Clone(p.env), func(pair string) bool {
 		name, value, _ := strings.Cut(pair, "=")

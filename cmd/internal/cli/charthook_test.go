@@ -20,7 +20,7 @@ func TestChartHookCheckReportsAMissingReadToken(t *testing.T) {
 	config := file(t, "cluster: {name: c, single: true}\nnodes: [{name: a}]\nbudgets: [{name: b, limit: 1/s}]\n"+
 		"admin: {token_file: "+file(t, "0123456789abcdef")+"}")
 	check := func(readToken string) result {
-		return subak(t, []string{"SUBAK_NODE=the-job", "SUBAK_ADMIN_READ_TOKEN_FILE=" + readToken}, "chart-hook", "check", config)
+		return subak(t, append(emptyJob(), "SUBAK_ADMIN_READ_TOKEN_FILE="+readToken), "chart-hook", "check", config)
 	}
 	if got := check(filepath.Join(t.TempDir(), "missing")); got.code == 0 || !strings.Contains(got.err, "read-token") {
 		t.Errorf("without the entry: got %+v", got)
@@ -42,8 +42,8 @@ func TestTheShrinkHookChangesNothingInAScaleUpAndRejectsOneThatDoubles(t *testin
 	} {
 		c.status.Members = append(c.status.Members, api.Member{Name: "unlisted"})
 		address, asked := serve(t, func() api.Status { return c.status })
-		values := file(t, "cluster: {name: c}\ngossip: {seeds: ['a:7946']}\nbudgets: [{name: b, limit: 100/s}]\nnodes: [{name: "+strings.ReplaceAll(c.nodes, " ", "}, {name: ")+"}]")
-		if got := subak(t, nil, "chart-hook", "shrink", values, "--admin", address, "--wait-max", "1ms"); got.code != c.want || len(*asked) != 1 {
+		values := file(t, "cluster: {name: c, data_dir: /data}\ngossip: {seeds: ['a:7946'], keys: [MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=]}\nbudgets: [{name: b, limit: 100/s}]\nnodes: [{name: "+strings.ReplaceAll(c.nodes, " ", "}, {name: ")+"}]")
+		if got := subak(t, emptyJob(), "chart-hook", "shrink", values, "--admin", address, "--wait-max", "1ms"); got.code != c.want || len(*asked) != 1 {
 			t.Errorf("to %s: got %+v after the requests %q", c.nodes, got, *asked)
 		}
 	}
@@ -129,3 +129,6 @@ func (c shrinkCase) run(t *testing.T) {
 		t.Errorf("the roster differs from the former one:\n%s", got)
 	}
 }
+
+// emptyJob returns the environment of a Job whose pods have no optional volumes or variables.
+func emptyJob() []string { return []string{"SUBAK_NODE=a", envChartJob + "={}"} }

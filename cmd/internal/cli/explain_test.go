@@ -8,7 +8,7 @@ import (
 func TestExplainPrintsTheReasonForDemandIfTheNodeGivesOne(t *testing.T) {
 	for reason, want := range map[string]string{
 		"refill": "22,000/s  reason: refill\n",
-		"":       "22,000/s\n", // an older node, or the demand of a peer
+		"":       "22,000/s\n", // the demand of a peer
 	} {
 		e := explanation()
 		e.DemandReason = reason

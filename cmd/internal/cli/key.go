@@ -198,9 +198,6 @@ func resolveKeyID(ctx context.Context, c *api.Client, action api.KeyAction, r *a
 		return nil
 	}
 	k, err := c.ShowKey(ctx, api.KeyRequest{Name: r.Name, Key: r.Key})
-	if k.ID == "" { // an older node does not report Unused, so derive it from the remaining amounts
-		k.Unused = !slices.ContainsFunc(k.Amounts, func(a api.KeyAmount) bool { return a.Left < a.Most })
-	}
 	switch {
 	case err != nil:
 		return keyFailure(err, api.KeyShow)
@@ -245,9 +242,6 @@ func keyChangePage(done *api.KeyChange, action api.KeyAction, plan string) *page
 	if len(done.Missing) > 0 {
 		p.line("not yet confirmed by %s; each gets it when it can be reached", list(done.Missing))
 	}
-	if len(done.Ignoring) > 0 {
-		p.line("NO EFFECT at %s: an older release has no overrides for ratelimit; it applies there after the upgrade", list(done.Ignoring))
-	}
 	if !done.Saved {
 		p.line("not on this node's disk: it is lost if all nodes stop and none has saved it")
 	}
@@ -260,7 +254,7 @@ func keyChangePage(done *api.KeyChange, action api.KeyAction, plan string) *page
 
 func (p *page) key(k *api.Key, plan string) *page {
 	name := strings.TrimSpace(k.Address+" "+k.Fingerprint) + " of " + k.Name
-	if k.ID != "" { // an older node does not report the key_id
+	if k.ID != "" {
 		name += ", key_id " + k.ID
 	}
 	p.labelled("key", name)

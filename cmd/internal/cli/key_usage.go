@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/http"
 	"os"
 	"strings"
 	"time"
@@ -49,9 +48,7 @@ the exit code at 0, because a list may name only some customers.`,
 			onProgress, stop := p.progress("keys", false)
 			usage, err := c.KeyUsage(ctx, r, onProgress)
 			stop()
-			if no, ok := errors.AsType[*api.Refused](err); ok && no.Status == http.StatusMethodNotAllowed {
-				return &failure{exitRefused, errors.New("this node is of a release that cannot export usage"), "upgrade all nodes"}
-			} else if err != nil {
+			if err != nil {
 				return keyFailure(err, api.KeyShow)
 			}
 			return p.printKeyUsage(&usage, r.Keys)

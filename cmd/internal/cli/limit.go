@@ -61,12 +61,6 @@ always does.`,
 
 func (c *changeRunner) changeLimit(ctx context.Context, client *api.Client, r api.ChangeRequest) error {
 	now, err := c.submit(ctx, client, r)
-	if err != nil && strings.Contains(err.Error(), `unknown field "limit"`) {
-		return &failure{exitRefused, errors.New("the node's version lacks this command"), "ask an upgraded node with --admin, or edit the whole file and run subak apply"}
-	}
-	if err != nil && (strings.Contains(err.Error(), `unknown field "pin"`) || strings.Contains(err.Error(), `unknown field "unpin"`)) {
-		return &failure{exitRefused, errors.New("pins are unknown to the version that runs on this node"), "upgrade all nodes first, or set the limit without --pin"}
-	}
 	if err != nil {
 		return err
 	}

@@ -11,12 +11,14 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
 
+	"github.com/subak-io/subak/internal/base/fault"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/model/api"
 )
@@ -65,7 +67,7 @@ func golden(t *testing.T, name, got string) {
 func healthy() api.Status {
 	return api.Status{
 		Node: "ams", Cluster: "edge", Version: "1.2.3", Uptime: 11520, Ready: true, Reason: "joined, base in force",
-		Join: api.Joined, Proved: true, Epoch: api.Epoch{Version: 1, Hash: "a1b2c3d4e5f60718", Acked: true, Active: true},
+		Readiness: fault.New("joined, base in force"), Join: api.Joined, Proved: true, Epoch: api.Epoch{Version: 1, Hash: "a1b2c3d4e5f60718", Acked: true, Active: true},
 		Digests: 1,
 		Members: []api.Member{
 			{Name: "ams", Address: "10.0.0.1:7946", Self: true, Listed: true, Weight: 55, Gossip: "alive", Live: true, RTTMillis: -1, Digest: "0a", Agrees: true},
@@ -89,7 +91,7 @@ func healthy() api.Status {
 func troubled() api.Status {
 	s := healthy()
 	s.Ready = false
-	s.Reason = "no base in force"
+	s.SetReadiness(fault.New("no base in force"))
 	s.Join = api.LostPeers
 	s.Quarantine = 2.34
 	s.Proved = false
@@ -124,7 +126,7 @@ func joining() api.Status {
 	s := healthy()
 	s.Provisional = true
 	s.Ready = false
-	s.Reason = "no epoch yet: this node has none stored, and peers are being asked"
+	s.SetReadiness(fault.New("no epoch yet: this node has none stored, and peers are being asked"))
 	s.Join = api.NeverJoined
 	s.Proved = false
 	s.Quarantine = 3
@@ -181,7 +183,7 @@ func shortOfPeers() api.Status {
 func underWay() api.Status {
 	s := healthy()
 	s.Epoch = api.Epoch{Version: 4, Hash: "b1b2c3d4e5f60718", Acked: true}
-	s.Reason = "serving on the ceiling of the epoch before: the present one is not in force everywhere yet"
+	s.SetReadiness(fault.New("serving on the ceiling of the epoch before: the present one is not in force everywhere yet"))
 	s.Change = "epoch 4-b1b2c3d4e5f60718 is not in force here yet; it waits for sin"
 	return s
 }
@@ -209,7 +211,7 @@ func serve(t *testing.T, status func() api.Status) (address string, asked *[]str
 			}
 		})
 	}
-	answer("GET /v1/status", func(*http.Request) (int, any) { return 200, status() })
+	answer("GET /v1/status", func(r *http.Request) (int, any) { return 200, pageOf(status(), r) })
 	answer("GET /v1/explain", func(r *http.Request) (int, any) {
 		if b := r.URL.Query().Get("budget"); b != "origin" {
 			return 404, api.Error{Error: fmt.Sprintf("there is no budget %q", b)}
@@ -454,4 +456,16 @@ func TestExplainNeedsNoClassWhereThereIsOnlyOne(t *testing.T) {
 	if got := subak(t, nil, "explain", "origin", "--admin", address); got.code != exitOK || (*asked)[1] != "GET /v1/explain?budget=origin&class=confirmed" {
 		t.Errorf("got %+v after asking %v", got, *asked)
 	}
+}
+
+// pageOf returns the page of a status that r asks for, as a node sends it.
+func pageOf(s api.Status, r *http.Request) api.Status {
+	s.Describe(s.Term())
+	q := r.URL.Query()
+	limit, err := strconv.Atoi(q.Get("limit"))
+	if err != nil {
+		return s
+	}
+	offset, _ := strconv.Atoi(q.Get("offset"))
+	return s.Page(api.PageQuery{Budget: q.Get("budget"), Urgent: q.Get("order") == "urgent", Offset: offset, Limit: limit})
 }

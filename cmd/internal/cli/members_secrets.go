@@ -35,7 +35,7 @@ func groupBySecret(what string, members []api.Member, secret func(*api.Member) s
 		// Behind a broken link, a member misses pings, but others relay its rows and its secrets' IDs.
 		switch running := m.Gossip == "alive" || m.Gossip == "suspect" && m.Live; {
 		case running && m.Refused == "":
-			has = cmp.Or(has, "none, or an older release")
+			has = cmp.Or(has, "none")
 			groups[has] = append(groups[has], m.Name)
 		case m.Listed && m.Gossip == "left":
 			stopped = append(stopped, m.Name)

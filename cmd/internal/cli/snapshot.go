@@ -342,7 +342,7 @@ func verifiedContent(p *program, name string, in io.Reader, pipedMax int64) (con
 // snapshotFailure replaces the generic advice for API errors with advice for the snapshot commands.
 func snapshotFailure(err error) error {
 	if refused, ok := errors.AsType[*api.Refused](err); ok && refused.Status == http.StatusNotFound {
-		return &failure{exitRefused, fmt.Errorf("the node at %s has no snapshots", refused.Address), "upgrade it, or ask a node that runs this release"}
+		return &failure{exitRefused, err, ""}
 	}
 	if silent, ok := errors.AsType[*api.Unreachable](err); ok && silent.Unsure {
 		return &failure{exitUnreachable, err, "run the command again: a second restore does no harm"}

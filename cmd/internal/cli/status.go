@@ -168,7 +168,7 @@ func (p *page) fullStatus(r *statusResult) *page {
 
 func readyWords(s *api.Status, o *api.Overview) []string {
 	words := []string{yesNo(s.Ready)}
-	reason := overview.ReadinessOf(s)
+	reason := s.Readiness
 	if overview.HasAdvice(o.Problems, reason.IfGone) {
 		reason.IfGone = ""
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // fetchWithKeyTraffic adds the cluster's requests under each key limit to the node's status. The
-// status is still useful without them, for example from a node of an older release.
+// status is still useful without them.
 func (q statusQuery) fetchWithKeyTraffic(ctx context.Context, c *api.Client) (api.Status, error) {
 	s, err := q.fetch(ctx, c)
 	if err != nil || s.Keys == nil || len(s.Keys.Limits) == 0 {
@@ -98,7 +98,7 @@ func keyLimitsTable(p *page, c *api.KeyCounter) {
 		}
 	}
 	if c.Cluster != nil && len(c.Cluster.Missing) > 0 {
-		p.line("  the cluster's counts lack %s: no answer, or an older release", list(c.Cluster.Missing))
+		p.line("  the cluster's counts lack %s: no answer", list(c.Cluster.Missing))
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 func fetchMatches(ctx context.Context, c *api.Client, number int) (_ *api.Matches, pages int) {
 	for after := ""; ; {
 		m, err := c.Matches(ctx, after)
-		if err != nil { // the status is still useful, for example from a node of an older release
+		if err != nil { // the status is still useful
 			return nil, pages
 		}
 		if pages++; pages == number {

@@ -13,7 +13,7 @@ import (
 // statusResult is the output of subak status.
 type statusResult struct {
 	api.Status
-	// Overview is absent if the node gave none, as one of an older release.
+	// Overview is absent if the request for it failed.
 	Overview *api.Overview `json:"overview,omitempty"`
 	// Matches is absent likewise, for a single budget, and after its last page.
 	Matches *api.Matches `json:"matches,omitempty"`
@@ -40,9 +40,8 @@ func (q statusQuery) fetchAll(ctx context.Context, c *api.Client) (r statusResul
 	return r, nil
 }
 
-// described returns the status with its texts filled in, and an overview even if the node gave none.
+// described returns the status, and an overview even if the node gave none.
 func (r *statusResult) described() (*api.Status, *api.Overview) {
-	r.Describe(r.Term())
 	if r.Overview == nil {
 		return &r.Status, new(overview.OfStatus(&r.Status))
 	}

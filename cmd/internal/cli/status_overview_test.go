@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/admin/overview"
+	"github.com/subak-io/subak/internal/base/fault"
 	"github.com/subak-io/subak/internal/model/api"
 )
 
@@ -22,7 +23,7 @@ func serveFlood(t *testing.T) (address string) {
 			{Subject: budget, Class: "confirmed", Cause: "class", Refused: 200, Offered: 2200},
 			{Subject: site, Key: overview.Key{Fingerprint: "fp:1", Text: "a\x1b[2J\nALARM\u202e.example"}, Cause: "key-limit", Allowed: "10/s each", Refused: 50, Offered: 60},
 		}},
-		{Node: "sin", Health: overview.Health{Reload: []string{"line 7 is wrong"}}},
+		{Node: "sin", Health: overview.Health{ReloadFault: fault.New("line 7 is wrong")}},
 	}})
 	mux := http.NewServeMux()
 	for path, response := range map[string]any{"/v1/status": s, api.OverviewPath: o, "/v1/tenants": api.Tenants{}} {

@@ -17,6 +17,9 @@ func serveFixed(t *testing.T, responses map[string]any) (address string) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for _, key := range []string{r.URL.RequestURI(), r.URL.Path} {
 			if response, ok := responses[key]; ok {
+				if s, ok := response.(api.Status); ok {
+					response = pageOf(s, r)
+				}
 				_ = json.NewEncoder(w).Encode(response)
 				return
 			}

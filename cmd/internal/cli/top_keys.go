@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/subak-io/subak/internal/admin/overview"
 	"github.com/subak-io/subak/internal/model/api"
 )
 
@@ -31,7 +30,7 @@ func (a *nodeCommand) showTop(ctx context.Context, q api.TenantQuery, args []str
 	return a.withClient(ctx, func(ctx context.Context, c *api.Client) error {
 		var all topResult
 		if q.Class == "" {
-			// Nodes of older releases lack this route, so ignore a 404.
+			// A 404 means that there is no such key limit.
 			if keys, err := c.RefusedKeys(ctx, q.Budget, min(q.Top, api.RefusedKeysMax)); err == nil && len(keys.Limits) > 0 {
 				all.Keys = &keys
 			} else if err != nil && !notFound(err) {
@@ -66,11 +65,7 @@ func (a *nodeCommand) showTop(ctx context.Context, q api.TenantQuery, args []str
 func (p *page) recentRefusals(ctx context.Context, c *api.Client, name string) {
 	o, err := c.Overview(ctx)
 	if err != nil {
-		status, err := c.Page(ctx, api.PageQuery{Limit: 1})
-		if err != nil {
-			return
-		}
-		o = overview.OfStatus(&status)
+		return
 	}
 	o.Refusals = slices.DeleteFunc(o.Refusals, func(r api.Refusal) bool { return name != "" && r.Name != name })
 	if len(o.Refusals) > 0 {

@@ -57,11 +57,11 @@ If classes use fair sharing, a second table has the cluster-wide usage of their 
 			bill, err := c.Usage(ctx, month)
 			switch {
 			case notFound(err):
-				return &failure{exitRefused, errors.New("this node is of a version that keeps no bills"), "ask a newer one"}
+				return &failure{exitRefused, err, ""}
 			case err != nil:
 				return err
 			case onlyTenants && bill.Tenants == nil:
-				return &failure{exitRefused, errors.New("this node has no usage of tenants"), "add fair: true to the tenants of a budget, or ask a node of a newer version"}
+				return &failure{exitRefused, errors.New("this node has no usage of tenants"), "add fair: true to the tenants of a budget"}
 			case onlyTenants && asCSV:
 				return p.writeCSV(bill.Tenants.CSV(bill.Month), withMissingTimes(bill.Tenants.Gaps, bill.Tenants.Missing))
 			case onlyTenants:
@@ -195,9 +195,6 @@ func (p *page) unpriced(lines []api.UsageLine) *page {
 	var withoutPrices int64
 	var ignored []string
 	for _, l := range lines {
-		if l.UnpricedReasons == nil { // v0.3.0 gives no reasons
-			withoutPrices += l.Unpriced
-		}
 		for _, r := range l.UnpricedReasons {
 			if r.Reason == spending.NoPrices {
 				withoutPrices += r.Calls

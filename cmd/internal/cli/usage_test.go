@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/internal/gateway/spending"
 	"github.com/subak-io/subak/internal/model/api"
 )
 
@@ -18,7 +19,7 @@ func TestTheBillIsATableForPeopleAndExactForPrograms(t *testing.T) {
 		_ = json.NewEncoder(w).Encode(api.Usage{
 			Month: "<" + r.URL.Query().Get("month") + ">", Since: time.Unix(0, 0), USD: "1503.00500014",
 			Lines: []api.UsageLine{
-				{Team: "ads", Model: "own", Calls: 2, Unpriced: 2, USD: "0.00", Kinds: []api.UsageKind{{Kind: "output", Tokens: 9, USD: "0.00"}}},
+				{Team: "ads", Model: "own", Calls: 2, Unpriced: 2, UnpricedReasons: []api.UsageReason{{Reason: spending.NoPrices, Calls: 2}}, USD: "0.00", Kinds: []api.UsageKind{{Kind: "output", Tokens: 9, USD: "0.00"}}},
 				{Team: "search", Model: "lark", Calls: 1200, Guessed: 1, USD: "1503.005", Kinds: kinds},
 				{Team: "search", Model: "vectors", Calls: 1, USD: "0.00000014", Kinds: []api.UsageKind{{Kind: "input", Tokens: 7, USD: "0.00000014"}}},
 			},

@@ -65,7 +65,7 @@ func newGateway(t *testing.T) *gateway {
 		Biller: charging.New(now, nil).Renew(charging.Config{Log: log}), Forecasts: forecast.New(), TagKeys: new(objects.CurrentKeys),
 		Prices: new(pricing.Prices), Spending: spending.New(spending.Config{Node: "a", Random: rand.Uint64}),
 	}
-	g.TagKeys.Store(&objects.Keys{List: []*objects.Key{objects.NewKey([]byte("secret"))}, AllStrip: true})
+	g.TagKeys.Store(&objects.Keys{List: []*objects.Key{objects.NewKey([]byte("secret"))}})
 	g.Prices.Store(&pricing.List{Own: map[string]*pricing.Price{
 		"lark": pricing.NewPrice("lark", map[pricing.Kind]pricing.Rate{pricing.Input: 10e6, pricing.Output: 10e6}),
 		"free": pricing.NewPrice("free", map[pricing.Kind]pricing.Rate{pricing.Input: 0, pricing.Output: 0}),

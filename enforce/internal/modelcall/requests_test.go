@@ -92,7 +92,7 @@ func TestAForgedTagDoesNotLeadToTheBackendOfAnotherRule(t *testing.T) {
 	g.setBackends("c.invalid")
 	g.BackendSets = []charging.BackendSet{g.backends, former}
 	for secret, want := range map[string]string{"secret": host, "another secret": "c.invalid"} {
-		g.TagKeys.Store(&objects.Keys{List: []*objects.Key{objects.NewKey([]byte(secret))}, AllStrip: true})
+		g.TagKeys.Store(&objects.Keys{List: []*objects.Key{objects.NewKey([]byte(secret))}})
 		x := &exchange{route: "GET /v1/files/" + id}
 		if status := g.send(x); status != 200 || x.forwarded.URL.Host != want {
 			t.Errorf("%s: got %d, want 200 from %s", secret, status, want)

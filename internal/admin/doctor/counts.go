@@ -8,7 +8,7 @@ import (
 )
 
 // checkCounts shows what the cluster's limits count. Zero is no warning, because a limit such as that of a
-// login is often idle. A node of an older release has none of these figures.
+// login is often idle.
 func (x *examination) checkCounts(ctx context.Context, c *api.Client) {
 	if m, err := c.Matches(ctx, ""); err == nil && len(m.Rows)+len(m.Notes) > 0 {
 		var rows []string

@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// Health has the problems that only a node itself knows. Older releases send and read only the texts.
+// Health has the problems that only a node itself knows.
 type Health struct {
 	Alarms []Alarm `json:"alarms,omitempty"`
 	// ReloadFault has the parts of Reload, and Readiness those of Unready.
@@ -33,7 +33,7 @@ type Alarm struct {
 // HealthOf extracts a node's health from its status.
 func HealthOf(s *api.Status) (h Health) {
 	if !s.Ready {
-		h = NotReady(cmp.Or(ReadinessOf(s), fault.New("no reason is given")))
+		h = NotReady(cmp.Or(s.Readiness, fault.New("no reason is given")))
 	}
 	h.Reload, h.ReloadFault = s.Reload.Problems, fault.Join(". ", s.Reload.Faults)
 	h.NeedRestart, h.Frozen, h.Paused = s.Reload.NeedRestart, s.Frozen, s.PausedConnections

@@ -51,7 +51,7 @@ func (s Source) names() (kind, words string) {
 	case RateLimitRules:
 		return "ratelimit", "ratelimit at"
 	}
-	return "other", "rule of" // of a later release
+	return "other", "rule of" // a source that this node does not know
 }
 
 // Compare orders positions.
@@ -72,7 +72,7 @@ func ParsePosition(text string) (p Position, ok bool) {
 	return Position{Source(source), parts[2], int(index)}, errSource == nil && errIndex == nil
 }
 
-// MatchReport is one node's part of a page of matches. Nodes of different releases exchange its JSON.
+// MatchReport is one node's part of a page of matches. Nodes exchange its JSON.
 type MatchReport struct {
 	Rows []MatchRow `json:"rows,omitempty"`
 	More int        `json:"more,omitempty"` // the number of its rows after these
@@ -86,7 +86,7 @@ type MatchRow struct {
 	Place    string `json:"place,omitempty"`
 	Match    string `json:"match"`
 	Requests int64  `json:"requests,omitempty"`
-	// Class is absent from the rows of older releases, so it does not distinguish rows.
+	// Class does not distinguish rows.
 	Class string `json:"class,omitempty"`
 }
 
@@ -180,7 +180,7 @@ func matchNotes(delegating []Position, missing []string) (notes []string) {
 		notes = append(notes, repeatsWords)
 	}
 	if len(missing) > 0 {
-		notes = append(notes, "The figures lack "+listWords(missing)+": no answer, or an older release.")
+		notes = append(notes, "The figures lack "+listWords(missing)+": no answer.")
 	}
 	return notes
 }

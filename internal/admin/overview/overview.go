@@ -11,7 +11,7 @@
 //	change.go     the change that may have caused the refusals
 //	chart.go      which limit the chart shows, and which part of its past is unknown
 //	matches.go    the table of the requests that each limit and rule has matched
-//	older.go      the parts of what older releases send only as text
+//	status.go     the overview that one node's status allows
 //
 // The functions are pure. Rates are per second.
 package overview
@@ -45,14 +45,9 @@ type Input struct {
 // Judge returns the overview, without a chart.
 func Judge(in Input) api.Overview {
 	o := api.Overview{Seconds: int(Span / time.Second), Nodes: len(in.Reports), Missing: someOf(in.Missing, namesMax)}
-	var older []string
 	for i := range in.Reports {
 		o.Requests.Add(in.Reports[i].Requests)
-		if in.Reports[i].Older {
-			older = append(older, in.Reports[i].Node)
-		}
 	}
-	o.Older = someOf(older, namesMax)
 
 	t := newTable(in)
 	problems := problemsOf(in)
@@ -62,23 +57,6 @@ func Judge(in Input) api.Overview {
 	o.Level = worse(levelOf(problems), t.level())
 	o.Headline = headline(problems, t, &o)
 	o.Totals = totalsWords(in, t, &o)
-	return o
-}
-
-// OfStatus returns the overview that one node's status allows. It has that node's problems, and only
-// names the budgets that refuse.
-func OfStatus(s *api.Status) api.Overview {
-	s = statusWithParts(*s)
-	problems := problemsOf(Input{Status: s, Reports: []Report{{Node: s.Node, Health: HealthOf(s)}}})
-	o := api.Overview{
-		Level: levelOf(problems), Problems: listed(problems), Refusals: []api.Refusal{},
-		Headline: problemsTitle(problems, "This node reports no fault."),
-		Totals:   "This is only the view of " + s.Node + ", which gave no overview of the cluster; it may run an older release.",
-	}
-	if refusing := summaryOf(s).Refusing; refusing.Count > 0 {
-		o.Level = worse(o.Level, api.LevelWarn)
-		o.Headline += " Requests are refused in " + refusing.String() + "."
-	}
 	return o
 }
 
@@ -190,9 +168,6 @@ func totalsWords(in Input, t *table, o *api.Overview) string {
 	}
 	if slices.ContainsFunc(in.Reports, func(r Report) bool { return r.ProxiesRepeat }) {
 		words = append(words, repeatsWords)
-	}
-	if o.Older.Count > 0 {
-		words = append(words, fmt.Sprintf("An older release runs at %s: its budgets' rates cover a minute, and its keys and problems are not shown.", o.Older))
 	}
 	if latest, ago := latestRefusals(in.Reports); len(t.rows) == 0 && latest.Name != "" {
 		words = append(words, fmt.Sprintf("The last refusals were %s, by %s.", agoWords(ago), t.limitName(latest)))

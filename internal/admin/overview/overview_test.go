@@ -84,7 +84,6 @@ func (in *Input) typedChange(ago time.Duration, e api.SettingEffect) {
 	in.History = append(in.History, api.PastChange{Time: noon().Add(-ago), Node: "n2", By: api.ByLimitCommand, Undo: []string{"undo"}, Effects: effects})
 }
 
-// fault raises an alarm as a node of this release does.
 func (in *Input) fault(node int, f fault.Fault) {
 	in.at(node).Health = HealthOf(&api.Status{Ready: true, Alarms: api.AlarmOf(api.AlarmBackend, f)}).Shortened()
 }
@@ -93,9 +92,20 @@ func (in *Input) suspect(node int, address string, private bool) {
 	in.at(node).Proxies = []Proxy{{netip.MustParseAddr(address), private, "per-key", fault.New("it forwards").WithFix("trust it")}}
 }
 
-// alarm raises an alarm as a node of an older release does.
 func (in *Input) alarm(node int, kind api.AlarmKind, peer, words string) {
-	in.at(node).Health.Alarms = append(in.at(node).Health.Alarms, Alarm{Kind: kind, Peer: peer, Words: words})
+	in.at(node).Health.Alarms = append(in.at(node).Health.Alarms, Alarm{Kind: kind, Peer: peer, Words: words, Fault: faultOf(words)})
+}
+
+func (in *Input) reload(node int, faults ...fault.Fault) {
+	s := &api.Status{Ready: true}
+	s.Reload.Add(faults...)
+	in.at(node).Health = HealthOf(s).Shortened()
+}
+
+// faultOf separates the fix from a message.
+func faultOf(words string) (f fault.Fault) {
+	f.What, f.Fix, _ = strings.Cut(words, "; fix: ")
+	return f
 }
 
 // textOf has a line for each part of an overview.
@@ -222,13 +232,12 @@ func TestJudge(t *testing.T) {
 		{"two peers cannot reach each other", func(in *Input) {
 			in.at(2).Health.Alarms = []Alarm{{Kind: api.AlarmUnreachable, Unreachable: []string{"n3"}}}
 		}, []string{"bad n2 cannot reach n3.", "", "subak doctor"}},
-		{"an older node", func(in *Input) { in.at(3).Older = true }, []string{"ok", "An older release runs at n3"}},
 		{"the same reload fails twice", func(in *Input) {
-			in.at(4).Health.Reload = []string{"the reload at 11:58 UTC failed", "n4.yaml:6: bad; fix: write a unit"}
-			in.at(2).Health.Reload = []string{"the reload at 11:59 UTC failed", "n2.yaml:6: bad; fix: write a unit"}
+			in.reload(4, fault.New("the reload at 11:58 UTC failed").WithID("failed"), faultOf("n4.yaml:6: bad; fix: write a unit").WithID("bad"))
+			in.reload(2, fault.New("the reload at 11:59 UTC failed").WithID("failed"), faultOf("n2.yaml:6: bad; fix: write a unit").WithID("bad"))
 		}, []string{"bad A reload failed at n2, n4.", "", "reload|At n2, n4: the reload at 11:59 UTC failed. n2.yaml:6: bad.|Fix: write a unit. Correct the file at n2, n4, and reload it with SIGHUP. To check it first:|subak config check FILE"}},
 		{"a reload with its own command", func(in *Input) {
-			in.at(4).Health.Reload = []string{"they are older. Update the file, or go back to it: subak apply -f f.yaml --revert"}
+			in.reload(4, fault.Fault{What: "they are older", Fix: "update the file, or go back to it", Command: "subak apply -f f.yaml --revert"})
 		}, []string{"", "", "reload|At n4: they are older.|Update the file, or go back to it:|subak apply -f f.yaml --revert"}},
 		{"a disk alarms every node", func(in *Input) {
 			for _, node := range []int{1, 2, 4, 5} {
@@ -247,7 +256,7 @@ func TestJudge(t *testing.T) {
 			in.Status.Budgets[0].Idle = []api.Idle{{Cause: api.CauseWithheld, Nodes: []string{"n2"}}}
 		}, []string{"warn n2 is frozen.", "", "|subak unfreeze"}},
 		{"faults come before warnings", func(in *Input) {
-			in.at(1).Health.NeedRestart, in.at(5).Health.Unready = []string{"gossip.tick"}, "leaving"
+			in.at(1).Health.NeedRestart, in.at(5).Health = []string{"gossip.tick"}, NotReady(fault.New("leaving"))
 		}, []string{"bad n5 is not ready, and 1 more problem.", "", "unready|n5 is not ready: leaving.", "restart|At n1"}},
 		{"over budget", func(in *Input) { in.Status.Budgets[0].SumShare = 41 }, []string{"bad Over budget: api.", "", "broken|"}},
 		{"a mistyped limit", func(in *Input) {
@@ -267,8 +276,8 @@ func TestJudge(t *testing.T) {
 		}, []string{"warn", "", "60/s"}},
 		{"last night's change is shown, but not blamed", func(in *Input) {
 			in.refuse(2, keyCell("fp:1", "", 20))
-			in.change(9*time.Hour, "key limit per-key: limit 10/s and 5000/day -> 20/s and 50/day", "deploy the previous release")
-		}, []string{"warn 20/s refused (50 %): key fp:1 of key limit per-key, at n2.", "", "key set", "20/s and 50/day.|If that was a mistake, deploy the previous release.|"}},
+			in.change(9*time.Hour, "key limit per-key: limit 10/s and 5000/day -> 20/s and 50/day", "deploy the previous version")
+		}, []string{"warn 20/s refused (50 %): key fp:1 of key limit per-key, at n2.", "", "key set", "20/s and 50/day.|If that was a mistake, deploy the previous version.|"}},
 		{"a longer burst is not blamed", func(in *Input) {
 			in.flood(4, "free", 60)
 			in.change(time.Minute, "budget api: burst 1s -> 5s", "subak apply -f PREVIOUS_FILE --revert")
@@ -294,11 +303,10 @@ func TestJudge(t *testing.T) {
 		{"a user's text is not taken for advice", func(in *Input) {
 			in.fault(2, fault.New("backend a; fix: subak b is down").WithFix("start it"))
 		}, []string{"", "", "At n2: backend a; fix: subak b is down.|Fix: start it.|"}},
-		{"one problem at nodes of both releases", func(in *Input) {
+		{"one problem in different words", func(in *Input) {
 			in.fault(2, fault.New("backend b takes only 12/s").WithFix("repair it").WithID("slow"))
 			in.fault(3, fault.New("backend b takes only a few").WithFix("repair it").WithID("slow"))
-			in.alarm(4, api.AlarmBackend, "", "backend b takes only 9/s; fix: repair it")
-		}, []string{`Alarm "backend" at n2, n3, n4.`, "", "At n2, n3, n4: backend b takes only 12/s.|Fix: repair it."}},
+		}, []string{`Alarm "backend" at n2, n3.`, "", "At n2, n3: backend b takes only 12/s.|Fix: repair it."}},
 		{"the empty key was refused", func(in *Input) {
 			in.at(2).EmptyKeys = []EmptyKey{{Limit: "per-key", Key: "header X-Key", Refused: 3}}
 			in.at(3).EmptyKeys = []EmptyKey{{Limit: "per-key", Key: "header X-Key", Refused: 4, MaybePreflights: true}}
@@ -379,7 +387,7 @@ func TestTheOverviewOfAHugeClusterInTroubleIsSmall(t *testing.T) {
 	}
 }
 
-func TestAStatusGivesTheSameOverviewAsItsJSON(t *testing.T) {
+func TestTheJSONOfAStatusGivesAllItsProblems(t *testing.T) {
 	in := calm(3)
 	in.kill()
 	s := in.Status
@@ -390,12 +398,14 @@ func TestAStatusGivesTheSameOverviewAsItsJSON(t *testing.T) {
 	s.Membership = &api.Membership{Faults: []fault.Fault{{What: "no majority.", IfGone: ifGone}}}
 	s.Membership.Words = append([]string{"automatic"}, fault.Strings(s.Membership.Faults)...)
 	text, _ := json.Marshal(s)
-	var older api.Status
-	if err := json.Unmarshal(text, &older); err != nil {
+	var decoded api.Status
+	if err := json.Unmarshal(text, &decoded); err != nil {
 		t.Fatal(err)
 	}
-	older.Readiness = fault.Fault{}
-	if got, want := textOf(OfStatus(&older)), textOf(OfStatus(s)); got != want || strings.Count(want, "subak forget") != 1 {
-		t.Errorf("got\n%s\nwant, with one command to forget,\n%s", got, want)
+	first := []string{"bad n3 is unreachable, and 4 more problems.", "only the view of n1", "8/s of the 40/s of budget api is out of reach.|Start n3"}
+	wantLines(t, OfStatus(s), append(first, "f.yaml:3: bad.|Fix: correct it.", "it is full.|Fix: free it.", "no majority.|", "fenced.|"))
+	wantLines(t, OfStatus(&decoded), append(first, "f.yaml:3: bad; fix: correct it.|", "it is full; fix: free it.|", "no majority. ", "fenced.|"))
+	if got := textOf(OfStatus(s)); strings.Count(got, "subak forget") != 1 {
+		t.Errorf("want one command to forget in\n%s", got)
 	}
 }

@@ -30,7 +30,6 @@ func newProblem(kind string, level api.Level, title, words string, remedy api.Re
 
 // problemsOf returns the problems of all nodes: the worst first, and causes before their symptoms.
 func problemsOf(in Input) []problem {
-	in = withParts(in)
 	absent := absencesOf(in)
 	alarms := alarmProblems(in)
 	// The asking node's network comes first, because its peers may be well.

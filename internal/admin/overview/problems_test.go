@@ -99,11 +99,11 @@ func TestProblemsAreListedOnceWithTheirCausesFirst(t *testing.T) {
 	judgeEach(t, []scenario{
 		{"this node's firewall explains the absence of others", func(in *Input) {
 			in.kill()
-			in.at(1).Health.Alarms = []Alarm{{Kind: api.AlarmNetwork, Words: "a firewall"}}
+			in.at(1).Health.Alarms = []Alarm{{Kind: api.AlarmNetwork, Fault: fault.New("a firewall")}}
 		}, []string{`Alarm "network" at n1, and 1 more problem`, "", "a firewall", "n5 is unreachable"}},
 		{"its disk does not", func(in *Input) {
 			in.kill()
-			in.at(1).Health.Alarms = []Alarm{{Kind: api.AlarmDisk, Words: "a full disk"}}
+			in.at(1).Health.Alarms = []Alarm{{Kind: api.AlarmDisk, Fault: fault.New("a full disk")}}
 		}, []string{"", "", "n5 is unreachable", "a full disk"}},
 		{"a single node needs no name", func(in *Input) {
 			*in = *calm(1)
@@ -143,49 +143,19 @@ func TestProblemsAreListedOnceWithTheirCausesFirst(t *testing.T) {
 	})
 }
 
-func TestOnlyAWholeCommandOfAnOlderReleaseIsOfferedForCopying(t *testing.T) {
-	reload := func(words string) func(*Input) {
-		return func(in *Input) { in.at(4).Health.Reload = []string{words} }
-	}
-	const check = "|subak config check FILE"
-	judgeEach(t, []scenario{
-		{"a sentence after it", reload("It failed. Run: subak change. It says why"), []string{"", "", check}},
-		{"a clause after it", reload("It failed. Run: subak change, and wait"), []string{"", "", check}},
-		{"no command", reload("It failed. Nobody knows why"), []string{"", "", "It failed. Nobody knows why.|Correct the file"}},
-		{"only one sentence", reload("Run: subak change"), []string{"", "", check}},
-		{"a fix after it", reload("It failed. See: subak change; fix: wait"), []string{"", "", "|Fix: wait. Correct the file"}},
-		{"in an alarm", func(in *Input) { in.alarm(4, api.AlarmRule, "", "It failed. Run: subak change") }, []string{"", "", "Run: subak change.||$"}},
-		{"two fixes stay in their places", func(in *Input) { in.alarm(4, api.AlarmRule, "", "a; fix: b. Also, c; fix: d") }, []string{"", "", "a; fix: b. Also, c; fix: d.||$"}},
-	})
-}
-
 func TestTheStatusOfOneNodeGivesItsProblemsAndTheBudgetsThatRefuse(t *testing.T) {
 	s := calm(5).Status
 	wantLines(t, OfStatus(s), []string{"ok This node reports no fault.$", "only the view of n1"})
 	s.Budgets[0].SumRefused = 30
 	wantLines(t, OfStatus(s), []string{"warn This node reports no fault. Requests are refused in api.", ""})
-	s.Ready, s.Reason = false, "leaving"
+	s.Ready = false
+	s.SetReadiness(fault.New("leaving"))
 	wantLines(t, OfStatus(s), []string{"bad n1 is not ready. Requests are refused in api.", "", "n1 is not ready: leaving."})
 
 	s = calm(5).Status
 	s.Members[4].Live, s.Members[4].Note = false, "stopped, and taken over by n1"
 	s.Membership = &api.Membership{Majority: true, Words: []string{"automatic"}}
 	wantLines(t, OfStatus(s), []string{"warn n5 is stopped.$", "", "n5 is stopped, and taken over by n1."})
-}
-
-func TestAQuarantineIsRecognizedInTheStatusOfEitherRelease(t *testing.T) {
-	for _, c := range []struct {
-		status api.Status
-		want   string
-	}{
-		{api.Status{Reason: "quarantine: 3 s left"}, api.InQuarantine},
-		{api.Status{Reason: "leaving"}, ""},
-		{api.Status{Reason: "quarantine: 3 s left", Readiness: fault.New("words").WithID(api.InQuarantineUnsaved)}, api.InQuarantineUnsaved},
-	} {
-		if got := ReadinessOf(&c.status); got.ID != c.want {
-			t.Errorf("%q: got %+v, want the ID %q", c.status.Reason, got, c.want)
-		}
-	}
 }
 
 func TestTheHealthThatANodeSendsIsSmallAndHasNoPartOfACommand(t *testing.T) {

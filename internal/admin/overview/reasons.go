@@ -171,7 +171,7 @@ func (t *table) emptyKeyRemedy(r *row) api.Remedy {
 	case r.Key.Listed:
 		return api.Remedy{Advice: "Do nothing if the amount of the empty key is right."}
 	}
-	unreported := EmptyKey{Limit: r.Name, Fingerprint: r.Key.Fingerprint, MaybePreflights: true} // in shadow mode, or by an older release
+	unreported := EmptyKey{Limit: r.Name, Fingerprint: r.Key.Fingerprint, MaybePreflights: true} // in shadow mode
 	return unreported.remedy()
 }
 

@@ -17,10 +17,9 @@ const (
 	wordsLength = 700
 )
 
-// Report is one node's contribution to an overview. Nodes of different releases exchange its JSON.
+// Report is one node's contribution to an overview. Nodes exchange its JSON.
 type Report struct {
-	Node  string `json:"-"`
-	Older bool   `json:"-"` // it was put together from the responses of an older release
+	Node string `json:"-"`
 	// Requests counts each request once.
 	Requests api.Rates `json:"requests,omitzero"`
 	Cells    []Cell    `json:"cells,omitempty"`
@@ -31,7 +30,7 @@ type Report struct {
 	LatestSeconds int     `json:"latest_s,omitempty"`
 	// Series is the traffic of the limit that was asked for.
 	Series Series `json:"series,omitzero"`
-	// SeriesSeconds is how long the node has been recording. It is 0 for an older release.
+	// SeriesSeconds is how long the node has been recording.
 	SeriesSeconds int    `json:"series_s,omitempty"`
 	Health        Health `json:"health,omitzero"`
 	// EmptyKeys and Proxies are signs that a limit counts other requests than were meant.

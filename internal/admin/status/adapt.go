@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/adapt"
 	"github.com/subak-io/subak/internal/base/fault"
 	"github.com/subak-io/subak/internal/core"
@@ -66,53 +65,28 @@ func (v *view) adaptStatus(b *core.Budget) *api.Adapt {
 }
 
 // nonAdaptingPeers returns the roster positions of the live peers that do not apply a budget's
-// adaptively lowered limit. Those are the peers that run an older release, and the peers whose
-// config epoch does not enable adapt for the budget.
-func (v *view) nonAdaptingPeers(b *core.Budget) (older, otherEpoch []int) {
+// adaptively lowered limit. Their config epoch does not enable adapt for the budget.
+func (v *view) nonAdaptingPeers(b *core.Budget) (positions []int) {
 	if s, _ := v.Core.Adapting().State(b); s.Factor >= adapt.One {
-		return nil, nil
-	}
-	for i := range v.ledger.Members {
-		switch m := &v.ledger.Members[i]; {
-		case m.Self || !m.Live:
-		case slices.Contains(v.older, v.Core.NodeName(m.Node)):
-			older = append(older, i)
-		case m.Epoch != v.ledger.Epoch && v.Core.Adapting().OffUnder(m.Epoch, b):
-			otherEpoch = append(otherEpoch, i)
-		}
-	}
-	return older, otherEpoch
-}
-
-// olderPeers returns the peers whose release is too old to support adaptive limits (adapt). Such
-// releases are recognized by sending no gossip greetings. It returns nil unless some budget uses
-// adapt.
-func (v *view) olderPeers() (names []string) {
-	if !slices.ContainsFunc(v.Core.Budgets(), func(b *core.Budget) bool { return b.Adapt.On() }) {
 		return nil
 	}
-	for _, m := range v.Gossip.Members() {
-		if !m.Greets && m.Refused == "" && m.State <= gossip.Suspect {
-			names = append(names, m.Name)
+	for i := range v.ledger.Members {
+		if m := &v.ledger.Members[i]; !m.Self && m.Live && m.Epoch != v.ledger.Epoch && v.Core.Adapting().OffUnder(m.Epoch, b) {
+			positions = append(positions, i)
 		}
 	}
-	return names
+	return positions
 }
 
-func (v *view) nonAdaptingWords(b *core.Budget) (words string) {
-	say := func(positions []int, why string) {
-		var names []string
-		for _, i := range positions {
-			names = append(names, v.Core.NodeName(v.ledger.Members[i].Node))
-		}
-		if names != nil {
-			words += fmt.Sprintf("; nothing is lowered at %s (%s), so the other nodes lower their rates further", Names(names), why)
-		}
+func (v *view) nonAdaptingWords(b *core.Budget) string {
+	var names []string
+	for _, i := range v.nonAdaptingPeers(b) {
+		names = append(names, v.Core.NodeName(v.ledger.Members[i].Node))
 	}
-	older, otherEpoch := v.nonAdaptingPeers(b)
-	say(older, "an older version")
-	say(otherEpoch, "no adapt during this change")
-	return words
+	if names == nil {
+		return ""
+	}
+	return fmt.Sprintf("; nothing is lowered at %s (no adapt during this change), so the other nodes lower their rates further", Names(names))
 }
 
 // logLowered logs when the adaptive limit (adapt) lowers a budget below 90 % of its configured
@@ -200,7 +174,7 @@ func (v *view) originWords(b *core.Budget, k, i int, node string) (words []strin
 	if s.ShedBySteering() {
 		words = append(words, fmt.Sprintf("The healthy backends can take only %s, so %s enforces at most %s over all classes.",
 			api.RateWords(s.ShedTo, unit), node, api.RateWords(Units(b.ShedTarget(i)), unit)))
-	} else if s.ShedTo > 0 && !slices.Contains(slices.Concat(v.nonAdaptingPeers(b)), i) {
+	} else if s.ShedTo > 0 && !slices.Contains(v.nonAdaptingPeers(b), i) {
 		words = append(words, fmt.Sprintf("So %s enforces at most %s over all classes, whatever its target.", node, api.RateWords(Units(b.ShedTarget(i)), unit)))
 		if b.Classes() > 1 && !b.Paused() {
 			words = append(words, fmt.Sprintf("The lowest class is reduced first, which leaves this class about %s.", api.RateWords(Units(b.ShedTargets()[k*len(b.Total)+i]), unit)))

@@ -86,12 +86,9 @@ type Reporter struct {
 	alarmed map[alarmKey]int64 // when each active alarm was last logged, on the lease clock
 	live    map[string]bool    // whether each peer is live, for the peers that have been live before
 	// unreached has the time since which each member has been out of reach, on the lease clock.
-	unreached map[string]int64
-	losses    map[string]losses // by peer
-	lowered   []string          // the budgets that have been logged as lowered by adapt
-	// The peers that are too old for adaptive limits; cached by Watch, because Sums has no access
-	// to gossip.
-	older       []string
+	unreached   map[string]int64
+	losses      map[string]losses // by peer
+	lowered     []string          // the budgets that have been logged as lowered by adapt
 	periods     Periods
 	loggedReady *bool // the readiness that was last logged
 }
@@ -110,13 +107,12 @@ type view struct {
 	losses    map[string]losses // see Reporter.losses
 	// silent memoizes [core.Core.Silent], which is too expensive to call for each budget.
 	silent func() ([]string, core.Remedy)
-	older  []string              // see Reporter.older
 	loans  [][]ledger.LoanStatus // by budget; see loansOf
 }
 
 func (b *Reporter) view(f Facts) *view {
 	f.Core.Ledger().Status(f.Now, &b.ledger)
-	v := &view{Facts: f, ledger: &b.ledger, periods: &b.periods, older: b.older}
+	v := &view{Facts: f, ledger: &b.ledger, periods: &b.periods}
 	v.silent = sync.OnceValues(func() ([]string, core.Remedy) { return f.Core.Silent(f.Now) })
 	b.absent = v.absences(b.absent)
 	v.absent = b.absent
@@ -139,7 +135,6 @@ func (b *Reporter) Watch(f Facts) {
 	b.logAlarms(v)
 	b.logPeers(v)
 	b.logLowered(v)
-	b.older = v.olderPeers()
 }
 
 // AllBudgets stands for all budgets. It is not a valid budget name.
@@ -202,7 +197,7 @@ func (b *Reporter) Health(f Facts) *api.Status {
 // much cheaper than Status.
 func (b *Reporter) Sums(t loop.Turn) []api.Sum {
 	t.Core.Ledger().Status(t.Now, &b.ledger)
-	v := view{Facts: Facts{Turn: t}, ledger: &b.ledger, older: b.older}
+	v := view{Facts: Facts{Turn: t}, ledger: &b.ledger}
 	sums := make([]api.Sum, 0, len(b.ledger.Budgets))
 	for _, budget := range t.Core.Budgets() {
 		sums = append(sums, v.sum(budget))

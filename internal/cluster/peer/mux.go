@@ -2,8 +2,7 @@
 // rows, such as key counts, overrides and snapshots.
 //
 // Both of its mechanisms use the transport of package gossip. A [Mux] multiplexes unreliable
-// datagrams by channel (mux.go). An [RPC] makes request/response calls over streams (rpc.go). A
-// [Fallback] adds compatibility with releases that have no RPC (fallback.go).
+// datagrams by channel (mux.go). An [RPC] makes request/response calls over streams (rpc.go).
 package peer
 
 import (
@@ -16,7 +15,7 @@ import (
 // channel.
 type Channel byte
 
-// The channels. v0.3.0 supports the first three.
+// The channels.
 const (
 	Counts    Channel = iota // the key counter
 	Secrets                  // the secrets of the key hash

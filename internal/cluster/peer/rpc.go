@@ -26,7 +26,7 @@ const (
 )
 
 var (
-	// ErrUnsupported means that the peer runs an older release, or has no handler for the method.
+	// ErrUnsupported means that the peer has no handler for the method.
 	ErrUnsupported = errors.New("the peer does not support this call; upgrade it")
 	// ErrTooLarge means that the request or the response exceeds MaxMessage.
 	ErrTooLarge = errors.New("the message is over the limit of 8 MiB")
@@ -40,7 +40,6 @@ func (e RemoteError) Error() string { return string(e) }
 // Streams opens and accepts encrypted streams between the nodes of one cluster. gossip.Gossip
 // implements it.
 type Streams interface {
-	// OpenStream returns errors.ErrUnsupported if the peer accepts no streams.
 	OpenStream(ctx context.Context, peer string) (io.ReadWriteCloser, error)
 	OnStream(func(from string, stream io.ReadWriteCloser))
 }
@@ -103,8 +102,6 @@ func (r *RPC) call(ctx context.Context, peer string, request message) ([]byte, e
 		switch {
 		case err == nil:
 			return response.result()
-		case errors.Is(err, errors.ErrUnsupported):
-			return nil, ErrUnsupported
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
 		case attempt == maxAttempts:

@@ -118,10 +118,6 @@ func TestAnErrorResponseIsReturnedWithoutRetries(t *testing.T) {
 		if _, err := caller.Call(t.Context(), "b", "unknown", make([]byte, 1<<20)); !errors.Is(err, ErrUnsupported) {
 			t.Errorf("an unknown method: %v", err)
 		}
-		network.refuse = errors.ErrUnsupported
-		if _, err := caller.Call(t.Context(), "old", "echo", nil); !errors.Is(err, ErrUnsupported) {
-			t.Errorf("an older release: %v", err)
-		}
 		if took := time.Since(start); took != 0 {
 			t.Errorf("the calls took %v, want no wait", took)
 		}

@@ -50,11 +50,10 @@ func (k *Checkpointer) start(ctx context.Context) (registered bool) {
 	return err == nil
 }
 
-// peerServes reports whether another node has finished its restore, or runs a release without
-// checkpoints.
+// peerServes reports whether another node has finished its restore.
 func (k *Checkpointer) peerServes(ctx context.Context) bool {
 	p, err := k.surveyAll(ctx)
-	return err == nil && (p.olderPeer || slices.ContainsFunc(p.latest.nodes(), func(node string) bool { return !p.latest[node].Restoring }))
+	return err == nil && slices.ContainsFunc(p.latest.nodes(), func(node string) bool { return !p.latest[node].Restoring })
 }
 
 // reportUnread reports gaps (possible data loss), for a node that starts serving without having
@@ -115,7 +114,7 @@ func (k *Checkpointer) restore(ctx context.Context) error {
 func (k *Checkpointer) surveyForEarlierState(ctx context.Context, r *witnessState) (*participants, error) {
 	for began := time.Now(); ; sleep(ctx, settleEvery) {
 		p, err := k.surveyAll(ctx)
-		if err != nil || r.continuedBy(k.clusterSince()) || len(p.absentMembers()) == 0 || p.olderPeer || time.Since(began) > settleTime {
+		if err != nil || r.continuedBy(k.clusterSince()) || len(p.absentMembers()) == 0 || time.Since(began) > settleTime {
 			return p, err
 		}
 	}

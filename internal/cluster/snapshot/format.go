@@ -24,7 +24,7 @@
 //	'C'  length of the kind's name(1) name items(4) data
 //	'T'  a [Trailer] as JSON
 //
-// Chunks are in the order in which they must be restored. A later release may add JSON fields and
+// Chunks are in the order in which they must be restored. A writer may add JSON fields and
 // kinds without changing the version.
 package snapshot
 
@@ -35,7 +35,7 @@ import (
 )
 
 const (
-	// Version is the version of the format that this release writes, and the latest that it reads.
+	// Version is the version of the format that is written, and the latest that is read.
 	Version = 1
 	// MaxChunk bounds the data of a chunk, and so the memory that reading a file takes.
 	MaxChunk = 4 << 20
@@ -72,7 +72,7 @@ type Header struct {
 	// Since is when the cluster's durable state was first created. A cluster that has lost all its
 	// state has a later value, which is how a restore detects that loss.
 	Since time.Time `json:"since,omitzero"`
-	// Settings is empty in a checkpoint, and in the snapshots of earlier releases.
+	// Settings is empty in a checkpoint, and may be in a snapshot.
 	Settings Settings `json:"settings,omitempty"`
 }
 

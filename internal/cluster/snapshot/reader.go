@@ -108,7 +108,7 @@ func (r *Reader) readFirstLine() error {
 	case !whole || !ours || version == 0:
 		return fmt.Errorf("%w: it does not begin with the line %q", ErrNotSnapshot, magic+strconv.Itoa(Version))
 	case version > Version:
-		return fmt.Errorf("%w: it has version %d, and this release reads version %d; use the release that saved it, or a later one", ErrLaterVersion, version, Version)
+		return fmt.Errorf("%w: it has version %d, and this program reads version %d; use the release that saved it, or a later one", ErrLaterVersion, version, Version)
 	}
 	r.previous = []byte(line + "\n")
 	r.info.Bytes = int64(len(r.previous))

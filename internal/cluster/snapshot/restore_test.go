@@ -12,7 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/model/api"
 )
@@ -155,10 +154,9 @@ func TestOnlyVerifiedChunksAreMergedEvenIfAnotherFileHasTheSameHeader(t *testing
 
 func TestARestoreNamesWhatEachNodeDidNotTakeAndGivesTheRestToTheOthers(t *testing.T) {
 	for want, fault := range map[string]func(b *testNode){
-		"b  it does not answer":                  func(b *testNode) { b.unreachable = errPaused },
-		"b  it runs a release without snapshots": func(b *testNode) { b.unreachable = peer.ErrUnsupported },
-		"b key-counts the table is full":         func(b *testNode) { b.counts.mergeErr = errors.New("the table is full") },
-		"cannot save it: no space":               func(b *testNode) { b.counts.saveErr = errors.New("no space") },
+		"b  it does not answer":          func(b *testNode) { b.unreachable = errPaused },
+		"b key-counts the table is full": func(b *testNode) { b.counts.mergeErr = errors.New("the table is full") },
+		"cannot save it: no space":       func(b *testNode) { b.counts.saveErr = errors.New("no space") },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c, file, _ := disaster(t, time.Hour)

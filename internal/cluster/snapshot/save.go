@@ -107,11 +107,6 @@ func (s *saver) addKind(ctx context.Context, k kind) error {
 func (s *saver) checkCopies(k kind, before survey) {
 	absent, behind := s.absentMembers(), before.catchingUp(k.Name)
 	behind = slices.DeleteFunc(behind, func(node string) bool { return s.absent[node] != "" })
-	older := slices.DeleteFunc(slices.Clone(absent), func(node string) bool { return s.absent[node] != olderRelease })
-	if _, inUse := s.trailer.Until[k.Name]; k.Name == durable.Usage && inUse && len(older) > 0 {
-		s.lack(k, "the release at "+strings.Join(older, ", ")+" does not replicate to other nodes")
-		return
-	}
 	copies := len(s.members)
 	if k.Copies > 0 {
 		copies = min(copies, k.Copies)

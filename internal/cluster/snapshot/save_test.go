@@ -11,7 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/durable"
 )
 
@@ -38,8 +37,7 @@ func TestASaveNamesAbsentNodesAndLacksOnlyWhatNoOtherNodeHas(t *testing.T) {
 	}{
 		"one is down":                        {absent: map[string]error{"b": errDown}, cause: "does not answer"},
 		"one is paused":                      {absent: map[string]error{"b": errPaused}, cause: "does not answer"},
-		"one is older":                       {absent: map[string]error{"b": peer.ErrUnsupported}, cause: "release without snapshots"},
-		"two are absent":                     {absent: map[string]error{"b": errDown, "c": peer.ErrUnsupported}, cause: "does not answer", lacks: "only at b, c"},
+		"two are absent":                     {absent: map[string]error{"b": errDown, "c": errPaused}, cause: "does not answer", lacks: "only at b, c"},
 		"one is down, and one has restarted": {absent: map[string]error{"b": errDown}, catchingUp: "c", cause: "does not answer", lacks: "c had not caught up"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -164,22 +162,6 @@ func TestInterruptedSavesLeaveNothingBehind(t *testing.T) {
 			t.Errorf("%d exports are still open", open())
 		}
 	})
-}
-
-func TestASaveLacksTheUsageAtAnOlderRelease(t *testing.T) {
-	for how, lacks := range map[error]int{peer.ErrUnsupported: 1, errDown: 0} {
-		synctest.Test(t, func(t *testing.T) {
-			c := newCluster(t, "a", "b", "c")
-			c.fill(3)
-			c.fail("b", how)
-			p, _ := c.nodes["a"].findParticipants(t.Context())
-			s := saver{participants: p, trailer: Trailer{Until: map[string]time.Time{durable.Usage: durable.Forever}}}
-			s.checkCopies(kind{Description: durable.Description{Name: durable.Usage}}, p.latest)
-			if len(s.trailer.Lacks) != lacks {
-				t.Errorf("%v: it lacks %v", how, s.trailer.Lacks)
-			}
-		})
-	}
 }
 
 func TestAnItemThatIsTooLargeIsNamedAndTheRestIsSaved(t *testing.T) {

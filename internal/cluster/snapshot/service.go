@@ -173,15 +173,10 @@ func call[Response any](ctx context.Context, s *Service, node, method string, re
 	return response, decode.Msgpack(packed, &response)
 }
 
-const olderRelease = "it runs a release without snapshots; upgrade it"
-
 // causeOf explains a failed call to an operator.
 func causeOf(err error) string {
 	if remote, ok := errors.AsType[peer.RemoteError](err); ok {
 		return remote.Error()
-	}
-	if errors.Is(err, peer.ErrUnsupported) {
-		return olderRelease
 	}
 	return fmt.Sprintf("it does not answer (%v)", err)
 }

@@ -2,12 +2,10 @@ package snapshot
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/durable"
 )
 
@@ -108,8 +106,6 @@ type participants struct {
 	members []string          // every node that was in the roster during any survey
 	absent  map[string]string // why each absent node failed; such a node is not called again
 	latest  survey            // the latest survey, without the absent nodes
-	// olderPeer is true if an absent node runs a release without snapshots.
-	olderPeer bool
 }
 
 func (s *Service) findParticipants(ctx context.Context) (*participants, error) {
@@ -142,7 +138,7 @@ func (p *participants) survey(ctx context.Context) error {
 
 // drop excludes a node from the rest of the save or restore.
 func (p *participants) drop(node string, err error) {
-	p.absent[node], p.olderPeer = causeOf(err), p.olderPeer || errors.Is(err, peer.ErrUnsupported)
+	p.absent[node] = causeOf(err)
 	delete(p.latest, node)
 }
 

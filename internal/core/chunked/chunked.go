@@ -26,8 +26,8 @@ type Tag uint8
 const (
 	Allowances Tag = 1 + iota
 	Usage
-	NameRequests
-	NameResponses
+	_
+	_
 	BillRequests
 	BillResponses
 	SharedBucket

@@ -26,8 +26,7 @@ type Call struct {
 	letters    int64 // the prompt's tokens, as estimated from its letters alone
 	density    density
 
-	prefixes      []llm.Prefix
-	prefixesOfV08 []llm.Prefix // empty unless the cluster has such nodes
+	prefixes []llm.Prefix
 	// known is the longest prefix that the provider should have, with the lifetime that it was written
 	// for. It is zero if there is none.
 	known llm.Prefix
@@ -107,9 +106,6 @@ func (c *Call) observePrompt(now int64, u *llm.Usage, stated bool) observation {
 	cached = append(cached, c.anywhere(o.read)...)
 	for _, prefix := range cached {
 		o.entries = append(o.entries, entry{prefix.Hash, prefix.Lifetime})
-		if old := upTo(c.prefixesOfV08, prefix.Tokens); len(old) > 0 && len(o.prefixesOfV08) < prefixesOfV08Max {
-			o.prefixesOfV08 = append(o.prefixesOfV08, old[len(old)-1].Hash)
-		}
 	}
 	return o
 }

@@ -36,7 +36,6 @@ import (
 	"crypto/sha256"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/subak-io/subak/internal/gateway/llm"
@@ -46,8 +45,6 @@ const (
 	// The tables keep at least this many entries, and at most twice as many. When full, they take
 	// about 40 MB.
 	notesKept, profilesKept = 1 << 17, 1 << 14
-	// v08Lifetime is the longest time for which a node of v0.8.0 remembers a prefix.
-	v08Lifetime = time.Hour
 )
 
 // hash identifies a prefix, or a team's calls to one model. The latter ends with the team.
@@ -74,9 +71,6 @@ type note struct {
 // Forecaster learns from calls, and predicts the next ones.
 type Forecaster struct {
 	outbox chan []byte
-	// Until v08Until, the cluster is assumed to have nodes of v0.8.0, and each prompt is hashed a second
-	// time, as those do.
-	v08Until atomic.Int64
 
 	mu       sync.Mutex // guards the fields below
 	firstAt  int64      // when it first made a forecast or received an observation; 0 for never
@@ -95,9 +89,6 @@ func (f *Forecaster) Predict(now int64, caller string, req *llm.Request, body []
 	c := &Call{
 		forecaster: f, caller: id, madeAt: now, spared: req.SparesCacheReads(), generates: req.Output(1) > 0 && req.API != llm.Session,
 		choices: max(req.Choices, 1), letters: req.Prompt, prefixes: req.Prefixes(id[:], body),
-	}
-	if now < f.v08Until.Load() {
-		c.prefixesOfV08 = req.PrefixesOfV08(id[:], body)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -128,20 +119,18 @@ func (f *Forecaster) Predict(now int64, caller string, req *llm.Request, body []
 // findLocked sets c.known, and returns its note. doubted reports whether the provider might still have
 // a longer prefix.
 func (f *Forecaster) findLocked(now int64, c *Call, doubtedAt int64) (found note, doubted bool) {
-	for _, prefixes := range [...][]llm.Prefix{c.prefixes, c.prefixesOfV08} {
-		for _, prefix := range slices.Backward(prefixes) {
-			if prefix.Tokens <= c.known.Tokens {
-				break
-			}
-			n, ok := f.notes.get(prefix.Hash)
-			switch {
-			case !ok || now >= n.until:
-			case n.at < doubtedAt:
-				doubted = true
-			default:
-				c.known, found = prefix, n
-				c.known.Lifetime = n.lifetime
-			}
+	for _, prefix := range slices.Backward(c.prefixes) {
+		if prefix.Tokens <= c.known.Tokens {
+			break
+		}
+		n, ok := f.notes.get(prefix.Hash)
+		switch {
+		case !ok || now >= n.until:
+		case n.at < doubtedAt:
+			doubted = true
+		default:
+			c.known, found = prefix, n
+			c.known.Lifetime = n.lifetime
 		}
 	}
 	return found, doubted

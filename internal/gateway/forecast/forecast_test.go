@@ -4,15 +4,15 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"encoding/hex"
 	"fmt"
 	"net/http/httptest"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/subak-io/subak/internal/base/varint"
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
@@ -200,14 +200,10 @@ func TestChoicesAreGeneratedInParallel(t *testing.T) {
 func TestTheLargestObservationReachesAPeer(t *testing.T) {
 	body := `"input":[` + strings.Repeat(`{"content":"LONG","prompt_cache_breakpoint":{}},`, 120) + `"a"]`
 	n, peer := newNode(t, openAI), newNode(t, openAI)
-	if c, _ := n.predictBody("a", `"input":"LONG"`); len(c.prefixesOfV08) > 0 {
-		t.Error("a cluster of one release hashes each prompt twice")
-	}
-	n.v08Until.Store(int64(n.now + time.Hour))
 	n.completeBody(body, llm.Usage{Input: 1_200_000})
 	sent := <-n.outbox
 	peer.Receive(int64(n.now), append(binary.AppendUvarint(nil, uint64(len(sent))), sent...))
-	if got, want := len(peer.notes.entries), len(n.notes.entries); got != want || got <= prefixesOfV08Max {
+	if got, want := len(peer.notes.entries), len(n.notes.entries); got != want || got <= unusedHashesMax {
 		t.Errorf("the peer has %d of %d notes", got, want)
 	}
 }
@@ -306,9 +302,6 @@ func TestAPeerLearnsTheSame(t *testing.T) {
 		}
 		peer.now += 29 * time.Minute
 		peer.want("after a pause", "a", "a", 52_000, 50_000, false)
-		if peer.v08Until.Load() > 0 {
-			t.Error("the peer hashes each prompt twice")
-		}
 	})
 }
 
@@ -349,29 +342,15 @@ func FuzzReceive(f *testing.F) {
 	})
 }
 
-// During an upgrade, the turns of one conversation arrive at nodes of both versions.
-func TestNodesOfTheFirstReleaseWithForecastsAreUnderstoodAndInformed(t *testing.T) {
-	// v0.8.0 sent this after a call of team a with 3,000 tokens.
-	packet, err := hex.DecodeString("6362c66a7a5dd70c31ca978112ca1bbdca018094ebdc03d4ff030000c80180d0acf30e04d5a92e6a876928c75027a4622d6d6701" +
-		"b1e92b5d7a536e05bba0fb56bbf291ab9c68b9bd1d0b878bd0a28df787aef299d0c3544796f83f9fb0190236869a7043")
-	if err != nil {
-		t.Fatal(err)
+func TestTheFormatOfAnObservationNeverChanges(t *testing.T) {
+	o := observation{caller: hash{1}, measured: true, doubts: true, age: 2, density: 3, expected: 4, read: 5, output: 6, took: 7, entries: []entry{{hash{8}, 9 * time.Minute}}}
+	hashOf := func(first byte) []byte { return append([]byte{first}, make([]byte, 15)...) }
+	head, entries := append(hashOf(1), 5, 2, 3, 4, 5, 6, 7), slices.Concat([]byte{1}, hashOf(8), []byte{9})
+	if got, want := o.append(nil), slices.Concat(head, []byte{0}, entries); !bytes.Equal(got, want) {
+		t.Errorf("got %x, want %x", got, want)
 	}
-	n := newNode(t, openAI)
-	n.Receive(int64(n.now), packet)
-	turn := func(tokens int) string {
-		return fmt.Sprintf(`"messages":[{"content":%q}]`, strings.Repeat("a-- ", tokens))
-	}
-	if _, req := n.predictBody("a", turn(3200)); !near(req.Forecast.Cached, 3000) {
-		t.Errorf("the next turn: got %+v", req.Forecast)
-	}
-	n.completeBody(turn(3000), llm.Usage{Input: 3000})
-	sent, longest := <-n.outbox, packet[len(packet)-4*len(hash{}):][:len(hash{})]
-	fields := varint.Reader{Rest: sent[len(hash{}):]}
-	for range 8 {
-		fields.Uint(nanosMax)
-	}
-	if !bytes.HasPrefix(fields.Rest, longest) {
-		t.Errorf("the prefixes in %x do not begin with %x", sent, longest)
+	withUnusedHash := slices.Concat(head, []byte{1}, hashOf(99), entries)
+	if got, ok := parseObservation(withUnusedHash); !ok || !reflect.DeepEqual(got, o) {
+		t.Errorf("got %+v, want %+v", got, o)
 	}
 }

@@ -12,11 +12,11 @@ import (
 )
 
 // A packet is a list of observations, each with its length first. An observation has the hash of its
-// caller, the varints of [observation.append], the prefixes for nodes of v0.8.0, and its entries. Those
-// nodes neither read nor send entries. A later release may add fields after them.
+// caller, the varints of [observation.append], a list of unused hashes, and its entries. A sender leaves
+// that list empty. A receiver skips it, and ignores any bytes after the entries.
 
 const (
-	prefixesOfV08Max = 16
+	unusedHashesMax = 16
 	// entriesMax is enough for a call's markers, the prefixes that it has read, and the doubling
 	// distances in the longest prompt for which package llm returns prefixes.
 	entriesMax = markersMax + 2 + 16
@@ -33,9 +33,7 @@ type observation struct {
 	caller hash
 	age    int64 // since the call's forecast was made
 
-	entries       []entry // the provider has cached these
-	prefixesOfV08 []hash  // about the same, by llm.Request.PrefixesOfV08
-	fromV08       bool    // a node of that release has sent the observation
+	entries []entry // the provider has cached these
 
 	density             density
 	measured            bool // density is from the provider's count
@@ -55,7 +53,7 @@ type entry struct {
 // The flags of an observation.
 const (
 	flagMeasured = 1 << iota
-	_            // v0.8.0 sets it for a lifetime of an hour
+	_            // unused
 	flagDoubts
 	flagWrites
 	flagCachedEarly
@@ -100,12 +98,10 @@ func (o *observation) append(b []byte) []byte {
 	}
 	flags := flag(flagMeasured, o.measured) | flag(flagDoubts, o.doubts) | flag(flagWrites, o.writes) | flag(flagCachedEarly, o.cachedEarly)
 	b = append(b, o.caller[:]...)
-	for _, n := range [...]int64{flags, o.age, int64(o.density), o.expected, o.read, o.output, o.took, int64(len(o.prefixesOfV08))} {
+	for _, n := range [...]int64{flags, o.age, int64(o.density), o.expected, o.read, o.output, o.took} {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
-	for _, prefix := range o.prefixesOfV08 {
-		b = append(b, prefix[:]...)
-	}
+	b = append(b, 0) // no unused hashes
 	b = binary.AppendUvarint(b, uint64(len(o.entries)))
 	for _, e := range o.entries {
 		b = binary.AppendUvarint(append(b, e.prefix[:]...), uint64(e.lifetime/time.Minute))
@@ -131,15 +127,11 @@ func parseObservation(b []byte) (o observation, ok bool) {
 	o.read = number(amountMax)
 	o.output = number(amountMax)
 	o.took = number(nanosMax)
-	for range number(prefixesOfV08Max) {
-		o.entries = append(o.entries, entry{readHash(), llm.ShortLifetime})
+	for range number(unusedHashesMax) {
+		readHash()
 	}
-	o.fromV08 = len(r.Rest) == 0
-	if !o.fromV08 {
-		o.entries = o.entries[:0]
-		for range number(entriesMax) {
-			o.entries = append(o.entries, entry{readHash(), time.Duration(number(uint64(llm.LifetimeMax/time.Minute))) * time.Minute})
-		}
+	for range number(entriesMax) {
+		o.entries = append(o.entries, entry{readHash(), time.Duration(number(uint64(llm.LifetimeMax/time.Minute))) * time.Minute})
 	}
 	return o, !r.Failed
 }
@@ -154,9 +146,6 @@ func (f *Forecaster) Receive(now int64, packet []byte) {
 		o, ok := parseObservation(r.Rest[:size])
 		if !ok {
 			return
-		}
-		if o.fromV08 {
-			f.v08Until.Store(now + int64(v08Lifetime))
 		}
 		f.apply(now, &o)
 		r.Rest = r.Rest[size:]

@@ -143,28 +143,3 @@ func (p *prefixParser) lifetimeOf(marker []byte) time.Duration {
 
 // mentions reports whether JSON has a key or a string that equals word.
 func mentions(json []byte, word string) bool { return bytes.Contains(json, []byte(`"`+word+`"`)) }
-
-// PrefixesOfV08 returns the prefixes by which nodes of v0.8.0 know a prompt. Those end anywhere, and
-// have the parts before the messages in the order of the body.
-func (a *Request) PrefixesOfV08(scope, body []byte) []Prefix {
-	if !a.mayBeCached(body) {
-		return nil
-	}
-	p := a.newPrefixParser(scope, body)
-	p.anywhere = true
-	for _, names := range [...][]string{
-		{
-			"tools", "functions", "toolConfig", "tool_choice", "system", "instructions", "systemInstruction", "system_instruction",
-			"thinking", "reasoning", "reasoning_effort", "response_format", "text", "prompt_cache_key", "previous_response_id", "cachedContent",
-		},
-		{"messages", "input", "contents"},
-	} {
-		for _, m := range p.members {
-			if slices.Contains(names, string(m.name)) {
-				p.at = m.from
-				p.add(m.name, inBlock)
-			}
-		}
-	}
-	return p.prefixes
-}

@@ -86,7 +86,7 @@ func TestNoPrefixIsTooShortForACacheOrLongerThanItsPrompt(t *testing.T) {
 			t.Errorf("%s: got %+v", path, prefixes)
 		}
 	}
-	if got := (&Request{API: Embeddings, Prompt: 2500}).PrefixesOfV08(nil, []byte(`{"input":"`+strings.Repeat("word ", 2000)+`"}`)); got != nil {
+	if got := (&Request{API: Embeddings, Prompt: 2500}).Prefixes(nil, []byte(`{"input":"`+strings.Repeat("word ", 2000)+`"}`)); got != nil {
 		t.Errorf("embeddings have the prefixes %+v", got)
 	}
 }

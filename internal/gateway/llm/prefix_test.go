@@ -1,7 +1,6 @@
 package llm
 
 import (
-	"fmt"
 	"net/http/httptest"
 	"slices"
 	"strings"
@@ -128,16 +127,6 @@ func TestOpenAIKeepsAPromptUpToItsEndWithoutAMarker(t *testing.T) {
 	prefixes := prefixesOf(t, "/v1/responses", "", `{"input":"LONG"}`)
 	if last := prefixes[len(prefixes)-1]; last.Anywhere || last.Lifetime == 0 {
 		t.Errorf("got %+v", last)
-	}
-}
-
-func TestThePrefixesOfV08AreUnchanged(t *testing.T) {
-	long := strings.Repeat("word ", 2000)
-	body := []byte(`{"messages":[{"role":"user","content":[{"type":"text","text":"` + long + `","cache_control":{}}]}],"speed":"fast",` +
-		`"system":[{"text":"x-anthropic-billing-header: 1"},{"text":"a"}],"tools":[{"name":"b","strict":true}],"tool_choice":{"type":"any"}}`)
-	prefixes := (&Request{API: Messages, Prompt: 2500}).PrefixesOfV08([]byte("team"), body)
-	if got, want := fmt.Sprintf("%x", prefixes[len(prefixes)-1].Hash), "d1e50b6e5be89281aa854a636a24f3c2"; got != want {
-		t.Errorf("got %s, but v0.8.0 computes %s", got, want)
 	}
 }
 

@@ -82,7 +82,7 @@ type Call struct {
 	choosesID bool           // the body proposes an ID for the response, which then proves nothing
 }
 
-func (c *Call) canTag() bool { return len(c.Keys.List) > 0 && (c.Isolate || c.Keys.AllStrip) }
+func (c *Call) canTag() bool { return len(c.Keys.List) > 0 }
 
 // Known reports whether the request's route is one of a model provider's.
 func (c *Call) Known() bool { return c.route.action != unknown }

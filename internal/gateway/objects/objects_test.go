@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	testKeys = &Keys{List: []*Key{NewKey([]byte("secret"))}, AllStrip: true}
+	testKeys = &Keys{List: []*Key{NewKey([]byte("secret"))}}
 	marked   = regexp.MustCompile(`<([^<>]*)>`)
 	anyTag   = regexp.MustCompile(`[0-9a-f]{34}` + tagMark)
 )
@@ -270,14 +270,12 @@ func TestABatchFromUploadToResults(t *testing.T) {
 	}
 }
 
-func TestWithoutIsolationTagsAreIssuedOnlyIfNeededAndUnderstood(t *testing.T) {
+func TestWithoutIsolationTagsAreIssuedOnlyIfNeeded(t *testing.T) {
 	for _, several := range []bool{false, true} {
-		for _, allStrip := range []bool{false, true} {
-			c := Call{Policy: &Policy{Several: several}, Keys: &Keys{List: testKeys.List, AllStrip: allStrip}}
-			c.run("POST /v1/responses {}")
-			if got := c.respond(t, `{"id":"resp_1"}`); anyTag.MatchString(got) != (several && allStrip) {
-				t.Errorf("several %v, all strip %v: %s", several, allStrip, got)
-			}
+		c := Call{Policy: &Policy{Several: several}, Keys: testKeys}
+		c.run("POST /v1/responses {}")
+		if got := c.respond(t, `{"id":"resp_1"}`); anyTag.MatchString(got) != several {
+			t.Errorf("several %v: %s", several, got)
 		}
 	}
 }

@@ -66,8 +66,6 @@ func (k *Key) mac(head []byte, team, id string) uint64 {
 type Keys struct {
 	// List begins with the key that signs. It is empty until the cluster has agreed on a secret.
 	List []*Key
-	// AllStrip is set if every member of the cluster can remove tags.
-	AllStrip bool
 }
 
 // CurrentKeys holds the keys that a node uses now. It holds nil if the node has no gateway.

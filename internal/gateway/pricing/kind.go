@@ -40,8 +40,8 @@ const (
 	CodeSessions
 	Kinds // the number of kinds
 
-	// OriginalKinds is the number of kinds that v0.3.0 knows.
-	OriginalKinds = Searches + 1
+	// BasicKinds is the number of kinds that a basic line of a stored bill can have.
+	BasicKinds = Searches + 1
 )
 
 var kindNames = [Kinds]string{

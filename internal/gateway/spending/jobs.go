@@ -19,7 +19,7 @@ import (
 // of a job but one. The one that stays is the first of these:
 //
 //  1. that of last month's bill, which may have been sent
-//  2. one that its part no longer itemizes, or that an older release has recorded
+//  2. one that its part does not itemize
 //  3. the one in the part with the lowest rank, which is a random number
 //
 // A running process also deletes its own duplicates, long before it stops itemizing them.
@@ -150,8 +150,7 @@ func (d *monthTotals) dropDuplicate(id uint64) {
 }
 
 // DropSettled deletes this process's estimates and duplicates of the jobs that other processes have
-// settled. That frees their memory, and corrects the total at nodes of older releases. It may read the
-// disk.
+// settled. That frees their memory. It may read the disk.
 func (b *Store) DropSettled(now time.Time) {
 	var pending, settled []uint64
 	var rank uint64

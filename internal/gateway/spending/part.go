@@ -12,14 +12,13 @@ import (
 
 // partFormat is the header of a serialized part (one process's totals for a month).
 //
-// The body is a list of basic lines (codec.go), which have only the fields and kinds of v0.3.0.
-// That release rejects anything else, and must be able to store, replicate and sum every part. So
-// the basic lines hold all the money, with newer kinds merged into older ones.
+// The body is a list of basic lines (codec.go), which have no details, and only the first
+// pricing.BasicKinds kinds. They hold all the money, with the other kinds merged into those.
 //
 // If that loses anything, an extension follows, which has all lines in full and the jobs. It is
 // split into words of seven bytes, and each word is written as the cost of a kind whose count is 0,
-// in further basic lines. v0.3.0 skips such costs. A reader uses the extension if it can decode it,
-// and otherwise the basic lines. The shares of settled jobs come last, where older readers ignore them.
+// in further basic lines without calls. A reader uses the extension if it can decode it, and
+// otherwise the basic lines. The shares of settled jobs come last, and may be absent.
 const partFormat = "subak bill 1\n"
 
 const (
@@ -43,7 +42,7 @@ func (d *monthTotals) Encode() []byte {
 	for _, l := range slices.Concat(lines, estimates.sorted()) {
 		basic := l.basic()
 		w.line(&basic)
-		carrier = l.Key // an existing key, so that v0.3.0 shows no empty line
+		carrier = l.Key // the lines of the extension repeat the last key
 		basic.inferDetails()
 		extended = extended || basic.Tokens != l.Tokens || basic.EstimatedCost != l.EstimatedCost || !slices.Equal(basic.Reasons, l.Reasons) || len(l.Ignored) > 0 || l.Pending > 0
 	}
@@ -76,8 +75,8 @@ func (d *monthTotals) extension(lines []*Line, pending []uint64) []byte {
 	return w.out
 }
 
-// basic returns the line as v0.3.0 can represent it. Money that is not for tokens goes under
-// searches, the only such kind in that release.
+// basic returns the line in its basic form. Money that is not for tokens goes under
+// searches, the only such basic kind.
 func (l *Line) basic() Line {
 	b := Line{Key: l.Key, Calls: l.Calls, Estimated: l.Estimated, Unpriced: l.Unpriced}
 	for k := range pricing.Kinds {
@@ -85,7 +84,7 @@ func (l *Line) basic() Line {
 		switch {
 		case n == 0:
 			continue
-		case k < pricing.OriginalKinds:
+		case k < pricing.BasicKinds:
 		case k.IsToken():
 			to = k.General()
 		default:
@@ -108,7 +107,7 @@ func (l *Line) inferDetails() {
 
 // embed writes an extension as basic lines, padded with zeros.
 func (w *writer) embed(k Key, extension []byte) {
-	for chunk := range slices.Chunk(extension, wordBytes*int(pricing.OriginalKinds)) {
+	for chunk := range slices.Chunk(extension, wordBytes*int(pricing.BasicKinds)) {
 		w.head(&Line{Key: k}, 1<<((len(chunk)+wordBytes-1)/wordBytes)-1)
 		for piece := range slices.Chunk(chunk, wordBytes) {
 			var word [8]byte
@@ -123,7 +122,7 @@ func (w *writer) embed(k Key, extension []byte) {
 func decodeBasic(body []byte, visit func(*Line)) (extension []byte, ok bool) {
 	var l Line
 	for r := (reader{rest: body}); len(r.rest) > 0; {
-		kinds := r.line(&l, pricing.OriginalKinds)
+		kinds := r.line(&l, pricing.BasicKinds)
 		if r.failed {
 			return nil, false
 		}
@@ -177,7 +176,7 @@ func decodeExtension(data []byte) (lines []*Line, found jobs, ok bool) {
 	if r.failed {
 		return nil, found, false
 	}
-	rank := r.id() // the part of an older release ends before this
+	rank := r.id() // an extension without shares ends before this
 	for n := r.number(maxItemized); n > 0 && !r.failed; n-- {
 		id := r.id()
 		size := int(r.number(anyNumber))

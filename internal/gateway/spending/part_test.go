@@ -17,7 +17,7 @@ import (
 func addAsReleased(all *Line, body []byte) (ok bool) {
 	r := reader{rest: body}
 	for l := new(Line); len(r.rest) > 0 && !r.failed; all.Add(l) {
-		r.line(l, pricing.OriginalKinds)
+		r.line(l, pricing.BasicKinds)
 	}
 	return !r.failed
 }

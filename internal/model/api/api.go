@@ -27,7 +27,7 @@ type Status struct {
 	Uptime   float64 `json:"uptime_seconds"`
 	Ready    bool    `json:"ready"`
 	Reason   string  `json:"reason"` // why the node is or is not ready
-	// Readiness has the parts of Reason. Older releases do not send it.
+	// Readiness has the parts of Reason.
 	Readiness fault.Fault `json:"readiness,omitzero"`
 	Join      JoinState   `json:"join"`
 	Frozen    bool        `json:"frozen"`
@@ -155,7 +155,7 @@ type Member struct {
 	// State is the first part of Note, if that goes on to name the nodes of TakenOverBy.
 	State string `json:"-"`
 	// Keys are the IDs of the node's gossip keys, starting with the one it encrypts with. Tokens is
-	// a single ID for all its admin tokens. Older releases report neither.
+	// a single ID for all its admin tokens.
 	Keys   []string `json:"keys,omitempty"`
 	Tokens string   `json:"tokens,omitempty"`
 	// TakenOverBy lists the nodes that use part of this absent node's capacity.

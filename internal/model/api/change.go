@@ -49,8 +49,7 @@ type LimitChange struct {
 	// Amounts has one rate for a budget, such as 60/s. For a key limit, each amount replaces the one
 	// with the same period.
 	Amounts []string `json:"amounts,omitempty"`
-	// Pin keeps the amounts in force until another LimitChange replaces or unpins them. It is refused while a member
-	// runs v0.8.0 or older.
+	// Pin keeps the amounts in force until another LimitChange replaces or unpins them.
 	Pin bool `json:"pin,omitempty"`
 	// Unpin ends the limit's pins, so that its deployed values apply again. It excludes Amounts and Pin.
 	Unpin bool `json:"unpin,omitempty"`
@@ -105,7 +104,7 @@ type Change struct {
 	// It may be empty if the node has restarted since the change.
 	Changed []string `json:"changed,omitempty"`
 	// History lists the latest changes that somebody asked for, newest first, in a response to a request for
-	// progress. A change made by v0.7.0 or older empties it.
+	// progress.
 	History []PastChange `json:"history,omitempty"`
 	// Disrupts is set if the change is known to stop some traffic, or to take a rule's class away.
 	// The warnings say how.

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Describe fills in the members' Note fields and DroppedWords, which older releases do not send.
+// Describe fills in the members' Note fields and DroppedWords.
 // live is the age above which a peer's last gossip message is ignored.
 func (s *Status) Describe(live time.Duration) {
 	for i := range s.Members {
@@ -91,7 +91,7 @@ func dropMeaning(reason string) string {
 	case "foreign_root":
 		return "a message from another cluster was ignored"
 	case "format", "epoch_newer":
-		return "a message from an incompatible version was ignored (upgrade the older nodes)"
+		return "a message from an incompatible version was ignored (run one version on all nodes)"
 	case "epoch_refused":
 		return "a peer sent a configuration that this node cannot use"
 	case "too_large", "row_too_large", "state_too_large", "epoch_too_large":

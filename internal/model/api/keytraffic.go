@@ -7,8 +7,7 @@ const KeyTrafficPath = KeysPath + "traffic"
 
 // KeyTraffic is the number of requests that each key limit has decided, over all nodes.
 type KeyTraffic struct {
-	// Nodes is how many nodes responded. Missing lists those that did not, or are of an older
-	// release. Their requests are not included.
+	// Nodes is how many nodes responded. Missing lists those that did not. Their requests are not included.
 	Nodes   int      `json:"nodes"`
 	Missing []string `json:"missing,omitempty"`
 	// StepSeconds is the length of the intervals in each limit's Recent.

@@ -47,8 +47,8 @@ type KeyUsage struct {
 	Gaps []string `json:"gaps,omitempty"`
 	// Missing lists the times whose usage may be missing, oldest first. Usage at other times is exact.
 	Missing []Interval `json:"missing,omitempty"`
-	// Total is the usage of all keys, listed or not. It is absent if nodes of an earlier release have
-	// counted in the month.
+	// Total is the usage of all keys, listed or not. It is absent if some of the month's counts were
+	// stored without totals.
 	Total *int64 `json:"total,omitempty"`
 	// Unclaimed is the part of Total that none of the listed keys has. It is absent if Total is.
 	Unclaimed *int64       `json:"unclaimed,omitempty"`
@@ -114,7 +114,7 @@ func (u *KeyUsage) FormatUnclaimed() string {
 func (u *KeyUsage) DescribeUnclaimed() string {
 	switch {
 	case u.Total == nil || u.Unclaimed == nil:
-		return "the usage of keys that are not listed is unknown, because nodes of an earlier release have counted in this month"
+		return "the usage of keys that are not listed is unknown, because some counts of this month were stored without totals"
 	case *u.Unclaimed == 0:
 		return ""
 	}

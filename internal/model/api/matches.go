@@ -15,8 +15,7 @@ type Matches struct {
 	// Seconds is the period of the figures. They begin anew at a node that restarts, and for a limit or
 	// rule whose conditions change.
 	Seconds int `json:"seconds"`
-	// Nodes is how many nodes the figures include. Missing are those that did not respond, or are of an
-	// older release.
+	// Nodes is how many nodes the figures include. Missing are those that did not respond.
 	Nodes   int  `json:"nodes"`
 	Missing Some `json:"missing,omitzero"`
 	// Title describes Seconds and Nodes, and Notes say what the figures lack.

@@ -9,8 +9,7 @@ type Overload struct {
 	// Seconds is the period over which rates are averaged. A node that has counted a budget or key
 	// for a shorter time averages over that time.
 	Seconds int `json:"seconds"`
-	// Nodes is how many nodes responded. Missing lists those that did not, or are of an older
-	// release. Their requests are not included.
+	// Nodes is how many nodes responded. Missing lists those that did not. Their requests are not included.
 	Nodes   int      `json:"nodes"`
 	Missing []string `json:"missing,omitempty"`
 	// List is sorted: budgets by their refused rate relative to their limit, and keys by their

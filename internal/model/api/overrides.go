@@ -136,8 +136,6 @@ type KeyChange struct {
 	// it once reachable.
 	Nodes   int      `json:"nodes"`
 	Missing []string `json:"missing,omitempty"`
-	// Ignoring lists nodes of an older release, which ignore overrides of ratelimit limits.
-	Ignoring []string `json:"ignoring,omitempty"`
 	// Saved is true if the responding node has written the change to disk.
 	Saved bool `json:"saved"`
 }

@@ -10,7 +10,7 @@ import (
 const OverviewPath = "/v1/overview"
 
 // Overview says who is refused, where and why, and what to do, for the whole cluster. All views show
-// its sentences verbatim, and the wording may change between releases.
+// its sentences verbatim, and the wording may change.
 type Overview struct {
 	Level    Level  `json:"level"`
 	Headline string `json:"headline"`
@@ -23,10 +23,7 @@ type Overview struct {
 	Nodes int `json:"nodes"`
 	// Missing are the nodes that did not respond.
 	Missing Some `json:"missing,omitzero"`
-	// Older are the included nodes of an older release. Their rates of budgets are averages of a
-	// minute, and their keys and problems are unknown.
-	Older Some `json:"older,omitzero"`
-	// Totals describes Requests, Seconds, Nodes, Missing and Older.
+	// Totals describes Requests, Seconds, Nodes and Missing.
 	Totals string `json:"totals"`
 	// Problems lists the worst first. If there are too many, the last entry counts the rest.
 	Problems []Problem `json:"problems"`

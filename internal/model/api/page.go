@@ -175,8 +175,7 @@ func (b *Budget) excess() int { return int(math.Log2(1 + b.SumRefused/cmp.Or(b.L
 // so that small fluctuations do not change the sort order.
 func (b *Budget) fullness() int { return int(100 * b.SumAdmitted / cmp.Or(b.Limit, 1)) }
 
-// Page returns a page of the node's status. An older node sends its full status, which is then
-// paginated locally.
+// Page returns a page of the node's status.
 func (c *Client) Page(ctx context.Context, q PageQuery) (Status, error) {
 	query := url.Values{"limit": {strconv.Itoa(q.Limit)}}
 	for key, value := range map[string]string{"budget": q.Budget, "match": q.Match} {
@@ -190,9 +189,5 @@ func (c *Client) Page(ctx context.Context, q PageQuery) (Status, error) {
 	if q.Urgent {
 		query.Set("order", "urgent")
 	}
-	s, err := get[Status](ctx, c, "/v1/status", query)
-	if err == nil && s.Summary == nil {
-		s = s.Page(q)
-	}
-	return s, err
+	return get[Status](ctx, c, "/v1/status", query)
 }

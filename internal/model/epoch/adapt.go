@@ -11,7 +11,7 @@ import (
 // value disables that.
 //
 // It is stored in the epoch's extension field, as part of [Size]. It can only lower a node's share,
-// so an older node that ignores it cannot exceed the budget.
+// so a node that ignores it cannot exceed the budget.
 type Adapt struct {
 	// MinPPM is the lowest fraction of the limit that is enforced, in parts per million.
 	MinPPM int64 `json:"min_ppm"`

@@ -23,9 +23,8 @@ const (
 	// format is the encoding version of most epochs. It is both the body's first byte and a field of
 	// the record.
 	format = 1
-	// The later versions are written only for an epoch with a key limit or a pin that earlier releases cannot
-	// enforce. They then report ErrNewer and keep their persisted state, which they would discard if
-	// the epoch merely failed to decode.
+	// The higher versions are written only for an epoch with a key limit or a pin that needs them, because the
+	// version is part of the epoch's ID.
 	extendedFormat = 2
 	edgeFormat     = 3
 	newestFormat   = 4

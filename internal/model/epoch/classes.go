@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/internal/base/wide"
 )
 
-// A budget that several sources or releases declare has the classes of all of them.
+// A budget that several sources, or builds of one program, declare has the classes of all of them.
 
 // keepClasses gives d's budgets the classes that they have in former and that one of the sources declares. Such a class
 // keeps its part of the limit, up to a half.

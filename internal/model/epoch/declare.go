@@ -59,7 +59,7 @@ func (d *Document) WithChanges(r Request) *Document {
 		}
 		addedOrChanged := !exists[subject] || !before[subject].sameSettings(r.Declared[subject])
 		// Only this source can have changed a limit that no other declares. A program cannot rely on that,
-		// because an older release does not record what `subak apply` declares.
+		// because a stored epoch may lack the record of what `subak apply` has declared.
 		alone := !r.Source.IsProgram() && !others.declare(subject)
 		return addedOrChanged || alone
 	})

@@ -22,7 +22,7 @@
 // canonical: decoding and re-encoding must give the same bytes. The ID hashes the JSON, so it does
 // not depend on the compressor. A body with an unknown field is rejected, because all nodes must
 // interpret an epoch identically. A later format is rejected with [ErrNewer]. The budgets' [Sizes]
-// follow in an extension field, which older releases forward without reading.
+// follow in an extension, which may have unknown fields.
 //
 // All functions are pure. Bodies are untrusted: their size is bounded, and no input causes a panic.
 package epoch
@@ -47,20 +47,14 @@ type Document struct {
 	Budgets []Budget `json:"budgets"`
 	// Auto is nil if the operator lists the nodes. It is never modified in place.
 	Auto *Auto `json:"auto,omitempty"`
-	// Calendar defines when days and months begin. It is encoded in the main record, and not in the
-	// extension that older releases ignore. So an older release, which would count different days
-	// and months, rejects the epoch.
+	// Calendar defines when days and months begin.
 	Calendar calendar.Spec `json:"calendar,omitzero"`
-	// KeyLimits are sorted by name, and never modified in place. They are encoded in the main
-	// record, and not in the extension that older releases ignore. So an older release, which would
-	// not enforce them, rejects the epoch.
+	// KeyLimits are sorted by name, and never modified in place.
 	KeyLimits []policy.Limit `json:"key_limits,omitempty"`
 	// Pins are sorted by limit, and never modified in place. The budgets and key limits have their values (see pin.go).
-	// An older release, whose reloads would replace those values, rejects the epoch.
 	Pins []Pin `json:"pins,omitempty"`
 	// Sizes has the settings that size the token buckets, or is nil if each node takes them from
-	// its own file. It is encoded in the extension that older releases ignore, and excluded from
-	// the content hash.
+	// its own file. It is encoded in the extension, and excluded from the content hash.
 	Sizes Sizes `json:"-"`
 	// Notes are encoded like Sizes.
 	Notes Notes `json:"-"`

@@ -9,21 +9,18 @@ import (
 	"slices"
 )
 
-// extension holds fields that released versions would reject as unknown. It is encoded as a second
-// DEFLATE stream of JSON after the record's stream. Those versions stop decoding after the first
-// stream, but store and forward the entire body.
+// extension holds the fields that are excluded from the content hash. It is encoded as a second
+// DEFLATE stream of JSON after the record's stream.
 //
-// The extension's hash is the last entry of the record's history, where older versions treat it as
-// an ancestor's content hash. The epoch ID therefore covers the extension. The first epoch of a
-// cluster with listed nodes has no history and thus no extension, so its ID is the same in every
-// version.
+// The extension's hash is the last entry of the record's history, so the epoch ID covers the
+// extension. The first epoch of a cluster with listed nodes has no history and thus no extension.
 type extension struct {
 	Sizes Sizes `json:"sizes"`
 	Notes Notes `json:"notes,omitzero"`
 }
 
-// Notes are what the cluster records about earlier changes. They pass from epoch to epoch, unless an
-// older release creates one. The lists are never modified in place, and are nil if they are empty.
+// Notes are what the cluster records about earlier changes. They pass from epoch to epoch, but a stored
+// epoch may lack any of them. The lists are never modified in place, and are nil if they are empty.
 type Notes struct {
 	// Dropped describes, in sorted order, the parts of accepted changes that lost against a concurrent
 	// change. An operator clears it by applying a file.
@@ -53,7 +50,7 @@ type Notes struct {
 	Files []uint64 `json:"files,omitempty"`
 	// Sources records who has declared each limit (see sources.go).
 	Sources Sources `json:"sources,omitempty"`
-	// Deployed is the form in which v0.7.0 records a program's limits (see deployed.go).
+	// Deployed summarizes the limits of a cluster's only program (see deployed.go).
 	Deployed map[string]uint64 `json:"deployed,omitempty"`
 }
 
@@ -72,7 +69,7 @@ func (c *content) seal() (plain []byte, err error) {
 }
 
 // readExtension decodes the extension that follows the record in a body. It ignores unknown fields,
-// so that later versions can add some.
+// so adding one needs no new format.
 func (c *content) readExtension(rest *bytes.Reader) error {
 	if rest.Len() == 0 {
 		return nil

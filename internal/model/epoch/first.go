@@ -12,7 +12,7 @@ import (
 // rejected. Found sorts d canonically.
 //
 // The nonce is encoded as the hash of a fictitious parent with version 0. The record therefore
-// needs no new field, and every release can read it.
+// needs no field for it.
 func Found(d *Document, nonce uint64, former *Record, dir *ledger.Directory) (*Record, error) {
 	if nonce == 0 {
 		return nil, errors.New("epoch: the nonce of a lineage cannot be 0")

@@ -16,9 +16,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// The journal is encoded as a third stream of an epoch's body, which the ID does not cover and older releases
-// forward without reading. So nodes that make the same change at different times still create the same epoch.
-// Nothing is decided from it.
+// The journal is encoded as a third stream of an epoch's body, which the ID does not cover. So nodes that make the
+// same change at different times still create the same epoch. Nothing is decided from it.
 
 const (
 	journalMax      = 10       // entries
@@ -48,7 +47,7 @@ type Entry struct {
 	Undo    []string `json:"undo"`
 	// Concurrent marks a change that was merged with others that its author had not seen.
 	Concurrent bool `json:"concurrent,omitempty"`
-	// Effects is nil if an older release has written the entry, or has made a change since.
+	// Effects may be nil in a stored entry; package migrate/journal then recovers it.
 	Effects *api.Effects `json:"effects,omitempty"`
 }
 

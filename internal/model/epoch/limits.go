@@ -52,8 +52,7 @@ type TenantOf struct {
 	Classes []string `json:"classes"`
 }
 
-// BlockedRate is the limit that represents a blocked tenant. It is not 0, because earlier releases
-// reject a budget of 0. Those releases admit one request in eleven days at this rate.
+// BlockedRate is the limit that represents a blocked tenant. It is not 0, because a budget of 0 is invalid.
 const BlockedRate allocator.Rate = 1
 
 // Blocks reports whether the budget is the limit of a blocked tenant.

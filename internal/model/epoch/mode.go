@@ -6,11 +6,10 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// A budget's mode is stored in two places. Earlier releases accept only two values of Spec.Mode,
-// and write 0 both for "mode: pool-first" and for a file without a mode. A file must have the same
-// content hash in every release, so Spec.Mode is still 0 for every mode except paper. [Size].Mode,
-// in the extension, says which mode that 0 stands for. If it is empty, each node uses the mode in
-// its own file, and otherwise class-first. See docs/internals/adr/0004-class-first.md.
+// A budget's mode is stored in two places. Spec.Mode is part of the content hash, and is 0 for every
+// mode except paper. [Size].Mode, in the extension, says which mode that 0 stands for. If it is
+// empty, each node uses the mode in its own file, and otherwise class-first. See
+// docs/internals/adr/0004-class-first.md.
 
 // The values of [Size].Mode. An unknown value counts as ClassFirst.
 const (
@@ -60,7 +59,7 @@ func (s Sizes) AddsModeTo(other Sizes) bool {
 
 // WithoutDefaultModes returns a shallow copy of d that states the default mode only for the budgets
 // for which replaced states a mode. A cluster that has never used pool-first thus needs no epoch to
-// record its modes, and every release turns its changes into the same epochs.
+// record its modes.
 func (d *Document) WithoutDefaultModes(replaced Sizes) *Document {
 	sizes := maps.Clone(d.Sizes)
 	for name, size := range sizes {

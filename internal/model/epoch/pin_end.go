@@ -142,7 +142,7 @@ func (s PinSet) missedEnds(other PinSet) []PinEnd {
 
 func (s PinSet) compareWithEnd(p Pin, e PinEnd) pinVerdict {
 	margin := e.marginMillis()
-	// An epoch by v0.9.0 keeps the IDs of ended pins, but not the ends. So s may have known e when p was set.
+	// A stored epoch may have the ID of an ended pin without its end. So s may have known e when p was set.
 	mayHaveKnown := slices.Contains(s.ended, e.pinID()) && !s.hasEndOf(e.pinID())
 	switch {
 	case p.id() == e.pinID():
@@ -156,7 +156,7 @@ func (s PinSet) compareWithEnd(p Pin, e PinEnd) pinVerdict {
 }
 
 // missedUnrecordedEnd reports whether s lacks the last pin that other has ended, and no [PinEnd] says of which limit
-// that was. v0.9.0 records none.
+// that was.
 func (s PinSet) missedUnrecordedEnd(other PinSet) bool {
 	if len(other.ended) == 0 {
 		return false
@@ -182,8 +182,8 @@ func (s PinSet) merged(o PinSet) PinSet {
 		for _, p := range own.pins {
 			switch verdict := own.judge(p, other); verdict {
 			case pinOutdated:
-				// Its ID is not added to ended. v0.9.0 may keep this pin in the same merge, and end the other
-				// side's instead. The merge of both results would then have neither.
+				// Its ID is not added to ended. A merge of the same sides without their ends keeps this pin, and
+				// ends the other side's instead. The merge of both results would then have neither.
 				out.outdated = withEnded(out.outdated, p.id())
 			case pinStays, pinInDoubt:
 				kept = append(kept, p)

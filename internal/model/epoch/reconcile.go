@@ -109,7 +109,7 @@ func (d *Document) mergeSources(base, lost, winner *Document) {
 				merged[subject] = x
 			}
 		}
-		// A winner from an older release has no sources, and each of them then records itself again.
+		// If the winner has no record of a source, that source records itself again.
 		if _, recorded := winner.Notes.Sources[source]; recorded || before == nil {
 			d.Notes.record(source, merged)
 		}

@@ -157,7 +157,7 @@ func (r *Record) Considers(o *Record) bool {
 	case o.Epoch.ID.Less(r.Epoch.Parent): // o may be a more distant ancestor
 		return r.ReachesBackTo(o)
 	}
-	return r.historyFollows(o, 0) // an older release records only the content that it amends
+	return r.historyFollows(o, 0) // a stored history may have only the content that r amends
 }
 
 // Predates reports whether r was made without knowledge of an epoch that some node has activated.

@@ -51,7 +51,7 @@ func TestARevertStaysAtAThousandBudgets(t *testing.T) {
 	}
 }
 
-// Older releases read these strings, and stored epochs have them.
+// Stored epochs have these strings.
 func TestTheStoredFormOfAmendedSettingsIsStable(t *testing.T) {
 	active, pending, next := withBudgets(1, 50), withBudgets(1, 10), withBudgets(1, 80)
 	pending.Budgets[0].Allowances, pending.Budgets[0].Shadow = []Allowance{{5, calendar.Day}}, true

@@ -30,11 +30,11 @@ func (s Source) IsProgram() bool { return s != Operators }
 func (s Source) Digest() uint32 { return uint32(digestOf(s)) }
 
 // Declaration is one source's version of a budget, with its tenants' limits, or of a key limit. Epochs store the
-// hashes, so their input must not change between releases.
+// hashes, so their input must never change.
 type Declaration struct {
 	Version uint64   `json:"version,omitempty"` // a hash of all settings
 	Values  []uint32 `json:"values,omitempty"`  // a hash of each value that `subak limit` can set
-	// Classes also has those of other releases while a program is being rolled out.
+	// Classes also has those of other builds while a program is being rolled out.
 	Classes []string `json:"classes,omitempty"`
 	// Unowned marks a pending declaration of a limit whose source was unknown. An aborted rollout leaves such a limit.
 	Unowned bool `json:"unowned,omitempty"`
@@ -67,7 +67,7 @@ func (d Declarations) has(subject string) bool {
 }
 
 // Sources has the declarations of each source. A limit that is in none has an unknown source, because the first
-// epoch has no notes, and an older release drops them. It is never modified in place.
+// epoch has no notes, and a stored one may lack them. It is never modified in place.
 type Sources map[Source]Declarations
 
 // Programs returns the recorded programs in sorted order.
@@ -226,7 +226,7 @@ func (d *Document) WithSource(source Source, own *Document) *Document {
 		}
 	case d.Notes.Deployed != nil && len(d.Notes.Sources.Programs()) == 0:
 		declared = d.migrateDeployed(declared)
-		out.NoteWaiting(own.LimitValues()...) // v0.7.0 has not recorded whether they came before an override
+		out.NoteWaiting(own.LimitValues()...) // Notes.Deployed does not say whether they came before an override
 	}
 	out.Notes.record(source, declared)
 	return out

@@ -9,8 +9,8 @@ import "slices"
 // valuesMax bounds the values that are kept of one limit. The oldest are dropped first.
 const valuesMax = 32
 
-// storedValues returns the value of each limit as Notes.Values stores it, by subject. Older releases compare
-// these strings with their own.
+// storedValues returns the value of each limit as Notes.Values stores it, by subject. Stored epochs have
+// these strings, so their wording must not change.
 func (d *Document) storedValues() map[string]string {
 	values := map[string]string{}
 	for i := range d.Budgets {
@@ -35,7 +35,7 @@ func (d *Document) valuesSince(base *Document) map[string][]string {
 	all, before, amended := map[string][]string{}, base.storedValues(), d.amended()
 	for subject, value := range d.storedValues() {
 		values := d.Notes.Values[subject]
-		// The first change is not noted, and an older release notes at most that there was another.
+		// The first change is not noted, and a stored epoch may note only that there was another.
 		if len(values) > 0 || value != before[subject] || amended[setting{subject, limitPart}] {
 			all[subject] = slices.Compact(slices.Concat(values, []string{value}))
 		}

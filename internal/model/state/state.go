@@ -12,9 +12,9 @@
 // freed space, as it does for snapshots or for the root user.
 //
 // The first line is a JSON header with the format, the owner and a SHA-256 of the entire file. The
-// state follows as JSON. Unknown fields in the state are ignored, so a field that older versions
-// must not ignore needs a new format. The header's fields must never change, or an older version
-// would consider the file torn.
+// state follows as JSON. Unknown fields in the state are ignored, so a field that a reader
+// must not ignore needs a new format. The header's fields must never change, or the file would seem
+// torn after a rollback.
 //
 // A Dir is not safe for concurrent use.
 package state
@@ -55,16 +55,14 @@ var ErrLocked = errors.New("another process holds this data directory")
 const (
 	fileName = "state.json"
 	lockName = "lock"
-	// spareName is the spare copy of the state file. Releases that keep no spare mistake this name
-	// for a temporary file, and delete it at startup. So a downgrade leaves no stale spare behind.
+	// spareName is the spare copy of the state file.
 	spareName = fileName + ".spare"
-	// reserveName holds disk space for saves on a full disk. Older releases delete it too.
+	// reserveName holds disk space for saves on a full disk.
 	reserveName = fileName + ".reserve"
 	sizeMax     = 8 << 20
-	// format is the version of the files written. Since version 2 the hash covers the header too.
+	// format is the version of the files written. The hash covers the header too.
 	format = 2
-	// formatVotes is format 2 plus the node's votes on taking over absent nodes' capacity. It has
-	// its own number so that older versions reject the file instead of dropping the votes.
+	// formatVotes is format 2 plus the node's votes on taking over absent nodes' capacity.
 	formatVotes = 3
 )
 

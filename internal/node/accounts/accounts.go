@@ -125,7 +125,6 @@ func (a *Accounts) ForCore(provisional bool) core.Usage {
 // Follow updates the accounts after the core or its budgets have been replaced.
 func (a *Accounts) Follow(t loop.Turn) {
 	t.Core.Chunked().Handle(chunked.Usage, a.transfer.receive)
-	a.names.listen(t)
 	a.bounded = slices.ContainsFunc(t.Core.Budgets(), func(b *core.Budget) bool { return boundsTenants(t.Now, b) })
 	fair := slices.ContainsFunc(t.Core.Budgets(), func(b *core.Budget) bool { return len(b.Divisions) > 0 })
 	limited := slices.ContainsFunc(t.Core.Budgets(), func(b *core.Budget) bool { return b.Allowance() != nil })

@@ -40,7 +40,6 @@ type allowanceStore struct {
 
 // outdatedFile is the name to which the allowance state file is renamed when the node keeps
 // spending although it cannot save, so that the stale counts are not mistaken for current ones.
-// Older releases ignore a file of this name, and start like a node without a disk.
 const outdatedFile = "outdated.json"
 
 func (c *allowanceStore) path() string { return filepath.Join(c.cfg.Cluster.DataDir, "allowances") }

@@ -107,8 +107,7 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Export exports all counts regardless of the scope. They are small, and a peer may run a release
-// that does not support snapshots.
+// Export exports all counts regardless of the scope. They are small.
 func (k allowanceKind) Export(context.Context, durable.Scope) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		chunks, err := loop.Query(k.deps.Calls, func(t loop.Turn) ([][]byte, error) {

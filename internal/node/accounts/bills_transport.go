@@ -5,6 +5,9 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/subak-io/subak/internal/cluster/peer"
@@ -22,10 +25,10 @@ const (
 	billRequestTimeout = 2 * time.Second
 
 	// numberBytes is the size of the request number that precedes the JSON in a chunked message.
-	// Chunked messages replace the RPC if the peer runs v0.3.0, and in the rare case that a piece
-	// of a bill is too large for an RPC.
+	// Chunked messages replace the RPC in the rare case that a piece of a bill is too large for it.
 	numberBytes = 8
-	repeatEvery = 500 * time.Millisecond
+	// chunkedAttempts is how often a chunked request is sent within the timeout.
+	chunkedAttempts = 4
 	// queuedRequestsMax limits the queue of chunked requests. Further ones are dropped, and their
 	// senders retry.
 	queuedRequestsMax = 64
@@ -36,9 +39,15 @@ const (
 type billTransport struct {
 	deps     BillsDeps
 	respond  func(*parts.Request) *parts.Response
-	call     peer.Fallback
 	requests chan billRequest
 	send     func(to string, tag chunked.Tag, data []byte)
+	pending  sync.Map // the channel that takes the response, by chunkedCall
+}
+
+// chunkedCall identifies a request that was sent as a chunked message.
+type chunkedCall struct {
+	peer   string
+	number uint64
 }
 
 type billRequest struct {
@@ -51,24 +60,24 @@ func newBillTransport(deps BillsDeps, respond func(*parts.Request) *parts.Respon
 	p.send = func(to string, tag chunked.Tag, data []byte) {
 		deps.Calls.Do(func(t loop.Turn) { t.Core.Chunked().Send(to, tag, data) })
 	}
-	p.call = peer.Fallback{Method: exchangeMethod, Send: func(to string, number uint64, request []byte) {
-		p.send(to, chunked.BillRequests, append(binary.BigEndian.AppendUint64(nil, number), request...))
-	}}
 	deps.RPC.Handle(exchangeMethod, p.handle)
 	return p
 }
 
 // request implements [parts.Cluster].Call.
 func (p *billTransport) request(ctx context.Context, to string, q *parts.Request) (*parts.Response, error) {
-	timing := peer.Timing{Timeout: billRequestTimeout, Attempts: int(billRequestTimeout / repeatEvery), Interval: repeatEvery}
+	timeout := billRequestTimeout
 	if len(q.Want)+len(q.Parts) > 0 { // the peer has already responded once, and these messages may be large
-		timing.Timeout, timing.Interval = 2*billRequestTimeout, 2*repeatEvery
+		timeout *= 2
 	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	request, _ := json.Marshal(q) // cannot fail: only strings, bytes and integers
-	reply, err := p.call.Call(ctx, p.deps.RPC, to, request, timing)
-	if errors.Is(err, peer.ErrNoLegacyResponse) {
-		return nil, parts.ErrOlderPeerSilent
-	} else if err != nil {
+	reply, err := p.deps.RPC.Call(ctx, to, exchangeMethod, request)
+	if errors.Is(err, peer.ErrTooLarge) {
+		reply, err = p.callChunked(ctx, to, request, timeout/chunkedAttempts)
+	}
+	if err != nil {
 		return nil, err
 	}
 	var a parts.Response
@@ -77,6 +86,25 @@ func (p *billTransport) request(ctx context.Context, to string, q *parts.Request
 		return nil, err
 	}
 	return &a, nil
+}
+
+// callChunked sends a request as a chunked message, which may be lost, and repeats it until the response
+// arrives or ctx ends. All attempts have the same bytes, so that the receiver can combine their chunks.
+func (p *billTransport) callChunked(ctx context.Context, to string, request []byte, repeatEvery time.Duration) ([]byte, error) {
+	call, response := chunkedCall{to, rand.Uint64()}, make(chan []byte, 1)
+	p.pending.Store(call, response)
+	defer p.pending.Delete(call)
+	message := append(binary.BigEndian.AppendUint64(nil, call.number), request...)
+	for ctx.Err() == nil {
+		p.send(to, chunked.BillRequests, message)
+		select {
+		case reply := <-response:
+			return reply, nil
+		case <-time.After(repeatEvery):
+		case <-ctx.Done():
+		}
+	}
+	return nil, fmt.Errorf("call %s at %s in chunks: %w", exchangeMethod, to, ctx.Err())
 }
 
 // handle serves a request that arrived by RPC or as a chunked message.
@@ -102,7 +130,9 @@ func (p *billTransport) receive(from string, tag chunked.Tag, data []byte) {
 	case len(data) < numberBytes:
 		p.deps.Drops.Count("bills-malformed")
 	case tag == chunked.BillResponses:
-		p.call.Deliver(from, peer.SingleFragment(binary.BigEndian.Uint64(data), data[numberBytes:]))
+		if response, waits := p.pending.LoadAndDelete(chunkedCall{from, binary.BigEndian.Uint64(data)}); waits {
+			response.(chan []byte) <- data[numberBytes:]
+		}
 	default:
 		select {
 		case p.requests <- billRequest{from, data}:

@@ -8,9 +8,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/tenant"
-	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/core"
-	"github.com/subak-io/subak/internal/core/chunked"
 	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -22,22 +20,18 @@ import (
 
 const (
 	// namesMethod is the RPC that takes a list of tenant IDs and returns a list of names, both as
-	// JSON. v0.3.0 sends the same JSON in chunked messages.
+	// JSON.
 	namesMethod     = "accounts.names"
 	namesPerRequest = 256
 	namesKept       = 4096
-	// namesTimeout is how long `subak top` waits for peers to return tenant names. If an older peer
-	// has to be queried with a chunked message instead of an RPC, the wait is only
-	// namesFallbackTimeout, because such a peer never responds unless it sets usage.names.
-	namesTimeout         = 1500 * time.Millisecond
-	namesFallbackTimeout = 500 * time.Millisecond
-	namesRetry           = 10 * time.Second
+	// namesTimeout is how long `subak top` waits for peers to return tenant names.
+	namesTimeout = 1500 * time.Millisecond
+	namesRetry   = 10 * time.Second
 )
 
 // nameResolver fetches tenant names from peers and caches them. It is safe for concurrent use.
 type nameResolver struct {
 	deps Deps
-	call peer.Fallback
 
 	mu    sync.Mutex
 	cache map[epoch.TenantID]cachedName
@@ -50,30 +44,10 @@ type cachedName struct {
 
 func newNameResolver(deps Deps) *nameResolver {
 	n := &nameResolver{deps: deps}
-	n.call = peer.Fallback{Method: namesMethod, Numbering: peer.Unnumbered, Send: func(to string, _ uint64, request []byte) {
-		deps.Calls.Do(func(t loop.Turn) { t.Core.Chunked().Send(to, chunked.NameRequests, request) })
-	}}
 	deps.RPC.Handle(namesMethod, func(_ context.Context, _ string, request []byte) ([]byte, error) {
 		return loop.Query(deps.Calls, func(t loop.Turn) ([]byte, error) { return n.respond(t.Core, request) })
 	})
 	return n
-}
-
-// listen registers the handlers for chunked name requests and responses with a new core.
-func (n *nameResolver) listen(t loop.Turn) {
-	if !n.deps.Config.Usage.Names {
-		return
-	}
-	c := t.Core
-	c.Chunked().Handle(chunked.NameResponses, func(_ int64, from string, response []byte) {
-		n.receive(response) // cache the names even if the call has already timed out
-		n.call.Deliver(from, peer.SingleFragment(0, response))
-	})
-	c.Chunked().Handle(chunked.NameRequests, func(_ int64, from string, request []byte) {
-		if response, err := n.respond(c, request); err == nil {
-			c.Chunked().Send(from, chunked.NameResponses, response)
-		}
-	})
 }
 
 // respond returns the requested tenant names that this node has. Call it only on the main loop.
@@ -118,8 +92,9 @@ func (n *nameResolver) fetch(nodeOf map[epoch.TenantID]string) {
 	for node, ids := range n.requests(nodeOf) {
 		calls.Go(func() {
 			request, _ := json.Marshal(ids) // cannot fail
-			timing := peer.Timing{Timeout: namesTimeout, Attempts: 1, Interval: namesFallbackTimeout}
-			if response, err := n.call.Call(context.Background(), n.deps.RPC, node, request, timing); err == nil {
+			ctx, cancel := context.WithTimeout(context.Background(), namesTimeout)
+			defer cancel()
+			if response, err := n.deps.RPC.Call(ctx, node, namesMethod, request); err == nil {
 				n.receive(response)
 			}
 		})

@@ -13,7 +13,6 @@
 //	adoptions.go    the old and new values of each change
 //	outlook.go      warning of what an unreachable node delays
 //	trial.go        trying a change at one canary node first
-//	versions.go     rejecting settings that older members cannot read
 //	reload.go       Reloader, which reloads the file on SIGHUP or when it changes
 //	loaded_file.go  how that file differs from the cluster's configuration
 //	rollout.go      Rollout, which deploys the limits of a program that embeds the node
@@ -36,7 +35,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/admin/web"
 	"github.com/subak-io/subak/internal/base/fault"
 	"github.com/subak-io/subak/internal/config"
@@ -63,8 +61,6 @@ type Deps struct {
 	// CheckKeysFiles compares a change, and the key limits that result from it, with this node's files
 	// of keys.
 	CheckKeysFiles func(*config.Config, []policy.Limit) (warnings []string, err error)
-	// Peers returns the gossip members. It is called on the main loop, once the node is running.
-	Peers func() []gossip.Member
 	// ClockSkew returns the largest offset of another node's wall clock, including those of unreachable nodes.
 	ClockSkew func() time.Duration
 }
@@ -193,13 +189,17 @@ func (d *Manager) change(r *api.ChangeRequest, ch core.Change, span time.Duratio
 	return out, nil
 }
 
+// limitsNothing reports whether doc has neither budgets nor key limits, as when all limits come
+// from the frontends' ratelimit sections.
+func limitsNothing(doc *epoch.Document) bool { return len(doc.Budgets)+len(doc.KeyLimits) == 0 }
+
 // Apply submits a change to the core. span is how long the canary, if there is one, must stay
 // healthy.
 func (d *Manager) Apply(t loop.Turn, ch core.Change, span time.Duration) (api.Change, error) {
 	if t.Provisional { // the node has not joined a cluster, so its core reflects only the local file
 		return api.Change{}, change.ErrNotReady
 	}
-	if err := errors.Join(d.checkAuto(ch.Document), d.checkVersions(ch.Document, t.Core.Wanted())); err != nil {
+	if err := d.checkAuto(ch.Document); err != nil {
 		return api.Change{}, err
 	}
 	var keptPins []string
@@ -207,7 +207,7 @@ func (d *Manager) Apply(t loop.Turn, ch core.Change, span time.Duration) (api.Ch
 		keptPins = describeKeptPins(t.Core.Wanted(), ch.Document)
 	}
 	if ch.Author != nil { // the source still has the value, and may request it again
-		ch.Author.UndoPins = !ch.SetsPins && checkPinsAreKnown(t) == nil
+		ch.Author.UndoPins = !ch.SetsPins
 	}
 	plan, err := t.Core.Apply(t.Now, loop.WallMillis(), ch)
 	if errors.Is(err, change.ErrNothingToChange) {
@@ -282,8 +282,6 @@ func changeError(err error) error {
 		return err
 	case errors.Is(err, change.ErrOlder):
 		fix = "if you want that, repeat the command with --revert; otherwise use the newest file"
-	case errors.Is(err, errPinsUnknown):
-		fix = "upgrade all nodes first, or set the limit without --pin"
 	case errors.Is(err, change.ErrForeign):
 		fix = "use this cluster's file"
 	case errors.Is(err, change.ErrConflict):

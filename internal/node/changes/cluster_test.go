@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/loop"
@@ -25,8 +24,8 @@ import (
 
 var shop, blog = epoch.Program("shop"), epoch.Program("blog")
 
-// older stands for the source of a node whose release announces nothing.
-const older epoch.Source = "older"
+// unannounced stands for the source of a node whose announcement has not arrived.
+const unannounced epoch.Source = "unannounced"
 
 type cluster struct {
 	*simtest.Cluster
@@ -103,7 +102,7 @@ func (c *cluster) start(i int, source epoch.Source, limits string) *member {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	announces := source != older
+	announces := source != unannounced
 	if !announces {
 		source = epoch.Operators
 	}
@@ -113,7 +112,6 @@ func (c *cluster) start(i int, source epoch.Source, limits string) *member {
 		CheckFrontends:    func(_, _ *epoch.Document) ([]string, bool) { return nil, false },
 		HasFrontendLimits: func() bool { return false },
 		CheckKeysFiles:    func(*config.Config, []policy.Limit) ([]string, error) { return nil, nil },
-		Peers:             func() []gossip.Member { return nil },
 		ClockSkew:         func() time.Duration { return 0 },
 	})
 	m.reloader = NewReloader(ReloadDeps{

@@ -28,7 +28,7 @@ func (d *Manager) commandAuthor(r *api.ChangeRequest) *epoch.Author {
 // rollbackOf says how to undo any change by a source.
 func rollbackOf(source epoch.Source) api.Remedy {
 	if source.IsProgram() {
-		return api.Remedy{Advice: "deploy the previous release of the " + string(source)}
+		return api.Remedy{Advice: "deploy the previous version of the " + string(source)}
 	}
 	return api.Remedy{Command: "subak apply -f PREVIOUS_FILE --revert"}
 }

@@ -61,14 +61,11 @@ func (d *Manager) applyLimit(t loop.Turn, l *api.LimitChange, ch core.Change) (a
 
 // setLimit gives a limit new values. They replace any pins of the same values, even if they are not pinned themselves.
 func (d *Manager) setLimit(t loop.Turn, l *api.LimitChange, ch core.Change) (api.Change, error) {
-	if err := checkPinsAreKnown(t); l.Pin && err != nil {
-		return api.Change{}, err
-	}
 	present := t.Core.Unpinned()
 	if present.Sizes == nil { // each node still uses those of its own file
 		present = present.WithSizes(d.deps.Config.Sizes())
 	}
-	if len(present.Notes.Sources) == 0 && !d.deps.Source.IsProgram() { // an override without sources counts as an older release's
+	if len(present.Notes.Sources) == 0 && !d.deps.Source.IsProgram() { // without sources, nobody would know which values came before the override
 		present = present.WithSource(d.deps.Source, newLoadedFile(d.deps.Source, d.deps.Config).doc)
 	}
 	next, warnings, err := config.WithLimit(present, l.Name, l.Amounts)

@@ -55,20 +55,22 @@ func TestAChangeNamesThePinsThatItLeaves(t *testing.T) {
 	wantLines(t, "a reload with another unit", m.reloader.Status(m.turn()).Problems, "reload it again after this: subak limit api --unpin")
 }
 
-func TestPinsAreOfferedOnlyIfAllMembersCanReadThem(t *testing.T) {
-	for third, known := range map[epoch.Source]bool{epoch.Operators: true, older: false} {
-		c := started(t, "api=100", epoch.Operators, epoch.Operators, third)
-		m := c.members[0]
-		m.change(apply("api=50"))
-		if undo := History(m.turn())[0].Undo[0]; strings.HasSuffix(undo, "--pin") != known {
-			t.Errorf("pins are known: %v; the undo of a file is %q", known, undo)
-		}
-		m.change(setLimit("api", "20/s"))
-		if undo := History(m.turn())[0].Undo[0]; undo != "subak limit api 50/s" {
-			t.Errorf("the undo of an override is %q", undo)
-		}
-		if _, err := m.try(pin("api", "5/s")); (err == nil) != known || err != nil && !strings.Contains(err.Error(), "runs on n02; ") {
-			t.Errorf("pins are known: %v; got %v", known, err)
+func TestTheUndoOfAFilePinsItsValueAndThatOfAnOverrideDoesNot(t *testing.T) {
+	m := started(t, "api=100", epoch.Operators).members[0]
+	m.change(apply("api=50"))
+	m.change(setLimit("api", "20/s"))
+	history := History(m.turn())
+	if got, want := slices.Concat(history[0].Undo, history[1].Undo), []string{"subak limit api 50/s", "subak limit api 100/s --pin"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestEachRowAnnouncesThatItsNodeReadsPins(t *testing.T) {
+	c := started(t, "api=100", epoch.Operators, epoch.Operators)
+	core := c.members[0].turn().Core
+	for i, m := range core.Epoch().Roster {
+		if _, flags := parseSourceField(core.Ledger().PeerRow(m.ID)); i != core.Position() && flags&1 == 0 {
+			t.Errorf("the flags are %b", flags)
 		}
 	}
 }
@@ -102,7 +104,7 @@ func TestTheHistorySaysWhoMadeAChangeAndHowToUndoIt(t *testing.T) {
 	for _, past := range History(m.turn()) {
 		got = append(got, past.By+": "+past.Undo[0])
 	}
-	wantLines(t, "history", got, "subak forget: start the node", "reload of the program shop: deploy the previous release", "subak apply: subak apply -f PREVIOUS_FILE")
+	wantLines(t, "history", got, "subak forget: start the node", "reload of the program shop: deploy the previous version", "subak apply: subak apply -f PREVIOUS_FILE")
 }
 
 func TestApplyKeepsTheLimitsOfTheProgramsThatAMemberMayBeRunning(t *testing.T) {
@@ -115,7 +117,7 @@ func TestApplyKeepsTheLimitsOfTheProgramsThatAMemberMayBeRunning(t *testing.T) {
 		"both run":              {blog, 0, "api=50 own=1 theirs=2", []string{"kept, because the program blog declares it: budget theirs", "shop declares it: budget own"}},
 		"one has gone":          {epoch.Operators, 0, "api=50 own=1", []string{"removed, because no member runs the program blog: budget theirs", "kept"}},
 		"at the only replica":   {epoch.Operators, 1, "api=50 own=1", []string{"removed", "kept"}},
-		"a member does not say": {older, 0, "api=50 own=1 theirs=2", []string{"kept", "kept"}},
+		"a member does not say": {unannounced, 0, "api=50 own=1 theirs=2", []string{"kept", "kept"}},
 	} {
 		c := started(t, "api=100", epoch.Operators, shop, blog)
 		c.members[1].reload("api=100 own=1")

@@ -9,15 +9,11 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Each node announces in its gossip rows what its release can read and, once the cluster has recorded a program,
-// what it runs. The extension field ledger.TagSource has an optional [announcement], followed by one byte of flags.
-// v0.8.0 sends no flags, and ignores a field that has nothing else.
+// Once the cluster has recorded a program, each node announces in its gossip rows what it runs. The extension field
+// ledger.TagSource has an optional [announcement], followed by one byte of flags.
 
-// The flags.
-const (
-	readsPins = 1 << iota // the release reads epochs with pins
-	notNew                // see [newFor]; v0.8.0 removes limits at once, and so always counts as new
-)
+// notNew is a flag; see [newFor]. The lowest bit is protocol.ReadsPins, which is never read.
+const notNew = 1 << 1
 
 // announcement has the digests of a node's source and, for a program, of the limits in its code. On the wire it is
 // two big-endian 32-bit integers, and a receiver ignores further bytes.
@@ -60,20 +56,6 @@ func peerAnnouncements(t loop.Turn) (all []announcement, complete bool) {
 		all = append(all, a)
 	}
 	return all, complete
-}
-
-// membersWithoutPins returns the members whose last row came from a release that cannot read pins.
-func membersWithoutPins(t loop.Turn) (names []string) {
-	for i, m := range t.Core.Epoch().Roster {
-		row := t.Core.Ledger().PeerRow(m.ID)
-		if i == t.Core.Position() || row == nil {
-			continue
-		}
-		if _, flags := parseSourceField(row); flags&readsPins == 0 {
-			names = append(names, t.Core.NodeName(m.ID))
-		}
-	}
-	return names
 }
 
 // replicas describes the other members that run this node's program, by their last rows.

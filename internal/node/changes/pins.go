@@ -1,7 +1,6 @@
 package changes
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,16 +11,6 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
-
-// checkPinsAreKnown rejects a pin that a member could not read. That member would keep its part of the old limit.
-func checkPinsAreKnown(t loop.Turn) error {
-	if older := membersWithoutPins(t); len(older) > 0 {
-		return fmt.Errorf("%w to the version that runs on %s", errPinsUnknown, strings.Join(api.Abbreviate(older, 5), ", "))
-	}
-	return nil
-}
-
-var errPinsUnknown = errors.New("pins are unknown")
 
 // describeKeptPins says which values of a change are not put in force.
 func describeKeptPins(present, requested *epoch.Document) (lines []string) {

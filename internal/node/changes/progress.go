@@ -108,11 +108,7 @@ func (d *Manager) nodesOf(t loop.Turn, p *change.Progress) (nodes []api.ChangeNo
 	// The nodes in dead were declared dead, but their capacity leases have yet to expire. Those in
 	// late have acknowledged the change, but wait for other nodes.
 	var dead, late []string
-	older := membersWithoutPins(t)
 	for _, x := range p.Nodes {
-		if slices.Contains(older, x.Node) {
-			x.Why += x.IfOlder
-		}
 		age := -1.0
 		if x.Heard >= 0 {
 			age = status.Millis(x.Heard)

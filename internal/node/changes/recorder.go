@@ -23,7 +23,7 @@ func (r *recorder) observe(present, file *epoch.Document) {
 		return
 	}
 	if r.seen == nil && len(present.Notes.Sources) == 0 && !r.source.IsProgram() {
-		r.seen = &epoch.Document{} // the overrides are from v0.7.0, which does not record what was waiting
+		r.seen = &epoch.Document{} // an epoch without sources does not say what was waiting for its overrides
 	}
 	if r.seen != nil {
 		known := r.seen.Overrides()

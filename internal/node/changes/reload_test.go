@@ -158,7 +158,7 @@ func TestAnOverrideOutlastsOnlyTheValuesThatWereWaitingForIt(t *testing.T) {
 // v0.7.0 records no sources, and does not record which values were waiting.
 func TestAStartingNodeTakesItsFileForEarlierOnlyThanAnOverrideOfV070(t *testing.T) {
 	for _, ofV070 := range []bool{false, true} {
-		c := started(t, "api=100", older)
+		c := started(t, "api=100", unannounced)
 		m := c.members[0]
 		m.change(setLimit("api", "20/s"))
 		if ofV070 {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/base/protocol"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/change"
@@ -28,7 +29,7 @@ type RolloutDeps struct {
 // Rollout makes the changes that follow from starting a node. Every node completes the cluster's notes (see
 // recorder.go). A program that embeds the node also deploys its limits. What its code adds is applied by the first
 // replica that has it. What it changes or removes is applied once all of its replicas have the same code. So no
-// replica needs to know which of two releases is newer, and a rollback is just another rollout. Removals may wait
+// replica needs to know which of two builds is newer, and a rollback is just another rollout. Removals may wait
 // longer (see removals.go).
 //
 // Its methods must be called on the main loop. They do nothing on a nil Rollout.
@@ -196,9 +197,9 @@ func (r *Rollout) Announce(c *core.Core) {
 			dst = own.append(dst)
 		}
 		if r.removals.isNew(now) {
-			return append(dst, readsPins)
+			return append(dst, protocol.ReadsPins)
 		}
-		return append(dst, readsPins|notNew)
+		return append(dst, protocol.ReadsPins|notNew)
 	})
 }
 

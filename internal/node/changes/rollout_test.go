@@ -56,7 +56,7 @@ func TestARolloutWaitsForEveryMemberThatMayStillDeclareALimit(t *testing.T) {
 	}{
 		"another program":            {func(*cluster) {}, "api=50"},
 		"it is down":                 {func(c *cluster) { c.Crash(c.Hosts[2]) }, "api=100"},
-		"it announces nothing":       {func(c *cluster) { c.start(2, older, "api=100") }, "api=100"},
+		"it announces nothing":       {func(c *cluster) { c.start(2, unannounced, "api=100") }, "api=100"},
 		"it cannot adopt an epoch":   {func(c *cluster) { c.Hosts[2].DiskFull = true; c.members[0].change(setLimit("api", "90/s")) }, "api=90"},
 		"its source is not recorded": {func(c *cluster) { c.start(2, epoch.Program("new"), "api=100").makeNoChanges() }, "api=100"},
 	} {
@@ -208,7 +208,7 @@ func TestTheOtherReplicasAreJudgedByTheirLastRows(t *testing.T) {
 		"new":                     {same, 0, false, replicas{anyNew: true}},
 		"new, unstated, and down": {unstated, 0, true, replicas{}},
 	} {
-		c := started(t, "api=100", older)
+		c := started(t, "api=100", unannounced)
 		announce := func(node int, code uint32, flags byte) {
 			c.Hosts[node].Core.Attach(ledger.TagSource, func(_ int64, dst []byte) []byte { return append(announcement{own.source, code}.append(dst), flags) })
 		}

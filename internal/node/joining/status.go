@@ -54,7 +54,7 @@ func (l *Manager) Alarms(now int64) (list []api.Alarm) {
 	if s.Rivals != nil {
 		list = append(list, api.NewAlarm(api.AlarmSplit, fault.New(
 			"a second cluster has this name and key, and a limit of its own: %s. The two merge by themselves, unless the one that wins does not list the other's nodes, "+
-				"neither has a majority, or an older release runs there; fix, if this lasts: save a snapshot of the wrong nodes, and restart them with new data directories. "+
+				"or neither has a majority; fix, if this lasts: save a snapshot of the wrong nodes, and restart them with new data directories. "+
 				"If they must be a separate cluster, make that a first start, with their own cluster.name and gossip key", status.Names(s.Rivals))))
 	}
 	if s.Regroups > 0 && now-s.RegroupedAt < regroupedFor && l.witness == nil {
@@ -87,7 +87,7 @@ func (l *Manager) regroupReason(now int64) string {
 	case s.Err != nil:
 		return "a new lineage cannot begin: " + s.Err.Error()
 	case s.Obstacle.Kind == lineage.Incompatible:
-		return begin + "once all have this release and the same membership.without_majority; these do not: " + names
+		return begin + "once all have the same membership.without_majority; these do not: " + names
 	case s.Obstacle.Kind == lineage.Absent:
 		return begin + "once all listed nodes run; start these: " + names
 	case s.Obstacle.Kind == lineage.Outnumbered:

@@ -34,7 +34,7 @@ type header struct {
 	Format int `json:"format"`
 	// Empty if a standalone ratelimit replica wrote the file, so that any cluster may adopt it.
 	Cluster string `json:"cluster"`
-	ID      uint64 `json:"id,omitempty,string"` // see durable.Extent; v0.3.0 writes none
+	ID      uint64 `json:"id,omitempty,string"` // see durable.Extent; may be absent
 }
 
 type file struct {

@@ -76,7 +76,7 @@ func TestAFloodIsSummedByClassAndNodeIncludingNodesThatRefuseNothing(t *testing.
 		c.want([]any{len(shop.Nodes), shop.Nodes[0].Name, shop.Nodes[0].Rates, shop.Nodes[1].Name, shop.Nodes[1].Rates}, "[2 b {70 901} c {30 0}]")
 		c.want([]any{got.List[1].Title, got.List[1].Limit}, "[small.example 5]")
 
-		c.locked(func() { c.older = "c" })
+		c.locked(func() { c.noRPC = "c" })
 		time.Sleep(10 * time.Second) // the open streams expire
 		got = c.floods(a)
 		c.want([]any{got.Nodes, got.Missing, got.List[0].Admitted}, "[2 [c] 70]")

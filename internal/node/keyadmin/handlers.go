@@ -303,10 +303,6 @@ func (mgr *Manager) Change(ctx context.Context, action api.KeyAction, r api.KeyR
 	default:
 		done, err = mgr.write(ctx, rec)
 	}
-	if done.Changed && s.caller.Rule != nil && action != api.KeyReset {
-		done.Ignoring = slices.DeleteFunc(withoutRateLimit(mgr.queryPeers(ctx)), func(node string) bool { return slices.Contains(done.Missing, node) })
-		done.Nodes -= len(done.Ignoring)
-	}
 	if err == nil {
 		done.Key = mgr.describeKey(ctx, s.counted(), r.Plan)
 		done.Replaced = replaced

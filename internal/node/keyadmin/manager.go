@@ -228,12 +228,8 @@ func (mgr *Manager) exchange(ctx context.Context) {
 			mgr.traffic.sample(mgr.deps.Limits())
 			mgr.sampleFloods(time.Now())
 		case in := <-mgr.inbox:
-			switch {
-			case len(in.packet) > 0 && in.packet[0] >= overrides.Kinds:
-				mgr.receiveTop(in.from, in.packet)
 			// A node outside the membership roster may fetch records, but not supply any.
-			case overrides.CarriesState(in.packet) && !mgr.inRoster(in.from):
-			default:
+			if !overrides.CarriesState(in.packet) || mgr.inRoster(in.from) {
 				mgr.withLock(func() { mgr.node.Receive(mgr.now(), in.from, in.packet) })
 			}
 		}

@@ -53,7 +53,7 @@ type cluster struct {
 	mu    sync.Mutex
 	nodes map[string]*node
 	cut   string       // the name of a disconnected node
-	older string       // the name of a node that uses the datagram protocol of v0.3.0
+	noRPC string       // the name of a node that exchanges datagrams, but accepts no streams
 	sent  bytes.Buffer // all bytes that the managers have sent
 }
 
@@ -79,10 +79,10 @@ type streams struct {
 func (s streams) OnStream(serve func(string, io.ReadWriteCloser)) { s.node.serve = serve }
 
 func (s streams) OpenStream(_ context.Context, name string) (io.ReadWriteCloser, error) {
-	var older bool
-	s.locked(func() { older = s.older == name || s.older == s.name })
-	if older {
-		return nil, errors.ErrUnsupported
+	var refused bool
+	s.locked(func() { refused = s.noRPC == name })
+	if refused {
+		return nil, errors.New("connection refused")
 	}
 	to := s.reach(s.name, name)
 	if to == nil {
@@ -470,14 +470,7 @@ func TestBadRequestsChangeNothingAndDoNotRepeatTheKey(t *testing.T) {
 }
 
 func TestTheMostRefusedKeysAreSummedOverAllNodes(t *testing.T) {
-	for _, older := range []string{"", "a", "b"} {
-		t.Run("older release at "+older, func(t *testing.T) { sumMostRefused(t, older) })
-	}
-}
-
-func sumMostRefused(t *testing.T, older string) {
 	inCluster(t, nil, func(c *cluster, a, b *node) {
-		c.locked(func() { c.older = older })
 		b.call("api", "sk-secret-loud", "", 25)
 		for _, n := range c.nodes {
 			n.call("api", "sk-secret-spread", "", 15)
@@ -507,11 +500,9 @@ func sumMostRefused(t *testing.T, older string) {
 	})
 }
 
-func TestResponseIdentifiesAReleaseThatIgnoresRateLimitOverrides(t *testing.T) {
+func TestTheMostRefusedKeysBeginWithTheAnnouncementOfOverridesForRateLimit(t *testing.T) {
 	inCluster(t, nil, func(c *cluster, a, _ *node) {
-		responses := a.queryPeers(context.Background())
-		responses["released"] = []part{{Parts: 1}}
-		c.want(fmt.Sprint(len(responses), withoutRateLimit(responses)), "3 [released]")
+		c.want(a.queryPeers(context.Background())["b"], []part{{Parts: 1, Refusals: 1}})
 	})
 }
 

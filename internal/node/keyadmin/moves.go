@@ -10,8 +10,7 @@ import (
 
 // An override that was created under a former hash secret is moved to its key's current hash as
 // soon as a request or an operator supplies the key. After that, the fingerprints in subak top and
-// the access log refer to the override, nodes of v0.3.0 apply it, and it does not depend on the
-// former secret.
+// the access log refer to the override, and it does not depend on the former secret.
 
 // movesMax is the capacity of the queue of moves. If the queue is full, the key's next request
 // schedules the move again.
@@ -58,7 +57,7 @@ func (mgr *Manager) moveLoop(ctx context.Context) {
 }
 
 // move copies overrides to their current hashes. It removes the old records only after the peers
-// have confirmed the copies, because nodes of v0.5.0 or older accept a removal that overtakes its copy.
+// have confirmed the copies, so that no removal overtakes its copy.
 func (mgr *Manager) move(ctx context.Context, moves ...move) {
 	if !mgr.inRoster(mgr.deps.Name) { // members ignore records from a node outside the roster
 		return

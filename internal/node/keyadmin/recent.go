@@ -1,7 +1,6 @@
 package keyadmin
 
 import (
-	"context"
 	"time"
 
 	"github.com/subak-io/subak/internal/keylimit"
@@ -90,14 +89,4 @@ func (l LimitFacts) OfKey(hash uint64, span time.Duration) KeyFacts {
 		}
 	}
 	return k
-}
-
-// TrafficAt asks one node for the requests of each key limit, in intervals of step, newest first.
-func (mgr *Manager) TrafficAt(ctx context.Context, node string) (recent map[string][]api.Decisions, step time.Duration, err error) {
-	traffic, err := mgr.traffic.query.Ask(ctx, node, struct{}{})
-	recent = map[string][]api.Decisions{}
-	for name, l := range traffic {
-		recent[name] = l.Recent
-	}
-	return recent, trafficStep, err
 }

@@ -44,11 +44,11 @@ func shortfallOf(v *monthEvidence, now time.Time) (s shortfall) {
 			s.times, s.reasons = append(s.times, times), append(s.reasons, reason)
 		}
 	}
-	add(len(v.silent) > 0, soFar, "no answer from "+strings.Join(v.silent, ", ")+" (unreachable, starting, or of an older release)")
+	add(len(v.silent) > 0, soFar, "no answer from "+strings.Join(v.silent, ", ")+" (unreachable or starting)")
 	add(!v.unreportedSince.IsZero() && v.unreportedSince.Before(end), v.within(v.unreportedSince, now), "a node cannot reach the owner of a key that it has admitted")
 	add(v.open, v.within(end.Add(-settleAfter), end), "by some node's clock the month ended less than a minute ago, and its counts are not final")
 	add(ended >= settleAfter && !v.wasKept(), soFar, "the cluster has kept no counts of that month")
-	add(v.flags&replication.MonthOlderNode != 0, soFar, "a node of an older release discarded its counts when the month ended")
+	add(v.flags&replication.MonthOlderNode != 0, soFar, "a node that kept no monthly totals discarded its counts when the month ended")
 	add(v.flags&replication.MonthTableFull != 0, soFar, "counts were dropped because node.key_table was full")
 	add(v.flags&replication.MonthMoved != 0, soFar, "the calendar was changed during the month, or a node's clock was wrong by over a week")
 	add(v.flags&replication.MonthLostCorrection != 0, soFar, "a cost above its estimate may have been lost after a pause or a partition")

@@ -66,7 +66,7 @@ func TestUsedCanExceedALoweredAmount(t *testing.T) {
 
 func TestTrafficIsSummedOverTheNodesThatAnswer(t *testing.T) {
 	inCluster(t, nil, func(c *cluster, a, b *node) {
-		c.locked(func() { c.older = "c" })
+		c.locked(func() { c.noRPC = "c" })
 		time.Sleep(trafficStep / 2)
 		entryOf(a.limits, "api").Counts[keylimit.Admitted].Add(3)
 		entryOf(b.limits, "api").Counts[keylimit.Admitted].Add(4)

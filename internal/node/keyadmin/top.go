@@ -13,7 +13,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/subak-io/subak/internal/base/decode"
-	"github.com/subak-io/subak/internal/cluster/peer"
+	"github.com/subak-io/subak/internal/base/protocol"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 	"github.com/subak-io/subak/internal/model/api"
@@ -26,84 +26,46 @@ import (
 // is a sequence of parts, each encoded as a msgpack bin.
 const topMethod = "keys.top"
 
-// v0.3.0 exchanges the most refused keys in datagrams instead of the RPC, one datagram for each
-// part of the response. Each datagram starts with one of these bytes, followed by msgpack. The
-// values are above the packet kinds of package overrides, which shares the channel.
 const (
-	kindTopRequest  = 64 // followed by a request number
-	kindTopResponse = 65 // followed by a part and its keys
-)
-
-const (
-	// keysInPart is the number of keys that fit in a packet, even with the longest addresses.
+	// keysInPart is the most keys that a receiver decodes of one part.
 	keysInPart = 15
 	maxParts   = policy.MaxLimits * (api.RefusedKeysMax/keysInPart + 1)
 	// topTimeout is how long a query waits for the peers' responses.
 	topTimeout = 1500 * time.Millisecond
-	// A request to a peer of v0.3.0 is sent up to topAttempts times, topRetryInterval apart. That
-	// interval exceeds most round trips.
-	topAttempts      = 2
-	topRetryInterval = 400 * time.Millisecond
 	// topCacheTTL is how long the responses are cached, which bounds the traffic regardless of the
 	// number of viewers.
 	topCacheTTL = time.Second
 )
 
-// part is one packet of a node's response. It lists refused keys of one limit.
+// part is one piece of a node's response. It lists refused keys of one limit.
 type part struct {
 	_msgpack     struct{} `msgpack:",as_array"` //nolint:unused // msgpack reads the tag
-	Number       uint64
+	Number       uint64   // always 0
 	Index, Parts uint16
 	Scope        uint32 // identifies the limit
 	Refusals     int64  // the total over all keys; set only in the limit's first part
 	keys         []RefusedKey
 }
 
-// coversRateLimit returns a special part for this node's response, which announces that the node
-// applies overrides to ratelimit rules. Version 0.3.0 confirms such overrides but ignores them, and
-// does not send this part. It also ignores the part on receipt, since the part's Scope matches no
-// limit.
-func coversRateLimit() part { return part{Refusals: 1} }
-
-// withoutRateLimit returns the sorted names of the nodes whose responses lack the coversRateLimit
-// marker.
-func withoutRateLimit(responses map[string][]part) (nodes []string) {
-	for node, parts := range responses {
-		if !slices.ContainsFunc(parts, func(p part) bool { return p.Scope == 0 && p.Refusals == coversRateLimit().Refusals }) {
-			nodes = append(nodes, node)
-		}
-	}
-	slices.Sort(nodes)
-	return nodes
-}
-
 // topQuery collects and caches the peers' most refused keys.
 type topQuery struct {
-	call      peer.Fallback
 	running   chan struct{} // a semaphore, held during a query; guards the two fields below
 	at        time.Time
 	responses map[string][]part // by node
 }
 
-// initTopQuery registers the RPC handler, and sets up the datagram fallback for v0.3.0.
+// initTopQuery registers the RPC handler.
 func (mgr *Manager) initTopQuery() {
 	mgr.topQuery.running = make(chan struct{}, 1)
-	mgr.topQuery.call = peer.Fallback{Method: topMethod, Numbering: peer.NumberPerAttempt, Send: func(to string, number uint64, _ []byte) {
-		request, _ := msgpack.Marshal(number) // encoding a number cannot fail
-		mgr.deps.Send(to, append([]byte{kindTopRequest}, request...))
-	}}
-	mgr.deps.RPC.Handle(topMethod, func(context.Context, string, []byte) (response []byte, _ error) {
-		for _, encoded := range mgr.encodedParts(0) {
-			response = append(response, asBin(encoded)...)
-		}
-		return response, nil
+	mgr.deps.RPC.Handle(topMethod, func(context.Context, string, []byte) ([]byte, error) {
+		return encodeResponse(mgr.parts(mgr.catalog())), nil
 	})
 }
 
-// parts returns this node's most refused keys, split into packet-sized parts. There is at least one
-// part, even if nothing was refused.
+// parts returns this node's most refused keys, split into parts. The first part belongs to no limit,
+// so that the response is not empty even if nothing was refused.
 func (mgr *Manager) parts(limits *catalog) (parts []part) {
-	parts = append(parts, coversRateLimit())
+	parts = append(parts, part{Refusals: protocol.CoversRateLimit})
 	for _, name := range mgr.Limits() {
 		e := limits.entry(name)
 		if e == nil {
@@ -117,11 +79,9 @@ func (mgr *Manager) parts(limits *catalog) (parts []part) {
 	return parts[:min(len(parts), maxParts)]
 }
 
-// encodedParts encodes this node's response to the request with the given number.
-func (mgr *Manager) encodedParts(number uint64) (encoded [][]byte) {
-	parts := mgr.parts(mgr.catalog())
+// encodeResponse returns a response of topMethod.
+func encodeResponse(parts []part) (response []byte) {
 	for i, p := range parts {
-		p.Number = number
 		p.Index = uint16(i)
 		p.Parts = uint16(len(parts))
 		var out bytes.Buffer
@@ -130,14 +90,10 @@ func (mgr *Manager) encodedParts(number uint64) (encoded [][]byte) {
 		for _, k := range p.keys {
 			_ = enc.EncodeMulti(k.Hash, k.Refusals, k.Address)
 		}
-		encoded = append(encoded, out.Bytes())
+		bin, _ := msgpack.Marshal(out.Bytes()) // encoding bytes cannot fail
+		response = append(response, bin...)
 	}
-	return encoded
-}
-
-func asBin(encoded []byte) []byte {
-	bin, _ := msgpack.Marshal(encoded) // encoding bytes cannot fail
-	return bin
+	return response
 }
 
 func decodePart(encoded []byte) (p part, ok bool) {
@@ -167,24 +123,6 @@ func decodeResponse(response []byte) (parts []part) {
 	return parts
 }
 
-// receiveTop handles a request or response datagram in the format of v0.3.0.
-func (mgr *Manager) receiveTop(from string, packet []byte) {
-	switch kind, body := packet[0], packet[1:]; kind {
-	case kindTopRequest:
-		var number uint64
-		if decode.Msgpack(body, &number) != nil {
-			return
-		}
-		for _, encoded := range mgr.encodedParts(number) {
-			mgr.deps.Send(from, append([]byte{kindTopResponse}, encoded...))
-		}
-	case kindTopResponse:
-		if p, ok := decodePart(body); ok {
-			mgr.topQuery.call.Deliver(from, peer.Fragment{Number: p.Number, Index: int(p.Index), Count: int(p.Parts), Data: asBin(body)})
-		}
-	}
-}
-
 // queryPeers returns the responses of the live peers, from the cache if it is fresh.
 func (mgr *Manager) queryPeers(ctx context.Context) map[string][]part {
 	c := &mgr.topQuery
@@ -193,14 +131,15 @@ func (mgr *Manager) queryPeers(ctx context.Context) map[string][]part {
 	if time.Since(c.at) < topCacheTTL {
 		return c.responses
 	}
-	ctx = context.WithoutCancel(ctx) // the result is shared, so one caller's cancellation must not truncate it
+	// The result is shared, so one caller's cancellation must not truncate it.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), topTimeout)
+	defer cancel()
 	peers := mgr.deps.Peers()
 	responses := make([][]part, len(peers))
 	var calls sync.WaitGroup
 	for i, name := range peers {
 		calls.Go(func() {
-			timing := peer.Timing{Timeout: topTimeout, Attempts: topAttempts, Interval: topRetryInterval}
-			if response, err := c.call.Call(ctx, mgr.deps.RPC, name, nil, timing); err == nil {
+			if response, err := mgr.deps.RPC.Call(ctx, name, topMethod, nil); err == nil {
 				responses[i] = decodeResponse(response)
 			}
 		})

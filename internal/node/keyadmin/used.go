@@ -34,7 +34,7 @@ func (mgr *Manager) ownUsed(requests []replication.Request) (used []int64, err e
 }
 
 // usedOf returns the usage for each inspected charge of one key. It falls back on the verdicts if
-// the owner cannot tell, because it is of an older release or there are several hash secrets.
+// the owner cannot tell, because there are several hash secrets.
 func (mgr *Manager) usedOf(ctx context.Context, s *subject, charges []keylimit.Charge) []int64 {
 	used, requests := make([]int64, len(charges)), make([]replication.Request, len(charges))
 	for i, c := range charges {

@@ -15,9 +15,9 @@ import (
 // the counts. So a key for clearances is derived from a secret and a gossip key, and is dropped with that
 // gossip key.
 //
-// v0.5.0 derives its key from the secret alone. That unsalted key stands in for the gossip keys that
-// the cluster had when a later release first saw the secret, and is dropped as soon as one of them is.
-// Until the first rotation, all releases therefore accept each other's cookies.
+// Each secret also has an unsalted key, derived from the secret alone, which signs until the first rotation.
+// It stands in for the gossip keys that the cluster had when the secret was bound to them (see
+// bindSecretsLocked), and is dropped as soon as one of them is.
 
 // gossipKeyIDs names a set of gossip keys by short hashes. Nodes gossip it and save it.
 type gossipKeyIDs string
@@ -141,8 +141,8 @@ func (k *Keys) publishClearanceKeysLocked() {
 	k.clearance.current.Store(&keys)
 }
 
-// keepForClearances keeps a secret until its clearances have expired. It records them as counts, which
-// every release gossips and saves.
+// keepForClearances keeps a secret until its clearances have expired. It records them as counts, whose
+// expiry nodes gossip and save.
 func (k *Keys) keepForClearances(h *secretEntry) {
 	var needed int64
 	for source, key := range k.clearance.keys {

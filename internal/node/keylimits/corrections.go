@@ -18,8 +18,7 @@ import (
 )
 
 // correctionsFile exists while corrections of jobs' estimates have no result. They are no durable.Kind,
-// because they arise when this node cannot reach the peers that would keep a copy. A release that does not
-// know the file ignores it.
+// because they arise when this node cannot reach the peers that would keep a copy.
 const (
 	correctionsFile    = "corrections.json"
 	correctionsVersion = 1

@@ -21,7 +21,7 @@ import (
 //	count: ID(8) tag(4) used(8) ms left(8) level(1) strict(1)
 //
 // Corruption within a block's counts loses only that block. The clock of the final block is 1 if the
-// writer keeps monthly totals. Releases that do not, write the time there, and ignore it when reading.
+// counts include the monthly totals. With any other value they do not.
 const (
 	firstLine  = "subak key counts 1\n"
 	blockHead  = 4 + 4
@@ -55,7 +55,7 @@ func appendBlock(b []byte, wall time.Time, saved []replication.Saved) []byte {
 // appendEnd appends the final block.
 func appendEnd(b []byte) []byte { return appendBlock(b, time.UnixMilli(1), nil) }
 
-// hasTotals reports whether a file of the given size was written by a release that keeps monthly totals.
+// hasTotals reports whether a file of the given size includes the monthly totals.
 func hasTotals(file io.ReaderAt, size int64) bool {
 	want := appendEnd(nil)
 	got := make([]byte, len(want))

@@ -63,7 +63,7 @@ type Deps struct {
 // Setting is the node's current configuration and membership, as far as key limits depend on them.
 type Setting struct {
 	Limits []policy.Limit
-	// Outgoing has the old versions of the limits whose change is pending. See [InForce].
+	// Outgoing has the former versions of the limits whose change is pending. See [InForce].
 	Outgoing []policy.Limit
 	// Foreign names the limits of other programs. This node counts for them, but applies them to no request.
 	Foreign  []string

@@ -18,8 +18,7 @@ import (
 
 // markerFile stores the clean-stop marker (see [replication.Marker]): a line of JSON, followed by
 // all strict counts in the format of the counts file. The counts file itself is not enough, since
-// it omits short periods and may be older. A release without marker support treats this name as a
-// temporary file, and deletes it before it votes. So no marker survives a rollback.
+// it omits short periods and may be older.
 const markerFile = countsFile + ".vote"
 
 type markerHeader struct {

@@ -15,8 +15,7 @@ import (
 )
 
 const (
-	// partsFile stores the [replication.PartRecord]. A release that does not maintain the record treats this name
-	// as a temporary file, and deletes it. So no outdated record survives a rollback.
+	// partsFile stores the [replication.PartRecord].
 	partsFile    = countsFile + ".parts"
 	partsVersion = 1
 	// retrySaveEvery is the interval between attempts to save the record on a failing disk.

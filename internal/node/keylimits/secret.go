@@ -14,10 +14,10 @@ import (
 
 	"github.com/subak-io/subak/internal/base/clock"
 	"github.com/subak-io/subak/internal/base/decode"
+	"github.com/subak-io/subak/internal/base/protocol"
 	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/keylimit"
-	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
@@ -159,7 +159,7 @@ func (k *Keys) formerLocked() *keylimit.Former {
 }
 
 // secretsMessage is the message in which nodes exchange their hash secrets. Unknown fields are
-// ignored. v0.3.0 reads only the first four fields.
+// ignored. Low, High and Born are the current secret.
 type secretsMessage struct {
 	Low    uint64 `msgpack:"l"`
 	High   uint64 `msgpack:"h"`
@@ -168,7 +168,7 @@ type secretsMessage struct {
 	// Set lists all secrets: the current one again, followed by the former ones.
 	Set   []wireSecret `msgpack:"s,omitempty"`
 	Reply bool         `msgpack:"r,omitempty"`
-	// StripsTags is set by every release that can remove the tag from the ID of an object.
+	// StripsTags is [protocol.StripsTags]. It is never read.
 	StripsTags bool `msgpack:"t,omitempty"`
 }
 
@@ -193,23 +193,14 @@ func (m *secretsMessage) secret() secret {
 }
 
 func (m *secretsMessage) valid() bool {
-	return len(m.Set) <= keylimit.MaxSecrets && !slices.ContainsFunc(m.Set, func(t wireSecret) bool { return len(t.Value) != len(keylimit.Secret{}) })
+	if len(m.Set) == 0 || len(m.Set) > keylimit.MaxSecrets {
+		return false
+	}
+	return !slices.ContainsFunc(m.Set, func(t wireSecret) bool { return len(t.Value) != len(keylimit.Secret{}) })
 }
 
-// secrets returns the hash secrets in the message. A sender that runs v0.3.0 does not report
-// whether counts or overrides exist under its secret, so both are assumed to exist, unless the
-// secret is newly generated and not in use yet.
+// secrets returns the hash secrets in the message.
 func (m *secretsMessage) secrets(now int64) (list []secretEntry) {
-	if len(m.Set) == 0 {
-		h := secretEntry{secretUse: secretUse{secret: m.secret()}}
-		if h.settled() {
-			// Assume that counts exist for at least PersistentPeriod, because the table tracks the
-			// latest expiry only for counts with longer periods.
-			h.CountsUntil, h.UsedAt = now+count.PersistentPeriod.Milliseconds(), now
-			h.overridesUntil, h.opaqueUntil = now+peerStateTTL, now+peerStateTTL
-		}
-		return []secretEntry{h}
-	}
 	for _, t := range m.Set {
 		h := secretEntry{secretUse: secretUse{secret: secret{keylimit.Secret(t.Value), t.Born}, UsedAt: t.UsedAt, HasTags: t.HasTags, UnsaltedFor: t.UnsaltedFor}}
 		if t.CountsLeft > 0 {
@@ -223,10 +214,9 @@ func (m *secretsMessage) secrets(now int64) (list []secretEntry) {
 	return list
 }
 
-// lacks reports whether the message omits any of the given secrets. It is always false for a sender
-// of v0.3.0, which sends no list.
+// lacks reports whether the message omits any of the given secrets.
 func (m *secretsMessage) lacks(ours []secretEntry) bool {
-	return len(m.Set) > 0 && slices.ContainsFunc(ours, func(our secretEntry) bool {
+	return slices.ContainsFunc(ours, func(our secretEntry) bool {
 		return !slices.ContainsFunc(m.Set, func(t wireSecret) bool { return slices.Equal(t.Value, our.Value[:]) })
 	})
 }
@@ -237,7 +227,7 @@ func (k *Keys) secretsMessageLocked() *secretsMessage {
 	for _, h := range k.secrets.list {
 		n.Set = append(n.Set, wireSecret{h.Value[:], h.Born, max(0, h.CountsUntil-now), h.UsedAt, h.hasOverrides, h.HasTags, h.UnsaltedFor})
 	}
-	n.StripsTags = true
+	n.StripsTags = protocol.StripsTags
 	return n
 }
 
@@ -329,7 +319,6 @@ func (k *Keys) mergeSecretsMessage(from string, n *secretsMessage) (reply *secre
 			k.adoptRotationLocked(h)
 		}
 		k.secrets.recordMemberSecret(now, from, n.secret().Value)
-		k.recordReleaseLocked(from, n.StripsTags)
 		if !before.settled() {
 			r.receivedFrom[from] = true
 		}

@@ -14,11 +14,11 @@ import (
 
 // secretFile keeps the secrets in two state files inside cluster.data_dir:
 //
-//	keys/state.json          the current secret, as v0.3.0 reads it
+//	keys/state.json          the current secret
 //	keys/secrets/state.json  all secrets; it exists only if there have ever been several
 //
-// The second is written first, and has the current secret too. So neither a crash between the two, nor
-// v0.3.0 replacing the first, loses a secret.
+// The second is written first, and has the current secret too. So a crash between the two loses no
+// secret.
 type secretFile struct {
 	deps    Deps
 	stored  atomic.Bool
@@ -32,8 +32,7 @@ type secretFile struct {
 // currentSecretFile is the content of keys/state.json.
 type currentSecretFile struct {
 	secret
-	// Others is set if keys/secrets/state.json exists, so that its deletion is detected. v0.3.0
-	// ignores the field.
+	// Others is set if keys/secrets/state.json exists, so that its deletion is detected.
 	Others  bool `json:"others,omitempty"`
 	HasTags bool `json:"has_tags,omitempty"` // see secretUse
 

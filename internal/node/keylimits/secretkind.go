@@ -62,7 +62,7 @@ func (s secretsKind) Load() (durable.Loaded, error) {
 	for _, use := range saved {
 		h := secretEntry{secretUse: use}
 		// Keep a former secret for a while, because peers may still have overrides under it. A
-		// UsedAt of 0 means that the secret was current when the node crashed or was downgraded.
+		// UsedAt of 0 means that the secret was current when the node last saved it.
 		// Any saved count may then have been created under it.
 		until := time.Now().UnixMilli() + peerStateTTL
 		if use.Value != saved[0].Value {

@@ -14,16 +14,15 @@ import (
 // current secret. Former secrets are kept while counts, overrides or tags exist under them (see
 // keylimit.Former).
 //
-// The current secret is the one with the lowest Born, as in v0.3.0. That release does not support
-// former secrets, so the current secret should be the one whose state matters most. If it is not, a
-// node promotes the preferred secret by lowering its Born. All releases then switch to it, even
-// after a rollback. The preferred secret is:
+// The current secret is the one with the lowest Born. It should be the one whose state matters most,
+// because keys under a former secret cost a second lookup. If it is not, a node promotes the preferred
+// secret by lowering its Born, and all nodes then switch to it. The preferred secret is:
 //
 //   - a secret that has state and that a majority of the members uses, so that booting an old
 //     machine does not replace the secret of a live cluster;
 //   - or else any secret that has state, so that an empty node never replaces it.
 //
-// Nodes that support former secrets enforce the same limits whichever secret is current.
+// Nodes enforce the same limits whichever secret is current.
 
 // Times in this file are milliseconds of the node's own wall clock.
 const (
@@ -76,7 +75,7 @@ type secretUse struct {
 	// an ID for any time, so it is never cleared.
 	HasTags bool `json:"has_tags,omitempty"`
 	// UnsaltedFor names the gossip keys that the secret's unsalted key for clearances lasts as long as; see
-	// clearance.go. It is empty in what v0.5.0 sends and saves.
+	// clearance.go. It is empty until a node binds the secret to its gossip keys.
 	UnsaltedFor gossipKeyIDs `json:"unsalted_for,omitempty"`
 }
 
@@ -85,8 +84,7 @@ type secretEntry struct {
 	secretUse
 	hasOverrides   bool  // at this node
 	overridesUntil int64 // until this time, overrides under the secret may still arrive
-	// opaqueUntil is the time until which a node of v0.3.0 may be counting under this secret. Until
-	// then, any count in the table may belong to the secret.
+	// Until opaqueUntil, any count in the table may belong to the secret.
 	opaqueUntil int64
 }
 
@@ -169,7 +167,7 @@ func (s *secretSet) recordActivity(now int64, a activity) {
 	for i := range s.list {
 		h := &s.list[i]
 		isCurrentWithCounts := i == 0 && now < h.CountsUntil
-		mayOwnAnyCount := now < h.opaqueUntil // a node of v0.3.0 may be counting under it
+		mayOwnAnyCount := now < h.opaqueUntil
 		if a.tableUntil > now && (isCurrentWithCounts || mayOwnAnyCount) {
 			h.extend(a.tableUntil + countsSlack)
 		}

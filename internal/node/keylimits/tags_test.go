@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vmihailenco/msgpack/v5"
+
 	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/gateway/objects"
 )
@@ -74,24 +76,13 @@ func TestTagsOutlastARestartAMergeAndARestore(t *testing.T) {
 	})
 }
 
-func TestOptionalTagsWaitForMembersOfOlderReleases(t *testing.T) {
+func TestTheSecretsAnnounceThatTheNodeRemovesTags(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.add(Deps{Name: "a"})
-		expect := func(when string, want bool) {
-			if got := a.TagKeys().Load().AllStrip; got != want {
-				t.Errorf("%s, AllStrip is %v", when, got)
-			}
+		w.formGateways("a", a)
+		var fields map[string]any
+		if err := msgpack.Unmarshal(a.mergeSecretsMessage("b", &secretsMessage{}).bytes(), &fields); err != nil || fields["t"] != true {
+			t.Errorf("got %v, %v", fields, err)
 		}
-		w.formGateways("a b", a)
-		expect("with a silent member", false)
-		a.mergeSecretsMessage("b", &secretsMessage{})
-		expect("with an older member", false)
-		w.formGateways("a b", w.add(Deps{Name: "b"}))
-		expect("after its upgrade", true)
-		a.newFileID()
-		w.formGateways("a b c", a)
-		expect("with tags in use and a member down", true)
-		a.mergeSecretsMessage("c", &secretsMessage{})
-		expect("after a rollback", false)
 	})
 }

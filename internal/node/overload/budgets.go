@@ -66,15 +66,6 @@ func (b *Budgets) Collect(ctx context.Context, budget string) api.Overload {
 	return b.survey.Collect(ctx, Subject{Name: budget})
 }
 
-// At asks one node for the budgets that it refuses most, and for the first few of the named ones.
-func (b *Budgets) At(ctx context.Context, node string, names []string) ([]Report, error) {
-	var asked []Subject
-	for _, name := range names[:min(len(names), ownListed)] {
-		asked = append(asked, Subject{Name: name})
-	}
-	return b.survey.query.Ask(ctx, node, asked)
-}
-
 // countsLocked returns a budget's counters, which are valid until the next call.
 func (b *Budgets) countsLocked(budget *gate.Budget) []api.Decisions {
 	n := len(budget.Classes)

@@ -2,16 +2,15 @@
 //
 // Each node samples its own counters (counters.go, recorder.go), and makes a small report of them when
 // it is asked (report.go, keys.go, latest.go). The node that an operator asks collects the reports on demand
-// and caches them (collector.go), so nothing is sent while nobody looks. older.go stands in for the
-// reports of older releases. The table of what each limit has matched is collected likewise (matches.go,
-// match_pages.go). presence.go records which peers ran, for the chart.
+// and caches them (collector.go), so nothing is sent while nobody looks. The table of what each limit has
+// matched is collected likewise (matches.go, match_pages.go). presence.go records which peers ran, for
+// the chart.
 //
 // A Collector is safe for concurrent use.
 package refusals
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -26,7 +25,6 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/node/keyadmin"
-	"github.com/subak-io/subak/internal/node/overload"
 )
 
 const (
@@ -46,7 +44,6 @@ type Deps struct {
 
 	Frontends *frontend.Manager
 	Keys      *keyadmin.Manager
-	Budgets   *overload.Budgets
 	// Embedded is true if the node runs inside a program.
 	Embedded bool
 	// Now reads the limiters' clock.
@@ -167,7 +164,7 @@ func (c *Collector) collect(ctx context.Context, status *api.Status, focus overv
 	own := c.report(focus)
 	own.Node = c.deps.Name
 	peers := c.deps.Peers()
-	reports := askAll(peers, status, &c.silent, func(node string) (overview.Report, error) { return c.ask(ctx, node, status, focus) })
+	reports := askAll(peers, status, &c.silent, func(node string) (overview.Report, error) { return c.ask(ctx, node, focus) })
 	in := overview.Input{Reports: []overview.Report{own}}
 	for _, name := range nodesOf(peers, status) {
 		if r, ok := reports[name]; ok {
@@ -179,13 +176,8 @@ func (c *Collector) collect(ctx context.Context, status *api.Status, focus overv
 	return in
 }
 
-func (c *Collector) ask(ctx context.Context, node string, status *api.Status, focus overview.Subject) (overview.Report, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
+func (c *Collector) ask(ctx context.Context, node string, focus overview.Subject) (overview.Report, error) {
 	r, err := c.query.Ask(ctx, node, focus)
-	if errors.Is(err, peer.ErrUnsupported) {
-		r, err = c.olderReport(ctx, node, status, focus)
-	}
 	r.Node = node
 	return r, err
 }

@@ -197,21 +197,3 @@ func TestAKeysRefusalsAreDividedAmongTheClassesThatRefuse(t *testing.T) {
 		t.Errorf("got %+v, want %+v", cells, want)
 	}
 }
-
-func TestTheBudgetsOfAnOlderReleaseAreCountedLikeThoseOfThisOne(t *testing.T) {
-	classes := []api.ClassRates{{Name: "default", Rates: api.Rates{Admitted: 6, Refused: 4}}}
-	for _, tc := range []struct {
-		budget   api.Budget
-		requests api.Rates
-		cells    string
-	}{
-		{api.Budget{Name: "api", Unit: "/s"}, api.Rates{Admitted: 6, Refused: 4}, "api class 4 of 10"},
-		{api.Budget{Name: "api/banned", Unit: "/s", Blocked: true}, api.Rates{Admitted: 6, Refused: 4}, "api/banned blocked 4 of 10"},
-		{api.Budget{Name: "trial", Unit: "/s", Shadow: true}, api.Rates{Admitted: 10}, "trial class 4 of 10 in shadow"},
-		{api.Budget{Name: "egress", Unit: "B/s"}, api.Rates{}, "egress class 4 of 10B/s"},
-	} {
-		if cells, requests := olderBudget(&tc.budget, classes); describe(cells) != tc.cells || requests != tc.requests {
-			t.Errorf("got %q and %+v, want %q and %+v", describe(cells), requests, tc.cells, tc.requests)
-		}
-	}
-}

@@ -151,7 +151,6 @@ function outcome(done) {
   return [
     `In force at ${done.nodes} node${done.nodes === 1 ? '' : 's'}.`,
     done.missing && `Not yet confirmed by ${names(done.missing)}.`,
-    done.ignoring && `No effect at ${names(done.ignoring)}, because of an older release.`,
     done.replaced && `This ends the earlier override (${name(done.replaced)}).`,
     done.dropped && `No longer enforced or counted: ${names(done.dropped)}.`,
   ].filter(Boolean).join(' ');

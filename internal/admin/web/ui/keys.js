@@ -37,7 +37,7 @@ function draw(refused, traffic) {
   keyed(byId('keys'), limits, (l) => l.name, createLimit, updateLimit);
   key.offer(limits, refused.floods?.list ?? []);
   const silent = [...new Set([...refused.missing ?? [], ...traffic.missing ?? []])];
-  const missing = silent.length ? `No answer from ${names(silent)} (unreachable, or of an older release), so the figures are too low. ` : '';
+  const missing = silent.length ? `No answer from ${names(silent)}, so the figures are too low. ` : '';
   text(byId('keys-note'), `${missing}A key that may be a secret is shown by its fingerprint. Select a key for its details.`);
 }
 
