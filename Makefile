@@ -96,10 +96,11 @@ TOOLS = ./conditions ./faults/... ./hiddensteps ./steps ./testnames ./typecheck
 LINT_TAGS = $$(scripts/suite.sh --tags | grep -vx baseline | paste -sd , -)
 
 # Two pure packages may start goroutines: the workers of the explorer and of the scorecard share no ledger or cluster.
-lint: $(GOLANGCI) ## check formatting, vet, hidden steps, mixed conditions, import direction, clocks in pure packages and links in the docs
+lint: $(GOLANGCI) ## check formatting, vet, hidden steps, mixed conditions, import direction, names of releases, clocks in pure packages and links in the docs
 	@scripts/layers.sh
 	@scripts/lint-paths.sh
 	@scripts/citations.sh
+	@scripts/lint-releases.sh
 	@cd internal/tools && ../../scripts/check.sh lint-tools $(GO) test $(TOOLS)
 	@git ls-files '*.go' | $(HIDDEN_STEPS) || { echo "lint: FAILED, make fmt moves these statements"; exit 1; }
 	@git ls-files '*.go' | $(MIXED_CONDITIONS) || { echo "lint: FAILED, see How to write in CONTRIBUTING.md"; exit 1; }

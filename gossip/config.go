@@ -40,7 +40,7 @@ const (
 	maxSeeds        = 256
 
 	// maxDatagram is the UDP payload that fits IPv6's minimum MTU (RFC 8200, section 5), which is also
-	// that of many tunnels. Longer datagrams are still received, because older releases send them.
+	// that of many tunnels. Longer datagrams are still received.
 	maxDatagram = 1280 - 40 - 8
 	// memberlist packs messages into a datagram with a header, and with the length of each.
 	compoundHeader, compoundEntry = 2, 2

@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/coordinate"
+
+	"github.com/subak-io/subak/internal/base/protocol"
 )
 
 // delegate passes memberlist's callbacks and incoming datagrams to the components of a Gossip. Its
@@ -18,7 +20,7 @@ type delegate struct{ g *Gossip }
 
 // NodeMeta returns the metadata that memberlist announces with this node's name and address.
 func (d delegate) NodeMeta(limit int) []byte {
-	m := d.g.keys.announced.Load().appendTo(encodeMeta(d.g.Fingerprint()))
+	m := append(d.g.keys.announced.Load().appendTo(encodeMeta(d.g.Fingerprint())), protocol.Number)
 	return m[:min(limit, len(m))]
 }
 
@@ -43,7 +45,7 @@ func (d delegate) NotifyMsg(buf []byte) {
 	case kindReach:
 		g.reach.takeReach(&f)
 	default:
-		if len(f.packet) > MaxPacket { // no release publishes a longer row
+		if len(f.packet) > MaxPacket { // no node publishes a longer row
 			g.metrics.dropped.WithLabelValues(reasonOversize).Inc()
 			return
 		}
@@ -212,8 +214,9 @@ type receiver struct {
 // Inbox delivers packets from other nodes. It is never closed.
 func (r *receiver) Inbox() <-chan Message { return r.inbox }
 
-// Arrivals signals that the inbox has a message that should be read at once, or is filling up. It does not signal
-// the unchanged rows of PublishEach. A reader that empties the inbox periodically anyway can wait for this channel
+// Arrivals signals that the inbox has a message that should be read at once, or is filling up, or that a peer has been
+// refused as outdated. It does not signal the unchanged rows of PublishEach.
+// A reader that empties the inbox periodically anyway can wait for this channel
 // instead of the inbox, and is then not woken by each routine row of each peer.
 func (r *receiver) Arrivals() <-chan struct{} { return r.arrivals }
 
@@ -241,6 +244,9 @@ func (r *receiver) open(b []byte, limit int) (frame, bool) {
 		if f.kind != kindRelay && f.from != r.cfg.Name {
 			r.membership.refuse(f.from, nil, f.fingerprint, reasonFingerprint)
 		}
+	case f.kind != kindLeave && r.peers.isOutdated(f.from): // its refusal has been logged
+		r.metrics.dropped.WithLabelValues(RefusedOutdated).Inc()
+		return frame{}, false
 	case !related.carries(f.kind): // expected, because peers also relay rows to members that have no fingerprint yet
 		r.metrics.dropped.WithLabelValues(reasonProvisional).Inc()
 		return frame{}, false

@@ -39,15 +39,13 @@ const (
 	kindShift      = 28
 )
 
-// expressKind is the type of an express (low-latency) packet. Peers on an older release, whose
-// metadata lacks flagProves, are sent only expressData.
+// expressKind is the type of an express (low-latency) packet.
 type expressKind uint32
 
 const (
 	expressData      expressKind = iota
 	expressChallenge             // carries a random nonce
 	expressProof                 // returns the nonce of a challenge
-	// The following kinds are sent only to peers with flagRelays.
 	expressProbe
 	expressProbeReply
 	expressToRelay
@@ -120,13 +118,13 @@ func (e *express) OnExpress(receive func(from string, packet []byte)) {
 
 // SendExpress sends a packet of at most MaxPacket bytes in one datagram, at little more than the
 // cost of the system call. The packet may be lost. It returns false if nothing was sent: the peer
-// is not live, belongs to another lineage (cluster identity), or runs an older release.
+// is not live, is refused, or belongs to another lineage (cluster identity).
 //
 // If the peer stops responding directly but another peer can reach it, packets are relayed through
 // that peer. A packet of up to 1113 bytes fits an MTU of 1280, also when it is relayed.
 func (e *express) SendExpress(name string, packet []byte) bool {
 	t, ok := findTarget(*e.peers.targets.Load(), name)
-	return ok && metaHas(t.node.Meta, flagExpress) && e.fits(packet, MaxPacket) && e.sendData(t, packet)
+	return ok && e.fits(packet, MaxPacket) && e.sendData(t, packet)
 }
 
 func (e *express) sendDirect(t target, kind expressKind, packet []byte) bool {

@@ -78,7 +78,7 @@ type probeEvent struct {
 // startCheck starts probing for a working path to the peer, direct or through a relay, unless such
 // a check is already running. It never blocks.
 func (e *express) startCheck(t target) {
-	if t.route.check.Load() != nil || !t.relays() {
+	if t.route.check.Load() != nil {
 		return
 	}
 	c := &pathCheck{target: t, events: make(chan probeEvent, maxProbeEvents)}
@@ -143,7 +143,7 @@ func (e *express) runCheck(c *pathCheck) {
 			s.observe(e.now(), seen)
 		case <-round.C:
 			t, live := findTarget(*e.peers.targets.Load(), name)
-			if !live || !t.relays() || t.route != r {
+			if !live || t.route != r {
 				s.end()
 				break
 			}

@@ -90,16 +90,13 @@ func (e *express) sendVia(relay string, t target, kind expressKind, packet []byt
 		return e.sendDirect(t, kind, packet)
 	}
 	via, live := findTarget(*e.peers.targets.Load(), relay)
-	return live && via.relays() && e.sendWrapped(via, expressToRelay, t.id, kind, packet)
+	return live && e.sendWrapped(via, expressToRelay, t.id, kind, packet)
 }
 
 func (e *express) sendWrapped(to target, outer expressKind, id nodeID, inner expressKind, packet []byte) bool {
 	var buffer [relayHeader + MaxPacket]byte
 	return e.sendDirect(to, outer, append(append(binary.BigEndian.AppendUint64(buffer[:0], uint64(id)), byte(inner)), packet...))
 }
-
-// relays reports whether the peer's release supports relayed packets and probes.
-func (t target) relays() bool { return metaHas(t.node.Meta, flagRelays) }
 
 // acceptLocked handles a packet that came directly from a peer and has passed the replay checks.
 func (e *express) acceptLocked(from target, kind expressKind, packet []byte) (reason string) {
@@ -116,7 +113,7 @@ func (e *express) acceptLocked(from target, kind expressKind, packet []byte) (re
 	targets := *e.peers.targets.Load()
 	i := slices.IndexFunc(targets, func(t target) bool { return t.id == id })
 	switch {
-	case i < 0 || !targets[i].relays():
+	case i < 0:
 		return reasonUnknownPeer
 	case kind == expressFromRelay:
 		if inner == expressData {
@@ -159,7 +156,7 @@ func (e *express) relaysTo(name string) []string {
 	var candidates []candidate
 	direct, _ := e.peers.roundTrip(name, e.distance)
 	for _, t := range *e.peers.targets.Load() {
-		if t.name == name || !t.relays() || t.route.relay.Load() != nil {
+		if t.name == name || t.route.relay.Load() != nil {
 			continue
 		}
 		first, known := e.peers.roundTrip(t.name, e.distance)

@@ -195,39 +195,6 @@ func TestProbesEndWhenNothingIsSent(t *testing.T) {
 	})
 }
 
-// asReleased makes node n treat a peer as running release v0.3.0.
-func asReleased(n *node, name string) {
-	known, _ := n.peers.nodeOf(name)
-	released := copyNode(known)
-	released.Meta[metaBytes] &^= flagStreams | flagRelays
-	delegate{n.Gossip}.NotifyUpdate(released)
-}
-
-func TestAnOlderReleaseIsNeitherRelayNorTarget(t *testing.T) {
-	for _, older := range []int{1, 2} {
-		inMesh(t, 3, onLAN, func(t *testing.T, m *mesh) {
-			for i, n := range m.nodes {
-				if i != older {
-					asReleased(n, nameOf(older))
-				}
-				for _, to := range *n.peers.targets.Load() {
-					if i == older { // an older release starts no path check either
-						asReleased(n, to.name)
-					}
-				}
-			}
-			m.cut(bothWays(0, 1)...)
-			time.Sleep(3 * time.Second)
-			// A node would drop a relayed packet from or to an older release, so none may have been
-			// sent.
-			dropped := m.total(func(m *metrics) float64 { return counter(m.dropped.WithLabelValues(reasonUnknownPeer)) })
-			if m.relay() != "" || dropped != 0 || older == 1 && m.total(probesOf) != 0 {
-				t.Errorf("node %d is older: the relay is %q, with %v probes and %v dropped packets", older, m.relay(), m.total(probesOf), dropped)
-			}
-		})
-	}
-}
-
 func TestARecordedPacketIsRelayedOnlyOnce(t *testing.T) {
 	inMesh(t, 3, onLAN, func(t *testing.T, m *mesh) {
 		a, b, relay := m.nodes[0], m.nodes[1], m.nodes[2]

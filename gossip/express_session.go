@@ -16,8 +16,7 @@ import (
 //   - its session has returned a random challenge, which only a running process can do, and
 //   - its sequence number is recent, and has not been seen (the window of RFC 4303, section 3.4.3).
 //
-// No clocks are compared. A peer without flagProves cannot respond to a challenge, so its packets
-// get only the other two checks.
+// No clocks are compared.
 const (
 	// windowSize is the replay window: by how many sequence numbers a packet may be reordered. A
 	// sender uses one sequence for all its peers.
@@ -66,6 +65,9 @@ func (e *express) sessionLocked(id sessionID, name []byte) *session {
 		}
 		s = &session{name: string(name)}
 		e.sessions[id] = s
+		if e.peers.isOutdated(s.name) { // a new process, which may have been upgraded
+			e.peers.setShownOutdated(s.name, false)
+		}
 	}
 	if s == nil || s.name != string(name) {
 		return nil
@@ -90,7 +92,7 @@ func (e *express) admitLocked(s *session, kind expressKind, sequence uint64, pac
 		e.takeProofLocked(s, peer, packet)
 	case kind > expressFromRelay:
 		return reasonMalformed
-	case s.proven || !metaHas(peer.node.Meta, flagProves):
+	case s.proven:
 		return e.acceptLocked(peer, kind, packet)
 	default:
 		e.bufferLocked(s, peer, bufferedPacket{sequence, kind, slices.Clone(packet)})

@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	"net"
 	"net/netip"
-	"slices"
 	"testing"
 	"time"
 )
@@ -77,22 +76,6 @@ func TestExpressPacketsOfAnEarlierProcessOrOfAStrangerAreNotDelivered(t *testing
 	r.expect("first")
 	r.send(sealedBy(earlier, "old override"), lockedSeal(a, "last"))
 	r.expect("last")
-}
-
-func TestPacketsOfAReleaseWithoutProofsAreDeliveredOnce(t *testing.T) {
-	a, b := expressPair(t)
-	r, released := recordAt(t, b), expressNode(t, "released", "k", 1)
-	known, _ := b.peers.nodeOf(a.cfg.Name)
-	node := copyNode(known)
-	node.Name, node.Meta = "released", append(slices.Clone(node.Meta[:metaBytes]), flagGreets|flagExpress)
-	b.peers.joined(node, 1, time.Now())
-	first := sealedBy(released, "first")
-	r.send(first)
-	r.expect("first")
-	_, _ = rand.Read(released.express.salt[:]) // that release generates each salt entirely at random
-	released.express.number = packetsPerSalt
-	r.send(first, sealedBy(released, "next"))
-	r.expect("next")
 }
 
 func TestANewSaltOfAProvenSessionNeedsNoProof(t *testing.T) {

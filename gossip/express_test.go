@@ -121,7 +121,7 @@ func expressPair(t testing.TB) (a, b *Gossip) {
 	return a, b
 }
 
-func TestExpressPacketsPassTheInboxByAndSpareOlderReleases(t *testing.T) {
+func TestExpressPacketsPassTheInboxBy(t *testing.T) {
 	a, b := expressPair(t)
 	got := make(chan string, 1)
 	b.OnExpress(func(from string, packet []byte) { got <- from + " " + string(packet) })
@@ -130,13 +130,6 @@ func TestExpressPacketsPassTheInboxByAndSpareOlderReleases(t *testing.T) {
 	}
 	if a.SendExpress("nobody", nil) || a.SendExpress("b", make([]byte, MaxPacket+1)) {
 		t.Error("sent to an unknown peer, or too much")
-	}
-	known, _ := a.peers.nodeOf("b")
-	released := copyNode(known)
-	released.Name, released.Meta = "released", released.Meta[:metaBytes]
-	a.peers.joined(released, 1, time.Now())
-	if a.SendExpress("released", []byte("hello")) {
-		t.Error("sent to a release that cannot read it")
 	}
 }
 

@@ -3,6 +3,8 @@ package gossip
 import (
 	"encoding/binary"
 	"errors"
+
+	"github.com/subak-io/subak/internal/base/protocol"
 )
 
 // Every packet travels in a frame, because memberlist does not report to its delegate who sent a
@@ -107,27 +109,31 @@ func parseFrame(b []byte) (frame, error) {
 	return f, nil
 }
 
-// Node metadata, at most 512 bytes in memberlist: version(1) fingerprint(8) flags(1).
-// Older releases send no flags. Later versions keep these bytes and append to them.
+// Node metadata, at most 512 bytes in memberlist:
+//
+//	version(1) fingerprint(8) flags(1) secrets protocol(1)
+//
+// keyMeta describes the secrets. protocol is a [protocol.Number], and may be missing. A reader ignores further bytes.
 const (
 	metaVersion = 1
 	metaBytes   = 1 + 8
-	flagGreets  = 1
-	flagHeld    = 2  // the IDs of the node's keys follow, see keys.go
-	flagExpress = 4  // the node accepts express packets; an older release would log them as traffic from another cluster
-	flagProves  = 8  // the node responds to challenges, see express_session.go
-	flagStreams = 16 // the node accepts streams, see stream.go
-	flagRelays  = 32 // the node responds to path probes and acts as a relay, see express_route.go
-	flagNamed   = 64 // the node accepts traffic that names its receiver, see named.go
 )
 
+// encodeMeta returns the metadata up to its flags.
 func encodeMeta(fingerprint uint64) []byte {
-	return append(binary.BigEndian.AppendUint64([]byte{metaVersion}, fingerprint), flagGreets|flagExpress|flagProves|flagStreams|flagRelays|flagNamed)
+	return append(binary.BigEndian.AppendUint64([]byte{metaVersion}, fingerprint), protocol.GossipFlags)
 }
 
-func metaGreets(b []byte) bool { return metaHas(b, flagGreets) }
-
-func metaHas(b []byte, flag byte) bool { return len(b) > metaBytes && b[metaBytes]&flag != 0 }
+// parseProtocol returns the protocol number in untrusted metadata, or 0.
+func parseProtocol(meta []byte) byte {
+	if len(meta) <= keyCountAt {
+		return 0
+	}
+	if at := keyCountAt + 1 + idBytes*int(meta[keyCountAt]); at < len(meta) {
+		return meta[at]
+	}
+	return 0
+}
 
 func parseMeta(b []byte) (fingerprint uint64, ok bool) {
 	if len(b) < metaBytes || b[0] < metaVersion {

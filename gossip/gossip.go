@@ -116,6 +116,7 @@ func (g *Gossip) connect() {
 	g.joiner = joiner{sharedState: s, reconnects: make(chan string, maxReconnects), conflicts: make(chan nameConflict, maxQueuedConflicts)}
 	g.sender = sender{sharedState: s, shortcut: newShortcut(s)}
 	g.receiver = receiver{sharedState: s, membership: &g.membership, inbox: make(chan Message, s.cfg.QueueLen), arrivals: make(chan struct{}, 1)}
+	s.peers.onOutdated = g.receiver.reportOutdated
 	g.rows = rows{
 		sharedState: s, sender: &g.sender, receiver: &g.receiver, joiner: &g.joiner,
 		seen: newSeenTable(maxSeen), resends: make(chan resend, maxResends),

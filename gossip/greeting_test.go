@@ -31,12 +31,6 @@ func TestGreetingsPassBetweenLineagesAndANodeCanChangeItsOwn(t *testing.T) {
 	})
 }
 
-func TestAReleaseWithoutGreetingsIsToldApart(t *testing.T) {
-	if meta := encodeMeta(7); !metaGreets(meta) || metaGreets(meta[:metaBytes]) {
-		t.Error("the flag is misread")
-	}
-}
-
 func tableWith(fingerprint uint64, now time.Time) *peerTable {
 	table := newPeerTable(7)
 	table.joined(&memberlist.Node{Name: "b", Meta: encodeMeta(fingerprint)}, fingerprint, now)

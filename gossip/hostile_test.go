@@ -70,7 +70,7 @@ func FuzzMessage(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		g := offlineGossip(t)
 		d := delegate{g}
-		g.peers.joined(&memberlist.Node{Name: "peer"}, 42, time.Now())
+		g.peers.joined(&memberlist.Node{Name: "peer", Meta: encodeMeta(42)}, 42, time.Now())
 		for own := range uint64(3) { // the receiver's fingerprint: a different one, none, then the peer's
 			g.peers.setOwn([]uint64{43, 0, 42}[own])
 			d.NotifyMsg(b)

@@ -174,7 +174,7 @@ func sample[T any](s *sharedState, items []T, n int) (chosen []T) {
 
 // rejoinLost contacts one member that is marked dead, if a node of that name responds at its address.
 // The address may have passed to a node of another cluster with the same label and key, and a
-// push/pull with a member of an older release cannot name its receiver (see named.go).
+// push/pull with an outdated member cannot name its receiver (see named.go).
 func (k *joiner) rejoinLost() {
 	names, addrs := k.peers.lostAddresses()
 	if len(addrs) == 0 {

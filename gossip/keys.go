@@ -36,8 +36,7 @@ func idOf(secret []byte) keyID {
 
 func (id keyID) String() string { return hex.EncodeToString(id[:]) }
 
-// Held lists the IDs (short hashes) of the secrets that a node announces it has. It is empty for a
-// node on an older release.
+// Held lists the IDs (short hashes) of the secrets that a node announces it has.
 type Held struct {
 	// Keys are the IDs of the node's gossip keys, separated by spaces. The node encrypts with the
 	// first.
@@ -46,15 +45,17 @@ type Held struct {
 	Stamp string
 }
 
-// keyMeta is the last part of a node's metadata: stamp(3) count(1) IDs(3 each). A stamp of zeros
+// keyMeta is the part of a node's metadata that follows the flags: stamp(3) count(1) IDs(3 each). A stamp of zeros
 // means none.
 type keyMeta struct {
 	stamp keyID
 	keys  []keyID
 }
 
+// The positions of keyMeta's fields in the metadata.
+const stampAt, keyCountAt = metaBytes + 1, metaBytes + 1 + idBytes
+
 func (h *keyMeta) appendTo(meta []byte) []byte {
-	meta[metaBytes] |= flagHeld
 	meta = append(append(meta, h.stamp[:]...), byte(len(h.keys)))
 	for _, id := range h.keys {
 		meta = append(meta, id[:]...)
@@ -64,12 +65,11 @@ func (h *keyMeta) appendTo(meta []byte) []byte {
 
 // parseKeyMeta parses the key IDs in untrusted node metadata.
 func parseKeyMeta(meta []byte) (h keyMeta) {
-	const stampAt, countAt = metaBytes + 1, metaBytes + 1 + idBytes
-	if len(meta) <= countAt || meta[metaBytes]&flagHeld == 0 {
+	if len(meta) <= keyCountAt {
 		return h
 	}
-	h.stamp = keyID(meta[stampAt:countAt])
-	for rest := meta[countAt+1:]; len(rest) >= idBytes && len(h.keys) < min(int(meta[countAt]), maxKeys); rest = rest[idBytes:] {
+	h.stamp = keyID(meta[stampAt:keyCountAt])
+	for rest := meta[keyCountAt+1:]; len(rest) >= idBytes && len(h.keys) < min(int(meta[keyCountAt]), maxKeys); rest = rest[idBytes:] {
 		h.keys = append(h.keys, keyID(rest[:idBytes]))
 	}
 	return h
@@ -161,8 +161,7 @@ func (k *keyring) replace(keys [][]byte, peers []target) {
 	k.chooseLocked(peers)
 }
 
-// chooseLocked selects for encryption the first key that the most peers have. Older releases do not
-// announce their keys, so among them only the configured order counts.
+// chooseLocked selects for encryption the first key that the most peers have.
 func (k *keyring) chooseLocked(peers []target) {
 	if len(k.keys) < 2 {
 		return

@@ -111,7 +111,7 @@ func TestKeysThatCannotWorkAreRefusedOrNamed(t *testing.T) {
 func TestAnnouncedSecretsSurviveAnyLengthOfMetadata(t *testing.T) {
 	h := keyMeta{stamp: idOf([]byte("t")), keys: []keyID{idOf([]byte("a")), idOf([]byte("b"))}}
 	meta := h.appendTo(encodeMeta(7))
-	if got := parseKeyMeta(append(slices.Clone(meta), "later"...)); got.export() != h.export() || !metaGreets(meta) {
+	if got := parseKeyMeta(append(slices.Clone(meta), "later"...)); got.export() != h.export() {
 		t.Errorf("got %v, want %v", got, h)
 	}
 	for n := range meta {

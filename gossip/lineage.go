@@ -43,7 +43,7 @@ func (r relation) carries(k kind) bool {
 func (t *peerTable) greetable(name string) *memberlist.Node {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if p := t.byName[name]; p != nil && p.endpoint() != nil && metaGreets(p.endpoint().Meta) {
+	if p := t.byName[name]; p != nil {
 		return p.endpoint()
 	}
 	return nil

@@ -39,7 +39,7 @@ const keyHint = "a node with another gossip key, or none, is talking to this one
 // udpHint names the MTU, because probes carry relayed rows and can fill a datagram. A slow peer misses the
 // short deadline of UDP, but not that of TCP.
 const udpHint = "TCP works but UDP probes are lost: check that the peer has enough CPU, that firewalls pass UDP both ways, " +
-	"and that the path's MTU is at least 1280 (1455 while a node runs v0.6.0 or older)"
+	"and that the path's MTU is at least 1280"
 
 // reportKinds is searched in order; the first match decides.
 func reportKinds() []reportKind {

@@ -12,7 +12,7 @@ func TestEveryPeerOfALargeClusterGetsItsTurnToBePinged(t *testing.T) {
 	const peers = 330
 	table, now := newPeerTable(42), time.Unix(1, 0)
 	for i := range peers {
-		table.joined(&memberlist.Node{Name: fmt.Sprintf("n%03d", i)}, 42, now)
+		table.joined(&memberlist.Node{Name: fmt.Sprintf("n%03d", i), Meta: encodeMeta(42)}, 42, now)
 	}
 	pings := map[string]int{}
 	for range 2 * (peers/maxPings + 1) {

@@ -22,7 +22,8 @@ import (
 //
 //	244 label length(1) label ...  ->  247 ( label length(1) label(3) ) XOR tag ...
 //
-// The tag guards against accidents, and is no authentication. Members of older releases get no tag.
+// The tag guards against accidents, and is no authentication. An outdated member (see outdated.go) may be unable to
+// read it, and gets none.
 const (
 	namedMark = 247
 	nameBytes = crc32.Size
@@ -45,17 +46,16 @@ func tagOf(name string) (tag [nameBytes]byte) {
 	return tag
 }
 
-// applies reports whether the destination is a peer that has announced that it accepts tags. n may be nil.
+// applies reports whether the destination is a peer that accepts tags. n may be nil.
 func (n *naming) applies(to memberlist.Address) bool {
-	return n != nil && n.peers.announced(to, flagNamed)
+	return n != nil && n.peers.acceptsTags(to)
 }
 
-// announced reports whether the peer with the given name and address has a flag in its metadata.
-func (t *peerTable) announced(a memberlist.Address, flag byte) bool {
+func (t *peerTable) acceptsTags(a memberlist.Address) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.byName[a.Name]
-	has := func(n *memberlist.Node) bool { return n != nil && metaHas(n.Meta, flag) && n.Address() == a.Addr }
+	has := func(n *memberlist.Node) bool { return n != nil && !metaIsOutdated(n.Meta) && n.Address() == a.Addr }
 	return p != nil && (has(p.node) || has(p.successor))
 }
 

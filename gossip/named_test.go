@@ -55,13 +55,13 @@ func TestANodeOfAnotherClusterAtADeadMembersAddressStaysApart(t *testing.T) {
 	})
 }
 
-// An older release could not read the tag. It may run at any address that the peer has not announced.
+// An outdated peer could not read the tag. It may run at any address that the peer has not announced.
 func TestOnlyTrafficToAProcessThatAcceptsTagsIsTagged(t *testing.T) {
 	process := func(name string, host byte, accepts bool) *memberlist.Node {
 		n := alive(name, 42)
 		n.Addr, n.Port = []byte{10, 0, 0, host}, 7946
 		if !accepts {
-			n.Meta[metaBytes] &^= flagNamed
+			n.Meta[metaBytes] >>= 1
 		}
 		return n
 	}
@@ -92,8 +92,8 @@ func TestAMemberWithASlashInItsNameCanBeContacted(t *testing.T) {
 	})
 }
 
-// A push/pull with an older release has no tag, so only a ping shows who has the address now.
-func TestALostMemberOfAnOlderReleaseIsNotSoughtAtAStranger(t *testing.T) {
+// A push/pull with an outdated peer has no tag, so only a ping shows who has the address now.
+func TestALostOutdatedMemberIsNotSoughtAtAStranger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 6)
 		member := c.start(0, func(cfg *Config) { cfg.Seeds = nil })
@@ -104,7 +104,7 @@ func TestALostMemberOfAnOlderReleaseIsNotSoughtAtAStranger(t *testing.T) {
 		member.peers.mu.Lock()
 		lost := member.peers.byName[nameOf(1)]
 		lost.node = copyNode(lost.node)
-		lost.node.Meta[metaBytes] &^= flagNamed
+		lost.node.Meta = lost.node.Meta[:metaBytes]
 		member.peers.mu.Unlock()
 
 		stranger := c.start(1, func(cfg *Config) { cfg.Name, cfg.Seeds = "stranger", nil })

@@ -56,7 +56,6 @@ type Member struct {
 	Fingerprint uint64    // as announced; 0 if unreadable
 	Refused     string    // reason, or "" for a peer we exchange rows with
 	RefusedAt   time.Time // time of the last contact with a refused peer
-	Greets      bool      // the peer's release supports Greet
 	Provisional bool      // the peer has no fingerprint yet, so no rows are exchanged
 	RTT         time.Duration
 	Estimate    time.Duration // by Vivaldi coordinates; 0 if unknown
@@ -81,6 +80,8 @@ type peer struct {
 	refusedFP   uint64 // the fingerprint it was refused for
 	member      bool   // memberlist lists it as alive
 
+	shownOutdated bool // see RefuseOutdated
+
 	rtts          [rttSamples]time.Duration
 	rttCount      int
 	pings         pingLoss
@@ -98,15 +99,14 @@ type peer struct {
 
 // description is what a Member shows of a memberlist entry. It is cached, because the members are listed often.
 type description struct {
-	of     *memberlist.Node
-	addr   string
-	greets bool
-	held   Held
+	of   *memberlist.Node
+	addr string
+	held Held
 }
 
 func (p *peer) describeEndpoint() *description {
 	if n := p.endpoint(); p.described.of != n {
-		p.described = description{n, n.Address(), metaGreets(n.Meta), parseKeyMeta(n.Meta).export()}
+		p.described = description{n, n.Address(), parseKeyMeta(n.Meta).export()}
 	}
 	return &p.described
 }
@@ -133,11 +133,15 @@ type peerTable struct {
 	targets atomic.Pointer[[]target] // the peers in reach that have this node's fingerprint, and so exchange rows
 	members atomic.Int64             // number of peers that memberlist lists as alive
 	met     atomic.Bool              // targets has been non-empty at some time
+
+	outdated   atomic.Pointer[[]string] // the names of the outdated peers, live or not
+	onOutdated func(name string)        // called when a name is added to them
 }
 
 func newPeerTable(own uint64) *peerTable {
-	t := &peerTable{byName: make(map[string]*peer)}
+	t := &peerTable{byName: make(map[string]*peer), onOutdated: func(string) {}}
 	t.own.Store(own)
+	t.outdated.Store(new([]string))
 	t.reach.Store(new([]target))
 	t.targets.Store(new([]target))
 	return t
@@ -173,6 +177,9 @@ func (t *peerTable) setOwn(fp uint64) (foreignPeers []string, changed bool) {
 
 // refusedLocked returns the reason why a peer is refused, or "".
 func (t *peerTable) refusedLocked(p *peer) string {
+	if p.isOutdated() {
+		return RefusedOutdated
+	}
 	if p.refused == "" && p.member && relate(t.own.Load(), p.fingerprint) == foreign {
 		return reasonFingerprint
 	}
@@ -204,6 +211,8 @@ func (t *peerTable) joined(n *memberlist.Node, fingerprint uint64, now time.Time
 		p.rttCount = 0
 		p.nextPing, p.leftAt = time.Time{}, time.Time{}
 	}
+	// A new process without a fingerprint sends no express packets, by which it would be recognised otherwise.
+	p.shownOutdated = p.shownOutdated && fingerprint == p.fingerprint
 	p.node = copyNode(n)
 	p.successor = nil
 	p.fingerprint = fingerprint
@@ -347,6 +356,7 @@ func (t *peerTable) expire(now time.Time) (forgotten []string) {
 			delete(t.byName, name)
 			t.names = nil
 			forgotten = append(forgotten, name)
+			changed = true
 		}
 		if p.member && p.refused != "" && now.Sub(p.refusedAt) > refusedFor {
 			p.refused = ""
@@ -384,6 +394,7 @@ func (t *peerTable) publishLocked() {
 		}
 	}
 	t.members.Store(members)
+	t.publishOutdatedLocked()
 	t.reach.Store(&reach)
 	t.targets.Store(&targets)
 	if len(targets) > 0 {
@@ -450,13 +461,15 @@ func (t *peerTable) list(distance func(*coordinate.Coordinate) time.Duration) []
 		}
 		if p.node != nil {
 			d := p.describeEndpoint()
-			m.Addr, m.Greets, m.Held = d.addr, d.greets, d.held
+			m.Addr, m.Held = d.addr, d.held
 		}
 		if p.successor != nil {
 			m.State = Alive
 		}
 		if p.refused != "" {
 			m.Fingerprint, m.RefusedAt = p.refusedFP, p.refusedAt
+		} else if m.Refused == RefusedOutdated && p.member {
+			m.RefusedAt = time.Now()
 		}
 		if (p.member || p.successor != nil) && p.pings.streak() >= suspectAfter {
 			m.State = Suspect

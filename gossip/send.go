@@ -111,8 +111,7 @@ func (s *sharedState) encodeFrame(k kind, packet []byte) []byte {
 
 // Greet sends a packet to a peer even if it belongs to another lineage (a separately bootstrapped
 // cluster of the same name). The peer receives it with Via set to [Greeting]. Two lineages use
-// greetings to decide which of them continues. The packet may be lost. It is not sent unless
-// [Member].Greets is set.
+// greetings to decide which of them continues. The packet may be lost.
 func (s *sender) Greet(name string, packet []byte) {
 	node := s.peers.greetable(name)
 	if node == nil || !s.fits(packet, MaxLong) {

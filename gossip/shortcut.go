@@ -75,7 +75,7 @@ func (s *shortcut) send(to *memberlist.Node, frame []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.out = s.seal(s.out[:0], aead, frame)
-	if metaHas(to.Meta, flagNamed) {
+	if !metaIsOutdated(to.Meta) {
 		nameDatagram(s.out, to.Name)
 	}
 	return s.sendDatagram(s.out, to)

@@ -91,7 +91,7 @@ func TestEachOfAHundredPeersGetsALongRow(t *testing.T) {
 
 func memberAt(i int) *memberlist.Node {
 	at := netip.MustParseAddrPort(addrOf(i))
-	return &memberlist.Node{Name: nameOf(i), Addr: at.Addr().AsSlice(), Port: at.Port()}
+	return &memberlist.Node{Name: nameOf(i), Addr: at.Addr().AsSlice(), Port: at.Port(), Meta: encodeMeta(42)}
 }
 
 func TestABlockedReconnectionHardlyDelaysThatOfAnotherPeer(t *testing.T) {

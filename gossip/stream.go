@@ -68,17 +68,14 @@ func (x *streams) OnStream(serve func(from string, stream io.ReadWriteCloser)) {
 }
 
 // OpenStream opens an encrypted, reliable byte stream to a live peer of this lineage. ctx bounds only
-// the opening. The error wraps [ErrUnknownPeer] if there is no such peer, and [errors.ErrUnsupported] if
-// the peer runs an older release. A peer that refuses the stream closes it.
+// the opening. The error wraps [ErrUnknownPeer] if there is no such peer.
+// A peer that refuses the stream closes it.
 //
 // One goroutine may read while another writes, and any may close the stream.
 func (x *streams) OpenStream(ctx context.Context, name string) (io.ReadWriteCloser, error) {
 	t, live := findTarget(*x.peers.targets.Load(), name)
-	switch {
-	case !live:
+	if !live {
 		return nil, ErrUnknownPeer
-	case !metaHas(t.node.Meta, flagStreams):
-		return nil, errors.ErrUnsupported
 	}
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
@@ -150,9 +147,13 @@ func (x *streams) serveStream(conn *trackedConn) {
 		return
 	}
 	conn.trust()
-	if from, to, relayed := strings.Cut(names, " "); relayed {
+	from, to, relayed := strings.Cut(names, " ")
+	switch serve := x.serve.Load(); {
+	case x.peers.isOutdated(from):
+		x.metrics.dropped.WithLabelValues(RefusedOutdated).Inc()
+	case relayed:
 		x.relayStream(s, from, to)
-	} else if serve := x.serve.Load(); serve != nil && validName(from) {
+	case serve != nil && validName(from):
 		(*serve)(from, s)
 	}
 }
@@ -161,7 +162,7 @@ func (x *streams) serveStream(conn *trackedConn) {
 func (x *streams) relayStream(s *secureStream, from, to string) {
 	t, live := findTarget(*x.peers.targets.Load(), to)
 	pair := from + " " + to
-	if !live || !t.relays() || !x.relayedStreams.tryTake(pair, maxRelayedStreams) {
+	if !live || !x.relayedStreams.tryTake(pair, maxRelayedStreams) {
 		return
 	}
 	defer x.relayedStreams.release(pair)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -121,19 +120,12 @@ func TestAStreamIsConfinedToItsKeyLineageAndPeer(t *testing.T) {
 	})
 }
 
-func TestNoStreamIsOpenedToAnOlderOrUnknownPeer(t *testing.T) {
+func TestNoStreamIsOpenedToAnUnknownPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, a, _ := streamPair(t)
 		defer c.stop()
 		if _, err := a.OpenStream(t.Context(), "nobody"); !errors.Is(err, ErrUnknownPeer) {
 			t.Errorf("an unknown peer: %v", err)
-		}
-		old := *(*a.peers.targets.Load())[0].node
-		old.Meta = slices.Clone(old.Meta)
-		old.Meta[metaBytes] &^= flagStreams
-		a.peers.joined(&old, a.Fingerprint(), time.Now())
-		if _, err := a.OpenStream(t.Context(), nameOf(1)); !errors.Is(err, errors.ErrUnsupported) {
-			t.Errorf("an older release: %v", err)
 		}
 	})
 }

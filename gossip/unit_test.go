@@ -206,7 +206,7 @@ func TestPingLossCountsHalfAndStreaks(t *testing.T) {
 func TestMedianIgnoresTwoOutliersOfFive(t *testing.T) {
 	table := newPeerTable(1)
 	now := time.Unix(0, 0)
-	table.joined(&memberlist.Node{Name: "p"}, 1, now)
+	table.joined(&memberlist.Node{Name: "p", Meta: encodeMeta(1)}, 1, now)
 	for _, ms := range []int{20, 900, 21, 1, 22, 23, 800} {
 		table.pinged("p", time.Duration(ms)*time.Millisecond, true)
 	}
@@ -223,7 +223,7 @@ func TestMedianIgnoresTwoOutliersOfFive(t *testing.T) {
 func TestPeerTableIsBoundedAndKeepsMembers(t *testing.T) {
 	table := newPeerTable(1)
 	now := time.Unix(0, 0)
-	table.joined(&memberlist.Node{Name: "member"}, 1, now)
+	table.joined(&memberlist.Node{Name: "member", Meta: encodeMeta(1)}, 1, now)
 	for i := range maxPeers + 50 {
 		table.refuse("stranger"+strings.Repeat("x", i%7)+time.Duration(i).String(), nil, 9, reasonFingerprint, now.Add(time.Duration(i)))
 	}
@@ -242,15 +242,15 @@ func TestPeerTableIsBoundedAndKeepsMembers(t *testing.T) {
 func TestRefusalOfAMemberRunsOut(t *testing.T) {
 	table := newPeerTable(1)
 	now := time.Unix(0, 0)
-	table.joined(&memberlist.Node{Name: "p"}, 1, now)
-	there := &memberlist.Node{Name: "p", Port: 1}
+	table.joined(&memberlist.Node{Name: "p", Meta: encodeMeta(1)}, 1, now)
+	there := &memberlist.Node{Name: "p", Port: 1, Meta: encodeMeta(2)}
 	if got := table.refuse("p", there, 2, reasonFingerprint, now); got != refusedClash {
 		t.Errorf("a stranger of that name elsewhere: %d", got)
 	}
 	if _, ok := table.find("p"); !ok {
 		t.Error("a stranger of the same name has cut off the member")
 	}
-	here := &memberlist.Node{Name: "p"}
+	here := &memberlist.Node{Name: "p", Meta: encodeMeta(2)}
 	if table.refuse("p", here, 2, reasonFingerprint, now) != refusedFirst || table.refuse("p", here, 2, reasonFingerprint, now) != refusedKnown {
 		t.Error("a refusal is reported as new once")
 	}
@@ -539,7 +539,7 @@ func BenchmarkPublish(b *testing.B) {
 				b.Fatal(err)
 			}
 			for i := range peers {
-				g.peers.joined(&memberlist.Node{Name: nameOf(i), Addr: []byte{10, 0, 0, 1}, Port: 7946, PMax: 5}, 42, time.Now())
+				g.peers.joined(&memberlist.Node{Name: nameOf(i), Addr: []byte{10, 0, 0, 1}, Port: 7946, PMax: 5, Meta: encodeMeta(42)}, 42, time.Now())
 			}
 			seq := uint64(0)
 			b.ReportAllocs()
@@ -557,7 +557,7 @@ func BenchmarkPublish(b *testing.B) {
 func BenchmarkReceive(b *testing.B) {
 	g := offlineGossip(b)
 	d := delegate{g}
-	g.peers.joined(&memberlist.Node{Name: "peer"}, 42, time.Now())
+	g.peers.joined(&memberlist.Node{Name: "peer", Meta: encodeMeta(42)}, 42, time.Now())
 	f := frame{kind: kindRow, fingerprint: 42, from: "peer"}
 	seq := uint64(0)
 	b.ReportAllocs()

@@ -23,7 +23,7 @@ func (l *Ledger) servePending(now int64) {
 	raised := l.serveSteady(now)
 	//mutant:own-fraction/withheld set true at 2
 	if l.epoch.Scales && !l.books.Withheld() && l.books.Scale() {
-		l.disk.Changed() // an older release resumes the saved ceilings, and does not scale them
+		l.disk.Changed() // the saved ceilings follow the raise
 		raised = true
 	}
 	if raised {

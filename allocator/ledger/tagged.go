@@ -34,7 +34,7 @@ const shortTags = 16
 // owns a tag validates the bytes, and unknown tags are ignored.
 //
 // A tag of 15 or more is escaped: the head has the tag 15, and the field's first byte is the real tag.
-// Releases that do not know the escape skip such a field like any other unknown one.
+// A reader that does not know the tag skips such a field like any other unknown one.
 type Tagged []byte
 
 // With returns t with part appended as the extension field for tag. An empty part adds nothing.
@@ -65,7 +65,7 @@ func (t Tagged) Part(tag Tag) []byte {
 		end := n + int(head/shortTags)
 		own, part := Tag(head%shortTags), t[n:end:end]
 		if own == tagEscape && len(part) > 0 {
-			// Only an escaped tag can stand here, so that every release reads the same fields for the others.
+			// Only an escaped tag can stand here, so that each of the others has one encoding.
 			own, part = max(Tag(part[0]), tagEscape), part[1:]
 		}
 		if own == tag && len(part) > 0 {

@@ -25,9 +25,6 @@ func (p *process) open() {
 		doc := w.plan.document(w.file, w.names())
 		p.begin(lineage.Start{Record: &epoch.Record{Epoch: must(epoch.Root(doc, dir)), Doc: doc}, Directory: dir, Bootstrap: true})
 	}
-	if p.released {
-		return
-	}
 	mode := map[feature]lineage.Mode{refuse: lineage.Refuse, regroup: lineage.Regroup, witness: lineage.Witness}[w.plan.policy]
 	p.agent = lineage.New(p.Reading(), lineage.Config{
 		Name: p.Name, Pod: p.Name, Mode: mode, Term: w.plan.term, Wait: w.plan.term + w.plan.term*eps/1_000_000 + guard,
@@ -62,7 +59,7 @@ func (p *process) turnAgent() {
 	for _, q := range slices.Concat(w.running, w.undetectedCrashes) {
 		replaced := q.process != nil && q.process != q // q has crashed, and its machine runs a new process
 		if q != p && q.machine != p.machine && !replaced && p.link(q).met {
-			peer := lineage.Peer{Name: q.Name, Addr: q.Name, HasAgent: q.agent != nil}
+			peer := lineage.Peer{Name: q.Name, Addr: q.Name}
 			if q.lineage != nil {
 				peer.Lineage = q.lineage.root
 			}
@@ -151,7 +148,7 @@ func (p *process) founded(t *lineageState) {
 func (s agentHost) Send(peer string, packet []byte) {
 	p, w := s.p, s.p.w
 	for q := range p.peers {
-		if q.Name != peer || q.agent == nil || w.faults.cut(p.ID, q.ID) || p.Rand.Int64N(1_000_000) < w.Net.Loss {
+		if q.Name != peer || w.faults.cut(p.ID, q.ID) || p.Rand.Int64N(1_000_000) < w.Net.Loss {
 			continue
 		}
 		if lost := w.faults.losesGreeting; lost != nil && lost(q.machine, packet) {

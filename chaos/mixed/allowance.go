@@ -118,7 +118,7 @@ func (w *world) excuseLostCounts(t *lineageState) {
 func (p *process) groupKnownSpend() [budgets]int64 {
 	known := greater(p.knownSpend.spent, p.w.store.knownSpend.spent)
 	for q := range p.peers {
-		if q.agent != nil && q.agent.Status(q.Reading()).Pledged && p.w.Now-p.link(q).clearFrom > 2*p.w.lag() {
+		if q.agent.Status(q.Reading()).Pledged && p.w.Now-p.link(q).clearFrom > 2*p.w.lag() {
 			known = greater(known, q.knownSpend.spent)
 		}
 	}

@@ -11,10 +11,6 @@
 //	witness.go, traffic.go                    models of the API server, clients and proxies
 //	sum.go, allowance.go, service.go          the checks
 //
-// The code of the released version cannot run here. A released process is modeled as the current
-// core without a lineage agent, so it sends no greetings, never yields to another lineage and never
-// regroups.
-//
 // Times are in nanoseconds of simulated time. A world is used by one goroutine, and a seed always
 // produces the same run.
 package mixed

@@ -27,7 +27,7 @@ func (w *world) disturb() {
 			p.stop(func() { w.later(w.reviveAll) })
 		}
 	case 5, 6:
-		w.roll(w.plan.released && w.rand.Chance(40))
+		w.roll()
 	case 7:
 		w.scaleToZero()
 	case 8, 9, 10:

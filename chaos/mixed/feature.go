@@ -30,7 +30,6 @@ const (
 	canary     // a canary node runs the configuration that is on trial
 	quota      // a proxy has a quota
 	fullDisk   // a save fails
-	versions   // processes of both the released and the current version run
 	crash      // within remove_after of a crash
 	stop       // a process is stopping as planned
 	rolling    // a rolling deploy is under way
@@ -46,7 +45,7 @@ func (f feature) String() string {
 	return [features]string{
 		"list", "auto", "refuse", "regroup", "witness", "all disks", "no disks", "some disks", "lost disk",
 		"founder's flags", "repeated first start", "merge", "takeover", "allowance", "named limit", "canary", "quota", "full disk",
-		"mixed versions", "crash", "planned stop", "rolling deploy", "scale to zero", "partition", "loss", "pause", "drift",
+		"crash", "planned stop", "rolling deploy", "scale to zero", "partition", "loss", "pause", "drift",
 	}[f]
 }
 
@@ -80,8 +79,6 @@ func canMeet(a, b feature) bool {
 		// The operator bootstraps the cluster again only if the nodes cannot found a new one by
 		// themselves.
 		{refounded, regroup, witness},
-		// The released version rejects a configuration file that sets without_majority.
-		{versions, regroup, witness},
 	} {
 		if slices.Contains(exclusive, a) && slices.Contains(exclusive, b) {
 			return false

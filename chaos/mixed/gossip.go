@@ -110,8 +110,7 @@ func (p *process) call() {
 	mean := callEvery
 	p.calls++
 	justStarted := p.calls < eagerCalls
-	seeksSeed := mayMissSeed && !p.released // the released version does not call more often for a missing seed
-	if alone || justStarted || seeksSeed {
+	if alone || justStarted || mayMissSeed {
 		mean = eagerEvery
 	}
 	p.callAt = w.Now + mean*2/3 + p.Rand.Int64N(mean*2/3)

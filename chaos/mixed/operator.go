@@ -14,8 +14,7 @@ func (w *world) open() {
 		w.firstStart(false)
 		return
 	}
-	for i, m := range w.replicas {
-		m.released = w.plan.released && (i > 0 || w.rand.Chance(50))
+	for _, m := range w.replicas {
 		m.start(flags{bootstrap: true, existing: true})
 	}
 	for _, p := range w.running {
@@ -34,7 +33,7 @@ func (w *world) firstStart(repeats bool) {
 }
 
 func (w *world) keepsFlags(m *machine) bool {
-	return w.plan.keepsFlags && m == w.founder && !m.released
+	return w.plan.keepsFlags && m == w.founder
 }
 
 // repeatFirstStart stops all processes, empties the replicas' disks, and starts a new cluster.
@@ -47,7 +46,6 @@ func (w *world) repeatFirstStart() {
 	}
 	for _, m := range w.replicas {
 		m.emptyDisk()
-		m.released = false
 	}
 	if !w.plan.auto { // with a fixed node list, the new lineage may get an old one's root hash, so clear the old hashes
 		for _, t := range w.lineages {
@@ -148,22 +146,4 @@ func (w *world) forget() (asked bool) {
 		}
 	}
 	return false
-}
-
-// upgradeRivals upgrades all processes of the released version if any of them runs while a
-// different cluster lineage is also running, because that version cannot merge lineages. It reports
-// whether it upgraded them.
-func (w *world) upgradeRivals() bool {
-	if !slices.ContainsFunc(w.running, func(p *process) bool {
-		return p.released && p.Up && slices.ContainsFunc(w.running, func(q *process) bool { return q.Up && q.lineage != p.lineage })
-	}) {
-		return false
-	}
-	for _, p := range slices.Clone(w.running) {
-		if p.released {
-			p.end()
-			p.released = false
-		}
-	}
-	return true
 }

@@ -10,8 +10,8 @@ func (w *world) revive(i int) {
 	if w.replicas[i].process != nil {
 		return
 	}
-	if m := w.replicas[i]; w.getsNewName(m) {
-		w.replace(i).released = m.released
+	if w.getsNewName(w.replicas[i]) {
+		w.replace(i)
 	}
 	w.restart(w.replicas[i])
 }
@@ -37,16 +37,15 @@ func (w *world) replace(i int) *machine {
 // deploy is the state of a rolling deploy. It replaces one replica at a time, and does not continue
 // until the replacement is ready.
 type deploy struct {
-	next     int
-	released bool     // whether the deploy installs the released version
-	old      *process // the process that is being stopped
-	fresh    *process // the process that must become ready
+	next  int
+	old   *process // the process that is being stopped
+	fresh *process // the process that must become ready
 }
 
-func (w *world) roll(released bool) {
+func (w *world) roll() {
 	if w.deploy == nil {
-		w.logf("a rolling deploy begins, of the released version: %v", released)
-		w.deploy = &deploy{released: released}
+		w.logf("a rolling deploy begins")
+		w.deploy = &deploy{}
 	}
 }
 
@@ -57,23 +56,17 @@ func (w *world) advance(d *deploy) {
 	case d.old != nil && d.old.process == d.old:
 		d.old.stop(nil)
 	case d.old != nil && d.fresh == nil && d.old.process == nil:
-		d.fresh = w.install(d.old.machine, d.released)
+		d.fresh = w.restart(d.old.machine)
 	case d.next >= len(w.replicas):
 		w.deploy = nil
 	default:
 		m := w.replicas[d.next]
 		d.old, d.fresh = m.process, nil
 		if d.old != nil && w.getsNewName(m) { // start the replacement before stopping the old process
-			d.fresh = w.install(w.replace(d.next), d.released)
+			d.fresh = w.restart(w.replace(d.next))
 		}
 		d.next++
 	}
-}
-
-// install starts the released or the current version on a machine.
-func (w *world) install(m *machine, released bool) *process {
-	m.released = released
-	return w.restart(m)
 }
 
 // scaleToZero stops all processes, and starts the replicas a while after the last has ended.

@@ -23,7 +23,6 @@ type plan struct {
 	keepsFlags bool // the founder has --bootstrap at every start
 	oneSeed    bool // the founder is the only seed; otherwise the seeds resolve to all processes
 	service    bool // the seed is a service name, which resolves to the live processes
-	released   bool // some processes run the released version
 
 	takeoverPPM int64          // the budget's takeover fraction; 0 disables takeover
 	amounts     [budgets]int64 // the allowance of each budget; 0 for none
@@ -74,7 +73,7 @@ func draw(r *sim.Rand) plan {
 		p.service = r.Chance(40)
 	}
 	if p.policy == refuse && r.Chance(40) {
-		p.released, p.fresh = true, false
+		p.fresh = false
 	}
 	// A tight allowance is exhausted during the run. If the nodes lose track of spent units, the
 	// checker then sees overspending.
@@ -137,7 +136,6 @@ func (p *plan) String() string {
 	add(p.keepsFlags, "the founder keeps its flags")
 	add(p.oneSeed, "the founder is the only seed")
 	add(p.service && !p.oneSeed, "the seed is a service")
-	add(p.released, "mixed versions")
 	add(p.takeoverPPM > 0, "takeover %d%%", p.takeoverPPM/10_000)
 	add(p.named, "a named limit")
 	add(p.amounts != [budgets]int64{}, "allowances %v", p.amounts)

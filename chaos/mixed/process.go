@@ -25,7 +25,6 @@ type machine struct {
 	saved     knownSpend        // lower bound on the spent units stored in the field counts
 	hadCounts *lineageState     // the last lineage in which a process on this machine was ready
 	diskLost  bool              // the disk was lost, and no process has served since
-	released  bool              // the released version is installed
 	proxy     proxy
 	cores     uint64 // number of cores started so far
 }
@@ -39,7 +38,7 @@ type process struct {
 	serial        int
 	born          int64
 	flags
-	agent    *lineage.Agent // nil in the released version
+	agent    *lineage.Agent
 	logged   lineage.Status
 	document *epoch.Document // the content of its configuration file
 
@@ -79,7 +78,7 @@ func (m *machine) start(f flags) *process {
 	m.process = p
 	w.running = append(w.running, p)
 	m.Outbox = p
-	w.logf("%s starts: disk %v, persisted state %v, --bootstrap %v, released %v", m.Name, m.Durable, m.Disk != nil, f.bootstrap, m.released)
+	w.logf("%s starts: disk %v, persisted state %v, --bootstrap %v", m.Name, m.Durable, m.Disk != nil, f.bootstrap)
 	p.open()
 	p.frontendsOpen = true
 	w.checkAfterTurn(m.Host)
@@ -95,9 +94,7 @@ func (p *process) begin(s lineage.Start) {
 		c.Stored = s.Stored
 		c.File.Sizes = epoch.Sizes{"api": {Largest: cost}}
 		c.Usage.Inherited = s.Inherited
-		if !p.released { // this makes the core add its bucket sizes to an epoch that has none
-			c.File.Content = must(epoch.ContentOf(p.file()))
-		}
+		c.File.Content = must(epoch.ContentOf(p.file())) // this makes the core add its bucket sizes to an epoch that has none
 		c.Inc = must(c.NewIncarnation(max(s.Above, c.Inc)))
 		c.Installed = func([]*core.Budget) { p.lineage.know(p.Core.Epoch(), p.Core.Document()) }
 		if w.plan.quotas {
@@ -128,9 +125,7 @@ func (p *process) step() {
 	if p.lineage == nil {
 		p.join()
 	}
-	if p.agent != nil {
-		p.turnAgent()
-	}
+	p.turnAgent()
 	if p.stopping != nil {
 		p.depart()
 	} else {
@@ -139,12 +134,11 @@ func (p *process) step() {
 }
 
 // join requests the active config epoch from a peer. If the eligible peers belong to different
-// cluster lineages, it waits. That affects processes of the released version, which have no lineage
-// agent to choose one.
+// cluster lineages, it waits.
 func (p *process) join() {
 	var asked []*process
 	for q := range p.peers {
-		if q.lineage != nil && (p.agent == nil || p.agent.Accepts(p.Reading(), q.lineage.root)) {
+		if q.lineage != nil && p.agent.Accepts(p.Reading(), q.lineage.root) {
 			asked = append(asked, q)
 		}
 	}
@@ -161,14 +155,12 @@ func (p *process) join() {
 		return
 	}
 	e, dir := q.Core.EpochForJoiner(), ledger.NewDirectory()
-	switch r := must(epoch.Decode(e.ID, e.Body, dir)); {
-	case r.Canary != "":
-	case p.agent == nil:
-		p.begin(lineage.Start{Record: r, Directory: dir})
-	default:
-		if err := p.agent.Join(p.Reading(), r, dir); err != nil {
-			p.w.Fail("join", "%s: %v", p.Name, err)
-		}
+	r := must(epoch.Decode(e.ID, e.Body, dir))
+	if r.Canary != "" {
+		return
+	}
+	if err := p.agent.Join(p.Reading(), r, dir); err != nil {
+		p.w.Fail("join", "%s: %v", p.Name, err)
 	}
 }
 
@@ -221,9 +213,7 @@ func (p *process) depart() {
 		}
 		p.Core.Retire(p.Reading())
 		p.Core.Accounts().Close(p.Reading())
-		if p.agent != nil {
-			p.saveLast()
-		}
+		p.saveLast()
 	}
 	p.w.logf("%s has stopped", p.Name)
 	p.end()
@@ -249,7 +239,7 @@ func (p *process) needed() bool {
 	if d.freeAt == 0 {
 		d.freeAt = w.Now
 	}
-	if p.released || w.plan.amounts == [budgets]int64{} {
+	if w.plan.amounts == [budgets]int64{} {
 		return false
 	}
 	since := time.Duration(w.Now - d.freeAt)

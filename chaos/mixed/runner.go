@@ -23,7 +23,6 @@ type seen struct {
 	ExcessByProxy    int64 `may:"excused: an allowance was exceeded by a proxy's quota"`
 	NeededFirstStart int64 `must:"excused: refuse lost its majority, and the operator repeated the first start"`
 	NeededForget     int64 `may:"excused: the status asked for subak forget"`
-	NeededUpgrade    int64 `may:"excused: released nodes cannot merge, and the operator upgraded them"`
 	GapTrial         int64 `may:"known gap: under refuse, all nodes were unproved during a trial, and the first start was repeated"`
 }
 

@@ -105,8 +105,6 @@ func (w *world) rescue() bool {
 	case w.plan.policy == refuse && w.trialProvesNobody():
 		w.seen.GapTrial = 1
 		w.repeatFirstStart()
-	case w.upgradeRivals():
-		w.seen.NeededUpgrade = 1
 	case w.forget():
 		w.seen.NeededForget = 1
 	default:
@@ -171,10 +169,8 @@ func (w *world) String() string {
 		} else {
 			b.WriteString("no epoch")
 		}
-		if p.agent != nil {
-			s := p.agent.Status(p.Reading())
-			fmt.Fprintf(&b, "; leader %q, obstacle %v, pledged %v, yielded %v, disk unused %v, error %v", s.Leader, s.Obstacle, s.Pledged, s.Yielded, s.DiskUnused, s.Err)
-		}
+		s := p.agent.Status(p.Reading())
+		fmt.Fprintf(&b, "; leader %q, obstacle %v, pledged %v, yielded %v, disk unused %v, error %v", s.Leader, s.Obstacle, s.Pledged, s.Yielded, s.DiskUnused, s.Err)
 		b.WriteByte('\n')
 	}
 	return b.String()

@@ -166,12 +166,11 @@ func (w *world) checkSum() {
 func (w *world) meetWithin() int64 { return int64(10*time.Second + 2*w.plan.term) }
 
 // checkLineages checks that two cluster lineages serve at the same time only while they are
-// partitioned from each other. It skips processes of the released version, which cannot leave their
-// lineage for another, and stopping processes, which no longer accept requests.
+// partitioned from each other. It skips stopping processes, which no longer accept requests.
 func (w *world) checkLineages() {
 	for i, p := range w.running {
 		for _, q := range w.running[:i] {
-			if p.lineage == q.lineage || p.released || q.released || p.stopping != nil || q.stopping != nil || p.share(api) == 0 || q.share(api) == 0 {
+			if p.lineage == q.lineage || p.stopping != nil || q.stopping != nil || p.share(api) == 0 || q.share(api) == 0 {
 				continue
 			}
 			if from := w.inTouchFrom(p, q); w.Now-from > w.meetWithin() {

@@ -109,12 +109,9 @@ func (w *world) beat() {
 func (w *world) noteEffects() {
 	e := w.effect | w.lasting
 	w.effect = 0
-	var released, newer bool
 	for _, p := range w.running {
-		released, newer = released || p.released, newer || !p.released
 		e |= p.effects()
 	}
-	e.add(versions, released && newer)
 	e.add(crash, w.Now-w.crashedAt < int64(w.plan.removeAfter))
 	e.add(rolling, w.deploy != nil)
 	if w.lasting.has(zero) && len(w.running) > 0 && w.serves() {

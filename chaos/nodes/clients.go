@@ -122,7 +122,6 @@ func (c *clients) begin() {
 	case n < 34: // half of the keys are never blocked
 		name, block := "k"+strconv.Itoa(c.rand.IntN(largeKeys/2)), c.rand.IntN(3) > 0
 		c.sessions.Go(func() { c.operator.override(machine, name, block) })
-	case c.plan.Mixed:
 	case n < 39:
 		c.session(c.keyOf(history.Dollars, 4), 1+c.rand.IntN(4), 300*time.Millisecond)
 	case n < 40:

@@ -102,7 +102,7 @@ func GenerateRoutine(seed uint64, length time.Duration) *Plan {
 // rush lets half of the faults hit a burst of requests.
 func (g *generator) rush() {
 	for i, s := range g.plan.Steps {
-		if slices.Contains([]Action{Stop, Kill, ScaleIn, Pause, Cut, CutIn, CutOut}, s.Action) && !g.plan.Mixed {
+		if slices.Contains([]Action{Stop, Kill, ScaleIn, Pause, Cut, CutIn, CutOut}, s.Action) {
 			g.plan.Steps[i].Rush = g.IntN(2) == 0
 		}
 	}
@@ -190,19 +190,14 @@ func (g *generator) kinds() []func() []Step {
 	return some(g.Rand, all, 2+g.IntN(2))
 }
 
-// GenerateShort returns a plan of about half a minute for three real processes on one network. If
-// mixed is set, some nodes run the last release. Only one node then fails at a time, because that
-// release does not guarantee to survive more.
-func GenerateShort(seed uint64, mixed bool) *Plan {
+// GenerateShort returns a plan of about half a minute for three real processes on one network.
+func GenerateShort(seed uint64) *Plan {
 	g := newGenerator(seed)
 	p := g.plan
-	p.Setup, p.Mixed = history.Setup{Nodes: 3, Auto: g.IntN(2) == 0, Mode: history.Refuse, Disks: true}, mixed
+	p.Setup = history.Setup{Nodes: 3, Auto: g.IntN(2) == 0, Mode: history.Refuse, Disks: true}
 	g.mostDown = 2
 	g.members = p.All()
 	g.disks = []Action{LoseDisk}
-	if mixed {
-		g.mostDown = 1
-	}
 	g.settle()
 	for _, fault := range some(g.Rand, []func() []Step{g.crash, g.pause, g.restart}, 3) {
 		g.single(fault)

@@ -19,8 +19,6 @@ type Plan struct {
 	// MonthEndsIn is the time from the start of the run to the end of the calendar month. It
 	// applies only to a [Cluster] that controls its clock.
 	MonthEndsIn time.Duration
-	// Mixed runs some nodes on a release, and uses only the features that all releases have.
-	Mixed bool
 	// DefaultTiming keeps the product's own tick, term and remove_after, instead of shorter ones.
 	DefaultTiming bool
 	// Measured adds the budget that the step [Measure] floods.
@@ -162,16 +160,14 @@ func (p *Plan) config(keys []string, backend string, bootstrap bool) string {
 	keyLimit(history.Large, "", "")
 	keyLimit(history.Strict, "", ", strict: true")
 	add("  - {name: sliding, match: {path: /sliding}, per: {header: X-Key}, limit: %d/%v, window: sliding, strict: true}", history.Sliding.Amount(), history.SlidingPeriod)
-	if !p.Mixed {
-		keyLimit(history.Dollars, "$", "")
-		keyLimit(history.Leased, "", "")
-		add("  - {name: %s, limit: %d/month}", history.Called, history.Called.Amount())
-		add("  - {name: %s, limit: %d/month}", history.Held, history.Held.Amount())
-		add("  - {name: %s, match: {path: /%[1]s}, per: {header: X-Key}, concurrent: %d}", history.Slots, history.Slots.Amount())
-		add("  - {name: %s, match: {path: /%[1]s}, per: {header: X-Key}, limit: %d/3s, count_status: [401], ban: 48h}", history.Login, history.Login.Amount())
-		add("prices: {models: {%s: {input: 0, output: %d}, %s: {input: 0, output: %[2]d}}}", model, 1_000_000/tokensPerDollar, batchModel)
-		add(`limit_api: {listen: "$LIMIT_API"}`)
-	}
+	keyLimit(history.Dollars, "$", "")
+	keyLimit(history.Leased, "", "")
+	add("  - {name: %s, limit: %d/month}", history.Called, history.Called.Amount())
+	add("  - {name: %s, limit: %d/month}", history.Held, history.Held.Amount())
+	add("  - {name: %s, match: {path: /%[1]s}, per: {header: X-Key}, concurrent: %d}", history.Slots, history.Slots.Amount())
+	add("  - {name: %s, match: {path: /%[1]s}, per: {header: X-Key}, limit: %d/3s, count_status: [401], ban: 48h}", history.Login, history.Login.Amount())
+	add("prices: {models: {%s: {input: 0, output: %d}, %s: {input: 0, output: %[2]d}}}", model, 1_000_000/tokensPerDollar, batchModel)
+	add(`limit_api: {listen: "$LIMIT_API"}`)
 	add(`budgets:
   - {name: rate, limit: %d/s, burst: 1s}
   - {name: allowance, limit: 100000/s, allowances: [%d/month]}
@@ -190,9 +186,7 @@ func (p *Plan) config(keys []string, backend string, bootstrap bool) string {
 	if p.Measured {
 		add("      - {match: {path: /flood}, budget: flood}")
 	}
-	if !p.Mixed {
-		add("      - {match: {path: /dollars}, budget: tokens, charges: [{budget: tokens, measure: llm-tokens}]}")
-		add("      - {match: {path: /v1/*}, budget: tokens, charges: [{budget: tokens, measure: llm-tokens}]}")
-	}
+	add("      - {match: {path: /dollars}, budget: tokens, charges: [{budget: tokens, measure: llm-tokens}]}")
+	add("      - {match: {path: /v1/*}, budget: tokens, charges: [{budget: tokens, measure: llm-tokens}]}")
 	return text.String()
 }

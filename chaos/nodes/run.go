@@ -320,11 +320,9 @@ func (r *run) settle(choice uint64) error {
 		}
 	}
 	r.log.event(history.Settled, 0, "")
-	if !r.Mixed { // a release may raise false alarms, and has no batches
-		r.operator.awaitNoFalseAlarm()
-		r.operator.expectClockAlarm()
-		r.clients.pollAgain(r.rand)
-	}
+	r.operator.awaitNoFalseAlarm()
+	r.operator.expectClockAlarm()
+	r.clients.pollAgain(r.rand)
 	r.readAll()
 	if alarmed := r.operator.lookForAlarms(r.operator.members()); alarmed != 0 && choice%2 == 0 {
 		r.operator.acceptLosses(alarmed)
@@ -343,9 +341,6 @@ func (r *run) readAll() {
 		if k.limit.Small() {
 			r.operator.showKey(r.anyMember(), k.limit, k.name)
 		}
-	}
-	if r.Mixed {
-		return
 	}
 	r.operator.readBill(r.anyMember())
 	for _, l := range history.Invoiced() {

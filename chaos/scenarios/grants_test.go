@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-func TestBesideAnOlderNodeGrantsDelayOnlyAChangeThatEnlargesABucket(t *testing.T) {
+func TestBesideANodeThatSizesByRateGrantsDelayOnlyAChangeThatEnlargesABucket(t *testing.T) {
 	t.Parallel()
 	lower := limited(50, 60, 40)
 	for name, c := range map[string]struct {

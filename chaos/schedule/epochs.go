@@ -31,7 +31,7 @@ func (w *world) makeEpoch(rng *sim.Rand, id int32, parent *ledger.Epoch, r epoch
 	if parent != nil {
 		e.ID = ledger.EpochID{Version: r.version, Hash: rng.Uint64()}
 		e.Parent = parent.ID
-		e.Scales = e.ID.Hash%4 == 0 // the others stand for trials and older releases, and have the tighter bound
+		e.Scales = e.ID.Hash%4 == 0 // the others stand for trials, and have the tighter bound
 		for _, m := range parent.Roster {
 			e.ParentRoster = append(e.ParentRoster, m.ID)
 		}

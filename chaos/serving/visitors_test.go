@@ -185,9 +185,9 @@ func TestSteadyTrafficAtQuietNodesLeavesTheRestOfTheLimitToAFlood(t *testing.T) 
 	atLeast(t, "percent of the limit used", got.usedPercent, 97.5) // seen: 98.7 to 99.0
 }
 
-// Old nodes and those with quotas size their buckets by their rate. The engine checks after every
+// Nodes with quotas size their buckets by their rate. The engine checks after every
 // event that all buckets together hold at most one burst.
-func TestRuleCapacityWithRate_ALoanToAnOlderNodeTakesItsBucketAlong(t *testing.T) {
+func TestRuleCapacityWithRate_ALoanToANodeThatSizesByRateTakesItsBucketAlong(t *testing.T) {
 	t.Parallel()
 	s := site{delay: nearby(5), limit: 1000, pages: visitors.Typical(), floods: "one"}
 	trial := s.trial(1, 10*time.Second)

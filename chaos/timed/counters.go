@@ -47,7 +47,7 @@ type seenTakeover struct {
 // seenFetching holds the additional counters of a run with fetching.
 type seenFetching struct {
 	PausedAtGrant    int64 `must:"pauses between a reading of the clock and a deposit"`
-	StartedOlder     int64 `must:"starts as an older release"`
+	StartedByRate    int64 `must:"starts that size buckets by the rate"`
 	Quotas           int64 `must:"quotas of proxies"`
 	WholeBursts      int64 `must:"quotas with a whole burst"`
 	FetchedWithQuota int64 `must:"grants to a delegating node"`

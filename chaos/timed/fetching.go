@@ -20,9 +20,9 @@ const (
 	fetchingProfile = "fetching"
 	// batchMax is the maximum number of requests in a Batch. It bounds the time that a run takes.
 	batchMax = 1000
-	// rollbackAfter is how long a node must have been down before it may return as an older release.
-	// Such a release does not wait for its former grants to expire (docs/internals/campaign.md).
-	rollbackAfter = 2 * sharedbucket.Term
+	// byRateAfter is how long a node must have been down before it may return with buckets that follow its
+	// rate. Such a process does not wait for its former grants to expire.
+	byRateAfter = 2 * sharedbucket.Term
 )
 
 // drawForFetching derives the setup of a run in which every bucket is shared. Clusters are small,
@@ -38,7 +38,7 @@ func drawForFetching(seed uint64, mode chaos.Mode) (Setup, *profile, sim.Rand) {
 	s.Budgets = min(s.Budgets, 2)
 	s.Limits = s.Limits[:s.Budgets]
 	s.Burst = sim.Pick(&r, 400*time.Millisecond, time.Second, time.Second, 2*time.Second)
-	s.OlderPercent = sim.Pick(&r, 0, 30)
+	s.ByRatePercent = sim.Pick(&r, 0, 30)
 	if r.Chance(30) {
 		takeover := drawTakeover(&r)
 		s.Amend = func(d *epoch.Document) { d.Budgets[0].TakeoverPPM = takeover }
@@ -129,19 +129,19 @@ func (h *host) countDelegatedGrant(p engine.Packet) {
 	}
 }
 
-// chooseRelease decides whether the host's next process sizes its buckets by its rate and exchanges
-// no tokens. Releases before v0.5.0 do that, and so does a node that delegates quotas to Envoy.
-func (h *host) chooseRelease(c *core.Config) {
+// chooseSizing decides whether the host's next process sizes its buckets by its rate and exchanges
+// no tokens. A node that delegates quotas to Envoy does that.
+func (h *host) chooseSizing(c *core.Config) {
 	w := h.w
-	if w.drawn.OlderPercent == 0 {
+	if w.drawn.ByRatePercent == 0 {
 		return
 	}
-	if h.older || w.Now == 0 || w.Now-h.diedAt >= rollbackAfter {
-		h.older = h.Rand.Chance(w.drawn.OlderPercent)
+	if h.byRate || w.Now == 0 || w.Now-h.diedAt >= byRateAfter {
+		h.byRate = h.Rand.Chance(w.drawn.ByRatePercent)
 	}
-	if h.older {
+	if h.byRate {
 		c.SizesByRate = true
-		w.seenFetching.StartedOlder++
+		w.seenFetching.StartedByRate++
 	}
 }
 

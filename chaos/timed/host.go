@@ -29,7 +29,7 @@ type host struct {
 	targets []recentRates  // recent target shares, by budget
 	history []shareHistory // by budget
 
-	older  bool  // the latest process runs as an older release
+	byRate bool  // the latest process sizes its buckets by its rate
 	diedAt int64 // when the previous process ended
 }
 
@@ -63,7 +63,7 @@ func (h *host) receiving(p engine.Packet) {
 
 func (h *host) configure(c *core.Config) {
 	c.CountDrop = h.countDrop
-	h.chooseRelease(c)
+	h.chooseSizing(c)
 }
 
 // kill ends the process at once. Packets and requests that wait for it are lost.

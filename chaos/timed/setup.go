@@ -14,8 +14,8 @@ type Setup struct {
 	Profile string
 	Mode    chaos.Mode
 	EdgePPM int64 // how often extra events are scheduled exactly at a loan's expiry
-	// OlderPercent is the chance that a process starts as an older release; see host.chooseRelease.
-	OlderPercent int
+	// ByRatePercent is the chance that a process sizes its buckets by its rate; see host.chooseSizing.
+	ByRatePercent int
 }
 
 // draw derives a profile and a matching setup from a seed.

@@ -137,7 +137,7 @@
 package wire
 
 // Format of the packets this package writes. FormatMajor changes only with a
-// format that an older node must not read.
+// format that this version must not read.
 const (
 	FormatMajor = 1
 	FormatMinor = 0

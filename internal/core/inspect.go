@@ -35,6 +35,9 @@ func (c *Core) Position() int { return c.node.Pos }
 // NodeName returns the name of a roster member.
 func (c *Core) NodeName(id ledger.NodeID) string { return c.node.Dir.Name(id) }
 
+// NodeID is the inverse of NodeName.
+func (c *Core) NodeID(name string) (id ledger.NodeID, known bool) { return c.node.Dir.Lookup(name) }
+
 // Ledger returns the core's ledger, which is never replaced. Callers must only read it.
 func (c *Core) Ledger() *ledger.Ledger { return c.node.Ledger }
 

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/vmihailenco/msgpack/v5"
 )
 
 func billed(c *cluster) { c.billed = true }
@@ -181,26 +179,6 @@ func TestAFullLogStillCoversTheTimeOfEveryGap(t *testing.T) {
 	}
 	if len(log) != maxGaps {
 		t.Errorf("the log has %d gaps", len(log))
-	}
-}
-
-// An older release has no field Crash. It must see no open loss, and compute the same digest.
-func TestACrashGapPassesThroughAnOlderRelease(t *testing.T) {
-	var older struct {
-		ID, Kind, Cause                        string
-		From, To, Expires, Accepted, Recovered time.Time
-		Missing                                []Copy
-		Fatal                                  int
-	}
-	g := normalized(crashGap(&trackedKind{until: Forever}, "a", Copy{1, 2}, time.Unix(1, 0), time.Unix(2, 0)))
-	sent, _ := msgpack.Marshal(g)
-	if err := msgpack.Unmarshal(sent, &older); err != nil || older.Accepted.Before(older.To) {
-		t.Fatalf("the older release reads %+v, %v", older, err)
-	}
-	passed, _ := msgpack.Marshal(older)
-	var back Gap
-	if err := msgpack.Unmarshal(passed, &back); err != nil || !slices.Equal(sent, passed) || !normalized(back).Crash {
-		t.Errorf("it passes on %+v, %v", back, err)
 	}
 }
 

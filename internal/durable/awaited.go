@@ -11,8 +11,8 @@ import (
 // are no longer members.
 
 const (
-	// allAbsent and noAnswer are parts of a gap's cause. All releases write them alike, so they also
-	// identify the silent nodes in a gap from an older peer or manifest.
+	// allAbsent and noAnswer are parts of a gap's cause. They must not change, because they also
+	// identify the silent nodes in a gap from a peer or a manifest.
 	allAbsent = " may be incomplete, because no copy of some is left here: "
 	noAnswer  = "there is no answer from "
 	// maxSilentNames is the number of silent nodes that a cause names.

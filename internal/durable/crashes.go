@@ -57,12 +57,8 @@ func (k *trackedKind) writes() bool { return k.progress.Billed && !k.finished }
 
 // observeWriter updates the list of writers from a peer's report.
 func (k *trackedKind) observeWriter(now time.Time, s *observation) {
-	writes, copied := s.writes, s.copied
-	if s.began.IsZero() { // an older release
-		writes, copied = k.progress.Billed && s.holds && !s.handedOver, now.Add(-k.CopyDelay)
-	}
 	k.noteFinished(s.finished)
-	if k.progress.Billed && s.handedOver && !writes {
+	if k.progress.Billed && s.handedOver && !s.writes {
 		k.noteFinished([]Copy{s.Copy})
 	}
 	k.writers = slices.DeleteFunc(k.writers, func(w writer) bool {
@@ -73,8 +69,8 @@ func (k *trackedKind) observeWriter(now time.Time, s *observation) {
 			w.replaced = now
 		}
 	}
-	if writes {
-		k.writers = append(k.writers, writer{Node: s.node, Copy: s.Copy, Copied: copied, lastSeen: now})
+	if s.writes {
+		k.writers = append(k.writers, writer{Node: s.node, Copy: s.Copy, Copied: s.copied, lastSeen: now})
 	}
 }
 

@@ -45,15 +45,6 @@ func TestFactsThatAllNodesHoldNeedOnlyOneOfThem(t *testing.T) {
 	})
 }
 
-func TestAPeerOfAnOlderReleaseCountsAsACopy(t *testing.T) {
-	inCluster(t, "a", func(c *cluster) { c.size, c.old = 2, []string{"b"} }, func(c *cluster) {
-		c.crash("a")
-		c.check(os.Remove(filepath.Join(c.dir("a"), "facts")))
-		c.start("a")
-		c.expectNoLoss()
-	})
-}
-
 func TestATimeoutYieldsAGap(t *testing.T) {
 	inCluster(t, "abc", diskless, func(c *cluster) {
 		a := c.node("a")

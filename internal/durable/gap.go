@@ -29,7 +29,7 @@ type Gap struct {
 	Fatal   int    `json:"fatal,omitempty"`
 	// Crash marks the last moments of a process that ended without a handover or a final save. Such
 	// a gap makes an export a lower bound, but raises no alarm: it is recorded as accepted. On the
-	// wire the prefix of the ID stands for the field, so that older releases pass it on.
+	// wire the prefix of the ID stands for the field.
 	Crash bool `json:"crash,omitempty" msgpack:"-"`
 }
 

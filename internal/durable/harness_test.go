@@ -109,7 +109,6 @@ type cluster struct {
 	nodes   map[string]*member // the running nodes
 	members []string
 	cut     []string // one side of a partition
-	old     []string // live nodes that run an older release without this package
 }
 
 type member struct {
@@ -183,7 +182,7 @@ func (c *cluster) start(names string) {
 			Cluster: "test", Node: name, Dir: c.dir(name), Log: discard,
 			View: func() View {
 				live := slices.DeleteFunc(c.running(), func(peer string) bool { return !c.reaches(name, peer) })
-				return View{Live: append(live, c.old...), Members: c.currentMembers(), Alone: c.size == 1}
+				return View{Live: live, Members: c.currentMembers(), Alone: c.size == 1}
 			},
 			Send: func(peer string, packet []byte) {
 				c.packets.Add(1)

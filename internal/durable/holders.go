@@ -77,9 +77,6 @@ type holders struct {
 	// yet. A candidate is added to list once it is certain that no data had been lost when it
 	// fetched.
 	candidates []holder
-	// unlisted is the number of live nodes that send no reports. They run an older release, and are
-	// assumed to have their facts.
-	unlisted int
 }
 
 // observe updates the list from a report, which may be this node's own.
@@ -120,7 +117,7 @@ func (h *holders) observe(now time.Time, s *observation) {
 
 // fatal returns the smallest number of nodes whose simultaneous absence may lose data.
 func (h *holders) fatal() int {
-	all := len(h.list) + h.unlisted
+	all := len(h.list)
 	if h.copies == 0 {
 		return all
 	}

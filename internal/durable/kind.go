@@ -51,7 +51,7 @@ type Kind interface {
 type Facts interface {
 	// Export yields this node's facts while the node keeps serving. Each chunk is self-contained,
 	// uses wall clock times, and has at most about ChunkSize bytes. The caller may keep it. Chunks
-	// are stored in snapshots, so later releases must be able to read their format.
+	// are stored in snapshots, so their format must stay readable.
 	Export(ctx context.Context, scope Scope) iter.Seq2[[]byte, error]
 	// Merge applies a chunk that any node of any cluster has exported. It must be idempotent,
 	// commutative and associative, and must never lower or remove a value unless the chunk records

@@ -21,7 +21,7 @@ import (
 const (
 	manifestFile   = "manifest.json"
 	manifestFormat = 1
-	// writtenFile is an empty file that tells a deleted manifest from the disk of an older release.
+	// writtenFile is an empty file that tells a deleted manifest from one that was never written.
 	writtenFile = "manifest.written"
 	// manifestSpare is the least number of spaces that follow the manifest in its file. They let the
 	// node overwrite the file in place on a full disk, unless the file system copies on write.
@@ -60,7 +60,7 @@ type manifestKind struct {
 }
 
 // readManifest reads the manifest in dir. It returns an empty one if the file belongs to another
-// cluster, or was never written, as on the disk of an older release.
+// cluster, or was never written.
 func readManifest(dir, cluster string) (manifest, error) {
 	if dir == "" {
 		return manifest{}, nil

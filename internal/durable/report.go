@@ -17,8 +17,7 @@ type report struct {
 	Leaving bool `msgpack:"x"`
 	// Left marks the last reports of a process, which state the result of its handover.
 	Left bool `msgpack:"z,omitempty"`
-	// Began is when the sending process started. A release that omits it also omits the optional
-	// fields of kindReport.
+	// Began is when the sending process started.
 	Began age `msgpack:"r,omitempty"`
 }
 
@@ -75,7 +74,7 @@ type sender struct {
 func (t *tracker) delayOf(now time.Time, from string, r *report) (delay time.Duration) {
 	const driftDivisor = 1000 // the rates of two clocks differ by less than that
 	began := r.Began.before(now)
-	if last, ok := t.senders[from]; ok && last.started == r.Started && !began.IsZero() {
+	if last, ok := t.senders[from]; ok && last.started == r.Started {
 		delay = max(0, began.Sub(last.began)-now.Sub(last.at)/driftDivisor)
 	}
 	t.senders[from] = sender{r.Started, began.Add(-delay), now}
@@ -91,8 +90,8 @@ type observation struct {
 	// is the first manifest version that the process wrote itself. Together they show whether it
 	// restarted from an old disk.
 	loaded, started int64
-	began           time.Time // zero for an older release
-	holds           bool      // the node has or expects facts of the kind, and has caught up
+	began           time.Time
+	holds           bool // the node has or expects facts of the kind, and has caught up
 	handedOver      bool
 	// writes is true if the process may record facts that have no copy yet. Those that it recorded
 	// before copied are at another node too.

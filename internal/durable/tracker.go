@@ -129,7 +129,7 @@ func (t *tracker) loadLists(k *trackedKind, saved manifestKind) {
 	k.holders, k.writers = holders{copies: k.Copies, list: saved.Holders}, saved.Writers
 	k.history = history{origin: saved.Origin, reported: saved.Reported, reportedAt: t.began, awaited: map[string]time.Time{}}
 	if k.origin == 0 && len(k.list) > 0 {
-		k.origin = t.since // all nodes of an older release agree on that
+		k.origin = t.since // the manifest has no origin, and all nodes with such a manifest agree on this one
 	}
 	k.returned = saved.HandedOver
 	k.whole = saved.Whole
@@ -262,7 +262,6 @@ func (t *tracker) judge(now time.Time, k *trackedKind, view View) {
 	starting := !view.Alone && now.Sub(t.began) < max(discoveryTime, 3*reportEvery(len(view.Live)))
 	othersUnaccounted := func() bool { return !t.accounted(k) && !k.onlyAt(t.self) }
 	wait := starting && (k.damage != nil || othersUnaccounted())
-	k.unlisted = t.unlisted(now, k, view.Live)
 	listed := len(k.list)
 	if lost, fatal := k.holders.step(now, t.silence, wait); len(lost) > 0 {
 		t.reportLost(now, k, lost, fatal)
@@ -310,19 +309,6 @@ func (t *tracker) timedOut(now time.Time, k *trackedKind, from time.Time, why st
 		id := fmt.Sprintf("%s-%08x", k.Name, uint32(k.generation)^uint32(t.started))
 		t.gaps.add(Gap{ID: id, Kind: k.Name, From: from, To: now, Expires: k.until, Cause: k.Noun + " may be incomplete: " + why})
 	}
-}
-
-// unlisted counts the live peers that have never sent a report, which indicates an older release.
-func (t *tracker) unlisted(now time.Time, k *trackedKind, live []string) (n int) {
-	if now.Sub(t.began) < discoveryTime {
-		return 0
-	}
-	for _, name := range live {
-		if _, seen := t.peers[name]; !seen && !slices.ContainsFunc(k.list, func(x holder) bool { return x.Node == name }) {
-			n++
-		}
-	}
-	return n
 }
 
 // shouldReport reports whether this node or a peer needs reports to be exchanged.

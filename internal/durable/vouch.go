@@ -78,7 +78,7 @@ func (t *tracker) knowsHistoryBefore(at time.Time) (knows bool) {
 
 // observeHistory applies what a peer's report says about the peer's own lists.
 func (t *tracker) observeHistory(now time.Time, k *trackedKind, s *observation) {
-	if since, ok := k.awaited[s.node]; ok && (s.complete.After(since) || s.began.IsZero()) {
+	if since, ok := k.awaited[s.node]; ok && s.complete.After(since) {
 		delete(k.awaited, s.node)
 	}
 	if !s.vouches || !s.complete.After(t.began) || s.holders > t.reporting(now) {

@@ -21,7 +21,7 @@ const MaxBlock = count.MaxPeriod
 
 // The errors of operations at a key's owner.
 var (
-	ErrUnreachable  = errors.New("the node that counts this key did not respond in time, or runs an older release; fix: try again, or finish the upgrade")
+	ErrUnreachable  = errors.New("the node that counts this key did not respond in time; fix: try again")
 	ErrTableFull    = errors.New("the table of keys is full; fix: raise node.key_table")
 	ErrStrict       = errors.New("callers cannot reset, refund or block a key of a strict limit; fix: use subak key, or remove strict")
 	ErrNotBlockable = errors.New("this limit does not check for timed blocks; fix: give it a ban, or use subak key block")

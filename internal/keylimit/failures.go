@@ -13,7 +13,7 @@ import (
 // "ban-on-failures"). Each amount therefore has a second count, of the requests that were settled as
 // failures. That count refuses nothing. It decides only whether a refusal starts a ban.
 //
-// Both counts are ordinary ones, so an owner of any release with holds can keep them.
+// Both counts are ordinary ones, so their owner needs no rule of its own for them.
 
 // failuresOf returns the count of failures that belongs to an amount's count. A fixed window gets a
 // sliding one, because two fixed windows would begin at different times, and the second could then

@@ -76,7 +76,7 @@ func (h *Hold) code(c *wire.Coder) {
 	periods := []calendar.Period{"", calendar.Day, calendar.Month}
 	for i := range wire.List(c, &h.parts, maxHoldParts) {
 		p := &h.parts[i]
-		// Earlier releases reject a longer ID, but ignore Actual, so that field carries the flag.
+		// An ID has no field for the flag, and does not use Actual otherwise.
 		p.Actual = 0
 		if p.bans {
 			p.Actual = 1

@@ -16,7 +16,7 @@ import (
 // its full effect under any limit of that name that has at least these properties. Amounts are not
 // among them, since a key keeps its counts when they change.
 //
-// Snapshots store the phrases and later releases compare them, so they must never be reworded.
+// Snapshots store the phrases and a restore compares them, so they must never be reworded.
 func Meaning(l policy.Limit) []string {
 	e := &Entry{Limit: l}
 	phrases := []string{"counts " + cmp.Or(l.Unit, "requests"), "has keys of " + keyShape(&l), "is not strict", "has no count_status"}

@@ -79,6 +79,7 @@ func (n *Node) runDueWork(at *schedule, hasInput bool) time.Duration {
 		n.rollout.Turn(t)
 	}
 	n.followKeys(t)
+	n.keys.Isolate(n.refusesCountingPeer())
 	n.checkMergedSettings(t)
 	n.epochs.observe(t.Core)
 	n.changes.LogEpoch(t)
@@ -142,7 +143,7 @@ func (n *Node) receive(m gossip.Message) {
 	case m.Via == gossip.Sync:
 		n.core.ReceiveState(now, m.From, m.Packet)
 	default:
-		n.core.Receive(now, m.From, m.Packet)
+		n.receivePacket(now, m)
 	}
 }
 

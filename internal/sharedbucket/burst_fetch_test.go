@@ -62,20 +62,16 @@ func TestTheControlLoopStaysBusyWhileTokensAreLackingOrRequested(t *testing.T) {
 func TestPeersThatCannotHelpAreNotAsked(t *testing.T) {
 	for name, test := range map[string]struct {
 		nearest sharedbucket.Peer
-		lasting bool
 		asked   bool
 	}{
-		"a peer without a base":                   {sharedbucket.Peer{}, false, false},
-		"a brief queue, and an older release":     {sharedbucket.Peer{Rate: base, GrantsDespiteQueue: true}, false, true},
-		"a lasting queue, and an older release":   {sharedbucket.Peer{Rate: base, GrantsDespiteQueue: true}, true, false},
-		"the same, but it has rate to spare":      {sharedbucket.Peer{Rate: base, GrantsDespiteQueue: true, Overflows: true}, true, true},
-		"a lasting queue, and the latest release": {sharedbucket.Peer{Rate: base}, true, true},
+		"a peer without a base": {sharedbucket.Peer{}, false},
+		"a peer with one":       {sharedbucket.Peer{Rate: base}, true},
 	} {
 		s := newBurstNode(t, 1)
 		test.nearest.Name, test.nearest.RoundTrip = "a", new(time.Millisecond)
 		s.config.Peers[0] = test.nearest
 		s.configure()
-		s.needs[0] = sharedbucket.Need{Waiting: 100 * unit, Lasting: test.lasting}
+		s.needs[0] = sharedbucket.Need{Waiting: 100 * unit}
 		s.step()
 		_, asked := s.sent["a"]
 		wantEqual(t, name, asked, test.asked)

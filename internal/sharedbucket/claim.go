@@ -10,7 +10,7 @@ import "slices"
 // renews no loan that an older claim needs. The oldest claim in the cluster thus always succeeds, and others proceed
 // at the same time as far as the bucket allows. After each request that is served, a node's claim is the newest again.
 //
-// The order only decides who is served. A peer that ignores it, as older releases do, cannot break the bound.
+// The order only decides who is served. A peer that ignores it cannot break the bound.
 //
 // A large request keeps waiting, and smaller ones overtake it, in these cases:
 //

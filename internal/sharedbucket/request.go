@@ -17,8 +17,7 @@ const (
 	// renewAfter is the interval at which borrowed bucket capacity is renewed. It allows two
 	// renewals to be lost.
 	renewAfter = Term / 4
-	// unresponsiveFor is how long no requests are sent to a peer that did not respond. Such a peer
-	// may run an older release.
+	// unresponsiveFor is how long no requests are sent to a peer that did not respond.
 	unresponsiveFor = int64(5 * time.Second)
 )
 

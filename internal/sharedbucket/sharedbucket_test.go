@@ -144,7 +144,7 @@ func TestRuleCapacityExpires_APausedNodeLosesBorrowedCapacityWithItsTokens(t *te
 
 func TestAnUnresponsivePeerKeepsNoCallWaitingForever(t *testing.T) {
 	w := newCluster(t, 0, 3)
-	w.deliver = func(*node, *node, sharedbucket.Message) []int64 { return nil } // drop all messages, as a peer with an older release would
+	w.deliver = func(*node, *node, sharedbucket.Message) []int64 { return nil } // drop all messages
 	if w.await(w.nodes[0], 30_000, 3*time.Second) == nil {
 		t.Fatal("the call still waits")
 	}

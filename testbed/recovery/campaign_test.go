@@ -20,12 +20,12 @@ var campaignSeed = flag.Uint64("campaign-seed", 0, "the seed of the campaign on 
 
 func TestCampaignOnRealProcesses(t *testing.T) {
 	t.Parallel()
-	runCampaign(t, nodes.GenerateShort(cmp.Or(*campaignSeed, 1), false), "")
+	runCampaign(t, nodes.GenerateShort(cmp.Or(*campaignSeed, 1)), "")
 }
 
 func TestCampaignBesideTheLastRelease(t *testing.T) {
 	t.Parallel()
-	runCampaign(t, nodes.GenerateShort(cmp.Or(*campaignSeed, 2), true), fleet.Released(t))
+	runCampaign(t, nodes.GenerateShort(cmp.Or(*campaignSeed, 2)), fleet.Released(t))
 }
 
 func runCampaign(t *testing.T, plan *nodes.Plan, release string) {

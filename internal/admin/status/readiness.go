@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/base/fault"
+	"github.com/subak-io/subak/internal/base/protocol"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/api"
 )
@@ -31,7 +33,23 @@ func (v *view) readiness(join api.JoinState) (bool, fault.Fault) {
 		starved := fault.New("this process has just stood still for %v, because it has too little CPU or was paused", v.Starved.Round(time.Second)).WithFix(StarvedFix)
 		reason = reason.WithPrefix("%v. Meanwhile: ", starved).WithID("starved, and " + reason.Identity())
 	}
+	if name := v.outdatedPeer(); name != "" {
+		reason = reason.WithPrefix("%s is not accepted: %s. Meanwhile: ", name, protocol.OutdatedAdvice)
+	}
 	return ready, reason
+}
+
+// outdatedPeer returns a running peer that gossip refuses as too old, or "".
+func (v *view) outdatedPeer() string {
+	if !v.Gossip.HasOutdated() {
+		return ""
+	}
+	for _, m := range v.Gossip.Members() {
+		if m.Refused == gossip.RefusedOutdated && m.State <= gossip.Suspect {
+			return m.Name
+		}
+	}
+	return ""
 }
 
 // StarvedFix is the advice for a process that cannot run.

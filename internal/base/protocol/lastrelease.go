@@ -7,13 +7,17 @@ package protocol
 // LastRelease is the oldest release that can run in one cluster with this version.
 const LastRelease = "v0.10.0"
 
+// OutdatedAdvice says why a peer is refused that is older than LastRelease, and what the operator must do.
+const OutdatedAdvice = "it is older than " + LastRelease + "; fix: upgrade it to " + LastRelease + " first, or stop all nodes at once and then upgrade them"
+
 // Announcements in gossip and in the packets of key limits.
 const (
-	// KeyFeatures has the twelve feature bits that precede each hello of the key counter.
+	// GossipFlags is the byte of flags in a node's gossip metadata. v0.7.0 and earlier lack at least one of them.
+	GossipFlags = 1<<7 - 1
+	// KeyFeatures has the twelve feature bits that precede each hello of the key counter. v0.9.0 and earlier lack at
+	// least two of them.
 	KeyFeatures = 1<<12 - 1
 )
-
-// ---
 
 // Announcements in calls between nodes, and in epochs.
 const (

@@ -2,6 +2,6 @@
 // metadata.
 package protocol
 
-// Number is the protocol of this version. Raise it when nodes begin to send something that the last release would
-// misread, and send that only once every member states the new number.
+// Number is the protocol of this version. Raise it when nodes begin to send something that a node with the present number
+// would misread, and send that only once every member states the new number.
 const Number = 1

@@ -107,7 +107,7 @@ type Start struct {
 type Peer struct {
 	Name, Addr string
 	Lineage    uint64 // as the peer announces it; 0 while the peer is stopped
-	HasAgent   bool   // false if the peer runs an older release without this package
+	Outdated   bool   // gossip refuses the peer as too old, so it could not join a new lineage
 }
 
 // Environment is the input that the I/O layer supplies with each call of [Agent.Turn].

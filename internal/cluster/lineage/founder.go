@@ -40,9 +40,6 @@ func (a *Agent) foundIfRequested(now int64) {
 		err = a.begin(now, s)
 	}
 	a.events.Err = err
-	if err == nil {
-		a.rival.unsureUntil = now + int64(time.Minute)
-	}
 }
 
 // firstEpoch returns the start of a new lineage.

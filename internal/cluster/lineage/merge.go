@@ -23,9 +23,6 @@ type rival struct {
 	from    int64
 	yielded uint64 // the lineage that the process has stopped in order to join
 	aside   bool   // the process admits nothing, but stays in its lineage
-	// Until unsureUntil, a process that has just bootstrapped a cluster assumes that any other
-	// lineage is an older cluster that it failed to find.
-	unsureUntil int64
 }
 
 // yieldTerms is for how many loan terms a process that has stopped for a higher-ranked lineage
@@ -62,11 +59,6 @@ func (a *Agent) winner(now int64) uint64 {
 	own.since = earliest(a.majority.since, a.neighbours.since(own.lineage))
 	if best := a.neighbours.best(0); best != nil && best.Lineage != own.lineage && (rank{best.Since, best.Lineage}).beats(own) {
 		return best.Lineage
-	}
-	for _, p := range a.env.Peers { // a peer with an older release can neither yield nor report its rank
-		if !p.HasAgent && p.Lineage != 0 && p.Lineage != own.lineage && now < a.rival.unsureUntil {
-			return p.Lineage
-		}
 	}
 	return 0
 }

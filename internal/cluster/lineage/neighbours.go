@@ -153,9 +153,7 @@ func (a *Agent) pollPeers(now int64) {
 		return
 	}
 	for _, p := range peers {
-		if p.HasAgent {
-			a.send(p.Name, &message{Requester: ns.requester, RequestedAt: now, Want: a.group.want(p.Name)})
-		}
+		a.send(p.Name, &message{Requester: ns.requester, RequestedAt: now, Want: a.group.want(p.Name)})
 	}
 }
 

@@ -150,7 +150,7 @@ func (a *Agent) obstacle(now int64, peers []*neighbour) Obstacle {
 		}
 	}
 	for _, p := range a.env.Peers {
-		if !p.HasAgent {
+		if p.Outdated {
 			incompatible = append(incompatible, p.Name)
 		}
 	}

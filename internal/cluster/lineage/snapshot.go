@@ -28,7 +28,7 @@ type snapshot struct {
 
 const (
 	// snapshotFormat is the first byte of an encoded snapshot. The witness keeps a snapshot across
-	// upgrades, so any change of the encoding that older releases must not ignore needs a new
+	// upgrades, so any change of the encoding that a reader must not ignore needs a new
 	// format number.
 	snapshotFormat = 1
 	snapshotMax    = 16 << 20

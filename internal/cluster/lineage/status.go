@@ -9,7 +9,7 @@ type ObstacleKind uint8
 const (
 	NoObstacle   ObstacleKind = iota
 	Waiting                   // no names: the majority may still come back
-	Incompatible              // nodes with a different Mode, or with an older release that cannot regroup
+	Incompatible              // nodes with a different Mode, or outdated ones
 	Absent                    // nodes of the static list that are not in the group
 	Outnumbered               // addresses that a seed name resolves to, and that are not in the group
 	NoWitness                 // no names: the witness has not responded
@@ -79,13 +79,8 @@ func (a *Agent) Status(now int64) Status {
 	}
 	own := a.lineage()
 	for _, p := range a.env.Peers {
-		lineage := p.Lineage
-		if n := a.neighbours.byName[p.Name]; n != nil {
-			lineage = n.Lineage
-		} else if p.HasAgent {
-			continue // the peer does not respond, so it may have exited
-		}
-		if own != 0 && lineage != 0 && lineage != own {
+		n := a.neighbours.byName[p.Name] // nil for a peer that does not respond, and may have exited
+		if n != nil && own != 0 && n.Lineage != 0 && n.Lineage != own {
 			s.Rivals = append(s.Rivals, p.Name)
 		}
 	}

@@ -50,8 +50,8 @@ func (s *StoredTable) end() time.Time {
 	return end
 }
 
-// setEnd sets the end of the window. For a UTC day or month it leaves End zero, which is the form
-// that releases without calendars understand.
+// setEnd sets the end of the window. For a UTC day or month it leaves End zero, which is the stored form
+// of such a window.
 func (s *StoredTable) setEnd(end time.Time) {
 	s.End = end
 	if s.in(calendar.Calendar{}) {

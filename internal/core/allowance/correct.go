@@ -8,15 +8,13 @@ import (
 
 // Operators' corrections of the spent count are stored as two sums that only grow: units added and
 // units removed. Merging keeps the higher sum, so the same correction made at two nodes counts
-// once. Older releases count the added units and ignore the removed ones, so they too never exceed
-// the allowance.
+// once.
 
 // Reasons for refusing a correction.
 var (
 	ErrUnknown    = errors.New("no such allowance")
 	ErrOutOfRange = errors.New("the count must be 0 to 10^18")
 	ErrNoMajority = errors.New("too few members are reachable to determine the count")
-	ErrMixed      = errors.New("a count cannot be lowered until all members are upgraded")
 	ErrUnreported = errors.New("a count cannot be lowered until every member has reported what it spent; try again, or remove the members that are down")
 )
 
@@ -52,8 +50,6 @@ func (b *Tracker) Correct(now int64, budget string, per calendar.Period, used in
 		return before, ErrOutOfRange
 	case !t.synced || !b.reachesMajority(now):
 		return before, ErrNoMajority
-	case change < 0 && b.peers.mixed:
-		return before, ErrMixed
 	case change < 0 && !b.allReported(t):
 		t.correcting = true // makes the next rows request the members' reports
 		return before, ErrUnreported

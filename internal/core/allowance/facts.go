@@ -88,7 +88,7 @@ func (b *Tracker) Facts(now int64, wall time.Time) (chunks [][]byte) {
 			} else if reported && b.peers.byNode[c.Node].live(now) {
 				c.Units = v.spent
 			}
-			// A claim from another lineage loses that lineage's ID if it passes through an older release.
+			// A stored claim from another lineage may lack that lineage's ID.
 			lineageUnknown := c.foreign() && c.Lineage == 0
 			switch {
 			case c.correction(), lineageUnknown && c.Units > 0:

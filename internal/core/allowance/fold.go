@@ -13,8 +13,7 @@ import (
 //   - Once all members have the same table with that floor, the table contains every claim below
 //     the floor that was ever confirmed. Their sum replaces them (rule "compaction-agreed").
 //
-// A node that returns and finds its claim folded continues counting from 0. Older versions never
-// drop a claim, so nothing is folded or dropped while one of them is a member.
+// A node that returns and finds its claim folded continues counting from 0.
 
 // foldFrom is how many departed nodes a table must list before their entries are compacted into one
 // sum.
@@ -31,7 +30,7 @@ func (t *table) folded(c Claim) bool {
 // fold runs the next round of compaction, if one is due.
 func (b *Tracker) fold(t *table, now int64, wall time.Time) {
 	//mutant:compaction-agreed set false at 1
-	if !t.agreed.all || b.peers.mixed || !b.peers.members[b.self] || len(t.Claims) < foldFrom {
+	if !t.agreed.all || !b.peers.members[b.self] || len(t.Claims) < foldFrom {
 		return
 	}
 	floor, fold := t.floor(), t.claimOf(foldID)
@@ -60,7 +59,7 @@ func (b *Tracker) fold(t *table, now int64, wall time.Time) {
 }
 
 func (b *Tracker) dropFolded(t *table) {
-	if b.peers.mixed || !slices.ContainsFunc(t.Claims, t.folded) {
+	if !slices.ContainsFunc(t.Claims, t.folded) {
 		return
 	}
 	if i, ok := t.find(b.self); ok && t.folded(t.Claims[i]) {

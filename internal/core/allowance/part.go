@@ -15,7 +15,7 @@ import (
 // are the claims of a table that differs at some peer. Data that does not fit is sent in sync
 // messages (sync.go).
 //
-// The first table is a summary, which older versions neither read nor send. Its key is 0, its
+// The first table is a summary. Its key is 0, its
 // digest covers all tables, and it has the step number in place of the units spent.
 const (
 	flagComplete = 1 << iota
@@ -121,10 +121,8 @@ func (b *Tracker) writeTable(t *table) {
 			break
 		}
 		t.nextClaim = (t.nextClaim + 1) % len(t.Claims)
-		// Claims of other lineages normally travel in sync messages, because a row cannot carry a
-		// claim's lineage. Put them in the row only if some member runs a release without sync
-		// messages.
-		if c := t.Claims[t.nextClaim]; c.Node != b.self && (!c.foreign() || b.peers.mixed) {
+		// Claims of other lineages travel in sync messages, because a row cannot carry a claim's lineage.
+		if c := t.Claims[t.nextClaim]; c.Node != b.self && !c.foreign() {
 			p = c.append(p)
 			p[count]++
 		}
@@ -143,14 +141,13 @@ func (b *Tracker) Read(now int64, name string, inc uint64, live bool, part []byt
 		return true
 	}
 	node, p := b.recordPeer(now, name, inc)
-	p.older = true
 	r := varint.Reader{Rest: part}
 	for e := &b.scratch; e.read(&r, false); {
 		if e.key != summaryKey {
 			b.mergeEntry(now, node, live, e)
 			continue
 		}
-		p.older, p.step = false, e.spent
+		p.step = e.spent
 		p.differsSince = sinceWhen(p.differsSince, now, e.digest != b.summary)
 	}
 	return !r.Failed

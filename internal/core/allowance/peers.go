@@ -34,7 +34,6 @@ type peers struct {
 	staying map[uint64]bool // the roster of the adopted epoch; a member that is not in it has no vote
 	byNode  map[uint64]*peer
 	since   int64 // time of the first step
-	mixed   bool  // some member runs an older version
 }
 
 // peer is the state of one other node, including the schedule of sync messages to it.
@@ -43,7 +42,6 @@ type peer struct {
 	inc        uint64
 	step       uint64 // the peer's step number in its newest row
 	receivedAt int64
-	older      bool // the peer's version supports neither sync messages nor compaction
 
 	due          bool  // the peer needs a sync message
 	sentAt       int64 // when the last sync message was sent
@@ -95,25 +93,17 @@ func (b *Tracker) dropVotes(node uint64) {
 	}
 }
 
-// followPeers drops departed nodes, and records whether some member runs an older version.
+// followPeers drops departed nodes.
 func (b *Tracker) followPeers(now int64) {
-	p, mixed := &b.peers, false
+	p := &b.peers
 	if p.since == 0 {
 		p.since = now
 	}
 	maps.DeleteFunc(p.byNode, func(node uint64, x *peer) bool {
-		mixed = mixed || x.older && p.members[node]
 		gone := !p.members[node] && now-x.receivedAt >= goneAfter
 		if gone {
 			b.dropVotes(node)
 		}
 		return gone
 	})
-	was := p.mixed
-	p.mixed = mixed
-	if was && !mixed {
-		for _, t := range b.tables {
-			b.dropFolded(t)
-		}
-	}
 }

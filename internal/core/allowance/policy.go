@@ -145,10 +145,8 @@ func (b *Tracker) nextClaim(t *table, now, need, stride int64) int64 {
 }
 
 // minimizesClaims reports whether the node reserves (claims) as few units as it can, because a
-// crash would probably waste the unspent units. The result is false while a member runs an older
-// release, because such members take seconds to confirm a claim, and the node needs the larger
-// reserve to bridge that delay.
-func (b *Tracker) minimizesClaims() bool { return (!b.durable() || b.auto) && !b.peers.mixed }
+// crash would probably waste the unspent units.
+func (b *Tracker) minimizesClaims() bool { return !b.durable() || b.auto }
 
 // reserve returns the unspent units that a node keeps claimed even without demand.
 func (b *Tracker) reserve(t *table) int64 {

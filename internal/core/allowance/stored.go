@@ -11,8 +11,8 @@ import (
 
 // Stored is the persisted state of a Tracker.
 type Stored struct {
-	// Root identifies the lineage (the bootstrap of the cluster) that saved the state. Files of
-	// older releases have no Root, and are assumed to belong to the Tracker's lineage.
+	// Root identifies the lineage (the bootstrap of the cluster) that saved the state. A file
+	// without a Root is assumed to belong to the Tracker's lineage.
 	Root   uint64        `json:"root,omitempty"`
 	Since  time.Time     `json:"since"`
 	Roster uint64        `json:"roster"`

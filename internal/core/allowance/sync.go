@@ -43,7 +43,7 @@ func (b *Tracker) sendSyncs(now int64, full bool) {
 		}
 		stillDiffers := p.differsSince != 0 && now-max(p.differsSince, p.sentAt) >= differsFor
 		p.due = p.due || full || stillDiffers
-		if p.older || p.due && now < p.backoffUntil {
+		if p.due && now < p.backoffUntil {
 			missed = true
 		} else if p.due && b.cfg.Send != nil {
 			due = append(due, p)

@@ -176,7 +176,7 @@ func millis(wall time.Time) uint64 { return uint64(max(wall.UnixMilli(), 0)) }
 func (b *Tracker) mergeClaims(t *table, claims []Claim) {
 	var sums bool // whether a foreign claim, correction or other special claim has changed
 	for _, c := range claims {
-		if !b.peers.mixed && t.folded(c) || !t.merge(c) {
+		if t.folded(c) || !t.merge(c) {
 			continue
 		}
 		b.unsaved = true

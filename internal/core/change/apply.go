@@ -230,7 +230,7 @@ func (c *Tracker) derive(now int64, e epoch.Edit, mayReplace bool) (*epoch.Recor
 	switch {
 	case parent != nil:
 		r, err = parent.Child(e, c.node.Dir)
-	case cur.Epoch.Parent == active && !cur.IsRoot(): // an older release did not save the active epoch
+	case cur.Epoch.Parent == active && !cur.IsRoot(): // the saved state lacks the active epoch
 		r, err = cur.Sibling(e, c.node.Dir)
 	default:
 		return nil, fmt.Errorf("%w: the change to epoch %v does not follow the epoch in force at this node", ErrNotReady, top.Epoch.ID)

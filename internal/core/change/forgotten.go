@@ -22,7 +22,7 @@ func (c *Tracker) forgotten() []string {
 		return nil
 	}
 	names := slices.Clone(cur.Doc.Notes.Forgotten)
-	for _, name := range slices.Sorted(maps.Keys(cur.Forced())) { // an older release writes no notes
+	for _, name := range slices.Sorted(maps.Keys(cur.Forced())) { // a stored epoch may lack the notes
 		if !slices.Contains(names, name) && !slices.Contains(cur.Doc.Notes.Retired, name) {
 			names = append(names, name)
 		}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/internal/keylimit/policy"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -41,8 +40,6 @@ type NodeProgress struct {
 	Deferred bool          // the node will acknowledge once all others have adopted the epoch
 	Forced   bool          // the node is declared dead, so the change does not wait for it
 	Why      string        // why the epoch is not in force at the node; empty if it is
-	// IfOlder continues Why for the case that the node runs an earlier release. It may be empty.
-	IfOlder string
 }
 
 // Progress returns how far the newest configuration change has come.
@@ -115,11 +112,6 @@ func (c *Tracker) nodeProgress(now int64, r *epoch.Record, id ledger.NodeID) Nod
 	n.Deferred = n.Adopted && !n.Acked && c.awaitsAdoption(r)
 	if !n.InForce {
 		n.Why = c.pendingReason(now, r, id, &n)
-		responds := n.Heard >= 0 && n.Heard <= c.node.Live
-		expected := !n.Forced && (r.Canary == "" || r.Canary == n.Node)
-		if release := tooOldFor(r.Doc.KeyLimits); release != "" && !n.Adopted && responds && expected {
-			n.IfOlder = " yet; if that lasts and it runs " + release + " or earlier, upgrade it, because those lack a setting of the key limits"
-		}
 	}
 	return n
 }
@@ -161,7 +153,7 @@ func (c *Tracker) pendingReason(now int64, r *epoch.Record, id ledger.NodeID, n 
 	case !n.Adopted:
 		return "has not adopted it" + silent
 	case n.Deferred:
-		return "waits until all nodes have adopted it; an older version cannot" + silent
+		return "waits until all nodes have adopted it" + silent
 	case !n.Acked:
 		return "is recalling loans that exceed its new base, or is starting" + silent
 	case len(r.Epoch.Forced) > 0 && c.node.Ledger.LostWitness(id):
@@ -175,18 +167,6 @@ func (c *Tracker) pendingReason(now int64, r *epoch.Record, id ledger.NodeID, n 
 		return "is starting"
 	}
 	return "has acknowledged it, but does not offer its entire base yet" + silent
-}
-
-// tooOldFor returns the last release that cannot enforce one of the limits, or "".
-func tooOldFor(limits []policy.Limit) (release string) {
-	for i := range limits {
-		if l := &limits[i]; l.NewerThanV080() {
-			return "v0.8.0"
-		} else if l.UsesEdgeSettings() {
-			release = "v0.4.0"
-		}
-	}
-	return release
 }
 
 // awaitsAdoption reports whether acknowledgements of the epoch r are being withheld. If r turns on
@@ -214,7 +194,7 @@ func (c *Tracker) waiting(now int64) []string {
 	for _, n := range c.Progress(now).Nodes {
 		id := c.node.Dir.Intern(n.Node)
 		if c.node.Ledger.LostWitness(id) || !c.countsAsAcked(now, id, n) {
-			names = append(names, n.Node+" ("+n.Why+n.IfOlder+")")
+			names = append(names, n.Node+" ("+n.Why+")")
 		}
 	}
 	return names

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/core/change"
-	"github.com/subak-io/subak/internal/keylimit/policy"
-	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sim/engine"
 	"github.com/subak-io/subak/internal/sim/simtest"
 )
@@ -172,43 +170,6 @@ func TestProgressExplainsWhyARestartedNodeHasNoBase(t *testing.T) {
 	for _, reporter := range []*engine.Host{h, restarted} {
 		if n := progressOf(reporter, "n02"); n.InForce || !strings.HasPrefix(n.Why, "started without saved state") {
 			t.Errorf("without its state, %s reports %+v", reporter.Name, n)
-		}
-	}
-}
-
-func TestProgressSuggestsAnUpgradeOnlyOfANodeThatRespondsButDoesNotAdopt(t *testing.T) {
-	limitWith := func(name string, set func(*policy.Limit)) policy.Limit {
-		l := policy.Limit{Name: name, Per: []policy.Source{{From: policy.Client}}, Default: policy.Allowed{Amounts: []policy.Amount{{Units: 5, Period: time.Second}}}}
-		set(&l)
-		return l
-	}
-	plain := limitWith("a", func(*policy.Limit) {})
-	edge := limitWith("b", func(l *policy.Limit) { l.IPv4Prefix = 24 })
-	conserved := limitWith("c", func(l *policy.Limit) { l.Conserved, l.Burst = true, 5 })
-	for name, x := range map[string]struct {
-		limits          []policy.Limit
-		canary, release string
-	}{
-		"no new setting":             {[]policy.Limit{plain}, "", ""},
-		"a setting after v0.4.0":     {[]policy.Limit{plain, edge}, "", "v0.4.0"},
-		"the later of two":           {[]policy.Limit{edge, conserved}, "", "v0.8.0"},
-		"the node is the canary":     {[]policy.Limit{edge}, "n01", "v0.4.0"},
-		"another node is the canary": {[]policy.Limit{edge}, "n00", ""},
-	} {
-		c := simtest.New(t, simtest.Setup(5))
-		for _, h := range c.Hosts[:4] {
-			h.Start(true)
-		}
-		c.Run(time.Second)
-		c.Crash(c.Hosts[3])
-		h := c.Hosts[0]
-		withholdEpochs(c.Hosts[1])
-		c.Apply(h, trial(h, x.canary, func(d *epoch.Document) { d.KeyLimits = x.limits }))
-		c.Run(simtest.Tick)
-		for _, n := range h.Core.Progress(h.Reading()).Nodes {
-			if want := n.Node == "n01" && x.release != ""; (n.IfOlder != "") != want || want && !strings.Contains(n.IfOlder, x.release) {
-				t.Errorf("%s: %s has the hint %q", name, n.Node, n.IfOlder)
-			}
 		}
 	}
 }

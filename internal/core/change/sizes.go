@@ -7,7 +7,7 @@ import (
 )
 
 // Sizes are the periods, costs, adapt settings and modes of the budgets. The first epoch of a static
-// node list has no sizes, and an epoch created by an earlier release has none or lacks the modes.
+// node list has no sizes, and a stored epoch may have none, or lack the modes.
 // Under such an epoch, each node uses the values from its own file. To make the nodes agree, a
 // member whose file matches the epoch creates a new epoch that adds the file's values.
 //

@@ -10,8 +10,8 @@ import (
 )
 
 // The process that started a canary trial is its evaluator: it promotes or abandons the change. If
-// that process is gone, any member abandons the trial. The epoch cannot carry a deadline, because
-// older versions reject unknown fields. So during a trial, each gossip row states whether its node
+// that process is gone, any member abandons the trial. The epoch has no deadline. Instead,
+// during a trial, each gossip row states whether its node
 // is the evaluator.
 
 // TrialMax is the maximum duration of a canary trial.
@@ -22,8 +22,7 @@ const (
 	// it is not the process that evaluates the trial.
 	orphanTerms = 2
 	// trialDeadline is the age at which a canary trial is abandoned in any case. It is needed if
-	// the process that evaluates the trial is unreachable, or runs a release that does not report
-	// its role.
+	// the process that evaluates the trial is unreachable.
 	trialDeadline = TrialMax + 5*time.Minute
 )
 

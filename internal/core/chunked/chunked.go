@@ -32,8 +32,6 @@ const (
 	BillResponses
 	SharedBucket
 	FileDigests
-	_ // v0.7.0 uses these two for the rollouts of programs
-	_
 )
 
 const (

@@ -59,8 +59,8 @@ func (m *Manager) Adopted(now int64) {
 }
 
 // turnOn starts the membership lease after a switch from a static node list to automatic
-// membership. It waits until every member has adopted the new epoch, because a member with an older
-// release cannot adopt the epoch and would not renew leases. While it waits, this node does not
+// membership. It waits until every member has adopted the new epoch, because a member that
+// has not would not renew leases. While it waits, this node does not
 // acknowledge the epoch, so no member can declare this node dead.
 func (m *Manager) turnOn(now int64) bool {
 	for _, x := range m.node.Epoch.Roster {

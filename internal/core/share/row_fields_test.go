@@ -23,7 +23,7 @@ func TestANodeKnowsTheStoredTokensOfASlowBudgetOnlyIfAllPeersStateThem(t *testin
 		"a peer follows its rate": {[]option{slow, withByRate(1)}, nil, []int{2}},
 		"this node does":          {[]option{slow, withByRate(0)}, nil, nil},
 		"the buckets are full":    {[]option{slow, withBurst(2 * time.Second)}, nil, nil},
-		"an older peer":           {[]option{slow}, func(c *cluster) { c.nodes[1].parts[ledger.TagBuckets] = []byte{1} }, nil},
+		"a peer without stocks":   {[]option{slow}, func(c *cluster) { c.nodes[1].parts[ledger.TagBuckets] = []byte{1} }, nil},
 		"a truncated field":       {[]option{slow}, func(c *cluster) { c.nodes[1].parts[ledger.TagBuckets] = []byte{partVersion, 1, 5} }, nil},
 		"a peer has another epoch": {[]option{slow}, func(c *cluster) {
 			c.derive(c.record, epoch.Edit{})

@@ -7,9 +7,9 @@ import (
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
-// A node keeps most of its token bucket when it lends its rate, and says so in its row. Two kinds of
-// node cannot do that, because they create a bucket for any rate that they borrow: older releases,
-// and nodes whose proxies claim whole bursts. A loan to such a node takes its part of the lender's
+// A node keeps most of its token bucket when it lends its rate, and says so in its row. A node whose proxies
+// claim whole bursts cannot do that, because it creates a bucket for any rate that it borrows.
+// A loan to such a node takes its part of the lender's
 // bucket with it (rule "capacity-with-rate").
 
 // Sizing is how this node sizes its buckets, and what it knows about the sizing of its peers.
@@ -78,7 +78,7 @@ func (z *Sizing) read(now int64) {
 		}
 	}
 	// A change of the configuration may move this node's base to a peer that does not wait for
-	// capacity to settle. So may a stop, by a handover or a rollback.
+	// capacity to settle. So may a stop, by a handover.
 	if z.leaving || len(z.peersByRate) > 0 && z.node.Ledger.Active() != z.node.Epoch.ID {
 		z.anyKeeps = false
 	}

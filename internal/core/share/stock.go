@@ -12,11 +12,11 @@ import (
 // A slow budget earns next to nothing while a request waits, so the wait succeeds only if peers have stored tokens. Their
 // demand does not show that. But their tokens change so slowly that they can state them in their rows.
 //
-// These stocks follow the first byte of the extension field ledger.TagBuckets, where older releases ignore them. A budget has
+// These stocks follow the first byte of the extension field ledger.TagBuckets. A budget has
 // its index as a varint, and then a varint for each class. A budget whose buckets are all full is left out.
 
 const (
-	// partVersion is that first byte. Older releases write 1, and accept any.
+	// partVersion is that first byte. A reader ignores its value.
 	partVersion = 2
 	// stockParts is the resolution of a stock: it counts in this many parts of the largest request.
 	stockParts = 8

@@ -134,10 +134,10 @@ func TestANodeRemembersForASecondThatAFloodedPeerHasAskedForTokens(t *testing.T)
 
 func TestANodeExchangesTokensOnlyWithReachablePeersThatKeepTheirBuckets(t *testing.T) {
 	type peer struct {
-		name             string
-		overflows, older bool
+		name      string
+		overflows bool
 	}
-	first, second := peer{"n1", true, false}, peer{"n2", true, false}
+	first, second := peer{"n1", true}, peer{"n2", true}
 	for name, x := range map[string]struct {
 		options []option
 		disturb func(*cluster) // may be nil
@@ -147,10 +147,9 @@ func TestANodeExchangesTokensOnlyWithReachablePeersThatKeepTheirBuckets(t *testi
 		"one is gone":                   {nil, func(c *cluster) { c.crash(1) }, []peer{second}},
 		"one drifts":                    {nil, func(c *cluster) { c.nodes[0].led.Distrust(1, true) }, []peer{second}},
 		"one follows its rate":          {[]option{withByRate(1)}, nil, []peer{second}},
-		"one is older":                  {nil, func(c *cluster) { c.nodes[1].parts[ledger.TagBuckets] = []byte{1} }, []peer{{"n1", true, true}, second}},
-		"one takes all the rate":        {nil, func(c *cluster) { c.nodes[1].demands(0, 2000) }, []peer{{"n1", false, false}, {"n2", false, false}}},
+		"one takes all the rate":        {nil, func(c *cluster) { c.nodes[1].demands(0, 2000) }, []peer{{"n1", false}, {"n2", false}}},
 		"the kill switch":               {nil, func(c *cluster) { c.nodes[0].led.Freeze(true) }, nil},
-		"a period in any bucket":        {[]option{withPeriodBucket, withByRate(1)}, nil, []peer{{"n1", true, true}, second}},
+		"a period in any bucket":        {[]option{withPeriodBucket, withByRate(1)}, nil, []peer{{"n1", true}, second}},
 		"a period, and the kill switch": {[]option{withPeriodBucket}, func(c *cluster) { c.nodes[0].led.Freeze(true) }, nil},
 		"a pending change": {nil, func(c *cluster) {
 			c.derive(c.record, epoch.Edit{}, withBurst(2*time.Second))
@@ -174,7 +173,7 @@ func TestANodeExchangesTokensOnlyWithReachablePeersThatKeepTheirBuckets(t *testi
 		n.Exchange.refreshPeers(c.now, n.budget())
 		var got []peer
 		for _, p := range n.budget().shared.account.Peers {
-			got = append(got, peer{p.Name, p.Overflows, p.GrantsDespiteQueue})
+			got = append(got, peer{p.Name, p.Overflows})
 		}
 		if !slices.Equal(got, x.want) {
 			t.Errorf("%s: got %+v, want %+v", name, got, x.want)

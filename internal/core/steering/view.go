@@ -16,7 +16,7 @@ type standing uint8
 const (
 	absent    standing = iota // unreachable; it may still be sending requests behind a partition
 	left                      // announced that it is stopping
-	unsteered                 // live but sends no steering report, like an older release
+	unsteered                 // live but sends no steering report, as if its file had no steering
 	reporting
 )
 
@@ -201,7 +201,7 @@ func (p *pool) agreeOnBackends() {
 		if !ok {
 			continue // no node reaches it
 		}
-		// Use the median of the nodes' reported capacity estimates, as earlier releases do, unless
+		// Use the median of the nodes' reported capacity estimates, unless
 		// the shared estimate of package adapt has lowered the backend's capacity.
 		if found := p.estimatedFraction(j); found < 1 {
 			fraction = found

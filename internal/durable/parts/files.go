@@ -20,9 +20,9 @@ const (
 	savedAtOnce = 16
 	partSuffix  = ".part"
 	// indexFile has a line MONTH/ID for each part file that was saved, so that a deleted file is
-	// noticed. v0.3.0 ignores the index.
+	// noticed.
 	indexFile = "index"
-	// noCountsLine is in the index while all parts are empty. Older releases skip it.
+	// noCountsLine is in the index while all parts are empty.
 	noCountsLine = "no-counts"
 )
 
@@ -50,7 +50,7 @@ func (b *Store) Load() error {
 	}
 	s.loadIndex(b.monthsKept())
 	if len(b.Months()) > 0 {
-		s.indexDue = true // rewrite the index, since an older release may have added parts without updating it
+		s.indexDue = true // rewrite the index, since the directory may have parts that it lacks
 		b.begin()
 	}
 	return err
@@ -98,8 +98,8 @@ func (s *storage) noteMissing(month string, id uint64) {
 // unreadable lines, since the index holds no counts and the next save rewrites it.
 func (s *storage) loadIndex(monthsKept int) {
 	index, _ := os.ReadFile(filepath.Join(s.dir, indexFile))
-	// Ignore index entries for months past retention, because an older release deletes those months
-	// without updating the index.
+	// Ignore index entries for months past retention, because those months may have been deleted
+	// without an update of the index.
 	oldest := ""
 	if newest, err := time.Parse(monthLayout, slices.Max(append(slices.Collect(maps.Keys(s.months)), ""))); err == nil {
 		oldest = newest.AddDate(0, 1-monthsKept, 0).Format(monthLayout)

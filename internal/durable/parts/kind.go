@@ -104,7 +104,7 @@ func (r *Replicator) HandOver(ctx context.Context) error {
 		switch {
 		case r.handedOver.Load():
 			return nil
-		case !r.anySilent(peers, ErrUnsupported):
+		case !r.anySilent(peers):
 			return durable.ErrNobodyStays
 		case !pause(ctx, retryEvery): // retry, since a stalled peer may be the only one that keeps running
 			return fmt.Errorf("no node that stays has answered: %w", ctx.Err())

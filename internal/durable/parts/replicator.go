@@ -23,15 +23,6 @@ const (
 	retryEvery = 250 * time.Millisecond
 )
 
-// Errors that [Cluster].Call returns for a peer that runs an older release.
-var (
-	// ErrUnsupported means that the peer's release does not replicate this kind of counts.
-	ErrUnsupported = errors.New("the peer runs an older release")
-	// ErrOlderPeerSilent means that a peer with an older release has not responded. It may not
-	// replicate this kind of counts, or it may be unreachable.
-	ErrOlderPeerSilent = errors.New("the peer runs an older release, and has not answered")
-)
-
 // Cluster holds a replicator's dependencies on the node. The functions may be called from any
 // goroutine.
 type Cluster struct {
@@ -61,17 +52,12 @@ type Replicator struct {
 	handedOver atomic.Bool // a peer that keeps running has all parts
 
 	mu       sync.Mutex
-	failures map[string]failure // by peer
-}
-
-type failure struct {
-	at  time.Time
-	err error
+	failures map[string]time.Time // when the last request to each peer has failed
 }
 
 // NewReplicator returns a replicator. It stays idle until the store's Begun channel is closed.
 func NewReplicator(store *Store, kind Kind, cluster Cluster) *Replicator {
-	return &Replicator{store: store, cfg: kind, cluster: cluster, wake: make(chan struct{}, 1), failures: map[string]failure{}}
+	return &Replicator{store: store, cfg: kind, cluster: cluster, wake: make(chan struct{}, 1), failures: map[string]time.Time{}}
 }
 
 // Respond serves a peer's request.
@@ -155,8 +141,8 @@ func (r *Replicator) spread(ctx context.Context) {
 }
 
 // catchUp fetches all stored counts from the peers at startup, and sends them this process's own.
-// One exchange with a peer that has itself caught up is enough. If all peers have just started, or
-// run an older release, the catch-up ends once each has been tried.
+// One exchange with a peer that has itself caught up is enough. If all peers have just started,
+// the catch-up ends once each has been tried.
 func (r *Replicator) catchUp(ctx context.Context, peers []string) {
 	if len(peers) == 0 {
 		return
@@ -169,7 +155,7 @@ func (r *Replicator) catchUp(ctx context.Context, peers []string) {
 	if ctx.Err() != nil {
 		return
 	}
-	if r.anySilent(peers, ErrUnsupported, ErrOlderPeerSilent) {
+	if r.anySilent(peers) {
 		r.background.Store(true) // a silent peer must not keep the node from serving
 	} else {
 		r.caughtUp.Store(true)
@@ -182,8 +168,8 @@ func (r *Replicator) neighbours(peers []string) []string {
 	at, _ := slices.BinarySearch(peers, r.store.cfg.Node)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for peer, f := range r.failures {
-		if time.Since(f.at) > idleInterval {
+	for peer, failedAt := range r.failures {
+		if time.Since(failedAt) > idleInterval {
 			delete(r.failures, peer)
 		}
 	}
@@ -198,14 +184,13 @@ func (r *Replicator) neighbours(peers []string) []string {
 	return append(answering, others...)
 }
 
-// anySilent reports whether the last request to any of the peers failed with an error that is not
-// in except.
-func (r *Replicator) anySilent(peers []string, except ...error) bool {
+// anySilent reports whether the last request to any of the peers failed.
+func (r *Replicator) anySilent(peers []string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.ContainsFunc(peers, func(peer string) bool {
-		f, failed := r.failures[peer]
-		return failed && !slices.ContainsFunc(except, func(e error) bool { return errors.Is(f.err, e) })
+		_, failed := r.failures[peer]
+		return failed
 	})
 }
 
@@ -223,7 +208,7 @@ func (r *Replicator) exchange(ctx context.Context, peer, month string, fresh boo
 		r.mu.Lock()
 		delete(r.failures, peer)
 		if err != nil {
-			r.failures[peer] = failure{time.Now(), err}
+			r.failures[peer] = time.Now()
 		}
 		r.mu.Unlock()
 		if err != nil {
@@ -263,8 +248,8 @@ func (r *Replicator) give(ctx context.Context, peers []string) bool {
 // exchangeWithSome synchronizes with the peers in ring order, until want of them have given a suitable last
 // response or all have been tried. It returns the number of suitable peers.
 //
-// Twice as many exchanges as wanted run at once, since peers may be starting or leaving too, or run an older
-// release. One that fails is followed by the next at once, so a slow peer delays none after it.
+// Twice as many exchanges as wanted run at once, since peers may be starting or leaving too.
+// One that fails is followed by the next at once, so a slow peer delays none after it.
 func (r *Replicator) exchangeWithSome(ctx context.Context, peers []string, want int64, suitable func(last *Response) bool) int64 {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

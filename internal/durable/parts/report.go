@@ -213,7 +213,7 @@ func (s *survey) checkNode(r *Report, name string, parts []Head) {
 	}
 	if !answered && len(parts) == 0 {
 		node.State = Missing
-		r.addGap(Interval{}, fmt.Sprintf("%s does not answer, or is of an older version, and there is no copy: any %s that it had are missing", node.Name, s.Items))
+		r.addGap(Interval{}, fmt.Sprintf("%s does not answer, and there is no copy: any %s that it had are missing", node.Name, s.Items))
 	}
 	r.Nodes = append(r.Nodes, node)
 }

@@ -15,8 +15,7 @@ import (
 // part names its own format.
 
 // Export implements [durable.Facts]. It yields the newest month first. It exports all counts
-// whatever the scope, because the counts of ended processes have no owner, and a live owner may run
-// a release without snapshots.
+// whatever the scope, because the counts of ended processes have no owner.
 func (r *Replicator) Export(ctx context.Context, _ durable.Scope) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		b := r.store

@@ -18,7 +18,7 @@ import (
 //   - The table's record lasts as long as the snapshot's bucket, so the table has had all of that
 //     usage. That is not so in a new cluster that has refunded a request before the restore.
 //
-// To a release without this rule, the record is a hold on a count that nobody reads.
+// The record has the form of a hold on a count that nobody reads.
 const (
 	loweringTag = 2
 	// loweringSlack allows for the difference between the clocks that saved and that restore.

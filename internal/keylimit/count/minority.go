@@ -17,7 +17,7 @@ import (
 // a second bucket, in which a minority of one third pays three units for each unit used.
 //
 // A marker is stored as a refund shard for a shard that does not exist. It is therefore replicated,
-// merged and saved like any other shard, and v0.3.0 keeps it without counting it. Each node deletes
+// merged and saved like any other shard. Each node deletes
 // its markers once it can reach at least half of the members again.
 const (
 	// markerFlip converts, by XOR, between the tag of a counter shard and the tag of its marker,

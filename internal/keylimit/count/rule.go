@@ -118,7 +118,7 @@ func (r *Rule) Capacity() int64 {
 }
 
 // Total identifies the monthly total to which the rule's units are added, or is 0. It is stored in
-// Burst, which every release passes on in messages and in the IDs of holds, and ignores for a Window.
+// Burst, which messages and the IDs of holds carry, and which a Window does not use otherwise.
 func (r *Rule) Total() int64 {
 	if r.Kind != Window {
 		return 0

@@ -19,35 +19,33 @@ const ipv6PrefixKey = " ipv6_prefix="
 // storedLimit is Limit without its JSON methods.
 type storedLimit Limit
 
-// extendedLimit is the JSON form of a limit for which [Limit.Extended] is true. Its match is always
-// a list. Earlier versions expect an object there, so they fail to decode the limit even from a file
-// in which they would ignore unknown fields.
+// A limit has three JSON forms, which differ in the shape of its match. The form depends on the limit's settings, so that
+// a reader that lacks a setting fails to decode the limit, and does not enforce a different one.
+
+// extendedLimit is the JSON form of a limit for which [Limit.Extended] is true. Its match is always a list.
 type extendedLimit struct {
 	*storedLimit
 	Matches []Match `json:"match"`
 }
 
-// nestedLimit is the JSON form of a limit for which [Limit.NewerThanV080] is true. Its list of matches is the
-// only entry of another list, so that the versions that know extendedLimit fail to decode it too.
+// nestedLimit is the JSON form of a limit for which [Limit.Nested] is true. Its list of matches is the
+// only entry of another list.
 type nestedLimit struct {
 	*storedLimit
 	Matches [1][]Match `json:"match"`
 }
 
-// NewerThanV080 reports whether the limit uses a setting that v0.8.0 and earlier versions do not know,
-// and must therefore reject.
-func (l *Limit) NewerThanV080() bool { return l.Conserved || len(l.Exceptions()) > 0 }
+// Nested reports whether the limit uses a setting that needs the nested JSON form, and the epoch format for it.
+func (l *Limit) Nested() bool { return l.Conserved || len(l.Exceptions()) > 0 }
 
-// UsesEdgeSettings reports whether the limit uses a setting that v0.4.0 and earlier versions do not
-// know, and must therefore reject.
+// UsesEdgeSettings reports whether the limit uses a setting for websites, which has an epoch format of its own.
 func (l *Limit) UsesEdgeSettings() bool {
 	return len(l.Classes) > 0 || l.IPv4Prefix != 0 ||
 		slices.ContainsFunc(l.Per, func(s Source) bool { return s.From == Host || s.From == Clearance }) ||
 		slices.ContainsFunc(l.Matches(), func(m Match) bool { return m.Cleared != nil || len(m.Cookies)+len(m.Query)+len(m.ExceptNetworks) > 0 })
 }
 
-// Extended reports whether the limit uses a setting that versions without holds do not know. Such a
-// version must reject the limit, because it would enforce a different one.
+// Extended reports whether the limit uses a setting that needs at least the extended JSON form.
 func (l *Limit) Extended() bool {
 	return l.Concurrent != 0 || len(l.CountStatus) > 0 || l.Ban != 0 || l.OnlyCallers() ||
 		len(l.OrMatch) > 0 || len(l.Match.WithoutHeaders) > 0 || l.UsesEdgeSettings()
@@ -60,7 +58,7 @@ func (l Limit) MarshalJSON() ([]byte, error) {
 		maps.Copy(keys, l.Keys)
 		l.Keys = keys
 	}
-	if l.NewerThanV080() {
+	if l.Nested() {
 		return json.Marshal(nestedLimit{(*storedLimit)(&l), [1][]Match{l.Matches()}})
 	}
 	if l.Extended() {

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/internal/keylimit/wire"
@@ -42,4 +43,18 @@ func (c *Core) LongestRoundTrip() time.Duration {
 		}
 	}
 	return time.Duration(longest)
+}
+
+// AbandonAll refuses all requests that are waiting, whether for tokens or for the result of a command.
+func (c *Core) AbandonAll(now int64) {
+	for _, rk := range slices.Clone(c.requester.active) {
+		for _, w := range slices.Clone(rk.waiters) {
+			c.Abandon(now, rk.id, w)
+		}
+	}
+	for _, call := range slices.Clone(c.commander.calls) {
+		if call.Op == wire.Take {
+			c.AbandonCall(now, call)
+		}
+	}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // Most tests of this package run one real node, named a, and play its peers (peer_test.go). They can
-// thus delay, omit and reorder single messages, and play earlier releases. The scenarios in
+// thus delay, omit and reorder single messages. The scenarios in
 // chaos/keylimits run whole clusters.
 
 const testSlots = 64

@@ -45,6 +45,15 @@ func TestARequestWhoseCallerHasLeftIsRefusedAndItsTokensAreReturned(t *testing.T
 	is(t, "the request", o, refused)
 }
 
+func TestAbandonAllRefusesEveryWaitingRequest(t *testing.T) {
+	n, _, _ := trio(t)
+	k := n.key("b", "c", hourly(100))
+	first, second, held := n.request(k, 1), n.request(k, 1), n.submit(command(wire.Take, k.hold(1)))
+	n.AbandonAll(n.now)
+	equal(t, "verdicts", [2]replication.Verdict{first.Verdict, second.Verdict}, [2]replication.Verdict{replication.Unanswered(), replication.Unanswered()})
+	equal(t, "the command has ended without a result", held.timedOut, true)
+}
+
 func TestATokenRequestIsRepeatedAtTheReplicaAndALateGrantIsReturned(t *testing.T) {
 	n, b, c := trio(t)
 	k := n.key("b", "c", hourly(100))

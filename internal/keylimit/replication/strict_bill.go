@@ -13,7 +13,7 @@ import (
 // owner may have granted them. So the node that admits a request under a strict monthly limit also
 // adds its cost to an ordinary count, the key's bill, by an adjustment (see adjustments.go).
 //
-// The bill lacks what nodes of earlier releases have admitted. To recover that from the strict
+// The bill lacks what was admitted before it existed, as in a stored count without one. To recover that from the strict
 // count, nodes also record every unit that the strict count may have without an admitted request:
 // the doubtful units. Both the bill and the strict count minus its doubtful units are then at most
 // the true usage, and the higher of them is billed. Most keys never have doubtful units.

@@ -137,7 +137,7 @@ func (c *Coder) rule(r *count.Rule) {
 	c.amount(&r.Limit)
 	c.amount(&r.Burst)
 	c.span(&r.Period)
-	// A bucket has no window, so earlier releases ignore this field, and pass it on.
+	// A bucket has no window, so this field is free for another use.
 	left := r.WindowLeft
 	if r.Conserved {
 		left = 1

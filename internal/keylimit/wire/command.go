@@ -35,7 +35,7 @@ type Command struct {
 	Span   time.Duration
 	// Receipt names a Refund or a Settle, so that a repetition has no effect. A Settle keeps its receipt
 	// for Span, or briefly if that is 0. A Take with any Receipt sets each count to its Cost, so that it
-	// too can be repeated. Older releases use the field only for Refund.
+	// too can be repeated.
 	Receipt   uint64
 	Forwarded bool // the receiver must execute the command, even if it is not the owner
 	Parts     []Part

@@ -331,6 +331,18 @@ const announcementID = 2
 // Announcement returns the item that precedes each hello. It is a report on a lease that does not exist.
 func Announcement() LeaseReport { return LeaseReport{ID: announcementID, Tokens: protocol.KeyFeatures} }
 
+// IsOutdated reports whether a packet begins with an announcement that lacks a feature. This node would misread its sender.
+func IsOutdated(packet []byte) bool {
+	var h Header
+	var report LeaseReport
+	in := Coder{bytes: packet}
+	h.Code(&in)
+	if kind, ok := in.Next(); ok && kind == KindLeaseReport {
+		report.Code(&in)
+	}
+	return in.OK() && report.ID == announcementID && report.Tokens&protocol.KeyFeatures != protocol.KeyFeatures
+}
+
 // Recall asks a node to return its unspent tokens of a key. The response is a TokenReturn.
 type Recall struct{ ID uint64 }
 

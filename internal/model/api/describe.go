@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/protocol"
 )
 
 // Describe fills in the members' Note fields and DroppedWords.
@@ -46,6 +48,8 @@ func refusedWords(reason string) string {
 	switch reason {
 	case "fingerprint":
 		return "it and this node had different first starts, so they were bootstrapped as two clusters; if they do not merge, save a snapshot of the wrong one, and restart it with a new data directory and without --bootstrap"
+	case "outdated":
+		return protocol.OutdatedAdvice
 	case "meta":
 		return "it is not a Subak node, or runs an incompatible version"
 	case "name":

@@ -38,7 +38,7 @@ func (d *Document) format() int {
 	oldest := format
 	for i := range d.KeyLimits {
 		switch l := &d.KeyLimits[i]; {
-		case l.NewerThanV080():
+		case l.Nested():
 			return newestFormat
 		case l.UsesEdgeSettings():
 			oldest = edgeFormat

@@ -57,7 +57,7 @@ func (l *Manager) runAgent(now int64) (next int64) {
 		// Gossip refuses the peers of other lineages, but the agent must know of them.
 		recentlyRefused := m.Refused != "" && time.Since(m.RefusedAt) < foreignPeerTTL
 		if netcheck.IsLive(m) || recentlyRefused {
-			env.Peers = append(env.Peers, lineage.Peer{Name: m.Name, Addr: m.Addr, Lineage: m.Fingerprint, HasAgent: m.Greets})
+			env.Peers = append(env.Peers, lineage.Peer{Name: m.Name, Addr: m.Addr, Lineage: m.Fingerprint, Outdated: m.Refused == gossip.RefusedOutdated})
 		}
 	}
 	for _, addrs := range g.SeedAddrs() {

@@ -87,7 +87,7 @@ func (l *Manager) regroupReason(now int64) string {
 	case s.Err != nil:
 		return "a new lineage cannot begin: " + s.Err.Error()
 	case s.Obstacle.Kind == lineage.Incompatible:
-		return begin + "once all have the same membership.without_majority; these do not: " + names
+		return begin + "once all are upgraded and have the same membership.without_majority; these do not: " + names
 	case s.Obstacle.Kind == lineage.Absent:
 		return begin + "once all listed nodes run; start these: " + names
 	case s.Obstacle.Kind == lineage.Outnumbered:

@@ -47,10 +47,13 @@ func (k *Keys) idleParts() *api.IdleParts {
 	return &api.IdleParts{Limits: k.setting.conserved(), Part: 1 - float64(part)/count.Whole, Nodes: idle}
 }
 
-// Unready says why the conserved limits refuse all requests at this node, or returns "".
+// Unready says why the key limits, or the conserved ones, refuse all requests at this node, or returns "".
 func (k *Keys) Unready() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if k.paused.Load() && k.setting.needsCounter() {
+		return "this node refuses the requests under key limits until the members that it does not accept are upgraded or removed; subak members lists them"
+	}
 	if part, _ := k.sideLocked(); part > 0 {
 		return ""
 	}

@@ -9,6 +9,7 @@
 //   - corrections.go: the corrections of jobs' estimates that wait for other nodes, on disk
 //   - conserved.go, parts.go: the members' parts of conserved limits, and what a restart must keep of them
 //   - voter.go, marker.go: this node's vote on strict counts after a restart
+//   - outdated.go: refusing requests beside a member that is too old
 //   - status.go: status, alarms and metrics
 //
 // The counter starts only once this node or another member has key limits. So a canary that is the
@@ -40,6 +41,7 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/keyfile"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
 // Deps holds the dependencies that the node provides.
@@ -55,9 +57,10 @@ type Deps struct {
 	Recovery      Recovery
 
 	// These may be nil.
-	Wall        func() time.Time     // the clock of calendar days and months
-	ClockSpread func() time.Duration // the largest offset of a peer's wall clock
-	Awake       func()               // see node.Host
+	Wall           func() time.Time     // the clock of calendar days and months
+	ClockSpread    func() time.Duration // the largest offset of a peer's wall clock
+	Awake          func()               // see node.Host
+	RefuseOutdated func(peer string)    // see gossip.Gossip.RefuseOutdated
 }
 
 // Setting is the node's current configuration and membership, as far as key limits depend on them.
@@ -143,6 +146,10 @@ type Keys struct {
 	disk     disk
 
 	secretFile secretFile
+
+	// See Isolate.
+	isolated, paused atomic.Bool
+	pausedUntil      int64
 
 	mu         sync.Mutex // guards the fields below
 	setting    Setting
@@ -296,6 +303,8 @@ func (k *Keys) canCountLocked() bool {
 		return false
 	case !k.setting.needsCounter(): // nothing uses the secret
 		return true
+	case k.paused.Load():
+		return false
 	}
 	return k.secrets.current().settled() || k.served
 }
@@ -366,7 +375,10 @@ func (k *Keys) statedLocked(env keylimit.Environment) *keylimit.Stated {
 }
 
 func (k *Keys) receiveCounts(from string, packet []byte) {
-	if r := k.running.Load(); r != nil {
+	switch r := k.running.Load(); {
+	case k.deps.RefuseOutdated != nil && wire.IsOutdated(packet):
+		k.deps.RefuseOutdated(from)
+	case r != nil && !k.isolated.Load():
 		r.counter.Receive(from, packet)
 	}
 }

@@ -143,7 +143,7 @@ func (k *Keys) alarms(c *api.KeyCounter) (list []api.Alarm) {
 	now := k.deps.Now()
 	t := &k.alarmState
 	hasLimits := len(k.setting.Limits) > 0 || k.setting.Stated // callers of the limit API state their own
-	serves := hasLimits && k.setting.Members != nil && !k.leaving
+	serves := hasLimits && k.setting.Members != nil && !k.leaving && !k.paused.Load()
 	if lost := c.Evicted + c.Uncounted; lost != t.lost {
 		t.lost, t.lostAt = lost, now
 	}

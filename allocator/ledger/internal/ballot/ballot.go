@@ -47,7 +47,7 @@ const (
 	HandedOver
 	flagShort
 	flagBitmap
-	// Final accompanies HandedOver, and promises that the next restart is no quick one. Older releases do not.
+	// Final accompanies HandedOver, and promises that the next restart is no quick one.
 	Final
 
 	bitmapVoteShift = 6

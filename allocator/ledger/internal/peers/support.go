@@ -1,7 +1,7 @@
 package peers
 
 // Support is the extension field in which a steady node describes the pending config epoch of its
-// row (see package epochchain). It is empty in the rows of all other nodes, and of older releases.
+// row (see package epochchain). It is empty in the rows of all other nodes.
 //
 // It is a bitmap, least significant bit first. Bit 0 is always set. Bit 1+i is set if the publisher
 // supports the use of the epoch's budget i before the epoch is activated. Missing bytes are zero.

@@ -1,0 +1,44 @@
+package node
+
+import (
+	"slices"
+
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/gossip"
+	"github.com/subak-io/subak/internal/node/changes"
+)
+
+// Gossip refuses a peer that is too old for this node. This file passes it the evidence that only rows have, and tells
+// the key limits about the refusal.
+
+// receivePacket passes a peer's packet to the core, and refuses the peer if that is a row of an outdated node. A relayed
+// row is no evidence, because it may come from a process that has been upgraded since.
+func (n *Node) receivePacket(now int64, m gossip.Message) {
+	before := n.rowOf(m.From)
+	n.core.Receive(now, m.From, m.Packet)
+	if row := n.rowOf(m.From); row != before && m.Via == gossip.Direct && changes.IsOutdated(row) {
+		n.gossip.RefuseOutdated(m.From)
+	}
+}
+
+func (n *Node) rowOf(name string) *ledger.Row {
+	if id, known := n.core.NodeID(name); known {
+		return n.core.Ledger().PeerRow(id)
+	}
+	return nil
+}
+
+// refusesCountingPeer reports whether an outdated peer may count the same keys as this node. A member that has stopped
+// still does, since its disk may have the only copy of the latest counts. A replica has no disk, and no roster.
+func (n *Node) refusesCountingPeer() bool {
+	if !n.gossip.HasOutdated() {
+		return false
+	}
+	return slices.ContainsFunc(n.gossip.Members(), func(m gossip.Member) bool {
+		if m.Refused != gossip.RefusedOutdated || m.Fingerprint != n.gossip.Fingerprint() {
+			return false
+		}
+		runsAsReplica := n.opts.Replica != nil && m.State <= gossip.Suspect
+		return runsAsReplica || slices.Contains(n.keys.Members(), m.Name)
+	})
+}
