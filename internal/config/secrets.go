@@ -19,6 +19,8 @@ type Secrets struct {
 	KeysTokens     []string // admin tokens that read, and change only single keys
 	LimitAPITokens []string
 	Warnings       []string // about lines that were skipped
+	// Revoked is set if the secrets are usable despite an error; see [Config.Secrets].
+	Revoked bool
 }
 
 const (
@@ -29,9 +31,12 @@ const (
 // Secrets reads the gossip keys and all tokens from the configuration and the files that it
 // names. [Load] does not read them, so that a configuration can be checked on a machine without the
 // secrets. The error is a [Faults].
+//
+// If the only errors are token files whose lines are all comments, it also returns secrets in which those
+// files admit nobody. A starting node fails on the error, while a running node applies them.
 func (c *Config) Secrets() (Secrets, error) {
 	var s Secrets
-	var faults Faults
+	var faults, revoked Faults
 	for _, text := range c.Gossip.Keys {
 		key, err := decodeKey(text) // validated at load time
 		if err != nil {
@@ -47,7 +52,11 @@ func (c *Config) Secrets() (Secrets, error) {
 	tokens := func(field, file string) []string {
 		found, warnings, fs := readTokens(field, file)
 		s.Warnings = append(s.Warnings, warnings...)
-		faults = append(faults, fs...)
+		if found != nil {
+			revoked = append(revoked, fs...)
+		} else {
+			faults = append(faults, fs...)
+		}
 		return found
 	}
 	s.Tokens, s.ReadTokens = tokens("admin.token_file", c.Admin.TokenFile), tokens("admin.read_token_file", c.Admin.ReadTokenFile)
@@ -66,7 +75,11 @@ func (c *Config) Secrets() (Secrets, error) {
 			"has a token of the admin interface, which every caller could then use", "write another output of subak keygen"))
 	}
 	if len(faults) > 0 {
-		return Secrets{}, faults
+		return Secrets{}, append(faults, revoked...)
+	}
+	if len(revoked) > 0 {
+		s.Revoked = true
+		return s, revoked
 	}
 	return s, nil
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"crypto/rand"
 	"fmt"
 	"strings"
 
@@ -23,7 +24,8 @@ func ReadToken(file string) (string, error) {
 
 // readTokens reads one token per line, skipping empty lines and comments. An invalid line below a token
 // causes a warning and not an error. A file without a token is an error, since no tokens would mean that
-// none is required.
+// none is required. If it has only comments, its tokens were revoked, and the error comes with one token that
+// nobody knows.
 func readTokens(field, file string) (tokens, warnings []string, faults Faults) {
 	if file == "" {
 		return nil, nil, nil
@@ -54,6 +56,9 @@ func readTokens(field, file string) (tokens, warnings []string, faults Faults) {
 			what = "has no token: " + warnings[0]
 		}
 		faults = Faults{at.Fault(field, what, "write the output of subak keygen on a line that does not begin with #")}
+		if len(warnings) == 0 && strings.TrimSpace(string(data)) != "" { // an empty file may be half written
+			tokens = []string{rand.Text()}
+		}
 	}
 	return tokens, warnings, faults
 }

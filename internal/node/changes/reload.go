@@ -203,6 +203,11 @@ func (r *Reloader) reloadOnce(ctx context.Context) *config.Config {
 // applySecrets reads and applies the gossip keys and admin tokens.
 func (r *Reloader) applySecrets(cfg *config.Config) error {
 	s, err := cfg.Secrets()
+	if s.Revoked {
+		err = errors.Join(err, r.deps.SetSecrets(s))
+		r.deps.Log.Error("reload: a token file has only comments, so it admits nobody", "err", err)
+		return err
+	}
 	if err == nil {
 		err = r.deps.SetSecrets(s)
 	}
