@@ -3,6 +3,7 @@ package answer_test
 import (
 	"encoding/json"
 	"fmt"
+	"math"
 	"math/big"
 	"net/http"
 	"net/http/httptest"
@@ -48,7 +49,7 @@ func TestAWindowEarnsTheWholeBucket(t *testing.T) {
 		}
 		want := int64(1) // a rate of zero has no window, but w must be at least 1
 		if q.Rate > 0 {
-			want = roundedUp(q.Cap*int64(allocator.Unit), int64(q.Rate))
+			want = min(roundedUp(q.Cap*int64(allocator.Unit), int64(q.Rate)), math.MaxInt32) // a window has at most 68 years
 		}
 		if got := window(q); got != want {
 			t.Fatalf("w=%d, want %d", got, want)
