@@ -21,7 +21,7 @@ func TestThisNodesMetadataIsThatOfTheLastReleaseWithANumberAppended(t *testing.T
 	}
 }
 
-func TestAPeerWithoutANumberIsRefusedOnceItShowsThatItIsOutdated(t *testing.T) {
+func TestRuleRefuseOutdated_APeerWithoutANumberIsRefusedOnceItShowsThatItIsOutdated(t *testing.T) {
 	for name, x := range map[string]struct {
 		meta               []byte
 		atOnce, onEvidence bool

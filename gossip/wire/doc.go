@@ -42,8 +42,7 @@
 //	                               only with heard, which drift measurement needs
 //	               pressure        bin, below; left out when empty
 //	               tagged          str (not text): the optional parts, as in
-//	                               [ledger.Tagged]; left out when empty. Older
-//	                               nodes skip the last two fields
+//	                               [ledger.Tagged]; left out when empty
 //	vector         digest, total, offset, part (bin)
 //	vector wanted  digest
 //	epoch          version, hash, parent version, parent hash, root (64 bits),

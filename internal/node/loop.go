@@ -79,7 +79,7 @@ func (n *Node) runDueWork(at *schedule, hasInput bool) time.Duration {
 		n.rollout.Turn(t)
 	}
 	n.followKeys(t)
-	n.keys.Isolate(n.refusesCountingPeer())
+	n.keys.Isolate(n.isOutnumbered())
 	n.checkMergedSettings(t)
 	n.epochs.observe(t.Core)
 	n.changes.LogEpoch(t)

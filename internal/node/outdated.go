@@ -28,17 +28,23 @@ func (n *Node) rowOf(name string) *ledger.Row {
 	return nil
 }
 
-// refusesCountingPeer reports whether an outdated peer may count the same keys as this node. A member that has stopped
-// still does, since its disk may have the only copy of the latest counts. A replica has no disk, and no roster.
-func (n *Node) refusesCountingPeer() bool {
+// isOutnumbered reports whether outdated peers are at least half of the nodes that count the same keys as this one. A
+// member that has stopped still counts, since its disk may have the only copy of the latest counts. A replica has no
+// disk, and no roster.
+func (n *Node) isOutnumbered() bool {
 	if !n.gossip.HasOutdated() {
 		return false
 	}
-	return slices.ContainsFunc(n.gossip.Members(), func(m gossip.Member) bool {
-		if m.Refused != gossip.RefusedOutdated || m.Fingerprint != n.gossip.Fingerprint() {
-			return false
+	members := n.keys.Members()
+	outdated, accepted := 0, len(members)
+	for _, m := range n.gossip.Members() {
+		switch {
+		case m.Refused != gossip.RefusedOutdated || m.Fingerprint != n.gossip.Fingerprint():
+		case slices.Contains(members, m.Name):
+			outdated, accepted = outdated+1, accepted-1
+		case n.opts.Replica != nil && m.State <= gossip.Suspect:
+			outdated++
 		}
-		runsAsReplica := n.opts.Replica != nil && m.State <= gossip.Suspect
-		return runsAsReplica || slices.Contains(n.keys.Members(), m.Name)
-	})
+	}
+	return outdated > 0 && outdated >= accepted
 }

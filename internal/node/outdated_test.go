@@ -56,33 +56,35 @@ func (l *testNode) refusesAsOutdated(peer string) bool {
 	return slices.ContainsFunc(s.Members, named) && strings.Contains(s.Reason, protocol.OutdatedAdvice) && strings.Contains(l.logged.String(), protocol.OutdatedAdvice)
 }
 
-func TestANodeCountsNoKeysUntilAnOutdatedMemberIsUpgraded(t *testing.T) {
+func TestANodeCountsNoKeysWhileHalfOfTheMembersAreOutdated(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
 		start := func(s setup) *testNode { return beginText(t, s, s.onlyKeyLimits("5/min")) }
 		a := start(setup{name: "a", dir: t.TempDir()})
-		b := start(setup{name: "b", dir: t.TempDir(), seed: a.node.gossip.Addr()})
-		awaitKeyLimit(t, "5/min", a, b)
+		b := setup{name: "b", dir: t.TempDir(), seed: a.node.gossip.Addr()}
+		upgraded := start(b)
+		awaitKeyLimit(t, "5/min", a, upgraded)
 
-		stranger := joinWithoutNumber(t, setup{name: "stranger", roster: []string{"a", "stranger"}}, a, 63)
-		defer stranger.Shutdown()
-		eventually(t, "a refuses a node outside the roster", func() bool { return a.refusesAsOutdated("stranger") })
-		time.Sleep(time.Second)
-		if !a.status().Ready {
-			t.Error("a node outside the roster stops the counting")
+		for _, s := range []setup{{name: "stranger", roster: []string{"a", "stranger"}}, {name: "c"}} {
+			old := joinWithoutNumber(t, s, a, 63)
+			defer old.Shutdown()
+			eventually(t, "a refuses "+s.name, func() bool { return a.refusesAsOutdated(s.name) })
+			time.Sleep(time.Second)
+			if !a.status().Ready || !a.node.keys.CanCount() {
+				t.Errorf("%s stops the counting of a majority", s.name)
+			}
 		}
 
-		c := setup{name: "c", dir: t.TempDir(), seed: a.node.gossip.Addr()}
-		old := joinWithoutNumber(t, c, a, 63)
-		for _, l := range []*testNode{a, b} {
-			eventually(t, l.name+" refuses c", func() bool { return l.refusesAsOutdated("c") && !l.node.keys.CanCount() && !l.status().Ready })
-		}
+		upgraded.end()
+		time.Sleep(time.Minute)
+		old := joinWithoutNumber(t, b, a, 63)
+		eventually(t, "a stops counting", func() bool { return !a.node.keys.CanCount() && !a.status().Ready })
 		_ = old.Shutdown()
 		time.Sleep(time.Minute)
 		if a.node.keys.CanCount() {
-			t.Error("a counts without the counts on c's disk")
+			t.Error("a counts without the counts on b's disk")
 		}
-		awaitKeyLimit(t, "5/min", a, b, start(c))
+		awaitKeyLimit(t, "5/min", a, start(b))
 	})
 }
 

@@ -9,7 +9,7 @@
 //   - corrections.go: the corrections of jobs' estimates that wait for other nodes, on disk
 //   - conserved.go, parts.go: the members' parts of conserved limits, and what a restart must keep of them
 //   - voter.go, marker.go: this node's vote on strict counts after a restart
-//   - outdated.go: refusing requests beside a member that is too old
+//   - outdated.go: refusing requests while most members are too old
 //   - status.go: status, alarms and metrics
 //
 // The counter starts only once this node or another member has key limits. So a canary that is the

@@ -10,8 +10,8 @@ import (
 // again, and receives the counts of the one that was outdated.
 const resumeAfter = int64(3 * time.Second)
 
-// Isolate stops counting while the node refuses an outdated peer that counts the same keys. Such a peer takes this node
-// for failed, and grants the keys' amounts without it, so anything that this node admitted would exceed them. The counter
+// Isolate stops counting while the outdated peers that this node refuses are at least half of the members. They take this
+// node for failed, and grant the keys' whole amounts without it, so anything that it admitted would exceed those. The counter
 // also ignores its other peers, which would otherwise send it the requests for its slots.
 //
 // Only the node's event loop may call Isolate, and it must do so in every turn.
