@@ -150,8 +150,8 @@ bench: ## run the Go benchmarks; they print figures and check no target
 bench-peers: ## compare speed with other limiters and bare servers; about 20 minutes on a quiet machine
 	@scripts/bench-peers.sh
 
-bench-gateway: ## compare a gateway's latency and CPU with the program LITELLM, or with the OLDER build of subak; two minutes
-	@scripts/bench-gateway.sh $(if $(OLDER),"$(OLDER)" -older,"$(LITELLM)")
+bench-gateway: ## compare a gateway's latency and CPU with the program LITELLM; two minutes
+	@scripts/bench-gateway.sh "$(LITELLM)"
 
 # sudo often has no Go on its PATH; it then installs what make build left.
 install: $(if $(shell command -v $(GO)),build) ## install the binary, manual, completions and systemd unit into PREFIX (/usr/local)

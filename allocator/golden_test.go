@@ -67,7 +67,7 @@ func withoutLowerPreemption(sc scenario) *scenario {
 // is integer-only and needs no int wider than 32 bits. A change here means that
 // nodes of two versions would disagree on targets. That cannot exceed the limit, but
 // leaves capacity unused during an upgrade. Only the correction of a wrong result
-// justifies it, and docs/reference/compatibility.md must list the case.
+// justifies it, and the changelog must list the case.
 func TestLaw8GoldenHashesAreTheSameOnEveryBuild(t *testing.T) {
 	for _, c := range []struct {
 		name         string

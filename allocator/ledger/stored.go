@@ -38,8 +38,7 @@ type Stored struct {
 	// OtherRoster is set if Epoch is not active, and a lower epoch may be in force whose roster has
 	// nodes that Active lacks: a rival of Active, or a change that Epoch has replaced.
 	OtherRoster bool `json:"other_roster,omitempty"`
-	// Pending is set if Epoch is not active and the node is steady. A Subak version that does not
-	// know this field may ignore it, because it then waits for the activation of Epoch.
+	// Pending is set if Epoch is not active and the node is steady.
 	Pending *Pending `json:"pending,omitempty"`
 	// Recovering is set if the node once lost its persisted state and has not been proved
 	// (confirmed by peers) since. The flag is persisted, because otherwise the next incarnation
@@ -61,8 +60,7 @@ type Stored struct {
 	// may be others, because the restart quarantine is not over.
 	LentTo      []string `json:"lent_to"`
 	LentUnknown bool     `json:"lent_unknown"`
-	// Votes is the takeover state, or nil without takeover. A Subak version that does not know this
-	// field must not use the stored state.
+	// Votes is the takeover state, or nil without takeover.
 	Votes *StoredVotes `json:"votes,omitempty"`
 }
 

@@ -234,8 +234,8 @@ func (k keyChecker) keys(path string, l *KeyLimit, p *policy.Limit) {
 	}
 }
 
-// mayRepeat reports whether a file may have two spellings of a key. Files that have them for an IPv6
-// host or a Host header were valid in a release, and must load. The spelling in normal form applies,
+// mayRepeat reports whether a file may have two spellings of a key. That is so for an IPv6
+// host or a Host header, because stored files have them. The spelling in normal form applies,
 // or else the first in sorted order.
 func mayRepeat(p *policy.Limit, key string) bool {
 	return slices.ContainsFunc(p.Per, func(s policy.Source) bool {

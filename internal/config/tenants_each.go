@@ -4,20 +4,12 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/subak-io/subak/internal/base/wide"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // tenantBurst returns the size of a tenant's bucket, as a duration at the rate of tenants.each.
 func (b *Budget) tenantBurst(t *Tenants) time.Duration {
 	return cmp.Or(t.Burst, t.Each.Period, b.BurstInForce())
-}
-
-// TenantStart returns the whole units in a new tenant's bucket under tenants.each, or 0 if each is
-// a percentage.
-func (b *Budget) TenantStart(t *Tenants) int64 {
-	units, _ := wide.Earned(int64(t.Each.Amount.Rate), b.tenantBurst(t))
-	return units
 }
 
 // addTenantSizes adds to sizes two tenant settings for which the stored format of the

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -12,16 +13,16 @@ func parseShop(budget, rest string) (*Config, error) {
 	return Parse("f.yaml", fmt.Appendf(nil, "cluster: {name: c, single: true}\nnode: {name: a}\nnodes: [{name: a}]\nbudgets: [{name: api, limit: 100/s, %s}]\n%s", budget, rest))
 }
 
-func TestANewTenantStartsWithItsBurstAsItWasWritten(t *testing.T) {
-	for fields, want := range map[string]int64{
-		"each: 30/s": 30, "each: 5/min": 5, "each: 100/min, burst: 1m": 100, "each: 100/min, burst: 6s": 10, "each: 7/day": 7, "each: 0.5/s": 0, "each: 10%": 0,
+func TestATenantsBurstIsAsItWasWritten(t *testing.T) {
+	for fields, want := range map[string]time.Duration{
+		"each: 5/min": time.Minute, "each: 100/min, burst: 1m": time.Minute, "each: 100/min, burst: 6s": 6 * time.Second, "each: 7/day": 24 * time.Hour,
 	} {
 		c, err := parseShop("tenants: {"+fields+"}", "")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if b := &c.Budgets[0]; b.TenantStart(b.Classes[0].Tenants) != want {
-			t.Errorf("%s: %d, want %d", fields, b.TenantStart(b.Classes[0].Tenants), want)
+		if b := &c.Budgets[0]; b.tenantBurst(b.Classes[0].Tenants) != want {
+			t.Errorf("%s: %v, want %v", fields, b.tenantBurst(b.Classes[0].Tenants), want)
 		}
 	}
 }

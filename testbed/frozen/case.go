@@ -9,6 +9,8 @@
 // network in memory. They therefore need no other binary, and depend on neither the date nor free ports.
 //
 // make suite NAME=upgrade RUN=TestFreeze records the cases of the last release.
+//
+// Its API may change at any time.
 package frozen
 
 import (

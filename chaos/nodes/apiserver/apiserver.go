@@ -1,6 +1,8 @@
 // Package apiserver fakes the parts of the Kubernetes API that the witness uses: the list of pods, and
 // versioned objects that are updated by merge patches. testbed/kube tests the same client against a
 // real API server.
+//
+// Its API may change at any time.
 package apiserver
 
 import (

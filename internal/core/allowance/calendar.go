@@ -21,7 +21,7 @@ type calendars struct {
 }
 
 // SetCalendar sets the calendar of the adopted epoch. It takes effect only when that epoch is in
-// force. Until then the change may be abandoned, and a member may run a version without calendars.
+// force. Until then the change may be abandoned.
 func (c *calendars) SetCalendar(adopted calendar.Calendar) {
 	c.adoptedCalendar = adopted
 	if !c.known {

@@ -12,15 +12,13 @@ import (
 // Claim is the maximum that one node may spend in a window. Of two claims by the same node, the
 // higher version wins, and then the higher number of units.
 //
-// All other replicated data of a table is also encoded as claims, under reserved node ids. So
-// versions that understand only claims still store that data, forward it and include it in the sum.
+// All other replicated data of a table is also encoded as claims, under reserved node ids.
 type Claim struct {
 	Node    uint64 `json:"node"` // hash of the node's name
 	Version uint64 `json:"version"`
 	Units   int64  `json:"units"`
 	// Lineage identifies the lineage (bootstrap of the cluster) in which the claim was made, if
-	// that is not the current one; see counts.go. It is 0 if the claim passed through a release
-	// without this field.
+	// that is not the current one; see counts.go. A stored claim may lack it.
 	Lineage uint64 `json:"lineage,omitempty"`
 }
 

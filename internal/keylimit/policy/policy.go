@@ -8,7 +8,6 @@
 package policy
 
 import (
-	"slices"
 	"time"
 
 	"github.com/subak-io/subak/internal/base/calendar"
@@ -84,11 +83,6 @@ func (l *Limit) Sources() []Source {
 		return []Source{{From: Caller}}
 	}
 	return l.Per
-}
-
-// CountsStatus reports whether a request with this response status stays charged.
-func (l *Limit) CountsStatus(status int) bool {
-	return len(l.CountStatus) == 0 || slices.Contains(l.CountStatus, status)
 }
 
 // Priced is the CostOf of a limit in dollars. No budget can have this name.

@@ -54,8 +54,8 @@ func LinesToAdd(snippet string) string {
 }
 
 // NginxLimited returns the part of a server in which "location /" has the given access rules and passes
-// requests on with pass. It is limited by added, the lines of [LinesToAdd]. Those of earlier releases belong
-// in the server.
+// requests on with pass. It is limited by added, the lines of [LinesToAdd]. Lines that name no @origin
+// belong in the server.
 func NginxLimited(added, rules, pass string) string {
 	if strings.Contains(added, "@origin") {
 		return fmt.Sprintf("location / {\n%s\n%s}\nlocation @origin {\n%s\n}\n", rules, added, pass)

@@ -28,8 +28,8 @@ const (
 	startWait = 5 * time.Minute
 )
 
-// subakFile is a template that takes the admin, listener and provider addresses, the path of
-// the API key file, and further fields of auth.
+// subakFile is a template that takes the admin, listener and provider addresses, and the path of
+// the API key file.
 const subakFile = `cluster: {name: bench, single: true}
 node: {name: a}
 nodes: [{name: a}]
@@ -44,7 +44,7 @@ listeners:
   - name: gateway
     listen: %q
     backends: [{url: "http://%s", set_headers: {Authorization: "Bearer ${env:PROVIDER_KEY}"}}]
-    auth: {key_file: %q%s}
+    auth: {key_file: %q, isolate: true}
     budget: calls
     rules:
       - {match: {model: "gpt-4o*"}, budget: calls, charges: [{budget: tokens, measure: llm-tokens}]}
@@ -81,7 +81,7 @@ type target struct {
 	served         int64
 }
 
-func (s *harness) open(ctx context.Context, subak string, other rival) (err error) {
+func (s *harness) open(ctx context.Context, subak, litellm string) (err error) {
 	account := provider.New(provider.Limits{})
 	account.Key = providerKey
 	s.provider = httptest.NewServer(account)
@@ -94,10 +94,10 @@ func (s *harness) open(ctx context.Context, subak string, other rival) (err erro
 	}
 	s.targets = [...]target{
 		ours:   {name: "Subak", url: "http://" + ports[ours], key: teamKey},
-		theirs: {name: other.name, url: "http://" + ports[theirs], key: teamKey},
+		theirs: {name: "LiteLLM", url: "http://" + ports[theirs], key: teamKey},
 		direct: {name: "the provider", url: s.provider.URL, key: providerKey},
 	}
-	if err := errors.Join(s.startSubak(ours, subak, ports[ours], ", isolate: true"), other.start(s, other.program, ports[theirs])); err != nil {
+	if err := errors.Join(s.startSubak(subak, ports[ours]), s.startLiteLLM(litellm, ports[theirs])); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, startWait)
@@ -113,8 +113,8 @@ func (s *harness) open(ctx context.Context, subak string, other rival) (err erro
 	return nil
 }
 
-func (s *harness) startSubak(side int, program, listen, auth string) error {
-	t, name := &s.targets[side], fmt.Sprint("side", side)
+func (s *harness) startSubak(program, listen string) error {
+	t, name := &s.targets[ours], "subak"
 	admin, err := rig.FreePorts("127.0.0.1", 1)
 	if err != nil {
 		return err
@@ -126,17 +126,12 @@ func (s *harness) startSubak(side int, program, listen, auth string) error {
 	if t.node, err = s.rig.Node(name, admin[0], time.Minute); err != nil {
 		return err
 	}
-	if err := t.node.Configure(fmt.Sprintf(subakFile, admin[0], listen, s.provider.Listener.Addr(), teams, auth)); err != nil {
+	if err := t.node.Configure(fmt.Sprintf(subakFile, admin[0], listen, s.provider.Listener.Addr(), teams)); err != nil {
 		return err
 	}
 	err = t.node.Launch(rig.Launch{Path: program, Args: []string{"run", "--config", t.node.File}, Env: []string{"PROVIDER_KEY=" + providerKey}})
 	t.process = t.node.Process()
 	return err
-}
-
-// startOlder starts an older Subak, which may not know auth.isolate.
-func (s *harness) startOlder(program, listen string) error {
-	return s.startSubak(theirs, program, listen, "")
 }
 
 func (s *harness) startLiteLLM(program, listen string) error {

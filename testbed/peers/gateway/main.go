@@ -3,14 +3,12 @@
 // them, in front of one simulated provider on loopback. Batches through the two gateways and of
 // direct calls alternate, as package measure describes. Subak also isolates teams.
 //
-// Usage: gateway [-older] SUBAK OTHER. OTHER is LiteLLM, or with -older an older Subak, which runs
-// without isolation. Exit codes: 0 if every expectation is met, 1 if one fails, 2 if nothing was
-// measured.
+// Usage: gateway SUBAK LITELLM. Exit codes: 0 if every expectation is met, 1 if one fails, 2 if nothing
+// was measured.
 package main
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"os"
 	"os/signal"
@@ -20,19 +18,14 @@ import (
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
-const rounds = 5
+const (
+	// A round has this many batches, and a batch this many calls.
+	rounds, batches, calls = 5, 2, 20
+	// maxPercent is the maximum overhead of Subak, in percent of LiteLLM's.
+	maxPercent = 10
+)
 
-// rival is the gateway that Subak is compared with.
-type rival struct {
-	name, program string
-	start         func(s *harness, program, listen string) error
-	// batches is the number of batches in a round, and calls the number of calls in a batch.
-	batches, calls int
-	// maxPercent is the maximum overhead of Subak, in percent of the rival's.
-	maxPercent float64
-}
-
-// Indexes of the compared sides: Subak, its rival, and no gateway.
+// Indexes of the compared sides: Subak, LiteLLM, and no gateway.
 const (
 	ours = iota
 	theirs
@@ -40,18 +33,12 @@ const (
 )
 
 func main() {
-	older := flag.Bool("older", false, "the other program is an older Subak, not LiteLLM")
-	flag.Parse()
-	if flag.NArg() != 2 || flag.Arg(1) == "" {
-		fmt.Fprintln(os.Stderr, "usage: gateway [-older] SUBAK OTHER, the paths of the two programs")
+	if len(os.Args) != 3 {
+		fmt.Fprintln(os.Stderr, "usage: gateway SUBAK LITELLM, the paths of the two programs")
 		os.Exit(2)
 	}
-	other := rival{name: "LiteLLM", program: flag.Arg(1), start: (*harness).startLiteLLM, batches: 2, calls: 20, maxPercent: 10}
-	if *older { // a small difference takes more calls to measure
-		other = rival{name: "the older Subak", program: flag.Arg(1), start: (*harness).startOlder, batches: 10, calls: 100, maxPercent: 115}
-	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	expectations, err := compare(ctx, flag.Arg(0), other)
+	expectations, err := compare(ctx, os.Args[1], os.Args[2])
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "gateway:", err)
@@ -62,18 +49,18 @@ func main() {
 	}
 }
 
-func compare(ctx context.Context, subak string, other rival) (expectations []report.Claim, err error) {
+func compare(ctx context.Context, subak, litellm string) (expectations []report.Claim, err error) {
 	var s harness
 	defer s.close()
-	if err := s.open(ctx, subak, other); err != nil {
+	if err := s.open(ctx, subak, litellm); err != nil {
 		return nil, err
 	}
-	table := report.Table{{"", "Subak", other.name}}
+	table := report.Table{{"", "Subak", "LiteLLM"}}
 	for _, kind := range []string{"plain", "streamed"} {
-		c := measure.Case{ID: kind, Batches: other.batches}
+		c := measure.Case{ID: kind, Batches: batches}
 		for i := range s.targets {
 			batch := func(ctx context.Context) (measure.Reading, error) {
-				return s.targets[i].batch(ctx, other.calls, kind == "streamed")
+				return s.targets[i].batch(ctx, calls, kind == "streamed")
 			}
 			if _, err := batch(ctx); err != nil { // to warm up
 				return nil, err
@@ -91,7 +78,7 @@ func compare(ctx context.Context, subak string, other rival) (expectations []rep
 				percent = append(percent, 100*of(round, ours)/of(round, theirs))
 			}
 			table.Add(what, fmt.Sprintf("%.2f ms", measure.Median(a)/1e6), fmt.Sprintf("%.2f ms", measure.Median(b)/1e6))
-			expectations = append(expectations, report.AtMost(what+", % of "+other.name+"'s", measure.Median(percent), other.maxPercent))
+			expectations = append(expectations, report.AtMost(what+", % of LiteLLM's", measure.Median(percent), maxPercent))
 		}
 		check("added latency, "+kind, func(r [][measure.Metrics]float64, side int) float64 {
 			return r[side][measure.Mid] - r[direct][measure.Mid]

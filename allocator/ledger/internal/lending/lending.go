@@ -174,9 +174,8 @@ func (d *Manager) lendable(now int64, b *loanbook.Book) allocator.Rate {
 	case d.tenure.Leaving():
 		return 0
 	case !d.keepsTakeover(b):
-		// Takeover is being turned off. An older Subak version may read or relay the row, and would
-		// ignore a shortened loan term. So lend only capacity that does not depend on expiring
-		// votes.
+		// Takeover is being turned off. No loan term is shortened from now on, so
+		// lend only capacity that does not depend on expiring votes.
 		return b.OwnAt(model.Forever)
 	}
 	return b.OwnAt(now + d.tenure.Horizon())
@@ -197,7 +196,7 @@ func (d *Manager) termFor(now int64, b *loanbook.Book, plan []loanbook.Planned) 
 	until := b.CoveredUntil(now, plan)
 	n := sort.Search(ballot.FullTerm, func(n int) bool { return now+d.cfg.LeaseWait(ballot.PartOfTerm(d.cfg.Term, n+1)) > until })
 	if n < ballot.FullTerm && !d.keepsTakeover(b) {
-		return 0 // takeover is being turned off, and an older Subak version would ignore a shortened term
+		return 0 // takeover is being turned off, so no term is shortened
 	}
 	return n
 }
