@@ -39,9 +39,10 @@ broken_links() {
 }
 
 # Other text names a page from the top of the repository. The links that the generator of the
-# reference writes are checked in its pages. A lock file names the files of other packages.
+# reference writes are checked in its pages. A lock file names the files of other packages, and frozen data the
+# pages of its release.
 missing_pages() {
-    { git grep -nIoE '[A-Za-z0-9_./:-]*[A-Za-z0-9]\.md\b(#[a-z0-9_-]+)?' -- ':!*.md' ':!*_test.go' ':!*/package-lock.json' ':!cmd/internal/reference'
+    { git grep -nIoE '[A-Za-z0-9_./:-]*[A-Za-z0-9]\.md\b(#[a-z0-9_-]+)?' -- ':!*.md' ':!*_test.go' ':!*/package-lock.json' ':!cmd/internal/reference' ':!testbed/frozen/testdata'
       git grep -nIoP '(?<![\w./])docs/[\w./-]+\.md\b(#[a-z0-9_-]+)?' -- '*.md' '*_test.go'; } |
         while IFS=: read -r file line cited; do
             [[ $cited == *://* || ${cited##*/} =~ ^($generated)$ ]] || check "$file:$line" "$cited"

@@ -11,6 +11,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/subak-io/subak/internal/base/fault"
 	"github.com/subak-io/subak/internal/model/api"
 )
 
@@ -51,7 +52,8 @@ func testTroubleIsReported(t *testing.T, b *browser) {
 		st.Members[2].Live = false
 		st.Members[2].Gossip = "dead"
 		st.Members[2].AgeMillis = 8000
-		st.Ready, st.Reason = false, "base not proved"
+		st.Ready = false
+		st.SetReadiness(fault.New("base not proved"))
 	})
 	b.open()
 	for selector, want := range map[string]string{
@@ -118,7 +120,7 @@ func testAChangeUnderWayIsReported(t *testing.T, b *browser) {
 		s.edit = func(st *api.Status) {
 			st.Ready = false
 			st.Member = false
-			st.Reason = "the epoch in force does not list this node"
+			st.SetReadiness(fault.New("the epoch in force does not list this node"))
 		}
 	})
 	b.waitForText("#problems", "not ready: the epoch in force does not list this node")
@@ -187,7 +189,7 @@ func testAPhoneNeedsNoSidewaysScrolling(t *testing.T, b *browser) {
 	setUpDashboard(t, b, fiveCities(), Config{}, func(st *api.Status) {
 		st.Members[1].Name = strings.Repeat("very-long-name", 12)
 		st.Budgets[0].Cells[1].Node = st.Members[1].Name
-		st.Reason = strings.Repeat("because", 30)
+		st.SetReadiness(fault.Fault{What: strings.Repeat("because", 30)})
 	})
 	b.size(360, 740, true)
 	b.open()
