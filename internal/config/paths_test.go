@@ -125,7 +125,8 @@ func TestEveryFieldThatNamesAFileStartsAtTheConfiguration(t *testing.T) {
 		case reflect.Struct:
 			for i := range v.NumField() {
 				tag, _, _ := strings.Cut(v.Type().Field(i).Tag.Get("yaml"), ",")
-				if at := strings.TrimPrefix(path+"."+tag, "."); namesFile.MatchString(tag) {
+				at := strings.TrimPrefix(path+"."+tag, ".")
+				if namesFile.MatchString(tag) {
 					fields[v.Field(i).Addr().Convert(reflect.TypeFor[*string]()).Interface().(*string)] = at
 				} else if tag != "" && tag != "-" && strings.Count(at, ".") < 6 {
 					fill(at, v.Field(i))

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-
 )
 
 // questions returns the number of requests that the node has decided itself.

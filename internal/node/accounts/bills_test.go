@@ -82,7 +82,8 @@ func connectChunked(t *testing.T, from, to *Bills) (largest func() int) {
 	to.transport.listen(receiver)
 	sender := chunked.New(func(_ string, part wire.Parcel) {
 		lost := size < part.Total && len(part.Part) < part.Total
-		if size = max(size, part.Total); !lost {
+		size = max(size, part.Total)
+		if !lost {
 			receiver.Receive(time.Now().UnixNano(), from.deps.Config.Node.Name, &part)
 		}
 	})

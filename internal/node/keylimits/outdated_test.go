@@ -20,7 +20,8 @@ func TestAHelloThatLacksAFeatureShowsThatItsSenderIsOutdated(t *testing.T) {
 			(&wire.Hello{}).Code(out.Begin(wire.KindHello))
 			a.receiveCounts(release, out.Take())
 		}
-		if slices.Sort(refused); !slices.Equal(refused, []string{"v0.8.0", "v0.9.0"}) {
+		slices.Sort(refused)
+		if !slices.Equal(refused, []string{"v0.8.0", "v0.9.0"}) {
 			t.Errorf("refused: %v", refused)
 		}
 	})
