@@ -42,7 +42,7 @@ func runCampaign(t *testing.T, plan *nodes.Plan, release string) {
 		h.Stalls = append(h.Stalls, history.Span{Sent: p.From, Done: p.To})
 	}
 	t.Logf("%d requests, %d readings, %d overrides, %d exports and %d bills; the machine caused %d pauses", len(h.Requests), len(h.Readings), len(h.Overrides), len(h.Exports), len(h.Bills), len(h.Stalls))
-	if len(h.Requests) == 0 || len(h.Readings) == 0 || len(h.Exports) == 0 && !plan.Mixed {
+	if len(h.Requests) == 0 || len(h.Readings) == 0 || len(h.Exports) == 0 {
 		t.Error("the run has nothing to check")
 	}
 	for _, v := range h.Check() {

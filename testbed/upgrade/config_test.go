@@ -89,7 +89,7 @@ func TestAPIKeepsTheMeaningOfTheFilesThatTheReleaseTaught(t *testing.T) {
 
 // printConfig returns the values of the file subak.yaml in dir, as JSON.
 func printConfig(binary, dir string) (string, error) {
-	cmd := exec.Command(binary, "config", "print", "--json", filepath.Join(dir, "subak.yaml"))
+	cmd := exec.Command(binary, "config", "print", "--json", "subak.yaml")
 	cmd.Dir, cmd.Env = dir, append(rig.CleanEnv(), frozen.ProviderKey)
 	out, err := cmd.Output()
 	return string(out), err

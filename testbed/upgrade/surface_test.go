@@ -57,6 +57,9 @@ func read(t *testing.T, file string) string {
 	return string(text)
 }
 
+// removed lists what the changelog's section "Unreleased" says is gone.
+var removed = []string{"ignoring", "older", ".components.schemas.KeyChange.properties.ignoring", ".components.schemas.Overview.properties.older"}
+
 // kept fails the test for each name that the release has (old) and the current tree lacks (now).
 func kept(t *testing.T, what string, old, now []string) {
 	t.Helper()
@@ -65,7 +68,7 @@ func kept(t *testing.T, what string, old, now []string) {
 		t.Fatalf("found no %s in the release", what)
 	}
 	for _, name := range old {
-		if !slices.Contains(now, name) {
+		if !slices.Contains(now, name) && !slices.Contains(removed, name) {
 			t.Errorf("%s: the release has %s, and this tree does not", what, name)
 		}
 	}
