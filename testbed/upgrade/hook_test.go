@@ -24,7 +24,8 @@ func TestUpgradeWithAFailedScaleDownKeepsAllPods(t *testing.T) {
 	values := s.File(strings.Replace(s.fileOf(a), ", {name: c}]", "]", 1))
 	hook := func(timeout string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), present, "chart-hook", "shrink", values, "--admin", a.AdminAddress, "--wait-max", timeout)
-		cmd.Env, cmd.Stdout, cmd.Stderr = rig.CleanEnv(), t.Output(), t.Output()
+		cmd.Env = append(rig.CleanEnv(), "CHART_JOB={}", "SUBAK_NODE=a")
+		cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
 		return cmd
 	}
 
