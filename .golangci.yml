@@ -48,7 +48,7 @@ linters:
           list-mode: strict
         leaves:
           files: ["**/internal/base/glob/*.go", "**/internal/base/paged/*.go", "**/enforce/keyed/*.go", "**/internal/base/wide/*.go", "**/internal/base/textfile/*.go", "!$test"]
-          allow: [$gostd, github.com/subak-io/subak/internal/base/paged, github.com/subak-io/subak/internal/base/clientaddr, github.com/subak-io/subak/internal/base/prefetch]
+          allow: [$gostd, github.com/subak-io/subak/internal/base/paged, github.com/subak-io/subak/internal/base/clientaddr, github.com/subak-io/subak/internal/base/prefetch, golang.org/x/text]
           list-mode: strict
         accesslog:
           files: ["**/internal/accesslog/*.go", "!$test"]
@@ -73,7 +73,7 @@ linters:
         gossip:
           files: ["**/gossip/*.go", "**/gossip/wire/*.go"]
           list-mode: lax
-          allow: [github.com/subak-io/subak/internal/base/hostaddr, github.com/subak-io/subak/internal/base/memnet, github.com/subak-io/subak/internal/base/tier] # the last two for tests
+          allow: [github.com/subak-io/subak/internal/base/hostaddr, github.com/subak-io/subak/internal/base/protocol, github.com/subak-io/subak/internal/base/memnet, github.com/subak-io/subak/internal/base/tier] # the last two for tests
           deny:
             - {pkg: github.com/subak-io/subak/enforce, desc: "gossip does not know enforce"}
             - {pkg: github.com/subak-io/subak/internal, desc: "imports point inward"}

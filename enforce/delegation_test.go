@@ -102,17 +102,17 @@ func TestDelegationGrowsOnlyWithinTheGuaranteedSchedule(t *testing.T) {
 			t.Errorf("until %d more than %v was delegated", c.until, c.want)
 		}
 	}
-	if !l.Schedule().Delegate(sec, 0, "a", []delegation.Quota{{3 * sec, 80 * u}, {9 * sec, 40 * u}}) {
+	if !l.Schedule().Delegate(sec, 0, "a", []delegation.Quota{{Until: 3 * sec, Rate: 80 * u}, {Until: 9 * sec, Rate: 40 * u}}) {
 		t.Error("what the schedule keeps was refused")
 	}
 	if got := l.Schedule().Delegable(sec, 0, "b", 2*sec); got != 0 {
 		t.Errorf("another proxy may get %v of a rate that is already delegated", got)
 	}
 	l.Schedule().Set(2*sec, perSecond(10, 90)) // the class's rate falls, but the delegated rate is kept
-	if !l.Schedule().Delegate(2*sec, 0, "a", []delegation.Quota{{3 * sec, 80 * u}, {9 * sec, 40 * u}}) {
+	if !l.Schedule().Delegate(2*sec, 0, "a", []delegation.Quota{{Until: 3 * sec, Rate: 80 * u}, {Until: 9 * sec, Rate: 40 * u}}) {
 		t.Error("what was held was refused")
 	}
-	if l.Schedule().Delegate(2*sec, 0, "a", []delegation.Quota{{3 * sec, 80 * u}, {9*sec + 1, 40 * u}}) {
+	if l.Schedule().Delegate(2*sec, 0, "a", []delegation.Quota{{Until: 3 * sec, Rate: 80 * u}, {Until: 9*sec + 1, Rate: 40 * u}}) {
 		t.Error("what was held was prolonged beyond the share")
 	}
 }
@@ -155,8 +155,8 @@ func TestBadProfilesChangeNothing(t *testing.T) {
 		long[i] = delegation.Quota{Until: sec * int64(10+i), Rate: allocator.Rate(1000 - i)}
 	}
 	for name, p := range map[string][]delegation.Quota{
-		"negative": until(2*sec, -1), "too high": until(2*sec, bucket.MaxRate+1), "rising": {{2 * sec, u}, {3 * sec, 2 * u}},
-		"backwards": {{3 * sec, 2 * u}, {2 * sec, u}}, "too long": long,
+		"negative": until(2*sec, -1), "too high": until(2*sec, bucket.MaxRate+1), "rising": {{Until: 2 * sec, Rate: u}, {Until: 3 * sec, Rate: 2 * u}},
+		"backwards": {{Until: 3 * sec, Rate: 2 * u}, {Until: 2 * sec, Rate: u}}, "too long": long,
 	} {
 		if l.Schedule().Delegate(sec, 0, "a", p) {
 			t.Errorf("%s: accepted", name)

@@ -15,7 +15,8 @@ func TestQueuedWorkIsDemandOnceHoweverOftenItIsTried(t *testing.T) {
 	l.Schedule().Set(now, stepsOf(0, 10))
 	ticket := ticketOf(l, 2)
 	ticket.Request.Client, ticket.Waits = 9, true
-	if ticket.Decide(now) || ticket.Decide(now) || !ticket.Decide(now+sec) {
+	first, second := ticket.Decide(now), ticket.Decide(now)
+	if first || second || !ticket.Decide(now+sec) {
 		t.Fatalf("got %v", ticket.Cause())
 	}
 	if got, want := countsOf(l, 0), (enforce.Counts{Offered: 2, Admitted: 2, Borrowed: 2}); got != want || l.Repeats(0) != 0 {

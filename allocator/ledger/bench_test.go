@@ -13,7 +13,7 @@ import (
 func benchLedger(b *testing.B, n int) (*Ledger, []*Row) {
 	b.Helper()
 	dir := NewDirectory()
-	ep := &Epoch{ID: EpochID{1, 1}, Root: 1, Budgets: []BudgetBase{{Name: "origin", Classes: 2}}}
+	ep := &Epoch{ID: EpochID{Version: 1, Hash: 1}, Root: 1, Budgets: []BudgetBase{{Name: "origin", Classes: 2}}}
 	for i := range n {
 		ep.Roster = append(ep.Roster, Member{dir.Intern(fmt.Sprintf("n%03d", i)), 1})
 		ep.Budgets[0].Base = append(ep.Budgets[0].Base, 10*unit)
@@ -27,7 +27,7 @@ func benchLedger(b *testing.B, n int) (*Ledger, []*Row) {
 	for i := 1; i < n; i++ {
 		r := &Row{Node: NodeID(i), Inc: 1, Seq: 1, Term: 3 * time.Second, Epoch: ep.ID, Acked: true, Heard: make([]Heard, n)}
 		for j := range r.Heard {
-			r.Heard[j] = Heard{1, 1}
+			r.Heard[j] = Heard{Inc: 1, Seq: 1}
 		}
 		r.Sections = []Section{{Ceiling: 10 * unit, Demand: make([]allocator.Rate, 2)}}
 		if i%4 == 0 {

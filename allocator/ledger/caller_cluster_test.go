@@ -52,7 +52,7 @@ func newCallers(t *testing.T, seed uint64) *callers {
 }
 
 func (w *callers) register(ep *Epoch) {
-	ep.ID = EpochID{ep.Parent.Version + 1, uint64(len(w.epochs))}
+	ep.ID = EpochID{Version: ep.Parent.Version + 1, Hash: uint64(len(w.epochs))}
 	w.epochs[ep.ID] = ep
 	if w.newest == nil || w.newest.ID.Less(ep.ID) {
 		w.newest = ep

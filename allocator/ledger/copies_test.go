@@ -48,8 +48,8 @@ func TestACopyForAnotherPeerIsRefusedAndEndsNoLoan(t *testing.T) {
 	for name, r := range map[string]*Row{
 		"for another":           onlyFor(f.row(b, incB, 3, 1, f.epoch), c),
 		"with a vector":         {Only: &Entry{Of: a}, Heard: []Heard{}},
-		"incarnation of no seq": {Only: &Entry{Of: a, Heard: Heard{0, 1}}},
-		"seq too large":         {Only: &Entry{Of: a, Heard: Heard{incA, MaxSeq + 1}}},
+		"incarnation of no seq": {Only: &Entry{Of: a, Heard: Heard{Inc: 0, Seq: 1}}},
+		"seq too large":         {Only: &Entry{Of: a, Heard: Heard{Inc: incA, Seq: MaxSeq + 1}}},
 	} {
 		if r.Node == 0 {
 			whole := f.row(b, incB, 3, 1, f.epoch)
@@ -80,7 +80,7 @@ func TestACopyIsNoWitness(t *testing.T) {
 	seq := f.publish().Seq
 	vouch := func(id NodeID, n uint64, inc uint64) *Row {
 		r := f.row(id, inc, n, seq, f.epoch)
-		r.Heard[e] = Heard{9000, 0} // the row reports a new incarnation of e, so node a must ignore e's previous one
+		r.Heard[e] = Heard{Inc: 9000, Seq: 0} // the row reports a new incarnation of e, so node a must ignore e's previous one
 		return r
 	}
 	for i, id := range []NodeID{b, c, d} {

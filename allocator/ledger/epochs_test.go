@@ -100,7 +100,7 @@ func TestRuleStaleAck_AnAckOfAIncarnationThatIsOverDoesNotCount(t *testing.T) {
 	f.adopt(e2)
 	f.ackedBy(e2, c)
 	r := f.row(b, incB, 1, 0, e2)
-	r.Heard[c] = Heard{incC + 1, 0} // b reports a restart of c, known from its disk or from a peer
+	r.Heard[c] = Heard{Inc: incC + 1, Seq: 0} // b reports a restart of c, known from its disk or from a peer
 	f.merge(r)
 	f.wantEnforced(10)
 	f.merge(f.row(c, incC+1, 1, 0, e2))
@@ -112,7 +112,7 @@ func TestRuleStaleAck_ARestartedNodePassesOnTheIncarnationsItKnows(t *testing.T)
 	f.merge(f.row(c, incC, 7, 0, f.epoch))
 	s := store(t, f.l)
 	g := startFixture(t, func(c *Config) { c.Inc, c.Stored = incA+1, s }, f.dir, f.epoch)
-	if got := g.publish().Heard[c]; got != (Heard{incC, 0}) {
+	if got := g.publish().Heard[c]; got != (Heard{Inc: incC, Seq: 0}) {
 		t.Errorf("heard of c: %+v", got)
 	}
 	if got := g.l.Merge(0, g.row(c, incC-1, 9, 0, g.epoch)); got != BelowFloor {
@@ -241,7 +241,7 @@ func TestRuleForceOneIncarnation_ForceCoversOnlyTheIncarnationThatTheOperatorSaw
 		"a row of the later incarnation": func(f *fixture, e2 *Epoch) { f.merge(f.row(c, incC+1, 1, 0, f.epoch)) },
 		"a peer heard the later incarnation": func(f *fixture, e2 *Epoch) {
 			r := f.row(b, incB, 900, 0, e2)
-			r.Heard[c] = Heard{incC + 1, 4}
+			r.Heard[c] = Heard{Inc: incC + 1, Seq: 4}
 			f.merge(r)
 		},
 	} {

@@ -33,7 +33,7 @@ func (w *smallWorld) rowName(i NodeID, h Heard) string {
 // rowText formats all fields of a row that the protocol rules read.
 func (w *smallWorld) rowText(r *Row) string {
 	var t strings.Builder
-	fmt.Fprintf(&t, "[%s epoch %s", w.rowName(r.Node, Heard{r.Inc, r.Seq}), w.epochName(r.Epoch))
+	fmt.Fprintf(&t, "[%s epoch %s", w.rowName(r.Node, Heard{Inc: r.Inc, Seq: r.Seq}), w.epochName(r.Epoch))
 	if r.Acked {
 		t.WriteString(" acked")
 	}
@@ -48,7 +48,7 @@ func (w *smallWorld) rowText(r *Row) string {
 		}
 		for _, c := range s.Caps {
 			fmt.Fprintf(&t, "; uses at most %s of rows of %s that had not heard %s", amount(c.Amount),
-				w.nodeName(c.Lender), w.rowName(r.Node, Heard{r.Inc, c.Seq}))
+				w.nodeName(c.Lender), w.rowName(r.Node, Heard{Inc: r.Inc, Seq: c.Seq}))
 		}
 	}
 	if len(r.Tagged) > 0 {
@@ -87,7 +87,7 @@ func (w *smallWorld) moveText(s, n *worldState, m move) string {
 		return fmt.Sprintf("%s, which wants %s, settles without publishing", node, amount(w.wants[m.node][m.arg]))
 	case hear, hearRaw, hearCopy, hearTrial:
 		r := s.deliveredRow(m)
-		text := fmt.Sprintf("%s gets row %s", w.nodeName(m.to), w.rowName(r.Node, Heard{r.Inc, r.Seq}))
+		text := fmt.Sprintf("%s gets row %s", w.nodeName(m.to), w.rowName(r.Node, Heard{Inc: r.Inc, Seq: r.Seq}))
 		switch m.kind {
 		case hearRaw:
 			text += " and stops before acting on it"

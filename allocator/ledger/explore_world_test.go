@@ -92,7 +92,7 @@ func (w *smallWorld) steady(busy NodeID) {
 // epoch adds a config epoch. shares gives each node's base as a multiple of the constant share; -1
 // marks a non-member.
 func (w *smallWorld) epoch(version, hash uint64, parent int, shares ...allocator.Rate) *Epoch {
-	e := &Epoch{ID: EpochID{version, hash}, Root: 1}
+	e := &Epoch{ID: EpochID{Version: version, Hash: hash}, Root: 1}
 	if parent >= 0 {
 		p := w.epochs[parent]
 		e.Parent = p.ID

@@ -47,7 +47,7 @@ func directory() *Directory {
 // epochOf returns an epoch that gives each member a base in units. version is also used as the
 // hash.
 func epochOf(version uint64, parent *Epoch, bases map[NodeID]allocator.Rate) *Epoch {
-	ep := &Epoch{ID: EpochID{version, version}, Root: 1}
+	ep := &Epoch{ID: EpochID{Version: version, Hash: version}, Root: 1}
 	budget := BudgetBase{Name: "origin", Classes: 1}
 	for id := a; id <= e; id++ {
 		if base, ok := bases[id]; ok {
@@ -102,7 +102,7 @@ func (f *fixture) row(from NodeID, inc, seq, heard uint64, ep *Epoch, loans ...L
 	r := &Row{Node: from, Inc: inc, Seq: seq, Term: term, Epoch: ep.ID, Acked: true,
 		Heard: make([]Heard, f.dir.Len())}
 	if heard > 0 {
-		r.Heard[a] = Heard{f.l.Incarnation(), heard}
+		r.Heard[a] = Heard{Inc: f.l.Incarnation(), Seq: heard}
 	}
 	for _, m := range ep.Roster {
 		r.Extra = append(r.Extra, m.ID)

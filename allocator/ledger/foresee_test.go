@@ -18,7 +18,7 @@ func TestForeseePredictsTheLoanAfterAMerge(t *testing.T) {
 		},
 		"by a lender that heard a former incarnation": func(f *fixture) *Row {
 			r := f.row(b, incB, 3, 0, f.epoch, Loan{a, 5 * unit})
-			r.Heard[a] = Heard{incA - 1, 1}
+			r.Heard[a] = Heard{Inc: incA - 1, Seq: 1}
 			return r
 		},
 		"resting on a row that was never published": func(f *fixture) *Row { return f.row(b, incB, 3, 0, f.epoch, Loan{a, 5 * unit}) },

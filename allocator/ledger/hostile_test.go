@@ -41,11 +41,11 @@ func anyRow(t *rapid.T, f *fixture) *Row {
 		case 4:
 			r.Epoch.Version = number
 		case 5:
-			r.Heard[c] = Heard{number, 1}
+			r.Heard[c] = Heard{Inc: number, Seq: 1}
 		case 6:
 			r.Heard[a].Seq = number
 		case 7:
-			r.Heard = append(r.Heard, Heard{number, number})
+			r.Heard = append(r.Heard, Heard{Inc: number, Seq: number})
 		case 8:
 			r.Extra = []NodeID{id}
 		case 9:

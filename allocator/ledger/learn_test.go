@@ -76,7 +76,7 @@ func TestLedgerReportsTheNodesThatActivationWaitsFor(t *testing.T) {
 func TestTheHighestKnownIncarnationCountsWhatOthersSaw(t *testing.T) {
 	f := three(t)
 	r := f.row(b, incB, 1, 0, f.epoch)
-	r.Heard[c] = Heard{incC + 5, 0}
+	r.Heard[c] = Heard{Inc: incC + 5, Seq: 0}
 	f.merge(r)
 	if got := f.l.HighestOf(c); got != incC+5 {
 		t.Errorf("highest incarnation of c: %d", got)

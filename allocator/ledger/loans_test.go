@@ -12,7 +12,7 @@ func TestRuleSameIncarnation_LoanByALenderThatAcknowledgesAFormerIncarnationIsNo
 	f := three(t)
 	f.publish() // the new incarnation reuses sequence number 1
 	r := f.row(b, incB, 1, 0, f.epoch, Loan{a, 5 * unit})
-	r.Heard[a] = Heard{incA - 1, 1}
+	r.Heard[a] = Heard{Inc: incA - 1, Seq: 1}
 	f.merge(r)
 	f.wantEnforced(10)
 	f.merge(f.row(b, incB, 2, 1, f.epoch, Loan{a, 5 * unit}))
@@ -32,7 +32,7 @@ func TestRuleUniqueIncarnation_OwnNameSeenHigherStopsThisIncarnation(t *testing.
 		"a later row of this incarnation": func(f *fixture) *Row { return f.row(a, incA, 99, 0, f.epoch) },
 		"a peer heard a later incarnation": func(f *fixture) *Row {
 			r := f.row(b, incB, 9, 0, f.epoch)
-			r.Heard[a] = Heard{incA + 5, 1}
+			r.Heard[a] = Heard{Inc: incA + 5, Seq: 1}
 			return r
 		},
 		"a peer heard rows beyond the own last (rolled back to a snapshot)": func(f *fixture) *Row {
@@ -164,7 +164,7 @@ func TestRuleTermFromSend_ALeaseStartsWhenTheAcknowledgedRowWasPublished(t *test
 	f.now = 1500 * ms // the row with the loan is delayed
 	f.merge(f.row(b, incB, 1, 1, f.epoch, Loan{a, 5 * unit}))
 	steps := f.l.Steps(f.now, 0, nil)
-	if end := int64(term - guard); len(steps) != 2 || steps[0] != (Step{end, 15 * unit}) || steps[1].Rate != 10*unit {
+	if end := int64(term - guard); len(steps) != 2 || steps[0] != (Step{Until: end, Rate: 15 * unit}) || steps[1].Rate != 10*unit {
 		t.Errorf("steps %v, want the loan to end at %d", steps, end)
 	}
 }
@@ -219,7 +219,7 @@ func TestRuleSelfExpiry_StepsFallToTheOwnPartByThemselves(t *testing.T) {
 	f.merge(f.row(b, incB, 1, 1, f.epoch, Loan{a, 5 * unit}))
 	f.merge(f.row(c, incC, 1, second, f.epoch, Loan{a, 3 * unit}))
 	first := int64(term - guard)
-	want := []Step{{first, 18 * unit}, {first + 100*ms, 13 * unit}, {1<<63 - 1, 10 * unit}}
+	want := []Step{{Until: first, Rate: 18 * unit}, {Until: first + 100*ms, Rate: 13 * unit}, {Until: 1<<63 - 1, Rate: 10 * unit}}
 	got := f.l.Steps(f.now, 0, nil)
 	if len(got) != len(want) {
 		t.Fatalf("steps %v", got)

@@ -51,7 +51,7 @@ func TestRuleReplacedWitness_DoesNotCountUntilItsNewIncarnationVouches(t *testin
 	seq := f.publish().Seq
 	f.merge(f.row(b, incB, 1, seq, f.epoch))
 	r := f.row(c, incC, 1, seq, f.epoch)
-	r.Heard[b] = Heard{incB + 1, 1}
+	r.Heard[b] = Heard{Inc: incB + 1, Seq: 1}
 	f.merge(r)
 	f.wantEnforced(0)
 	f.merge(f.row(b, incB+1, 2, seq, f.epoch))

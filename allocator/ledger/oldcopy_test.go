@@ -21,7 +21,7 @@ func oldCopy(t *testing.T) *fixture {
 
 // knowsLater makes r acknowledge incarnation incA+1, which is missing from a's state file.
 func knowsLater(r *Row) *Row {
-	r.Heard[a] = Heard{incA + 1, 77}
+	r.Heard[a] = Heard{Inc: incA + 1, Seq: 77}
 	return r
 }
 
@@ -63,7 +63,7 @@ func TestStateOutdatedByALaterIncarnationIsNotUsed(t *testing.T) {
 func TestTheStoredIncarnationDoesNotOutdateTheState(t *testing.T) {
 	f := oldCopy(t)
 	r := f.row(b, incB, 5, 0, f.epoch)
-	r.Heard[a] = Heard{incA, 50}
+	r.Heard[a] = Heard{Inc: incA, Seq: 50}
 	if got := f.l.Merge(f.now, r); got != Applied {
 		t.Errorf("outcome %v, want applied", got)
 	}
@@ -77,7 +77,7 @@ func TestTheStoredIncarnationDoesNotOutdateTheState(t *testing.T) {
 func (f *fixture) confirm(from NodeID, inc, seq uint64, ep *Epoch) {
 	f.Helper()
 	r := f.row(from, inc, seq, 0, ep)
-	r.Heard[a] = Heard{f.l.cfg.Stored.Incarnation, 7}
+	r.Heard[a] = Heard{Inc: f.l.cfg.Stored.Incarnation, Seq: 7}
 	f.merge(r)
 }
 

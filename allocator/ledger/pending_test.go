@@ -52,7 +52,7 @@ func (f *fixture) wantAdded(units allocator.Rate) {
 func TestRuleSteady_EndsWithAnyEpochThatCouldReassignABase(t *testing.T) {
 	for name, change := range map[string]func(*Epoch){
 		"forced removal": func(ep *Epoch) { ep.Forced = map[NodeID]uint64{e: 1} },
-		"another parent": func(ep *Epoch) { ep.Parent = EpochID{2, 99} },
+		"another parent": func(ep *Epoch) { ep.Parent = EpochID{Version: 2, Hash: 99} },
 		"another weight": func(ep *Epoch) { ep.Roster[1].Weight++ },
 		"another roster": func(ep *Epoch) { ep.Roster, ep.Budgets[0].Base = ep.Roster[:4], ep.Budgets[0].Base[:4] },
 	} {

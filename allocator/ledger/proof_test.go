@@ -293,7 +293,7 @@ func TestProofTakesOverTheWitnessesKnowledgeOfIncarnations(t *testing.T) {
 	f := newFixture(t, withoutState, map[NodeID]allocator.Rate{a: 10, b: 10})
 	seq := f.publish().Seq
 	r := f.row(b, incB, 1, seq, f.epoch)
-	r.Heard[c] = Heard{incC, 9}
+	r.Heard[c] = Heard{Inc: incC, Seq: 9}
 	f.merge(r)
 	if !f.l.incarnation.Proved() {
 		t.Fatal("of two, the other is enough")

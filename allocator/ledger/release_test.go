@@ -21,7 +21,7 @@ func TestALenderReplacesWhatABorrowerHasReleasedToAnother(t *testing.T) {
 		seq := f.publish().Seq
 		borrower, lender := f.row(b, incB, 7, seq, f.epoch), f.row(c, incC, 1, seq, f.epoch, Loan{b, 5 * unit})
 		borrower.Sections[0].Caps = tc.releases
-		lender.Heard[b] = Heard{incB, tc.cHasHeard}
+		lender.Heard[b] = Heard{Inc: incB, Seq: tc.cHasHeard}
 		f.merge(borrower)
 		f.merge(lender)
 		f.settle(5, 15, 5)

@@ -37,7 +37,7 @@ func TestRuleShortQuarantine_APeerCanConfirmOnlyACompleteStateOfTheAdoptedEpoch(
 	}{
 		"no row yet":                  {func(g *fixture) *fixture { return g }, true, true},
 		"a peer that knows no a":      {func(g *fixture) *fixture { g.hearsOf(5, Heard{}); return g }, true, true},
-		"a peer that knows the state": {func(g *fixture) *fixture { g.hearsOf(5, Heard{incA, 1}); return g }, false, false},
+		"a peer that knows the state": {func(g *fixture) *fixture { g.hearsOf(5, Heard{Inc: incA, Seq: 1}); return g }, false, false},
 		"another epoch":               {func(g *fixture) *fixture { g.adopt(g.child(firstThree)); return g }, false, true},
 		"a restart in the quarantine": {func(g *fixture) *fixture { return g.startFrom(unchanged) }, false, true},
 		"the quarantine is over":      {func(g *fixture) *fixture { g.l.Control(leaseWait(g.l, term)); return g }, false, false},
@@ -58,7 +58,7 @@ func TestRuleShortQuarantine_ABorrowerMustHaveMergedARowOfTheNewIncarnation(t *t
 	f.lendToB(2)
 	g := f.startFrom(unchanged)
 	g.publish()
-	for i, heard := range []Heard{{incA, 2}, {incA + 1, 0}, {incA + 1, 1}} {
+	for i, heard := range []Heard{{Inc: incA, Seq: 2}, {Inc: incA + 1, Seq: 0}, {Inc: incA + 1, Seq: 1}} {
 		g.hearsOf(uint64(5+i), heard)
 		if got := g.l.Standing().Quarantine; got != (i < 2) {
 			t.Errorf("the borrower has %+v, and the quarantine lasts: %v", heard, got)
@@ -242,7 +242,7 @@ func TestRulePairAlone_NotForANonMemberOrBeforeThePairIsActive(t *testing.T) {
 // A peer that can be reached has that long to reveal a removal.
 func TestRuleQuickRestart_WaitsForATermEvenAfterAShortQuarantine(t *testing.T) {
 	g := three(t).startFrom(func(cfg *Config) { cfg.QuickRestart = true })
-	g.hearsOf(5, Heard{incA, 1})
+	g.hearsOf(5, Heard{Inc: incA, Seq: 1})
 	end := leaseWait(g.l, term)
 	if s := g.l.Standing(); s.Quarantine || s.Proved || g.l.NextEvent(0) != end {
 		t.Errorf("got %+v, and the next event at %d", s, g.l.NextEvent(0))
@@ -257,7 +257,7 @@ func TestRuleStaleAck_ARowOfAnIncarnationThatAWitnessKnowsToBeOverCountsForNothi
 	f.meet()
 	f.lendToB(2)
 	g := f.startFrom(unchanged)
-	g.hearsOf(5, Heard{incA, 2})
+	g.hearsOf(5, Heard{Inc: incA, Seq: 2})
 	seq := g.publish().Seq
 	witness := g.row(c, incC, 5, seq, g.epoch)
 	witness.Heard[b].Inc = incB + 1

@@ -32,7 +32,7 @@ func TestPublishNotesTheClockInTheRowAndInTheLog(t *testing.T) {
 	if _, ok := f.l.EchoOf(echo); ok {
 		t.Error("a row that was not published has a reading")
 	}
-	echo.Heard[a] = Heard{incA + 1, r.Seq}
+	echo.Heard[a] = Heard{Inc: incA + 1, Seq: r.Seq}
 	if _, ok := f.l.EchoOf(echo); ok {
 		t.Error("a row of another incarnation has a reading of this one")
 	}

@@ -41,7 +41,7 @@ func TestALenderBeforeOthersInTheRosterServesFirst(t *testing.T) {
 	seq := f.publish().Seq
 	for i, id := range []NodeID{a, c} {
 		r := f.row(id, incB+uint64(i), 1, 0, f.epoch)
-		r.Heard[b] = Heard{incA, seq}
+		r.Heard[b] = Heard{Inc: incA, Seq: seq}
 		f.merge(r)
 	}
 	f.settle(4, 4, 22) // node a comes first in the roster and lends 6 to c; b lends the other 6
@@ -156,12 +156,12 @@ func TestMergeRefusesWhatIsMalformed(t *testing.T) {
 		"no term":                            func(r *Row) { r.Term = 0 },
 		"a term of a day":                    func(r *Row) { r.Term = 24 * time.Hour },
 		"more heard than names":              func(r *Row) { r.Heard = make([]Heard, n+1) },
-		"heard a seq without an incarnation": func(r *Row) { r.Heard[c] = Heard{0, 4} },
-		"heard an absurd seq of us":          func(r *Row) { r.Heard[a] = Heard{incA, MaxSeq + 1} },
+		"heard a seq without an incarnation": func(r *Row) { r.Heard[c] = Heard{Inc: 0, Seq: 4} },
+		"heard an absurd seq of us":          func(r *Row) { r.Heard[a] = Heard{Inc: incA, Seq: MaxSeq + 1} },
 		"a wait set outside":                 func(r *Row) { r.Extra = []NodeID{99} },
 		"a negative node in the wait set":    func(r *Row) { r.Extra = []NodeID{-1} },
 		"a wait set longer than all names":   func(r *Row) { r.Extra = make([]NodeID, n+1) },
-		"heard an absurd incarnation":        func(r *Row) { r.Heard[c] = Heard{MaxIncarnation + 1, 1} },
+		"heard an absurd incarnation":        func(r *Row) { r.Heard[c] = Heard{Inc: MaxIncarnation + 1, Seq: 1} },
 		"too large a ceiling":                func(r *Row) { r.Sections[0].Ceiling = MaxRate + 1 },
 		"no section":                         func(r *Row) { r.Sections = nil },
 		"a section too many":                 func(r *Row) { r.Sections = append(r.Sections, r.Sections[0]) },

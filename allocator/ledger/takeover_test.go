@@ -151,7 +151,7 @@ func TestRuleSoftPartExpires_TheScheduleFallsToTheHardPartByItself(t *testing.T)
 	v := newVoters(t, 3, 50)
 	v.stop(c)
 	v.run(termAndMargin)
-	want := []Step{{v.now + int64(term-guard), 15 * unit}, {model.Forever, 6 * unit}}
+	want := []Step{{Until: v.now + int64(term-guard), Rate: 15 * unit}, {Until: model.Forever, Rate: 6 * unit}}
 	if got := v.all[a].Steps(v.now, 0, nil); !slices.Equal(got, want) {
 		t.Errorf("steps %v, want %v", got, want)
 	}

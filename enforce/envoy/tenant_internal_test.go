@@ -32,7 +32,7 @@ func TestRemoteAddressIsTheAddressInAFairClass(t *testing.T) {
 		var ticket enforce.Ticket
 		c.pairs = []Pair{{"key", "secret"}, {"remote_address", address}}
 		s.fill(&ticket, &c, &descriptor{to: 2}, to, 1)
-		return tenant.Flow(ticket.Request.Flow)
+		return ticket.Request.Flow
 	}
 	a, b, none := flow("192.0.2.1"), flow("192.0.2.2"), flow("no address")
 	if a == b || a.From(0) != none || none != enforce.FlowOf(6, enforce.Normal) {

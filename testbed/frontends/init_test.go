@@ -17,9 +17,6 @@ import (
 	"github.com/subak-io/subak/testbed/wan"
 )
 
-// checksAddress is where subak init lets the first node listen beside a proxy.
-const checksAddress = "127.0.0.1:8081"
-
 // terminal is one machine on which an operator has run subak init.
 type terminal struct {
 	*machine

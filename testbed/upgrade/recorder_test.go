@@ -206,14 +206,6 @@ func (r *recorder) refuses(p pageRequest) {
 	r.take(frozen.Step{Node: r.next(), Listener: "GET " + p.path, Header: header, Status: http.StatusTooManyRequests}, "")
 }
 
-// changes submits a change at the first node.
-func (r *recorder) changes(request any) {
-	r.t.Helper()
-	body, err := json.Marshal(request)
-	must(r.t, err)
-	r.take(frozen.Step{Node: r.f.Running()[0].Name, Admin: "POST /v1/apply", Body: string(body)}, "")
-}
-
 // reloads gives a node a new configuration, which must be its first reload.
 func (r *recorder) reloads(n *fleet.Node, config string) {
 	r.t.Helper()

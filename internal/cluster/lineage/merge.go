@@ -37,7 +37,7 @@ func (a *Agent) merge(now int64) {
 		}
 		return
 	}
-	winner := a.winner(now)
+	winner := a.winner()
 	if winner != r.lineage {
 		r.lineage, r.from = winner, now
 	}
@@ -51,7 +51,7 @@ func (a *Agent) merge(now int64) {
 }
 
 // winner returns the lineage that this process must yield to, or 0.
-func (a *Agent) winner(now int64) uint64 {
+func (a *Agent) winner() uint64 {
 	if a.cfg.Single {
 		return 0
 	}

@@ -51,7 +51,7 @@ func (p *peer) overloaded() (state [2]bool) {
 	return state
 }
 
-var calm, onlyOverloaded, flooded = [2]bool{}, [2]bool{true, false}, [2]bool{true, true}
+var onlyOverloaded, flooded = [2]bool{true, false}, [2]bool{true, true}
 
 func TestAClassBorrowsHalfOfTheOthersPartAndKeepsItsOwnReserve(t *testing.T) {
 	n, k := lone(t, slowBucket())

@@ -71,7 +71,7 @@ func (d *Manager) describe(t loop.Turn, id ledger.EpochID) api.Change {
 		out.State = api.ChangeCanary
 		out.Canary = p.Canary
 		out.Reason = d.describeTrial(t, &p)
-		out.Nodes, _ = d.nodesOf(t, &p)
+		out.Nodes, _ = d.nodesOf(&p)
 	case p.Epoch.Less(id):
 		out.State, out.Reason = api.ChangeSpreading, cmp.Or(status.DiskFault(t.Core, d.deps.Config).String(), "this node has not adopted it yet")
 	case id != p.Epoch && t.Core.Record(id).Doc.Notes.Postponed != nil: // a later epoch begins or cancels its change of nodes
@@ -85,7 +85,7 @@ func (d *Manager) describe(t loop.Turn, id ledger.EpochID) api.Change {
 		out.State, out.Reason = api.ChangeInForce, fmt.Sprintf("epoch %v is on trial at %s", p.Trial, p.Canary)
 	default:
 		var waits []string
-		out.Nodes, waits = d.nodesOf(t, &p)
+		out.Nodes, waits = d.nodesOf(&p)
 		switch postponed := describePostponement(&p.Postponed).String(); {
 		case postponed != "":
 			out.State, out.Reason = api.ChangeSpreading, postponed
@@ -104,7 +104,7 @@ func (d *Manager) describe(t loop.Turn, id ledger.EpochID) api.Change {
 
 // nodesOf returns the state of each node in the newest change, and the names of the nodes that the
 // change is waiting for. waits is empty once the change is in force at every reachable node.
-func (d *Manager) nodesOf(t loop.Turn, p *change.Progress) (nodes []api.ChangeNode, waits []string) {
+func (d *Manager) nodesOf(p *change.Progress) (nodes []api.ChangeNode, waits []string) {
 	// The nodes in dead were declared dead, but their capacity leases have yet to expire. Those in
 	// late have acknowledged the change, but wait for other nodes.
 	var dead, late []string
@@ -161,7 +161,7 @@ func (d *Manager) Summary(t loop.Turn) (s status.Change) {
 	c := d.describe(t, ledger.EpochID{})
 	s.Reason = c.Reason
 	if p.Active != p.Epoch {
-		_, s.Awaited = d.nodesOf(t, &p)
+		_, s.Awaited = d.nodesOf(&p)
 	}
 	switch {
 	case p.Trial == (ledger.EpochID{}) && p.Epoch.Version == 1: // the first epoch changes nothing
