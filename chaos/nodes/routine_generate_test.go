@@ -30,7 +30,7 @@ func generateScript(seed uint64, membership string) string {
 	if auto := g.IntN(4) == 0; membership == "auto" || membership == "" && auto {
 		weights = "auto"
 	}
-	header := weights + " " + pick(g.Rand, "0%", "0%", "0%", "0%", "none", "100%")
+	header := weights + " " + pick(g.Rand, "0%", "0%", "0%", "0%", "0%", "100%")
 
 	var first task
 	var tasks []task
@@ -40,7 +40,7 @@ func generateScript(seed uint64, membership string) string {
 		header += fmt.Sprint(" ", pick(g.Rand, 20, 20, 20, 40, 97)) // with api and both pools, up to 100
 		tasks = []task{g.badDeploy()}
 	case kind < 8:
-		tasks = g.mix(pick(g.Rand, 1, 2, 2), g.emergency, g.deploy, g.deploy, g.canary, g.overtakenDeploy, g.repeat)
+		tasks = g.mix(pick(g.Rand, 1, 2, 2), g.emergency, g.deploy, g.deploy, g.deploy, g.canary, g.overtakenDeploy, g.repeat, g.staleMachine)
 	default:
 		if kind < 11 {
 			header += " P"
@@ -144,15 +144,12 @@ func (g *routineGenerator) commands(node string, most int) string {
 
 // rollOut commits an edit, and takes it to all hosts.
 func (g *routineGenerator) rollOut(edit string) task {
-	return g.rollOutTo(firstNodes|spareMachine, edit, pick(g.Rand, "reload", "reload", "reload", "restart"))
+	return g.rollOutTo(firstNodes|spareMachine, edit, pick(g.Rand, "reload", "restart"))
 }
 
-// release commits an edit of a source, and takes it to that source's hosts. Programs usually restart.
+// release commits an edit of a source, and takes it to that source's hosts.
 func (g *routineGenerator) release(of source, edit string) task {
 	verb := pick(g.Rand, "reload", "restart", "restart")
-	if of == operatorsFile {
-		verb = pick(g.Rand, "reload", "reload", "restart")
-	}
 	return g.rollOutTo(g.hosts[of], edit, verb)
 }
 
@@ -161,7 +158,7 @@ func (g *routineGenerator) rollOutTo(hosts history.Set, edit, verb string) task 
 	batch := g.someNodes(hosts)
 	steps := task{fmt.Sprintf("commit-%s; %s %s", edit, verb, batch)}
 	if rest := hosts &^ machinesNamed(batch); rest != 0 {
-		steps = append(steps, verb+" "+letters(rest))
+		steps = append(steps, pick(g.Rand, verb, verb, verb, "reload", "restart", "reinstall")+" "+letters(rest))
 	}
 	return steps
 }
@@ -245,6 +242,15 @@ func (g *routineGenerator) overtakenDeploy() task {
 	steps = slices.Insert(steps, 1, strings.Fields(value)[0]+" 10 "+g.anyNode())
 	hup := "hup " + g.someNodes(g.hosts[of])
 	return append(steps, pick(g.Rand, task{hup}, task{"reinstall " + g.anyNode(), hup}, g.release(of, g.edit(of)))...)
+}
+
+// staleMachine deploys an edit while a machine is down, which then returns with its old file.
+func (g *routineGenerator) staleMachine() task {
+	if len(g.unused) < 4 { // a majority must remain
+		return g.deploy()
+	}
+	node := g.victim()
+	return slices.Concat(task{pick(g.Rand, "stop ", "crash ") + node}, g.deploy(), task{"start " + node}, g.maybe("restart "+node))
 }
 
 // repeat gives the cluster a file that has not changed, or restarts a node without its disk.

@@ -127,7 +127,7 @@ type release struct {
 
 func (r revision) of(s source) release { return release{s, r.number, r.limits[s], r.nodes} }
 
-// shared returns the cluster-wide sections, as subak init writes them.
+// shared returns the cluster-wide sections, as an operator writes them.
 func (r release) shared(s script) string {
 	var nodes, budgets, keyLimits []string
 	for machine := range r.nodes.Each {
@@ -138,7 +138,7 @@ func (r release) shared(s script) string {
 		roster = "auto\nmembership: {founder: a, remove_after: 6s}"
 	}
 	takeover := ", takeover: " + s.takeover
-	if s.takeover == "none" {
+	if s.takeover == "0%" { // the default
 		takeover = ""
 	}
 	for kind, value := range r.limits {

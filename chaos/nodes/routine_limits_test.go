@@ -13,14 +13,14 @@ import (
 // It calls [choices.either] where the steps have more than one correct result.
 type limitsModel struct {
 	*choices
+	deploysModel
 	values [limitKinds]limitHistory
 	// declared has each source's own values. One that a start has declared is negative until it is requested.
 	declared  [sources][limitKinds]limitHistory
 	loaded    [routineMachines]release // the file or code that each machine last read
 	code      [routineMachines]release // the same, unless the reload was refused
 	releases  []requestedRelease
-	stateless history.Set      // has lost its state, and met no other node since
-	unowned   [limitKinds]bool // see staysUnowned
+	stateless history.Set // has lost its state, and met no other node since
 }
 
 // requestedRelease is a release that a reload, a rollout or subak apply has given to the cluster.
@@ -29,8 +29,8 @@ type requestedRelease struct {
 	knownTo history.Set
 }
 
-func newLimitsModel(first release) *limitsModel {
-	l := &limitsModel{releases: []requestedRelease{{first, firstNodes}}}
+func newLimitsModel(first release, auto bool) *limitsModel {
+	l := &limitsModel{releases: []requestedRelease{{first, firstNodes}}, deploysModel: deploysModel{auto: auto}}
 	for kind, value := range first.limits {
 		l.values[kind].ask(firstNodes, limitRequest{value: value})
 		l.declared[first.source][kind].ask(firstNodes, limitRequest{value: value})
@@ -192,35 +192,27 @@ func (l *limitsModel) requested(group history.Set, r release) {
 }
 
 // reloaded records a reload, which a node that does not have to accept changes may refuse.
-func (l *limitsModel) reloaded(group history.Set, machine int, to release, mustAccept bool) {
+func (l *limitsModel) reloaded(group, members history.Set, machine int, to release, mustAccept bool) {
 	from := l.loaded[machine]
 	l.loaded[machine] = to
 	if !l.isNews(group, from, to) || !mustAccept && l.either() {
 		return
 	}
 	l.code[machine] = to
-	for kind, value := range to.limits {
-		// A program's removals wait for the end of its rollout.
-		if value != 0 || to.source == operatorsFile && !l.staysUnowned(group, kind, from) {
-			l.declare(group, to.source, kind, value)
+	request := func() {
+		for kind, value := range to.limits {
+			// A program's removals wait for the end of its rollout.
+			if value != 0 || to.source == operatorsFile {
+				l.declare(group, to.source, kind, value)
+			}
 		}
+		l.requested(group, to)
 	}
-	l.requested(group, to)
-}
-
-// staysUnowned reports whether a limit that a reloaded file lacks has an unknown source. A cluster of binaries
-// need not record who declared its first limits before a file is reloaded or applied, and a node that has
-// restarted without such a limit cannot tell.
-func (l *limitsModel) staysUnowned(group history.Set, kind int, from release) bool {
-	if from.limits[kind] != 0 || l.declaration(group, operatorsFile, kind) == 0 {
-		l.unowned[kind] = false
-		return false
+	if to.source != operatorsFile || l.contentOf(from) == l.agreed && l.contentOf(to) == l.agreed {
+		request()
+		return
 	}
-	isLater := func(r requestedRelease) bool {
-		return r.source == operatorsFile && r.number > 1 && r.knownTo&group != 0
-	}
-	l.unowned[kind] = l.unowned[kind] || !slices.ContainsFunc(l.releases, isLater) && l.either()
-	return l.unowned[kind]
+	l.overtakeIfChanged(group&members, history.One(machine), request)
 }
 
 // isNews reports whether a reloaded file is a request. A file has no version number, so an outdated one

@@ -40,7 +40,7 @@ type routineModel struct {
 
 func newRoutineModel(s script) *routineModel {
 	m := &routineModel{script: s, running: firstNodes, members: firstNodes, wanted: firstNodes, emptyDisk: spareMachine}
-	m.limits = outcomes{newLimitsModel(firstRevision(s).of(s.founders))}
+	m.limits = outcomes{newLimitsModel(firstRevision(s).of(s.founders), s.auto())}
 	return m
 }
 
@@ -88,6 +88,7 @@ func (m *routineModel) communicate() {
 		}
 	}
 	m.limits.step(m.rollOut)
+	m.deployFiles(true)
 }
 
 // rollOut applies what the programs do by themselves.
@@ -102,9 +103,10 @@ func (m *routineModel) rollOut(l *limitsModel) {
 	}
 }
 
-// passedThrough records a state that the next step ends at once, so the programs may or may not act on it.
+// passedThrough records a state that the next step ends at once, so the nodes may or may not act on it.
 // With nodes: auto, a node that stops is no longer a member.
 func (m *routineModel) passedThrough() {
+	m.deployFiles(false)
 	m.limits.step(func(l *limitsModel) {
 		for _, group := range m.groups() {
 			if m.auto() && m.isHalf(group) && l.either() {
@@ -124,7 +126,7 @@ func (m *routineModel) voidRequestsOf(nodes history.Set) {
 
 func (m *routineModel) stopped(machine int) {
 	group, node := m.groupOf(machine), history.One(machine)
-	if m.takeover != "none" && m.isHalf(group) {
+	if m.isHalf(group) {
 		if m.isMajority(group&^node) && m.interrupted == 0 {
 			m.handedOver |= node & m.serving(group)
 		}
@@ -210,7 +212,7 @@ func (m *routineModel) commanded(machine, kind, value, newestRevision int) {
 func (m *routineModel) reloaded(machine int, from, to release, refused bool) {
 	m.limits.step(func(l *limitsModel) {
 		if m.members.Has(machine) {
-			l.reloaded(m.groupOf(machine), machine, to, m.accepts(machine))
+			l.reloaded(m.groupOf(machine), m.members, machine, to, m.accepts(machine))
 		} else {
 			l.loaded[machine] = to
 		}
@@ -224,6 +226,9 @@ func (m *routineModel) reloaded(machine int, from, to release, refused bool) {
 
 // applied records an accepted subak apply, which asks for everything in the file.
 func (m *routineModel) applied(machine int, file release) {
-	m.limits.step(func(l *limitsModel) { l.applied(m.groupOf(machine), m.members, file) })
+	group := m.groupOf(machine)
+	m.limits.step(func(l *limitsModel) {
+		l.overtakeIfChanged(group&m.members, 0, func() { l.applied(group, m.members, file) })
+	})
 	m.askedForNodes(machine, file.nodes, firstNodes|spareMachine)
 }

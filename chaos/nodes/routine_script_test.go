@@ -21,7 +21,7 @@ const (
 //
 //	322211 0%: stop a; commit-limit 20; reload bcde; crash e & limit 30 b
 //
-// which begins with the machines' weights or "auto", and the budgets' takeover or "none". A number may follow
+// which begins with the machines' weights or "auto", and the budgets' takeover. A number may follow
 // for [script.bulk], and one of [sourceLetters] for [script.founders]. The laws are checked at each semicolon,
 // while a step after "&" follows before the nodes can react. A commit without a value removes its limit.
 type script struct {

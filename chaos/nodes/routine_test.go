@@ -72,6 +72,14 @@ func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
 		{"an aborted rollout was the last to declare a limit", "111111 0%: become P de; commit-quota 700 P; restart d; commit-quota; reload a; commit-rollback P; restart d"},
 		{"a removal reaches the first hosts by restart", "111111 0%: commit-quota; restart a; commit-limit 80; reload ab"},
 		{"a cut-off node reloads a value that was waiting", "111111 0%: commit-limit 30; restart ac; cut c; limit 80 b; hup c; heal"},
+		{"a month of deploys by restarts", "111111 0%: commit-limit 20; restart abcde; commit-limit 80; restart edcba; commit-quota; restart abcde; commit-add f; install f; restart abcde; commit-remove e; stop e; restart abcdf; commit-limit 20; restart abcdf"},
+		{"a stale machine returns", "111111 0%: crash e; commit-limit 20; restart abcd; start e; restart e; stop a; stop b"},
+		{"a budget is removed and restored while a machine is down", "111111 0% 1: crash e; commit-bulk; reload abcd; commit-revert; reload abcd; start e"},
+		{"restarts roll back a reload at one host", "111111 0%: commit-limit 80; reload a; commit-revert; restart a"},
+		{"restarts keep what was applied", "111111 0%: commit-limit 20; apply a; commit-revert; restart abcde; reinstall a"},
+		{"restarts do not undo what was applied meanwhile", "111111 0%: commit-limit 80; restart ab; commit-limit 20; apply c; commit-revert; restart cde"},
+		{"restarts do not undo a later reload at a machine that has crashed", "111111 0%: commit-limit 80; restart ab; commit-limit 20; reload e; crash e; commit-revert; restart cd"},
+		{"restarts roll back to a lower limit under nodes: auto", "auto 0%: commit-limit 80; restart abcde; commit-revert; restart abcde"},
 		{"two programs deploy and roll back alone", "auto 0%: become P bc; become Q de; commit-p-login 20 P; restart b; commit-q-pool Q; restart de; restart c; commit-rollback Q; restart de"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
