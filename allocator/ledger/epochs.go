@@ -49,7 +49,9 @@ func (l *Ledger) Adopt(now int64, e *Epoch) error {
 	if l.chain.IsActive() {
 		l.activeBody = l.epoch.Body
 	}
+	l.park(next)
 	l.enter(now, e, next)
+	l.limitParked()
 	l.incarnation.Unconfirm()
 	l.voter.Adopt(now, before)
 	l.disk.Changed()

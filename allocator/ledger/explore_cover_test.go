@@ -33,6 +33,7 @@ func fieldTreatment() map[string]map[string]string {
 	return map[string]map[string]string{
 		"ledger.Ledger": {
 			"cfg": constant, "epoch": derived, "last": "", "digest": shown, "activeBody": shown, "listed": "no roster changes by itself here",
+			"parked":    "no world removes a budget",
 			"hardUnder": "no world has two quick restarts during a change of nodes with takeover",
 			"books":     "", "peers": "", "chain": "", "incarnation": "", "disk": "", "tenure": "", "voter": "", "lending": "it has only scratch",
 		},
@@ -103,7 +104,7 @@ func fieldTreatment() map[string]map[string]string {
 		"ledger.Stored": {
 			"Incarnation": "", "Term": "", "Epoch": "", "Body": derived, "Active": "", "Strayed": "", "Replaceable": "", "Recovering": "",
 			"Ceilings": "", "Wait": "", "Floors": "", "LentTo": "", "LentUnknown": "", "Votes": "", "Pending": "", "OtherRoster": "",
-			"ActiveBody": shown, "Fractions": "", "HardPPM": "",
+			"ActiveBody": shown, "Fractions": "", "HardPPM": "", "Parked": "no world removes a budget",
 		},
 		"ledger.StoredCeiling":  {"Budget": "a world has one budget", "Ceiling": ""},
 		"ledger.StoredFraction": {"Budget": "a world has one budget", "Base": "", "Limit": ""},

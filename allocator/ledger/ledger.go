@@ -30,6 +30,7 @@ type Ledger struct {
 	listed bool
 	// hardUnder is the epoch under which this incarnation resumed only the hard parts of its ceilings.
 	hardUnder EpochID
+	parked    []StoredFraction // see parked.go
 
 	// The components. Each depends only on those listed before it.
 	books       *loanbook.Books
@@ -197,6 +198,7 @@ func (l *Ledger) Restart(now int64, inc uint64) error {
 	l.last = nil
 	l.peers.Restart(inc)
 	l.books.Restart()
+	l.parked = nil
 	l.chain.StartWithoutState(now)
 	l.incarnation.StartWithoutState(now)
 	l.voter.Start(now, nil)

@@ -21,6 +21,7 @@ func (l *Ledger) servePending(now int64) {
 		return
 	}
 	raised := l.serveSteady(now)
+	l.unpark()
 	//mutant:own-fraction/withheld set true at 2
 	if l.epoch.Scales && !l.books.Withheld() && l.books.Scale() {
 		l.disk.Changed() // the saved ceilings follow the raise

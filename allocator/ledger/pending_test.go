@@ -180,3 +180,23 @@ func TestRuleAddedOnlyFalls_ARivalWithAHigherBaseGetsNoSupport(t *testing.T) {
 		})
 	}
 }
+
+func TestRuleRestoredByMajority_ARemovedBudgetReturnsWithItsSmallestFraction(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		f := newFixture(t, bootstrapped, fiveBases)
+		first := f.epoch
+		renamed := epochOf(2, first, fiveBases)
+		renamed.Budgets[0].Name = "renamed"
+		f.adopt(renamed)
+		if restarts {
+			f = f.nextIncarnation()
+		}
+		restored := epochOf(3, first, map[NodeID]allocator.Rate{a: 14, b: 6, c: 10, d: 10, e: 10})
+		restored.Scales = true
+		f.adopt(restored)
+		f.confirmedBy(peers.NewSupport(nil), b)
+		f.wantEnforced(0) // c, d and e may have activated the removal, and then added the budget with other bases
+		f.confirmedBy(peers.NewSupport(nil), c)
+		f.wantEnforced(10)
+	}
+}

@@ -3,6 +3,7 @@ package ledger
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sort"
 	"time"
 
@@ -49,6 +50,9 @@ type Stored struct {
 	// Fractions has, while Epoch is not active, the node's fraction of each budget's limit (rule
 	// "own-fraction"). If a budget has no entry, its ceiling rises only with an activation.
 	Fractions []StoredFraction `json:"fractions,omitempty"`
+	// Parked has, while the node is steady, its fractions of the budgets that a pending epoch has removed (rule
+	// "restored-by-majority").
+	Parked []StoredFraction `json:"parked,omitempty"`
 	// HardPPM has, while a change of listed nodes is pending, the part of each ceiling that a quick
 	// restart resumes, in parts per million and in the order of Epoch's budgets (rule "quick-hard-part").
 	HardPPM []int64 `json:"hard_ppm,omitempty"`
@@ -120,7 +124,7 @@ func (s *Stored) validate() error {
 			errs = append(errs, fmt.Errorf("stored ceiling %d of budget %s is negative or too large", c.Ceiling, c.Budget))
 		}
 	}
-	for _, f := range s.Fractions {
+	for _, f := range slices.Concat(s.Fractions, s.Parked) {
 		if f.Base < 0 || f.Base > f.Limit {
 			errs = append(errs, fmt.Errorf("stored fraction %d/%d of budget %s is outside 0 to 1", f.Base, f.Limit, f.Budget))
 		}
@@ -176,6 +180,9 @@ func (l *Ledger) Stored() Stored {
 	if v := l.voter.Persisted(); v != nil {
 		s.Votes = &StoredVotes{v.Term, d.sortedNames(v.Gone), d.sortedNames(v.Left), v.Forgotten, v.InForce, v.Returning, d.sortedNames(v.Final)}
 	}
+	if c.Steady != nil {
+		s.Parked = slices.Clone(l.parked)
+	}
 	for _, b := range l.books.All() {
 		s.Ceilings = append(s.Ceilings, StoredCeiling{b.Name(), b.Kept()})
 	}
@@ -214,6 +221,7 @@ func (l *Ledger) restoreCeilings(s *Stored) {
 			fractions[b.Name()] = b.CurrentFraction()
 		}
 	}
+	l.parked = slices.Clone(s.Parked)
 	for _, c := range s.Ceilings {
 		l.books.Restore(c.Budget, c.Ceiling, fractions[c.Budget])
 	}

@@ -85,7 +85,7 @@ func (s *Books) Adopt(e *model.Epoch, self int, proved bool) {
 		b.ceiling = min(b.ceiling, b.base)
 		b.withheld = min(b.withheld, b.base)
 		//mutant:own-fraction set #2
-		b.fraction = smaller(b.fraction, b.CurrentFraction())
+		b.fraction = Smaller(b.fraction, b.CurrentFraction())
 	}
 	//mutant:no-carry-over set false
 	if !proved {
@@ -159,7 +159,7 @@ func (s *Books) Activate() {
 func (s *Books) Restore(name string, ceiling allocator.Rate, f Fraction) {
 	if b := s.Named(name); b != nil {
 		b.ceiling, b.withheld = min(ceiling, b.base), 0
-		b.fraction = smaller(f, b.CurrentFraction())
+		b.fraction = Smaller(f, b.CurrentFraction())
 	}
 }
 

@@ -26,9 +26,9 @@ func (f Fraction) of(limit allocator.Rate) allocator.Rate {
 	return model.Fraction(limit, f.Base, f.Limit)
 }
 
-// smaller returns the smaller of two fractions. It does not round, so that a limit which falls and
+// Smaller returns the smaller of two fractions. It does not round, so that a limit which falls and
 // returns gives exactly the former base.
-func smaller(f, g Fraction) Fraction {
+func Smaller(f, g Fraction) Fraction {
 	if f.Base == 0 || g.Base == 0 {
 		return Fraction{}
 	}

@@ -56,7 +56,7 @@ func TestFractionsWhoseProductsExceed64BitsAreComparedExactly(t *testing.T) {
 	ascending := []Fraction{{}, {limit / 5, limit}, {limit / 3, limit}, {limit/3 + 1, limit}, {limit - 1, limit}}
 	for i, f := range ascending {
 		for j, g := range ascending {
-			if got := smaller(f, g); got != ascending[min(i, j)] {
+			if got := Smaller(f, g); got != ascending[min(i, j)] {
 				t.Errorf("the smaller of %v and %v is %v", f, g, got)
 			}
 		}
