@@ -156,6 +156,7 @@ func (d delegate) AckPayload() []byte { return encodeCoord(d.g.coords.GetCoordin
 func (d delegate) NotifyPingComplete(other *memberlist.Node, rtt time.Duration, payload []byte) {
 	g := d.g
 	defer g.recoverPanic()
+	g.peers.dropSuccessor(other)
 	g.peers.pinged(other.Name, rtt, true)
 	c, err := parseCoord(payload)
 	if err == nil {

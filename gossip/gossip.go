@@ -183,14 +183,15 @@ type sharedState struct {
 
 	startedAt time.Time
 
-	cfg     Config
-	log     *slog.Logger
-	metrics *metrics
-	limit   *logLimit
-	lookup  lookupFunc
-	peers   *peerTable
-	keys    keyring
-	coords  *coordinate.Client
+	cfg      Config
+	log      *slog.Logger
+	metrics  *metrics
+	limit    *logLimit
+	lookup   lookupFunc
+	peers    *peerTable
+	keys     keyring
+	mismatch keyMismatch
+	coords   *coordinate.Client
 
 	rngMu sync.Mutex
 	rng   *rand.Rand

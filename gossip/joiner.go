@@ -208,6 +208,9 @@ func (k *joiner) contact(who string, addrs []string) bool {
 		return true
 	}
 	k.metrics.rejoins.WithLabelValues(resultFailed).Inc()
+	if keysDiffer(err.Error()) {
+		k.mismatch.note(who)
+	}
 	if k.ctx.Err() == nil {
 		k.logRejoin(who, err)
 	}

@@ -13,9 +13,10 @@ import (
 // period, and counts every warning and error. This log is also the only place where
 // memberlist reports nodes with another label or key.
 type logBridge struct {
-	log     *slog.Logger
-	metrics *metrics
-	limit   *logLimit
+	log      *slog.Logger
+	metrics  *metrics
+	limit    *logLimit
+	mismatch *keyMismatch
 }
 
 // reportKind says how to treat one kind of memberlist message.
@@ -95,6 +96,9 @@ func (b *logBridge) report(k *reportKind, text string) {
 	b.metrics.reports.WithLabelValues(k.kind).Inc()
 	if k.refuse != "" {
 		b.metrics.refused.WithLabelValues(k.refuse).Inc()
+	}
+	if k.refuse == reasonKey {
+		b.mismatch.noteLogged(text)
 	}
 	ok, suppressed := b.limit.allow(k.kind, k.every)
 	if !ok {

@@ -54,7 +54,7 @@ func (n *network) listen() (err error) {
 // start creates memberlist on a new transport, and updates n.bound and n.adv.
 func (n *network) start() error {
 	mc := n.cfg.memberlist()
-	mc.Keyring, mc.Logger = n.keys.ring, log.New(&logBridge{log: n.log, metrics: n.metrics, limit: n.limit}, "", 0)
+	mc.Keyring, mc.Logger = n.keys.ring, log.New(&logBridge{log: n.log, metrics: n.metrics, limit: n.limit, mismatch: &n.mismatch}, "", 0)
 	var inner memberlist.Transport
 	if n.cfg.Transport != nil {
 		n.custom = newCustomTransport(n.cfg.Transport)

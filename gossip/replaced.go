@@ -146,6 +146,17 @@ func (t *peerTable) replace(n *memberlist.Node, now time.Time) (changed bool) {
 	return changed
 }
 
+// dropSuccessor ends a replacement, because n, the entry in memberlist, responds again. Those responses would
+// otherwise hide that the successor's address does not.
+func (t *peerTable) dropSuccessor(n *memberlist.Node) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if p := t.byName[n.Name]; p != nil && p.successor != nil && p.successor.Address() != n.Address() {
+		p.successor = nil
+		t.publishLocked()
+	}
+}
+
 // endpoint returns the node to which traffic for the peer is sent, or nil if it is unknown.
 func (p *peer) endpoint() *memberlist.Node {
 	return cmp.Or(p.successor, p.node)

@@ -415,7 +415,7 @@ func TestAdvertisedAddress(t *testing.T) {
 func TestMemberlistLogIsLevelledCountedAndLimited(t *testing.T) {
 	logs, m := &logText{}, newMetrics()
 	h := slog.New(slog.NewTextHandler(logs, nil))
-	l := log.New(&logBridge{log: h, metrics: m, limit: newLogLimit()}, "", 0)
+	l := log.New(&logBridge{log: h, metrics: m, limit: newLogLimit(), mismatch: &keyMismatch{}}, "", 0)
 	for range 1000 {
 		l.Printf("[ERR] memberlist: discarding packet with unacceptable label %q: from=1.2.3.4:5", "x")
 		l.Printf("[ERR] memberlist: Decrypt packet failed: No installed keys could decrypt the message from=1.2.3.4:5")
