@@ -56,6 +56,8 @@ type LimiterConfig struct {
 	// Allowance, if set, is also charged for every request; its refusals have the reason
 	// BudgetEmpty. The limiter then ignores Cores and CoarseClock.
 	Allowance *bucket.Allowance
+	// Now, if set, reads the clock. A new schedule then starts when it is installed, and not at its earlier timestamp.
+	Now func() int64
 }
 
 // Defaults of LimiterConfig.
@@ -166,7 +168,7 @@ func (c TenantConfig) validate() error {
 func (c *LimiterConfig) buckets() bucket.Config {
 	b := bucket.Config{
 		Classes: c.Classes, Burst: cmp.Or(c.Burst, DefaultBurst), Largest: max(c.LargestCost, 1),
-		Cores: c.Cores, Coarse: c.CoarseClock, Allowance: c.Allowance,
+		Cores: c.Cores, Coarse: c.CoarseClock, Allowance: c.Allowance, Now: c.Now,
 	}
 	for k := range c.Classes {
 		t, fair := entry(c.Tenants, k), entry(c.Fair, k) != nil

@@ -22,6 +22,7 @@ type Config struct {
 	Coarse         bool
 	Allowance      *Allowance         // may be nil
 	TenantRates    []TenantRateConfig // by class, or nil
+	Now            func() int64       // see enforce.LimiterConfig
 }
 
 // Group holds the token buckets of one budget: one for the budget itself and one for each class.
@@ -37,6 +38,7 @@ type Group struct {
 	lends, borrows []bool
 	shape          shape
 	allowance      *Allowance
+	now            func() int64   // may be nil
 	tenantRates    []*TenantRate  // by class; nil for a class without a per-tenant limit
 	lendsAfter     []atomic.Int64 // by class; see SuspendLending
 	corrections    []correction   // by class
@@ -79,7 +81,7 @@ func New(cfg Config, now int64) *Group {
 	cores := coresFor(cfg.Cores)
 	g := &Group{
 		spent: newSpentCounters(1 + cfg.Classes), mask: cores - 1, shift: uint(bits.Len(uint(cfg.Classes - 1))),
-		classes: cfg.Classes, lends: cfg.Lends, borrows: cfg.Borrows, allowance: cfg.Allowance,
+		classes: cfg.Classes, lends: cfg.Lends, borrows: cfg.Borrows, allowance: cfg.Allowance, now: cfg.Now,
 		shape:       shape{burst: cfg.Burst, largest: cfg.Largest, cores: cores, coarse: cfg.Coarse},
 		tenantRates: make([]*TenantRate, cfg.Classes), lendsAfter: make([]atomic.Int64, cfg.Classes),
 		corrections: make([]correction, cfg.Classes), newest: now, last: now,
@@ -157,6 +159,9 @@ func (g *Group) install(now int64, steps []Step) {
 		t := max(now, s.t0) // a decision with a later timestamp may already have advanced the segment
 		if g.behind >= steppedAfter {
 			t = now
+		}
+		if g.now != nil { // after a pause of the caller, a higher rate must not refill what requests have taken since
+			t = max(t, g.now())
 		}
 		n := g.chain(s.points(t), t, steps)
 		g.clamp(s, n)

@@ -112,6 +112,8 @@ func set(v reflect.Value) {
 		set(value)
 		v.Set(reflect.MakeMap(v.Type()))
 		v.SetMapIndex(key, value)
+	case kind == reflect.Func:
+		v.Set(reflect.MakeFunc(v.Type(), nil))
 	case kind == reflect.Bool:
 		v.SetBool(true)
 	case kind == reflect.String:
