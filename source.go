@@ -130,9 +130,8 @@ type Budget struct {
 	TypicalCost int64
 	// Takeover is the percentage, such as 50%, of a dead node's part of the budget that the other
 	// nodes start to use after one Gossip.Term. To make that safe, a node stops using this
-	// percentage of its own part while it cannot reach a majority. If Takeover is set, Close also
-	// hands the node's entire part to the other nodes immediately. "" turns off both takeover and
-	// handover.
+	// percentage of its own part while it cannot reach a majority. "" means 0%. With any value,
+	// Close hands the node's entire part to the other nodes immediately.
 	Takeover string
 	// Adapt, if set, lowers the admitted rate to what the origin (the protected service) can
 	// currently handle. The middleware reports the outcome of each call; other callers use

@@ -34,7 +34,7 @@ func TestAutoAndTakeoverReachTheConfiguration(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !cfg.Nodes.Auto() || cfg.Membership != want || cfg.Node.Weight != auto.Weight || *cfg.Budgets[0].Takeover != config.Whole/2 {
+		if !cfg.Nodes.Auto() || cfg.Membership != want || cfg.Node.Weight != auto.Weight || cfg.Budgets[0].Takeover != config.Whole/2 {
 			t.Errorf("%+v gives %+v", auto, cfg)
 		}
 	}

@@ -51,9 +51,7 @@ func (k *checker) budget(path string, b *Budget) {
 	if b.Limit.Period > 0 && !k.Given(path+".burst") {
 		b.Burst = 0 // 0 selects the default for the limit's period; see BurstInForce
 	}
-	if t := b.Takeover; t != nil {
-		between(k.Report, path+".takeover", *t, 0, Whole, "write 50%, or remove the line to turn takeover off")
-	}
+	between(k.Report, path+".takeover", b.Takeover, 0, Whole, "write 50%, or remove the line")
 	between(k.Report, path+".insurance", b.Insurance, 0, maxInsurance, "write 0% for none")
 	k.adapt(path+".adapt", b.Adapt)
 	k.allowances(path, b, b.Allowances)

@@ -112,7 +112,7 @@ func TestTheExampleSetsDefaults(t *testing.T) {
 	d.Budgets = c.Budgets
 	d.Listeners = c.Listeners
 	d.Envoy = c.Envoy
-	d.warnings = c.warnings
+	d.warnings, d.digest = c.warnings, c.digest
 	if diff := cmp.Diff(d, c, compareAddresses(), cmp.AllowUnexported(Config{}, Backend{})); diff != "" {
 		t.Error(diff)
 	}

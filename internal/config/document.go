@@ -17,7 +17,7 @@ func (c *Config) Document() *epoch.Document {
 		b := &c.Budgets[i]
 		d.Budgets = append(d.Budgets, epoch.Budget{
 			Name: b.Name, Unit: string(b.Limit.Unit), Burst: b.BurstInEpoch(), Revocable: b.Revocable, Shadow: b.Shadow, Spec: spec,
-			Tenants: b.EpochTenants(), TakeoverPPM: (*int64)(b.Takeover), Credits: b.Credits,
+			Tenants: b.EpochTenants(), TakeoverPPM: new(int64(b.Takeover)), Credits: b.Credits,
 		})
 	}
 	c.AddLimits(d)

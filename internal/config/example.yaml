@@ -17,14 +17,14 @@ format: 1
 cluster:
   # Nodes with another cluster name are refused. Required.
   name: edge
-  # "new" only at the first start of the entire cluster (better: --bootstrap);
-  # a node then starts admitting after one gossip.term. Default existing.
+  # "new" (better: --bootstrap) only for a first start that cannot wait for all
+  # listed nodes, or with a founder. Default existing.
   state: existing
   # true confirms that there is only one node, which may spend the whole budget.
   # Default false.
   single: false
-  # Directory for persisted state. Default empty: a restarted node only borrows
-  # capacity until a majority of the nodes confirms it.
+  # Directory for persisted state; "" saves nothing. Default: systemd's state
+  # directory, or subak-data-NODE beside this file.
   data_dir: /var/lib/subak
   # The time zone in which days and months begin, such as Europe/Berlin. Default UTC.
   time_zone: UTC
@@ -200,8 +200,8 @@ budgets:
     credits: 0s
     # The part of a silent node's base that its peers use after one term. A node
     # cut off from the majority gives up that part. With any value, a planned stop
-    # hands over the entire base. Off by default; 50% suits three nodes or more.
-    # takeover: 50%
+    # hands over the entire base. 50% suits three nodes or more. Default 0%.
+    takeover: 0%
     # Lower the limit while the origin's responses show overload, down to min.
     # Responses slower than latency count as overload. Off by default; "adapt: true"
     # turns it on.

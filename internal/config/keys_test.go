@@ -177,7 +177,7 @@ func TestAKeyLimitThatDoesLessThanItSeemsIsWarnedOf(t *testing.T) {
 		{perHeader + "limit: [10/s, 100/min, 1000/hour]", keyedDoor, ""},
 		{perHeader + "limit: [100/s, 50/min]", keyedDoor, "100/s is never reached"},
 		{perHeader + "limit: [5/s, 99/day], window: sliding", keyedDoor, "99/day follows the calendar"},
-		{perHeader + "limit: 5M/month", keyedDoor, "start again from 0"},
+		{perHeader + "limit: 5M/month", keyedDoor, ""},
 		{perHeader + "limit: 5M/m", keyedDoor, "to confirm that, or 5M/month"},
 		{perHeader + "limit: 5/s, shadow: true", keyedDoor, "refuses nothing"},
 		{perHeader + "limit: 5/s, keys: {free-*: 1/s}", keyedDoor, "stands only for itself"},
@@ -206,9 +206,7 @@ func TestAKeyLimitThatDoesLessThanItSeemsIsWarnedOf(t *testing.T) {
 	} {
 		var got string
 		for _, w := range mustLoadKeyed(t, oneKeyLimit(c.fields)+c.more).Warnings() {
-			if !strings.HasPrefix(w, "cluster.data_dir is not set") {
-				got += w + "\n"
-			}
+			got += w + "\n"
 		}
 		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", c.fields, got, c.want)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/subak-io/subak/internal/base/calendar"
 	"github.com/subak-io/subak/internal/base/yamlfile"
-	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
@@ -94,9 +93,6 @@ func (d *linter) keyLimitsAtFrontends() {
 			d.unused("node", d.c.Node, "without key_limits", "key_table", "key_wait")
 		}
 		return
-	}
-	if d.c.Cluster.DataDir == "" && d.c.anyKeyAmount(func(a policy.Amount) bool { return a.Calendar != "" || a.Period > count.PersistentPeriod }) {
-		d.warnf("key_limits", "without cluster.data_dir, the counts of days and months start again from 0 if all nodes stop at once")
 	}
 	for i := range d.c.Envoy {
 		if d.c.Envoy[i].Quota.Enabled {

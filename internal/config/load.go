@@ -39,7 +39,12 @@ func LoadShared(files, env []string, flags *pflag.FlagSet) (*Config, error) {
 
 func load(files, env []string, flags *pflag.FlagSet, self bool) (*Config, error) {
 	r, c := read(files, env, flags)
-	return checked(r, c, self)
+	c.defaultDataDir = c.standalone && !r.Given(dataDirField)
+	c, err := checked(r, c, self)
+	if err == nil && self && c.defaultDataDir {
+		c.Cluster.DataDir = defaultDataDir(c.Node.Name, files, env)
+	}
+	return c, err
 }
 
 // read decodes all sources, without cross-field validation.
@@ -73,6 +78,7 @@ func checked(r *yamlfile.Report, c *Config, self bool) (*Config, error) {
 	if !r.OK() {
 		return nil, r.Faults()
 	}
+	c.digest = r.Digest(isDigested)
 	for i, w := range c.warnings {
 		c.warnings[i] = c.references.Hide("", w)
 	}
@@ -176,7 +182,7 @@ func AddFlags(flags *pflag.FlagSet) {
 			flags.Lookup(s.flag).NoOptDefVal = "true"
 		}
 	}
-	flags.Bool(bootstrapFlag, false, "first start of the whole cluster: cluster.state=new")
+	flags.Bool(bootstrapFlag, false, "first start with nodes: auto, or without all listed nodes: cluster.state=new")
 }
 
 func applyFlags(r *yamlfile.Report, c *Config, flags *pflag.FlagSet) {

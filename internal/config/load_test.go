@@ -206,7 +206,7 @@ func TestWarningsNameWhatWillSurprise(t *testing.T) {
 	}
 	said := strings.Join(c.Warnings(), "\n")
 	for _, want := range []string{
-		"under one request per tick", "not encrypted", "data_dir", "cluster.state is new", "shadow mode", "without limit", "admin.insecure", "cost 10 is more", "forge its address; add trusted_peers",
+		"under one request per tick", "not encrypted", "cluster.state is new", "shadow mode", "without limit", "admin.insecure", "cost 10 is more", "forge its address; add trusted_peers",
 		"listener m, rule 0 trusts headers from any client", "listener m: with trusted_hops 0",
 	} {
 		if !strings.Contains(said, want) {

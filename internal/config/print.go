@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 
 	"github.com/goccy/go-yaml"
@@ -15,6 +16,8 @@ import (
 // redacted replaces secrets in all printed output.
 const redacted = "(redacted)"
 
+var dataDirLine = regexp.MustCompile(`(?m)^  data_dir: .*\n`)
+
 // YAML returns the effective configuration: files, environment and flags merged, defaults filled
 // in, secrets redacted, and references unexpanded. If it contains no secrets, loading the output
 // gives the same configuration.
@@ -24,6 +27,9 @@ func (c *Config) YAML() ([]byte, error) {
 	shown.KeyLimits = c.keyLimitsToPrint()
 	shown.Listeners = withoutCredentials(c.Listeners)
 	out, err := marshal(&shown)
+	if c.defaultDataDir { // an empty value would mean none
+		out = dataDirLine.ReplaceAll(out, nil)
+	}
 	if err == nil && (c.references != nil || bytes.Contains(out, []byte("${"))) {
 		var tree yaml.MapSlice
 		if err = yaml.UnmarshalWithOptions(out, &tree, yaml.UseOrderedMap()); err == nil {

@@ -67,13 +67,15 @@ type Config struct {
 	LimitAPI *LimitAPI `yaml:"limit_api,omitempty"`
 
 	warnings     []string
+	digest       uint32
 	droppedCosts epoch.Sizes          // costs named by the frontends that ParseChange dropped
 	references   *yamlfile.References // ${env:} and ${file:} references in the loaded files; nil if none
 	// The configuration was loaded with flags, so the node runs in the subak command and is not
 	// embedded in a Go program.
-	standalone    bool
-	strayState    Faults        // see CheckDataDir
-	secretSources []GuardedFile // the files that contain secret field values
+	standalone     bool
+	defaultDataDir bool          // cluster.data_dir is not mentioned, so the node chooses one
+	strayState     Faults        // see CheckDataDir
+	secretSources  []GuardedFile // the files that contain secret field values
 	// droppedRateLimit is set if a frontend that ParseChange dropped had a ratelimit section.
 	droppedRateLimit bool
 	droppedLimitAPI  bool // ParseChange dropped a limit_api section
@@ -92,16 +94,16 @@ type Cluster struct {
 	// reusing an address cannot merge two clusters. Letters, digits, dots, dashes and underscores.
 	// Required.
 	Name string `yaml:"name"`
-	// State is "new" on all nodes at the cluster's first start; --bootstrap sets it. A node without
-	// saved state then starts after one gossip.term, without its peers' confirmation. "new" is
-	// unsafe if running peers have different budgets or nodes. Default existing.
+	// State may be "new" at the cluster's first start; --bootstrap sets it. A node without saved
+	// state then starts without waiting for all listed nodes. "new" is unsafe at any later start.
+	// Default existing.
 	State State `yaml:"state" default:"existing"`
 	// Single confirms that the cluster has only one node, which may then use the entire budget.
 	// Default false: a node that has never reached its peers uses only its weighted part.
 	Single bool `yaml:"single" default:"false"`
-	// DataDir stores the node's state, allowance counts and usage files. Default empty: nothing is
-	// saved. A restarted node then only borrows capacity until a majority confirms it, and
-	// restarting all nodes together counts as a first start.
+	// DataDir stores the node's state, counts, overrides and bills. With "", nothing is saved, and
+	// restarting all nodes together counts as a first start. Default systemd's state directory, or
+	// subak-data-NODE beside the file; in a Go program, "".
 	DataDir string `yaml:"data_dir"`
 	// TimeZone determines when days and months begin for allowances, key limits and usage, such as
 	// Europe/Berlin. It is cluster-wide, like budgets, and has no flag or environment variable.

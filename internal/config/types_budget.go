@@ -45,9 +45,9 @@ type Budget struct {
 	Credits time.Duration `yaml:"credits,omitempty" default:"0s"`
 	// Takeover is the fraction of a node's own capacity that its peers may use once it has been
 	// silent for gossip.term. A node cut off from the majority gives up that fraction. With any
-	// value, a planned stop hands over all the node's capacity. 0% to 100%. Default none: an absent
-	// node's capacity stays unused. See docs/operate/takeover.md.
-	Takeover *Percent `yaml:"takeover,omitempty"`
+	// value, a planned stop hands over all the node's capacity. 0% to 100%. Default 0%. See
+	// docs/operate/takeover.md.
+	Takeover Percent `yaml:"takeover" default:"0%"`
 	// Revocable lets a class spend another class's unused tokens on the same node, until that class
 	// needs them. Default true.
 	Revocable bool `yaml:"revocable" default:"true"`

@@ -24,8 +24,8 @@ type Usage struct {
 	// Metrics is how many tenants per class get Prometheus series, four each. 0 to 1000. Default
 	// 10.
 	Metrics int `yaml:"metrics" default:"10"`
-	// HandOver makes a stopping node transfer its usage totals to a peer, as nodes without
-	// cluster.data_dir do. Set it if that directory is ephemeral, like a pod's emptyDir. Default
+	// HandOver makes a stopping node transfer its usage totals to a peer, as nodes do that do not
+	// set cluster.data_dir. Set it if that directory is ephemeral, like a pod's emptyDir. Default
 	// false.
 	HandOver bool `yaml:"hand_over" default:"false"`
 }

@@ -36,14 +36,8 @@ func (k *checker) warn() {
 	if slices.ContainsFunc(c.Gossip.Keys, func(key string) bool { return strings.Contains(example, key) }) {
 		warnf("gossip.keys has the key of the example, which everybody knows: make one with subak keygen")
 	}
-	if c.Cluster.DataDir == "" && len(c.Nodes) > 1 && !c.Membership.WithoutMajority.Recovers() {
-		warnf("cluster.data_dir is not set: a restarted node has no base until a peer vouches for it, and if all restart at once they need --bootstrap")
-	}
-	if c.Cluster.DataDir == "" && c.countAllowances() > 0 && c.Membership.WithoutMajority != Witness {
-		warnf("allowances without cluster.data_dir start again from 0 if all nodes restart at once")
-	}
 	if c.Cluster.State == New && !strings.HasPrefix(k.Place("cluster.state").File, "flag ") {
-		warnf("cluster.state is new: remove it after the first start of the cluster, or use --bootstrap once instead")
+		warnf("cluster.state is new: remove it; listed nodes form a cluster without it, and other first starts take --bootstrap once")
 	}
 	if a := c.Admin; !a.Listen.Loopback() && a.TokenFile == "" {
 		warnf("admin.listen %v is open without a token (admin.insecure): anybody who reaches it can freeze this node and change the limits; replace admin.insecure with admin.token_file", a.Listen)

@@ -26,6 +26,8 @@ type Declaration struct {
 	Values  []uint32
 	Classes []string
 	Unowned bool
+
+	StoredVersion uint64
 }
 
 // ProgramLimit is what is known of a limit of the cluster when a program first records its declarations.
@@ -48,7 +50,7 @@ func ProgramDeclaration(deployed map[string]uint64, l ProgramLimit) (d Declarati
 		return d, false
 	}
 	d = Declaration{Version: version, Values: l.InCluster.Values}
-	if l.InCode != nil && version == l.InCode.Version {
+	if l.InCode != nil && (version == l.InCode.Version || version == l.InCode.StoredVersion) {
 		d.Values = l.InCode.Values
 	}
 	d.Classes = slices.DeleteFunc(slices.Clone(l.InCluster.Classes), func(class string) bool {

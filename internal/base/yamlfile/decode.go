@@ -153,6 +153,7 @@ func (d *decoder) list(path string, n ast.Node, v reflect.Value) {
 		if word, _, ok := scalar(n); ok {
 			if word, _, ok = d.expand(path, word); !ok || list.SetWord(word) {
 				d.forget(path + "[")
+				d.texts[path] = word
 				return
 			}
 		}
@@ -249,6 +250,7 @@ func (d *decoder) leaf(path string, n ast.Node, v reflect.Value) {
 	if !ok {
 		return
 	}
+	d.texts[path] = text
 	if quoted && !refers && isBoolOrInt(v) && SetText(reflect.New(v.Type()).Elem(), text) == nil {
 		d.Unreadable(d.Place(path), path, fmt.Sprintf("%q is a quoted string", text), "remove the quotes")
 		return

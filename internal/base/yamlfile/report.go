@@ -99,6 +99,7 @@ type Report struct {
 	refs         References
 	main         Origin            // the location reported for fields that were never set
 	origins      map[string]Origin // by field path
+	texts        map[string]string // of the single values, by field path
 	bad          map[string]bool   // fields with an error
 	broken       map[string]bool   // fields whose value could not be read at all
 	misspelt     map[string]bool   // fields whose name was probably meant by an unknown, misspelt key
@@ -112,7 +113,7 @@ type Report struct {
 // main. start is the fix to suggest for an empty file.
 func New(main, start string) *Report {
 	return &Report{
-		main: Origin{File: main, Line: 1}, emptyFileFix: start, origins: map[string]Origin{},
+		main: Origin{File: main, Line: 1}, emptyFileFix: start, origins: map[string]Origin{}, texts: map[string]string{},
 		bad: map[string]bool{}, broken: map[string]bool{}, misspelt: map[string]bool{},
 		refs: References{map[string]referencedValue{}, map[string]string{}},
 	}
@@ -149,6 +150,7 @@ func (r *Report) Override(path string, from Origin) {
 // forget removes the records of the fields below prefix, which a later file has replaced.
 func (r *Report) forget(prefix string) {
 	maps.DeleteFunc(r.origins, func(path string, _ Origin) bool { return strings.HasPrefix(path, prefix) })
+	maps.DeleteFunc(r.texts, func(path, _ string) bool { return strings.HasPrefix(path, prefix) })
 	maps.DeleteFunc(r.refs.fields, func(path string, _ referencedValue) bool { return strings.HasPrefix(path, prefix) })
 }
 
