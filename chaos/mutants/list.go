@@ -50,6 +50,7 @@ func Mutants() []Mutant {
 	timed := Adversary{Args: "--adversary=timed --mode=plain", Seeds: 40}
 	fetching := Adversary{Args: "--adversary=fetching --mode=plain", Seeds: 40}
 	churn, lineages := Adversary{Tests: "chaos/churn"}, Adversary{Tests: "chaos/mixed"}
+	wholeNodes := Adversary{Tests: "chaos/nodes"}
 	amounts := Adversary{Tests: "internal/core/allowance"}
 	sharedBucket := Adversary{Tests: "internal/sharedbucket"}
 	keys := Adversary{Tests: "chaos/keylimits"}
@@ -136,6 +137,9 @@ func Mutants() []Mutant {
 		{"active-stays", "the higher epoch of a removed node wins", Adversary{Tests: "chaos/scenarios"}},
 		{"active-stays/reconciled", "the lost change of a removed node is merged", Adversary{Tests: "chaos/scenarios"}},
 		{"rollout-needs-all", "a rollout ends while a member is down", Adversary{Tests: "chaos/nodes"}},
+		{"files-agree", "a node applies its file without the others", wholeNodes},
+		{"files-agree/overtaken", "the end of a rolling restart undoes a later change", wholeNodes},
+		{"files-agree/stale-image", "machines from an old image raise a limit", wholeNodes},
 		{"finish-or-postpone", "a change of nodes begins while a member is unreachable", Adversary{Tests: "chaos/scenarios"}},
 		{"steady", "a node that has adopted a forced removal counts as steady", outage(2000)},
 		{"steady/parent", "a node that has missed an activation counts as steady", outage(2000)},
@@ -150,6 +154,7 @@ func Mutants() []Mutant {
 		{"added-by-majority/any", "a member that does not support an added budget counts", outage(2000)},
 		{"added-only-falls", "an added budget is supported although a base has risen", outage(2000)},
 		{"added-only-falls/dropped", "a budget that was removed and listed again counts as added", outage(2000)},
+		{"restored-by-majority", "a node uses a restored budget without a majority", Adversary{Tests: "allocator/ledger"}},
 		{"soft-part-expires", "only the control loop expires the soft part and taken-over capacity", votes(1500)},
 		{"loan-within-tenure", "every loan lasts a full term, even beyond the lender's tenure", votes(1500)},
 		{"vote-gap", "a node is voted gone as soon as its rows stop arriving", votes(1500)},
@@ -194,6 +199,7 @@ func Mutants() []Mutant {
 		{"ignore-unsaved/probe", "a member ignores another without testing its own disk", churn},
 		{"ignore-unsaved/keeps-base", "with regroup, a removed node that cannot save keeps its base", churn},
 		{"newest-parent", "the members adopt the epoch of one that has missed an activation", churn},
+		{"all-empty", "nodes with damaged state form a new cluster", wholeNodes},
 		{"fresh-lineage", "every founding has the same nonce", lineages},
 		{"founder-waits", "a founder does not look for a cluster", lineages},
 		{"one-yields", "lineages that meet ignore each other", lineages},

@@ -30,7 +30,7 @@ func TestSmallCallsPassALargeOneUntilItsBucketIsBack(t *testing.T) {
 		file := c.file("budgets: [{name: calls, limit: 100/s}]\n")
 		c.startReady(file)
 		time.Sleep(10 * time.Second)
-		c.Stop(history.One(2))
+		c.Kill(history.One(2))
 		time.Sleep(10 * time.Second)
 		class, ctx := c.class(0), c.t.Context()
 		large := make(chan error, 1)

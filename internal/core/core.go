@@ -82,8 +82,9 @@ type Config struct {
 	// File is this node's own configuration file. The budgets' periods and request costs are taken
 	// from File if the cluster's config epoch does not specify them.
 	File epoch.File
-	// CoarseClock is passed to the limiters.
+	// CoarseClock and Now are passed to the limiters. Nothing else in the core reads a clock.
 	CoarseClock bool
+	Now         func() int64
 	Usage       Usage
 	// Wake, if set, is called on any goroutine to request an early Turn. It must not block.
 	Wake func()
@@ -150,7 +151,7 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	c := &Core{cfg: cfg, node: node, lineage: change.NewLineage(rec), clocks: clockMonitor{node, drift.New(cfg.EpsPPM)}}
 	c.rememberActive(dir)
 	c.quotas = newQuotaGuard(node, source, now+cfg.DelegatedBefore.Nanoseconds())
-	c.shares = share.New(node, cfg.CoarseClock, source, c.quotas)
+	c.shares = share.New(node, share.Clock{Coarse: cfg.CoarseClock, Now: cfg.Now}, source, c.quotas)
 	c.shares.Sampler.Wakeup.Wake = cfg.Wake
 	c.shares.Sampler.Used.Wake = cfg.Wake
 	c.shares.Sizing.Begin(now, cfg.initialClaims(now))

@@ -61,12 +61,13 @@ func (g *quotaGuard) reserveKnown(now int64, former map[string]FormerQuotas, ttl
 // ends, it adds the entire reserved rate, because the limiter subtracts the reservation from the
 // schedule.
 //
-// For a budget with takeover it adds nothing. The previous incarnation may have delegated the soft
-// part of its base, which depends on the peers' votes, and lent the rest.
+// For a budget with takeover it adds nothing, unless the node has no peers. The previous incarnation
+// may have delegated capacity that depends on the peers' votes, and lent its base.
 func (g *quotaGuard) Extend(now int64, b *share.Budget, steps []ledger.Step) []ledger.Step {
 	r := &g.resumed
 	f := r.former[b.Name]
-	if f.Own == 0 || b.Doc.TakeoverPPM != nil || g.node.Ledger.Incarnation() != r.inc || g.node.Epoch.ID != r.epoch || g.node.Ledger.Active() != r.epoch {
+	hasVotes := b.Doc.TakeoverPPM != nil && len(g.node.Epoch.Roster) > 1
+	if f.Own == 0 || hasVotes || g.node.Ledger.Incarnation() != r.inc || g.node.Epoch.ID != r.epoch || g.node.Ledger.Active() != r.epoch {
 		return steps
 	}
 	if s := g.node.Ledger.Standing(); !s.Quarantine || !s.Proved || s.Superseded {

@@ -134,6 +134,9 @@ func (s *scenario) event(b *testNode) {
 	case 18:
 		budget().Shed(60 * allocator.Unit)
 		s.later(3*time.Second, func() { budget().Shed(0) })
+	case 21: // a graceful restart
+		b.core.Leave(s.now, wall)
+		s.later(3*time.Second, b.restart)
 	case 19, 20:
 		e, err := b.core.Explain(s.now, budget(), 0, 0)
 		s.note(e, err)
@@ -155,7 +158,7 @@ func (s *scenario) edit(d *epoch.Document, index int) *epoch.Document {
 		added.Name = fmt.Sprint("added-", s.now)
 		d.Budgets = append(d.Budgets, added)
 	case 3:
-		b.TakeoverPPM = new(int64(500_000))
+		b.TakeoverPPM = new(500_000 * s.random.Int64N(2))
 	default:
 		d.Auto = &epoch.Auto{MaxNodes: 5, JoinsPerSecond: 1, RemoveAfter: 10 * time.Second}
 	}

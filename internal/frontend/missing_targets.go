@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -96,11 +97,19 @@ func lostTargets(cfg *config.Config, names classNames) (problems []string) {
 	return problems
 }
 
+// CheckBudgets returns an error if the frontends of cfg charge a budget or class that doc lacks.
+func CheckBudgets(cfg *config.Config, doc *epoch.Document) error {
+	if problems := lostTargets(cfg, classesOf(doc)); len(problems) > 0 {
+		return errors.New("with this file, " + problems[0])
+	}
+	return nil
+}
+
 func (f frontendTargets) lost(names classNames) (problems []string) {
 	seen := map[config.Target]bool{}
 	for _, t := range slices.Concat(f.rules, f.fallback, f.backends) {
 		if !seen[t] && !slices.Contains(names[t.Budget], t.Class) {
-			problems = append(problems, fmt.Sprintf("%s charges %s/%s, which has gone, so %s", f.name, t.Budget, t.Class, f.consequence(t, names)))
+			problems = append(problems, fmt.Sprintf("%s charges %s/%s, which is not in force, so %s", f.name, t.Budget, t.Class, f.consequence(t, names)))
 		}
 		seen[t] = true
 	}

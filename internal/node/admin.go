@@ -28,6 +28,9 @@ func (n *Node) facts(t loop.Turn) status.Facts {
 	keys, keyAlarms := n.keys.Status()
 	lossAlarms, awaited := n.lossAlarms()
 	reload := n.reloader.Status(t)
+	if problem := n.rollout.Problem(t); !problem.IsZero() {
+		reload.Add(problem)
+	}
 	reload.Add(fault.Whole(n.frontends.Problems())...)
 	var calls uint64
 	var domains *api.Domains
@@ -43,7 +46,7 @@ func (n *Node) facts(t loop.Turn) status.Facts {
 		Prefilled: api.Status{
 			Version: n.opts.Version, Baseline: n.opts.Baseline, Uptime: time.Since(n.started).Seconds(), Dropped: n.drops.Counts(),
 			FileDiffers: n.reloader.Differs(t), Overridden: n.reloader.Overridden(t), SetElsewhere: n.reloader.Shared(t), RollingOut: n.rollout.UnderWay(t),
-			DifferingReplicas: n.rollout.DifferingReplicas(t), Pins: t.Core.Document().DescribePins(), Reload: reload, Tenants: n.accounts.HasTenantReport(), Keys: keys, RateLimitCalls: calls, RateLimitDomains: domains,
+			DifferingReplicas: n.rollout.DifferingReplicas(t), ChangedFile: n.rollout.ChangedFile(t), Pins: t.Core.Document().DescribePins(), Reload: reload, Tenants: n.accounts.HasTenantReport(), Keys: keys, RateLimitCalls: calls, RateLimitDomains: domains,
 			Unpriced: n.bills.Spending.Unpriced(time.Now()), PausedConnections: n.frontends.PausedConnections(),
 		},
 	}

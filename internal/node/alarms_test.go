@@ -99,7 +99,9 @@ func TestTheBootstrapFlagTakesEffectOnlyOnce(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
 				first := t.TempDir()
 				a := begin(t, setup{name: "a", dir: first})
+				b := begin(t, setup{name: "b", dir: t.TempDir(), seed: a.node.gossip.Addr()})
 				eventually(t, "the first start has its base", func() bool { return a.status().Ready })
+				b.end()
 				a.end()
 				completed, err := os.ReadFile(filepath.Join(first, "state.json"))
 				if err != nil {

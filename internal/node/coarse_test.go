@@ -15,7 +15,7 @@ func TestCoarseClockIsThatOfANodesLimiters(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
 		for _, coarse := range []bool{true, false} {
-			s := setup{name: "a", dir: t.TempDir(), limit: 3_000_000_000}
+			s := setup{name: "a", single: true, dir: t.TempDir(), limit: 3_000_000_000}
 			s.more = fmt.Sprintf("node: {name: a, coarse_clock: %v}\n", coarse)
 			a := beginText(t, s, strings.Replace(s.yaml(), "node: {name: a}\n", "", 1))
 			leased := func(l *enforce.Limiter, class int) (prepaid bool) {

@@ -7,6 +7,7 @@ import (
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/core/share"
+	"github.com/subak-io/subak/internal/frontend"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -74,13 +75,17 @@ func (n *Node) setFrontends(cfg *config.Config) error {
 
 // swapFile implements [changes.ReloadDeps].Swap. It switches the frontends to the new limiters only
 // at the end, so that the old file's request rules are never combined with the new file's budgets.
-func (n *Node) swapFile(t loop.Turn, cfg *config.Config, changeBudgets func()) error {
+func (n *Node) swapFile(t loop.Turn, cfg *config.Config, changeBudgets func() (refused bool)) error {
 	n.reloading = true
 	defer func() {
 		n.reloading = false
 		n.renewFrontends()
 	}()
-	changeBudgets()
+	if changeBudgets() {
+		if err := frontend.CheckBudgets(cfg, t.Core.Document()); err != nil {
+			return err
+		}
+	}
 	if err := n.setFrontends(cfg); err != nil {
 		return err
 	}

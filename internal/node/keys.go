@@ -147,9 +147,10 @@ func (n *Node) followKeys(t loop.Turn) {
 	noneInForceSoFar := n.keysFrom.starting || n.keysFrom.provisional || newLineage
 	from.starting = from.active != from.adopted && noneInForceSoFar
 	members := n.replicas()
-	// A node that starts during a change, or cannot save and so adopts no epoch, takes the roster from its peers' rows.
+	// During a change, a node takes the roster from its peers' rows, so that all voters switch as soon as one of them has
+	// every acknowledgement. So does a node that cannot save, and so adopts no epoch.
 	unsaved, _ := t.Core.Unsaved()
-	needsPeersRoster := from.starting || unsaved
+	needsPeersRoster := from.active != from.adopted || unsaved
 	if n.opts.Replica == nil && !from.provisional && needsPeersRoster {
 		members = t.Core.RosterInForce()
 	}

@@ -42,9 +42,9 @@
 //
 // # Startup and shutdown
 //
-// A node starts from the persisted state in its data directory, which takes precedence over its
-// configuration file. Without such state it needs --bootstrap. Otherwise it admits nothing,
-// requests the current config epoch from its peers, and waits for them to confirm its restart. When
+// A node starts from the persisted state in its data directory. Its configuration file applies once
+// the members agree on it. Without such state it admits nothing, requests the current config epoch from
+// its peers, and waits for them to confirm its restart, or forms a new cluster with them. When
 // its context ends, it closes its frontends, gives up its capacity, drains its requests and stops.
 // Each stage has a timeout.
 //
@@ -293,6 +293,9 @@ func (n *Node) run(ctx context.Context) error {
 func (n *Node) Class(budget, class string) (*limit.Class, error) {
 	return n.handles.Class(budget, class)
 }
+
+// Reload reloads the configuration as Options.Reload does, and returns the result.
+func (n *Node) Reload(ctx context.Context) (api.Reload, error) { return n.reloader.Reload(ctx) }
 
 // GossipAddr returns the address that gossip listens on.
 func (n *Node) GossipAddr() string { return n.gossip.Addr() }

@@ -93,7 +93,10 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 		CheckSeeds: n.checkSeeds, SetSeeds: n.setSeeds,
 	})
 	if opts.Replica == nil {
-		n.rollout = changes.NewRollout(changes.RolloutDeps{Log: n.log, Changes: n.changes, File: n.reloader, Tick: cfg.Gossip.Tick, Term: cfg.Gossip.Term})
+		n.rollout = changes.NewRollout(changes.RolloutDeps{
+			Log: n.log, Changes: n.changes, File: n.reloader, Tick: cfg.Gossip.Tick, Term: cfg.Gossip.Term,
+			Inviting: func(now int64) bool { return n.joining.Inviting(now) },
+		})
 	}
 	n.network = netcheck.New()
 	n.joining = joining.New(joining.Deps{
@@ -120,6 +123,7 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	if err := n.openGossip(secrets.Keys); err != nil {
 		return err
 	}
+	n.rollout.Turn(n.turn()) // a single node serves no request under its former limits
 	if err := n.setFrontends(n.cfg); err != nil {
 		return err
 	}

@@ -23,6 +23,7 @@ type deployment struct {
 func newDeployment(t *testing.T) *deployment {
 	d := &deployment{T: t, dirs: map[string]string{"a": t.TempDir(), "b": t.TempDir(), "c": t.TempDir()}}
 	d.nodes = clusterIn(t, d.dirs)
+	awaitAgreement(t, d.nodes...)
 	d.settle()
 	return d
 }

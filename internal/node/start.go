@@ -75,7 +75,6 @@ func (n *Node) openState() (stored *ledger.Stored, torn bool, err error) {
 		return nil, false, nil
 	}
 	if n.cfg.Cluster.DataDir == "" {
-		n.log.Warn("no cluster.data_dir: this node's base will not survive a restart")
 		return nil, false, nil
 	}
 	dir, err := state.OpenOn(n.volume, n.cfg.Cluster.DataDir, n.cfg.Cluster.Name, n.cfg.Node.Name)
@@ -125,7 +124,7 @@ func (n *Node) begin(s lineage.Start, provisional bool) error {
 		Live: n.cfg.LiveFor(), EpsPPM: int64(n.cfg.Protocol.Eps), Guard: n.cfg.Protocol.Guard,
 		Bootstrap: s.Bootstrap, Durable: n.state != nil, Stored: s.Stored, Stowed: stowed, KeepsBase: n.cfg.Membership.WithoutMajority == config.Regroup,
 		NewIncarnation: newIncarnation, Wake: n.wakeLoop, Baseline: n.opts.Baseline, DelegatedBefore: frontend.DelegatedBefore(n.cfg),
-		File: epoch.FileOf(n.loadedConfig.Document()), CoarseClock: n.cfg.Node.CoarseClock, CountDrop: func(reason string) { n.drops.Count(reason); n.incidents.Dropped(reason) },
+		File: epoch.FileOf(n.loadedConfig.Document()), CoarseClock: n.cfg.Node.CoarseClock, Now: n.clock.Now, CountDrop: func(reason string) { n.drops.Count(reason); n.incidents.Dropped(reason) },
 		SizesByRate: frontend.DelegatesToEnvoy(n.cfg), WholeBursts: &n.wholeBursts,
 		Installed: n.installed, Usage: usage, QuickRestart: n.restartsQuickly(s.Stored),
 	}, out, s.Directory, s.Record.Epoch, s.Record.Doc, n.clock.Now())

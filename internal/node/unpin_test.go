@@ -120,6 +120,7 @@ func TestAPinInDoubtStaysWithAnAlarmUntilAnOperatorDecides(t *testing.T) {
 				time.Sleep(3 * time.Second)
 				d.nodes[2].change(pinOf("origin", "6/s"))
 				d.nodes[0].change(unpinOf("origin"))
+				time.Sleep(time.Second) // otherwise b may pass on the first pin, into which the equal one of c is merged
 				heal()
 				d.settleMerge()
 				d.wantPins("origin 6/s over 3000/s")

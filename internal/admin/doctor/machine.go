@@ -24,7 +24,7 @@ func (x *examination) checkDataDir() {
 	const name = "data_dir"
 	dir := x.cfg.Cluster.DataDir
 	if dir == "" {
-		return // already a configuration warning
+		return
 	}
 	if faults, ok := errors.AsType[config.Faults](x.cfg.CheckDataDir()); ok {
 		x.fail(name, faults[0].Fix, "%s", faults[0].What)

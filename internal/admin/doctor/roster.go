@@ -15,9 +15,7 @@ func (x *examination) checkRoster() {
 	nodes := x.cfg.Roster()
 	var soft []config.Percent
 	for i := range x.cfg.Budgets {
-		if t := x.cfg.Budgets[i].Takeover; t != nil {
-			soft = append(soft, *t)
-		}
+		soft = append(soft, x.cfg.Budgets[i].Takeover)
 	}
 	if len(nodes) < 2 || len(soft) == 0 {
 		return

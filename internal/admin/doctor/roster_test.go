@@ -16,7 +16,7 @@ func TestRostersThatStrandCapacity(t *testing.T) {
 		"if it fails, 30% of the limit stays idle":           {1, 1, 3},
 		"ok a majority remains if up to 2 of the 5":          {1, 1, 1, 1, 4},
 	} {
-		x := examination{cfg: &config.Config{Budgets: []config.Budget{{Takeover: new(config.Whole / 2)}}}}
+		x := examination{cfg: &config.Config{Budgets: []config.Budget{{Takeover: config.Whole / 2}}}}
 		for i, w := range weights {
 			x.cfg.Nodes = append(x.cfg.Nodes, config.Node{Name: fmt.Sprint("n", i), Weight: w})
 		}

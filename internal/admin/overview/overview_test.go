@@ -235,7 +235,7 @@ func TestJudge(t *testing.T) {
 		{"the same reload fails twice", func(in *Input) {
 			in.reload(4, fault.New("the reload at 11:58 UTC failed").WithID("failed"), faultOf("n4.yaml:6: bad; fix: write a unit").WithID("bad"))
 			in.reload(2, fault.New("the reload at 11:59 UTC failed").WithID("failed"), faultOf("n2.yaml:6: bad; fix: write a unit").WithID("bad"))
-		}, []string{"bad A reload failed at n2, n4.", "", "reload|At n2, n4: the reload at 11:59 UTC failed. n2.yaml:6: bad.|Fix: write a unit. Correct the file at n2, n4, and reload it with SIGHUP. To check it first:|subak config check FILE"}},
+		}, []string{"bad The file is not in force at n2, n4.", "", "reload|At n2, n4: the reload at 11:59 UTC failed. n2.yaml:6: bad.|Fix: write a unit. Correct the file at n2, n4, and reload it with SIGHUP. To check it first:|subak config check FILE"}},
 		{"a reload with its own command", func(in *Input) {
 			in.reload(4, fault.Fault{What: "they are older", Fix: "update the file, or go back to it", Command: "subak apply -f f.yaml --revert"})
 		}, []string{"", "", "reload|At n4: they are older.|Update the file, or go back to it:|subak apply -f f.yaml --revert"}},

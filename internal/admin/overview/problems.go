@@ -36,6 +36,13 @@ func problemsOf(in Input) []problem {
 	if own := in.Reports[0].Health.Alarms; len(own) > 0 && own[0].Kind == api.AlarmNetwork {
 		alarms[0].isCause = true
 	}
+	eachAlarm(in, func(_ string, a *Alarm) {
+		for i := range absent.problems {
+			if p := &absent.problems[i]; a.Fault.Fix == api.FixGossipKey { // such a node runs, and must not be forgotten
+				p.Remedy, p.ifGone = api.Remedy{Advice: "First correct the gossip key."}, ""
+			}
+		}
+	})
 	causes := slices.DeleteFunc(slices.Clone(alarms), func(p problem) bool { return !p.isCause })
 	alarms = slices.DeleteFunc(alarms, func(p problem) bool { return p.isCause })
 	all := slices.Concat(brokenProblems(in.Status), causes, absent.problems, reloadProblems(in), alarms, cutOffProblems(in, absent),
@@ -172,7 +179,7 @@ func reloadProblems(in Input) (list []problem) {
 			remedy.Advice = strings.TrimSpace(remedy.Advice + " Correct the file at " + g.names() + ", and reload it with SIGHUP. To check it first:")
 			remedy.Command = "subak config check FILE"
 		}
-		list = append(list, newProblem("reload", api.LevelBad, "A reload failed at "+g.names(), g.located(in, g.fault.What), remedy))
+		list = append(list, newProblem("reload", api.LevelBad, "The file is not in force at "+g.names(), g.located(in, g.fault.What), remedy))
 	}
 	return list
 }

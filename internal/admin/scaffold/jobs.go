@@ -60,13 +60,8 @@ const (
         class: {{.lastClass}}`
 )
 
-// budgetsHead begins the list of budgets, and explains the takeover that they have in a cluster.
-const budgetsHead = `{{if .takeover}}# With takeover: 0%, the peers use a stopped node's part of a limit, and a node that is cut off keeps its own.
-{{end}}budgets:
-`
-
 func budget(more string) string {
-	return budgetsHead + "  - {name: api, limit: {{.limit}}" + more + "{{with .takeover}}, takeover: {{.}}{{end}}}\n"
+	return "budgets:\n  - {name: api, limit: {{.limit}}" + more + "}\n"
 }
 
 // limitPerKey leaves out browsers' CORS preflights, which would otherwise all count as the empty key.

@@ -7,9 +7,9 @@ import (
 
 const limitJob = "limit"
 
-const budgetWithClasses = budgetsHead + `  - name: api
-    limit: {{.limit}}{{with .takeover}}
-    takeover: {{.}}{{end}}
+const budgetWithClasses = `budgets:
+  - name: api
+    limit: {{.limit}}
     classes:   # highest priority first{{.classList}}
 `
 

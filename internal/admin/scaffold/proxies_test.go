@@ -60,16 +60,3 @@ func TestACacheAsTheProxyLeadsToItsGuide(t *testing.T) {
 		}
 	}
 }
-
-// With a data directory, a restart no longer applies an edited limit, which would surprise a new user.
-func TestASingleNodeHasADataDirectoryOnlyIfItsProxyHasQuotas(t *testing.T) {
-	for proxy, want := range map[string]bool{"nginx": true, "haproxy": true, "caddy": false, none: false} {
-		setup, err := New(Options{Answers{Proxy: proxy}, false, allFree})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := strings.Contains(setup.Files[0].Text, "data_dir"); got != want {
-			t.Errorf("with the proxy %s, got:\n%s", proxy, setup.Files[0].Text)
-		}
-	}
-}

@@ -257,14 +257,11 @@ func (p *plan) sharedFile(frontend string) string {
 	}
 	switch {
 	case len(p.nodes) == 1:
-		disk, drain := "", ""
-		if p.singleNodeNeedsDisk() {
-			disk = ", data_dir: " + dataDir
-		}
+		drain := ""
 		if p.job.gateway {
 			drain = ", " + gatewayDrain
 		}
-		fmt.Fprintf(&b, "cluster: {name: %s, single: true%s}\nnode: {name: %s%s}\n", name, disk, scalar(first.name), drain)
+		fmt.Fprintf(&b, "cluster: {name: %s, single: true, data_dir: %s}\nnode: {name: %s%s}\n", name, dataDir, scalar(first.name), drain)
 		fmt.Fprintf(&b, "gossip: {listen: %q, key_file: %s}\n", first.gossip, KeyFile)
 	case p.job.gateway:
 		fmt.Fprintf(&b, "cluster: {name: %s, data_dir: %s}\nnode: {%s}\ngossip: {%s}\n", name, dataDir, gatewayDrain, strings.Join(gossip, ", "))
@@ -281,12 +278,6 @@ func (p *plan) sharedFile(frontend string) string {
 	}
 	b.WriteString("access_log: {requests: refused}\n")
 	return b.String() + p.fill(p.job.file, frontend) + "\n"
-}
-
-// singleNodeNeedsDisk reports whether a restart without state would do harm: the month's bill and counts would be
-// lost, or the node would wait for its proxy's earlier quotas. Otherwise a restart should apply an edited file.
-func (p *plan) singleNodeNeedsDisk() bool {
-	return p.job.gateway || p.hasQuota || p.proxy.listenerEnd == withQuotas
 }
 
 // values are the data for a job's templates: each answer as a YAML scalar, the first node's URL
@@ -309,10 +300,6 @@ func (p *plan) fill(text, frontend string) string {
 	v["apiURL"], v["apiToken"] = shellQuote("http://"+dial(p.nodes[0].frontend)+"/v1/limit"), ""
 	if p.needsAPIToken() {
 		v["apiToken"] = APITokenFile
-	}
-	v["takeover"] = ""
-	if len(p.nodes) > 1 && !p.auto { // with nodes: auto, a node that stops leaves the cluster
-		v["takeover"] = "0%"
 	}
 	v["defaultEach"] = ""
 	if _, given := p.answers[Each]; !given {
@@ -364,9 +351,9 @@ func (p *plan) startSteps() []Step {
 		}
 		return []Step{start}
 	}
-	firstStart, once := " --bootstrap", "--bootstrap is for the cluster's first start only"
+	firstStart, once := "", "They form a cluster once all of them run"
 	if p.auto {
-		firstStart, once = firstStart+" --founder "+p.nodes[0].name, "--bootstrap and --founder are for the cluster's first start only"
+		firstStart, once = " --bootstrap --founder "+p.nodes[0].name, "--bootstrap and --founder are for the cluster's first start only"
 	}
 	if p.local() {
 		start := Step{Purpose: "Start the nodes. " + once}

@@ -254,7 +254,7 @@ func TestFivePoPsWithTwoClassesAndAMonthlyQuota(t *testing.T) {
 	}
 	cfg := loadAll(t, Options{answers, false, allFree})[0]
 	spec, l := cfg.Specs()[0], cfg.Listeners[0]
-	if !slices.Equal(spec.Weights, []int64{6, 1, 1, 1, 1}) || spec.Classes[0].Reservation != 35e6 || *cfg.Budgets[0].Takeover != 0 {
+	if !slices.Equal(spec.Weights, []int64{6, 1, 1, 1, 1}) || spec.Classes[0].Reservation != 35e6 || cfg.Budgets[0].Takeover != 0 {
 		t.Errorf("the budget: %+v", spec)
 	}
 	if l.Rules[0].Class != "paid" || l.Default.Class != "free" || cfg.KeyPolicy()[0].Default.String() != "100000/month" {

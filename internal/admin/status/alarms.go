@@ -34,7 +34,7 @@ func (v *view) alarms() (list []api.Alarm) {
 	for _, name := range v.Core.UnsavedPeers(v.Now) {
 		list = append(list, api.PeerAlarm(api.AlarmDisk, name, PeerDiskFault([]string{name})))
 	}
-	list = slices.Concat(list, v.unreachableAlarms(), v.unstableAlarms(), v.Alarms, v.clockAlarms(), v.throttledAlarms(), v.droppedAlarms(), v.pinAlarms())
+	list = slices.Concat(list, api.AlarmOf(api.AlarmNetwork, v.keyFault()), v.unreachableAlarms(), v.unstableAlarms(), v.Alarms, v.clockAlarms(), v.throttledAlarms(), v.droppedAlarms(), v.pinAlarms())
 	// A fault of the network comes first, because it causes other alarms, whose advice is vaguer.
 	if i := slices.IndexFunc(list, func(a api.Alarm) bool { return a.Kind == api.AlarmNetwork }); i > 0 {
 		list = slices.Concat(list[i:i+1], list[:i], list[i+1:])

@@ -21,7 +21,7 @@ import (
 
 func (v *view) describeReadiness(s *api.Status) {
 	ready, reason := v.readiness(v.join())
-	s.Ready = ready
+	s.Ready, s.StartedEmpty = ready, v.Lineage.StartedEmpty
 	s.SetReadiness(reason)
 }
 
@@ -32,6 +32,9 @@ func (v *view) readiness(join api.JoinState) (bool, fault.Fault) {
 	if v.Starved >= v.Config.Gossip.Term && slices.ContainsFunc(v.ledger.Members, func(m ledger.MemberStatus) bool { return !m.Live && !m.Self }) {
 		starved := fault.New("this process has just stood still for %v, because it has too little CPU or was paused", v.Starved.Round(time.Second)).WithFix(StarvedFix)
 		reason = reason.WithPrefix("%v. Meanwhile: ", starved).WithID("starved, and " + reason.Identity())
+	}
+	if key := v.keyFault(); !key.IsZero() && (!ready || join != api.Joined) {
+		reason = key // the other reasons assume that nodes are down, or the network is at fault
 	}
 	if name := v.outdatedPeer(); name != "" {
 		reason = reason.WithPrefix("%s is not accepted: %s. Meanwhile: ", name, protocol.OutdatedAdvice)
@@ -242,6 +245,9 @@ func (v *view) servingWords(join api.JoinState) string {
 		return "no peer met yet: serving on the cold-start share, this node's own part of the limit"
 	case join == api.LostPeers:
 		return "lost all peers: serving on this node's own part of the limit"
+	}
+	if len(v.Prefilled.FileDiffers) > 0 {
+		return "in the cluster, whose configuration differs from this node's file; see subak status"
 	}
 	return "in the cluster, configuration in force"
 }

@@ -56,7 +56,7 @@ type Facts struct {
 	// Starved is how long the process has recently been unable to run, or 0.
 	Starved time.Duration
 	// Prefilled has the status fields that the caller fills in: Version, Baseline, Uptime, Dropped,
-	// FileDiffers, Overridden, Pins, SetElsewhere, RollingOut, DifferingReplicas, Reload, Tenants, Keys, RateLimitCalls and RateLimitDomains.
+	// FileDiffers, Overridden, Pins, SetElsewhere, RollingOut, DifferingReplicas, ChangedFile, Reload, Tenants, Keys, RateLimitCalls and RateLimitDomains.
 	Prefilled api.Status
 }
 
@@ -68,6 +68,8 @@ type Lineage struct {
 	Duplicate string      // a clause to append if peers have seen this node's name at another address
 	// Regrouping means that the node is forming a new cluster with its peers, or only waits for the time to do so.
 	Regrouping bool
+	// StartedEmpty is as in [api.Status].
+	StartedEmpty bool
 }
 
 // Change describes the configuration change in progress. It is the zero value if there is none.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/base/fault"
 	"github.com/subak-io/subak/internal/model/api"
 )
@@ -75,4 +76,15 @@ func (v *view) unreachableAlarms() []api.Alarm {
 	a.Fault.Fix = "repair the network (UDP and TCP on the gossip port), start what is down, with its data directory, or give CPU to what is paused or throttled"
 	a.Words = a.Fault.String()
 	return []api.Alarm{a}
+}
+
+// keyFault reports a node with another gossip key, if that may be why this node lacks a peer.
+func (v *view) keyFault() fault.Fault {
+	lacksPeer := v.Provisional || slices.ContainsFunc(v.ledger.Members, func(m ledger.MemberStatus) bool { return !m.Live && !m.Self })
+	other := v.Gossip.OtherKey()
+	if other == "" || !lacksPeer {
+		return fault.Fault{}
+	}
+	return fault.New("this node and the node at %s have no gossip key in common, as after a rotation that one of them has missed", other).
+		WithFix(api.FixGossipKey).WithID("gossip key")
 }

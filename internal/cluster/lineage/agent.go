@@ -4,6 +4,7 @@
 // lineage, and replaces a lineage that has lost its majority.
 //
 //	founder.go     bootstrapping a cluster with "nodes: auto"
+//	firststart.go  bootstrapping a static list whose nodes all lack state
 //	majority.go    tracking whether the lineage has a majority
 //	merge.go       when two lineages meet, one yields to the other
 //	regroup.go     processes without a majority stop and bootstrap a new lineage together
@@ -121,6 +122,8 @@ type Environment struct {
 	Services [][]string
 	// Founder means that the operator has told this process to bootstrap a cluster.
 	Founder bool
+	// HadState means that the process has found persisted state that it cannot use.
+	HadState bool
 	// SawPacket means that a packet from any running cluster has arrived since the process started.
 	SawPacket bool
 	// Firewalled means that seeds answer by one protocol only, or that this is still being tested. The
@@ -139,6 +142,7 @@ type Agent struct {
 	majority   majority
 	retained   retained
 	founder    founder
+	first      firstStart
 	rival      rival
 	group      group
 	witness    witness
@@ -185,6 +189,12 @@ func (a *Agent) Turn(now int64, env Environment) {
 	a.foundIfRequested(now)
 	a.keepRecord(now)
 	a.pollPeers(now)
+}
+
+// Inviting reports whether the processes of a group may still be joining the lineage that this one has bootstrapped.
+// They can do so only under its first epoch.
+func (a *Agent) Inviting(now int64) bool {
+	return now < a.group.inviteUntil && a.cfg.File().Auto != nil
 }
 
 // lineage returns the id of the cluster bootstrap (lineage) to which the running core belongs, or 0

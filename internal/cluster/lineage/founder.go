@@ -32,7 +32,7 @@ func (a *Agent) foundIfRequested(now int64) {
 		return
 	}
 	//mutant:founder-waits set false
-	if a.founder.met || now-a.founder.since < int64(max(a.cfg.Term*3/2, minFounderWait)) {
+	if a.founder.met || !a.hasWaited(now) {
 		return
 	}
 	s, err := a.firstEpoch(a.cfg.File().Clone(), nil)
@@ -40,6 +40,10 @@ func (a *Agent) foundIfRequested(now int64) {
 		err = a.begin(now, s)
 	}
 	a.events.Err = err
+}
+
+func (a *Agent) hasWaited(now int64) bool {
+	return now-a.founder.since >= int64(max(a.cfg.Term*3/2, minFounderWait))
 }
 
 // firstEpoch returns the start of a new lineage.

@@ -45,6 +45,10 @@ type peerState struct {
 	Welcome bool `msgpack:"h,omitempty"`
 	Serves  bool `msgpack:"v,omitempty"` // the process has capacity in some budget
 
+	// EmptyFile is [Agent.emptyFile]. Waited means that no running cluster has shown itself for long enough.
+	EmptyFile uint64 `msgpack:"e,omitempty"`
+	Waited    bool   `msgpack:"d,omitempty"`
+
 	Leader  string `msgpack:"r,omitempty"`
 	Calling bool   `msgpack:"c,omitempty"`
 	Pledge  uint64 `msgpack:"p,omitempty"`
@@ -145,7 +149,7 @@ func (a *Agent) pollPeers(now int64) {
 	}
 	switch {
 	case slices.ContainsFunc(peers, func(p Peer) bool { return p.Lineage != 0 && p.Lineage != own }):
-	case a.majority.since == 0 && a.cfg.Mode != Refuse:
+	case a.majority.since == 0 && a.mayGroup():
 	case a.majority.since != 0 && now < ns.pollUntil && len(peers) > 0:
 		ns.next = (ns.next + 1) % len(peers)
 		peers = peers[ns.next : ns.next+1]
@@ -203,6 +207,8 @@ func (a *Agent) stateFor(now int64, requester string, w *chunkRequest) *peerStat
 		}
 		return s
 	}
+	s.EmptyFile = a.emptyFile()
+	s.Waited = s.EmptyFile != 0 && a.hasWaited(now)
 	// A process that may be about to bootstrap a lineage does not report its pledge to stay
 	// stopped. Otherwise another leader could rely on the pledge and bootstrap a second lineage
 	// (rule "witness-swap").

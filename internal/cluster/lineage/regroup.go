@@ -89,7 +89,7 @@ func (a *Agent) regroup(now int64) {
 	g.calling = false
 	g.obstacle = Obstacle{}
 	peers := a.neighbours.sorted()
-	if a.cfg.Mode != Refuse && a.majority.without(now) > 0 && a.neighbours.best(g.pledge) == nil {
+	if a.mayGroup() && a.majority.without(now) > 0 && a.neighbours.best(g.pledge) == nil {
 		g.leader = a.leaderOf(peers)
 	}
 	if g.leader == a.cfg.Name {
@@ -141,6 +141,9 @@ func (a *Agent) leaderOf(peers []*neighbour) (leader string) {
 // obstacle returns why the leader cannot yet ask its peers to stop and bootstrap a new cluster
 // together (regroup).
 func (a *Agent) obstacle(now int64, peers []*neighbour) Obstacle {
+	if a.cfg.Mode == Refuse {
+		return a.firstStartObstacle(now, peers)
+	}
 	longest, running := a.majority.without(now), a.process.Core() != nil
 	var incompatible []string
 	for _, n := range peers {
@@ -235,8 +238,12 @@ func (a *Agent) pledgesStand(now int64, peers []*neighbour) bool {
 		g.attempt = &attempt{pledges, now}
 	}
 	from, ok := g.attempt.from, true
-	if a.cfg.Mode == Witness {
+	switch a.cfg.Mode {
+	case Witness:
 		from, ok = a.witnessed(now, from)
+	case Refuse: // the processes have never served, and have already waited for the loans of earlier ones
+		return true
+	case Regroup:
 	}
 	return ok && heard >= from+int64(a.cfg.Wait)
 }
@@ -283,7 +290,9 @@ func (a *Agent) found(now int64, peers []*neighbour) error {
 	if f.start, err = a.firstEpoch(doc, former); err != nil {
 		return err
 	}
-	f.start.Group = slices.Sorted(maps.Keys(f.pledges))
+	if a.cfg.Mode != Refuse {
+		f.start.Group = slices.Sorted(maps.Keys(f.pledges))
+	}
 	for _, s := range all {
 		f.served = max(f.served, s.Served)
 	}
@@ -331,7 +340,11 @@ func (a *Agent) beginFounded(now int64, f *founding) error {
 
 func (a *Agent) regrouped(now int64, fromFile bool) {
 	a.majority.lostAt = now + inviteTerms*int64(a.cfg.Term)
-	a.events.Regroups = a.events.Regroups + 1
+	if a.cfg.Mode == Refuse {
+		a.events.StartedEmpty = true
+		return
+	}
+	a.events.Regroups++
 	a.events.RegroupedAt = now
 	a.events.FromFile = fromFile
 }

@@ -14,6 +14,7 @@ const (
 	Outnumbered               // addresses that a seed name resolves to, and that are not in the group
 	NoWitness                 // no names: the witness has not responded
 	PodsRun                   // pods that may be running, and are not in the group
+	NotEmpty                  // at a first start, nodes that have another file, have had state, or have met a cluster
 )
 
 // Obstacle says what the processes that have lost their majority are waiting for, before they can
@@ -32,8 +33,10 @@ type Events struct {
 	// used.
 	RegroupedAt int64
 	FromFile    bool
-	RecordsLost int   // times that the witness's record was found corrupt
-	Err         error // why the last incarnation could not start
+	// StartedEmpty means that the process has bootstrapped its lineage because all listed nodes lacked state.
+	StartedEmpty bool
+	RecordsLost  int   // times that the witness's record was found corrupt
+	Err          error // why the last incarnation could not start
 }
 
 // Status is the state of an agent, for operators.
@@ -49,6 +52,8 @@ type Status struct {
 	// Regrouping means that nothing but time keeps the process from serving in a new lineage. It lasts until
 	// the processes of the group have had time to join that lineage.
 	Regrouping bool
+	// FirstStart means that the process will bootstrap a lineage once all listed nodes run like it.
+	FirstStart bool
 	// MetCluster means that the process has seen a running cluster, so it ignores a request to
 	// bootstrap one.
 	MetCluster bool
@@ -64,14 +69,14 @@ type Status struct {
 func (a *Agent) Status(now int64) Status {
 	s := Status{
 		Events: a.events, Leader: a.group.leader, Obstacle: a.group.obstacle, Pledged: a.group.pledge != 0,
-		Yielded: a.rival.yielded != 0, DiskUnused: a.retained.unused, MetCluster: a.founder.met,
+		Yielded: a.rival.yielded != 0, DiskUnused: a.retained.unused, MetCluster: a.founder.met, FirstStart: a.emptyFile() != 0,
 	}
 	if n := a.neighbours.byName[s.Leader]; n != nil && n.Obstacle != nil {
 		s.Obstacle = *n.Obstacle
 	}
 	awaitsWitness := s.Obstacle.Kind == NoWitness && a.witness.err == nil // no response yet, but no error either
 	unhindered := s.Obstacle.Kind == NoObstacle || s.Obstacle.Kind == Waiting || awaitsWitness
-	inGroup := s.Leader != "" || s.Pledged
+	inGroup := a.cfg.Mode != Refuse && (s.Leader != "" || s.Pledged)
 	justRegrouped := s.Regroups > 0 && now-s.RegroupedAt < inviteTerms*int64(a.cfg.Term)
 	s.Regrouping = inGroup && unhindered || justRegrouped
 	if w := &a.witness; w.err != nil {

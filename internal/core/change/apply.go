@@ -53,7 +53,7 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 		same = false
 	}
 	p.Differences = append(p.Differences, epoch.EndedOverrides(c.Document(), doc)...)
-	same = same && (c.onTrial() != nil || doc.Notes.SameRecords(&c.Document().Notes)) // notes alone are no reason to disturb a trial
+	same = same && (c.onTrial() != nil || doc.Notes.SameRecords(&c.Document().Notes) && !ch.RecordsAgreement) // notes alone are no reason to disturb a trial
 	if same && ch.AcceptDropped && len(c.Dropped()) > 0 {
 		p.Differences = append(p.Differences, droppedAccepted)
 		same = false
@@ -99,6 +99,9 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	c.complete(&p, r)
 	p.Outlook = c.outlook(now, r, p.MustAck)
 	p.Postponed = c.postponer.describe(now, r)
+	if ch.KeepServing && len(p.Outlook.NewlyStopped) > 0 {
+		return p, &StopsError{p.Outlook.NewlyStopped, p.Outlook.Absent}
+	}
 	if ch.DryRun {
 		return p, nil
 	}
@@ -128,6 +131,7 @@ func (c *Tracker) requested(now int64, ch *Change, dead map[string]uint64, p *Pl
 		doc.Notes.Dropped = nil
 	}
 	present := c.Document().Notes
+	doc.Notes.Agreement = cmp.Or(ch.Agreement, present.Agreement)
 	if doc.Notes.Sources == nil {
 		doc.Notes.Sources, doc.Notes.Deployed = present.Sources, present.Deployed
 	}

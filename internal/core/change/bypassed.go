@@ -27,7 +27,7 @@ func (c *Tracker) keepActive(now int64, r *epoch.Record) error {
 	case r.Predates(active.Epoch.ID) && !r.Considers(active):
 		return c.supersede(now, r)
 	//mutant:newest-parent set false
-	case hasOutdatedParent(r, active):
+	case hasOutdatedParent(r, active) && c.node.Ledger.MayForce(): // otherwise no node might be left that may declare others dead
 		_ = c.rebase(now, r, active) // as below, this node cannot ignore r
 	case !cur.Epoch.Auto && r.Canary == "" && r.Epoch.Parent == cur.Epoch.Parent && len(r.Dead()) < len(cur.Dead()) && !r.Considers(cur):
 		_ = c.supersede(now, r) // this node may need the author of r to confirm its restart, so it cannot ignore r

@@ -37,6 +37,12 @@ type Change struct {
 	SetsPins bool
 	// File is the content hash of the reloaded file from which Document was derived, or 0.
 	File uint64
+	// StoredFile is the other hash that the history may have for that file (see [epoch.Document.WithoutZeroTakeover]).
+	StoredFile uint64
+	// Agreement, unless it is nil, replaces the record of the operators' file. That alone counts as a change only if
+	// RecordsAgreement is set.
+	Agreement        *epoch.Agreement
+	RecordsAgreement bool
 	// Adds lists the nodes that the operator has just added to the file. They join even if they were forgotten earlier.
 	Adds []string
 	// Author, unless it is nil, adds the change to the journal.
@@ -61,6 +67,8 @@ type Change struct {
 	Expect *ledger.EpochID
 	// AcceptDropped ends the alarm for dropped changes. That alone counts as a change.
 	AcceptDropped bool
+	// KeepServing rejects the change with a [StopsError] if a budget would admit nothing until an unreachable node is back.
+	KeepServing bool
 	// DryRun computes the plan without applying it.
 	DryRun bool
 }
@@ -133,4 +141,12 @@ func (e *UnderWayError) Error() string {
 		return fmt.Sprintf("the change to epoch %v is under way", e.Epoch)
 	}
 	return fmt.Sprintf("the change to epoch %v is under way; it waits for %s", e.Epoch, strings.Join(e.Waiting, ", "))
+}
+
+// StopsError rejects a change under which budgets would admit nothing while it waits for unreachable nodes.
+type StopsError struct{ Budgets, Absent []string }
+
+// Error names both.
+func (e *StopsError) Error() string {
+	return fmt.Sprintf("%s would admit nothing while %s cannot be reached", strings.Join(e.Budgets, ", "), strings.Join(e.Absent, ", "))
 }

@@ -14,13 +14,15 @@ import (
 // hadFile reports whether the file behind a change has been applied before. doc is the result of the change,
 // and content is its hash.
 func (c *Tracker) hadFile(ch *Change, doc *epoch.Document, content uint64) bool {
-	cur, file := c.lineage.cur, cmp.Or(ch.File, content)
-	if !cur.HadContent(file) && !slices.Contains(cur.Doc.Notes.Files, file) {
+	cur := c.lineage.cur
+	had := func(file uint64) bool { return cur.HadContent(file) || slices.Contains(cur.Doc.Notes.Files, file) }
+	stored, err := epoch.ContentOf(doc.WithoutZeroTakeover())
+	if err != nil || !had(cmp.Or(ch.File, content)) && !had(cmp.Or(ch.StoredFile, stored)) {
 		return false
 	}
 	// The newest file is applied a second time to add a forgotten node that runs again.
 	forgotten := c.forgotten()
-	rest, err := epoch.ContentOf(doc.Without(func(name string) bool { return slices.Contains(forgotten, name) }))
+	rest, err := epoch.ContentOf(doc.WithUnsetTakeoverOf(c.Wanted()).Without(func(name string) bool { return slices.Contains(forgotten, name) }))
 	return err != nil || rest != cur.WantedContent
 }
 

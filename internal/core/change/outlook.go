@@ -9,13 +9,14 @@ import (
 )
 
 // Outlook predicts the effect of a change while it waits for unreachable nodes, from the state of this
-// node. It is zero if the change waits for none. The lists of budgets are disjoint.
+// node. It is zero if the change waits for none. The lists of budgets are disjoint, apart from NewlyStopped.
 type Outlook struct {
 	Absent []string // the unreachable nodes
 	// Removes is set if the members will remove those nodes without an operator.
 	Removes bool
-	// Stopped lists the budgets that admit nothing meanwhile.
-	Stopped []string
+	// Stopped lists the budgets that admit nothing meanwhile. NewlyStopped has those of them that this change stops, apart
+	// from the limits of single tenants.
+	Stopped, NewlyStopped []string
 	// Added lists the new budgets of which the reachable nodes serve their bases.
 	Added []string
 	// Held lists the budgets in which this node's base rises only when the change finishes.
@@ -45,8 +46,17 @@ func (c *Tracker) outlook(now int64, r *epoch.Record, mustAck []string) (o Outlo
 	for i := range r.Doc.Budgets {
 		b := &r.Doc.Budgets[i]
 		added := pending != nil && slices.Contains(pending.Added, b.Name)
-		if list := c.classify(&o, r, i, added, majority, holdings[b.Name]); list != nil {
+		has := holdings[b.Name]
+		if pending == nil || !majority {
+			has.parked = 0
+		}
+		list := c.classify(&o, r, i, added, majority, has)
+		if list != nil {
 			*list = append(*list, b.Name)
+		}
+		exists := slices.ContainsFunc(c.Document().Budgets, func(x epoch.Budget) bool { return x.Name == b.Name })
+		if list == &o.Stopped && b.Tenant == nil && (!exists || has.ceiling > 0) {
+			o.NewlyStopped = append(o.NewlyStopped, b.Name)
 		}
 	}
 	return o
@@ -56,6 +66,7 @@ func (c *Tracker) outlook(now int64, r *epoch.Record, mustAck []string) (o Outlo
 type holding struct {
 	ceiling  allocator.Rate
 	fraction float64 // of the limit; the node keeps it under a new limit (rule "own-fraction")
+	parked   float64 // the same for a budget that has been removed (rule "restored-by-majority")
 }
 
 func (c *Tracker) holdings() map[string]holding {
@@ -71,7 +82,10 @@ func (c *Tracker) holdings() map[string]holding {
 	}
 	holdings := map[string]holding{}
 	for _, x := range stored.Ceilings {
-		holdings[x.Budget] = holding{x.Ceiling, fractions[x.Budget]}
+		holdings[x.Budget] = holding{ceiling: x.Ceiling, fraction: fractions[x.Budget]}
+	}
+	for _, f := range stored.Parked {
+		holdings[f.Budget] = holding{parked: float64(f.Base) / float64(f.Limit)}
 	}
 	return holdings
 }
@@ -82,16 +96,18 @@ func (c *Tracker) classify(o *Outlook, r *epoch.Record, i int, added, majority b
 	b := &r.Doc.Budgets[i]
 	at := slices.IndexFunc(c.Document().Budgets, func(x epoch.Budget) bool { return x.Name == b.Name })
 	opens := added && majority
+	old := b
 	switch {
-	case at < 0 && opens:
+	case at >= 0:
+		old = &c.Document().Budgets[at]
+	case opens:
 		return &o.Added
-	case at < 0:
+	case has.parked == 0:
 		return &o.Stopped
 	}
-	old := &c.Document().Budgets[at]
 	reach := has.ceiling
 	if r.Epoch.Scales {
-		reach = max(reach, allocator.Rate(math.Round(has.fraction*float64(b.Spec.Budget))))
+		reach = max(reach, allocator.Rate(math.Round(max(has.fraction, has.parked)*float64(b.Spec.Budget))))
 	}
 	var base allocator.Rate
 	if self := r.Epoch.Position(c.node.ID); self >= 0 {

@@ -9,10 +9,25 @@ type stalls struct {
 	skipped bool
 }
 
+// starvation records when the last two stalls of a busy meter ended.
+type starvation struct{ lastAt, earlierAt int64 }
+
+// starvedFor is the time within which two stalls show that a node cannot use what it borrows.
+const starvedFor = int64(5 * time.Second)
+
+func (s *starvation) note(now int64) { s.earlierAt, s.lastAt = s.lastAt, now }
+
+func (s *starvation) lasts(now int64) bool { return s.earlierAt != 0 && now-s.earlierAt < starvedFor }
+
 // skip reports whether the reading at now should be skipped because the process has just resumed.
 // It never skips two in a row.
 func (s *stalls) skip(now int64, tick time.Duration) bool {
-	s.skipped = !s.skipped && s.last != 0 && now-s.last > int64(tick+tick/2)
+	s.skipped = !s.skipped && s.ends(now, tick)
 	s.last = now
 	return s.skipped
+}
+
+// ends reports whether a stall ends with the reading at now.
+func (s *stalls) ends(now int64, tick time.Duration) bool {
+	return s.last != 0 && now-s.last > int64(tick+tick/2)
 }

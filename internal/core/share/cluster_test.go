@@ -115,7 +115,7 @@ func (c *cluster) start(i int, stored *ledger.Stored, founds bool, hooks ...func
 		Name: name, ID: id, Dir: c.dir, Ledger: n.led, Tick: tick, Term: term, Live: term, CountDrop: func(reason string) { n.drops[reason]++ },
 		Epoch: e, Pos: e.Position(id), File: c.config.file(), Founds: founds, Until: math.MaxInt64,
 	}
-	n.Components = New(n.local, false, Loans{n.led}, noQuotas{})
+	n.Components = New(n.local, Clock{}, Loans{n.led}, noQuotas{})
 	if slices.Contains(c.config.byRate, i) {
 		n.claims.Claim(math.MaxInt64)
 	}

@@ -24,7 +24,7 @@ type Builder struct {
 	planner   *Planner
 	installer *Installer
 	wakeup    *sharedbucket.Wakeup // see [Sampler]
-	coarse    bool                 // whether the limiters use the coarse clock
+	clock     Clock
 }
 
 // Draft builds the budgets for a new config epoch from the current budgets, without putting them in
@@ -138,7 +138,7 @@ func (bl *Builder) draftBudget(now int64, all *epoch.Document, index, pos int) (
 	p := pace.Of(doc, size, bl.node.Tick)
 	b.shape = enforce.LimiterConfig{
 		Classes: k, Burst: p.Burst, LargestCost: pace.LargestCost(size), Revocable: doc.Revocable,
-		Lends: lends, Borrows: borrows, Shadow: doc.Shadow, CoarseClock: bl.coarse, Tenants: tenants(file, all, doc, alloc, pos),
+		Lends: lends, Borrows: borrows, Shadow: doc.Shadow, CoarseClock: bl.clock.Coarse, Now: bl.clock.Now, Tenants: tenants(file, all, doc, alloc, pos),
 		Fair: doc.FairConfigs(),
 	}
 	b.shapeLimits(Named(bl.set.budgets, b.Name))

@@ -101,7 +101,17 @@ func (s *Set) Tick(now int64) {
 // target exceeds its ceiling, and this node's ceiling is unchanged.
 func (b *Budget) atRest(now int64, led *ledger.Ledger) bool {
 	v := &b.View
-	return b.satisfied && !b.due && b.Doc.TakeoverPPM == nil && v.Self >= 0 && v.Ceilings[v.Self] == led.Ceiling(now, b.Index)
+	return b.satisfied && !b.due && v.Self >= 0 && v.Ceilings[v.Self] == led.Ceiling(now, b.Index) && !b.dependsOnVotes(now, led)
+}
+
+// dependsOnVotes reports whether takeover votes can change the budget before a row or a member's liveness does. Without
+// a soft part, they cannot while every member has exactly its base, and this node is not handing over.
+func (b *Budget) dependsOnVotes(now int64, led *ledger.Ledger) bool {
+	if b.Doc.TakeoverPPM == nil {
+		return false
+	}
+	whole := !slices.Contains(b.View.Live, false) && slices.Equal(b.View.Ceilings, led.Epoch().Budgets[b.Index].Base)
+	return *b.Doc.TakeoverPPM > 0 || !whole || led.Tenure(now).Leaving
 }
 
 // MarkAll wakes all budgets, and marks them as stale.

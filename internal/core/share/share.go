@@ -44,7 +44,7 @@ type Components struct {
 
 // New connects the components of a node that has no budgets yet. [Builder.Draft] and
 // [Builder.Replace] add them.
-func New(node *local.Node, coarseClock bool, source Source, quotas Quotas) Components {
+func New(node *local.Node, clock Clock, source Source, quotas Quotas) Components {
 	set := &Set{node: node}
 	turns := &Turns{node: node, set: set}
 	sizing := &Sizing{node: node, set: set}
@@ -54,10 +54,16 @@ func New(node *local.Node, coarseClock bool, source Source, quotas Quotas) Compo
 	installer := &Installer{node: node, set: set, source: source, quotas: quotas, exchange: exchange}
 	builder := &Builder{
 		node: node, set: set, quotas: quotas, sizing: sizing, exchange: exchange, planner: planner, installer: installer,
-		wakeup: &sampler.Wakeup, coarse: coarseClock,
+		wakeup: &sampler.Wakeup, clock: clock,
 	}
 	return Components{
 		Set: set, Sampler: sampler, Planner: planner, Installer: installer, Builder: builder,
 		Turns: turns, Sizing: sizing, Exchange: exchange, Traffic: &Traffic{node: node, set: set},
 	}
+}
+
+// Clock has the settings CoarseClock and Now of enforce.LimiterConfig.
+type Clock struct {
+	Coarse bool
+	Now    func() int64
 }

@@ -46,7 +46,7 @@ func (s *Sampler) trySleep(now int64, b *Budget) {
 func (s *Sampler) signalOf(b *Budget) *sharedbucket.Signal { return s.set.signals.Of(b.Index, &s.Used) }
 
 // unused reports whether the budget has no demand at any node, and nothing that changes with time:
-// no loan, takeover vote, proxy quota, exchange of tokens, or pending change of the configuration.
+// no loan, takeover vote that matters, proxy quota, exchange of tokens, or pending change of the configuration.
 func (s *Sampler) unused(now int64, b *Budget) bool {
 	led := s.node.Ledger
 	v := &b.View

@@ -39,6 +39,9 @@ type Status struct {
 	// Provisional is set while a node that started without saved state fetches the cluster
 	// configuration (the epoch) from its peers. It admits nothing meanwhile.
 	Provisional bool `json:"provisional"`
+	// StartedEmpty is set if this process has formed a new cluster with its peers, because none of the listed nodes had
+	// stored state.
+	StartedEmpty bool `json:"started_empty,omitempty"`
 	// Member is set if the cluster configuration lists this node. An unlisted node admits nothing.
 	Member bool `json:"member"`
 	// Membership is absent unless membership is automatic (nodes: auto).
@@ -59,7 +62,9 @@ type Status struct {
 	// DifferingReplicas lists, while RollingOut is set, the reachable members that run a program of the same name
 	// with other limits. Outside a deploy, they are another service, which needs its own Options.Program.
 	DifferingReplicas []string `json:"differing_replicas,omitempty"`
-	Reload            Reload   `json:"reload"`
+	// ChangedFile is set while only some of the running members have a changed configuration file.
+	ChangedFile *ChangedFile `json:"changed_file,omitempty"`
+	Reload      Reload       `json:"reload"`
 	// Change describes a configuration change that is not active on this node yet, or is being
 	// tried on a canary node.
 	Change     string  `json:"change,omitempty"`

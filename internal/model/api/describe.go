@@ -112,3 +112,10 @@ func dropMeaning(reason string) string {
 
 // Term is gossip.term of the node.
 func (s *Status) Term() time.Duration { return time.Duration(s.TermMillis * float64(time.Millisecond)) }
+
+// FixGossipKey is the advice for nodes that have no gossip key in common.
+const FixGossipKey = "copy the cluster's present gossip keys (gossip.key_file) to the node that lacks them, and reload it"
+
+// StartedEmptyWords explains [Status].StartedEmpty.
+const StartedEmptyWords = "the cluster started empty, because no node had stored state; unless this is its first start, " +
+	"stop the nodes and check that their data directories are mounted"

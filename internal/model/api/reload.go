@@ -26,3 +26,10 @@ type Reload struct {
 func (r *Reload) Add(faults ...fault.Fault) {
 	r.Problems, r.Faults = append(r.Problems, fault.Strings(faults)...), append(r.Faults, faults...)
 }
+
+// ChangedFile describes a configuration file that differs from the one on which the members last agreed.
+type ChangedFile struct {
+	// At lists the running members that have loaded the file, and Lacking the other ones.
+	At      []string `json:"at"`
+	Lacking []string `json:"lacking"`
+}

@@ -49,6 +49,12 @@ func effectsOf(old, fresh *Document, differences []Difference) []api.LimitEffect
 	return append(tightened, others...)
 }
 
+// Loosens reports whether fresh may admit a request that old refuses.
+func Loosens(old, fresh *Document) bool {
+	undone := effectsOf(fresh, old, Diff(fresh, old))
+	return len(undone) > 0 && slices.ContainsFunc(undone[0].Settings, tightens)
+}
+
 func tightens(e api.SettingEffect) bool { return e.Tightens }
 
 // effects collects the changed settings of one limit.

@@ -4,7 +4,7 @@
 // Package config produces a [Document] from a file. This package turns it into the ledger's Epoch,
 // and decodes epochs received from peers or loaded from disk. See epoch.go for documents, record.go
 // for epochs and their ancestry, body.go and extension.go for the encoding, diff.go for change
-// plans, sources.go for who has declared each limit, journal.go for the history that operators see,
+// plans, sources.go for who has declared each limit, agreement.go for the file that the members have, journal.go for the history that operators see,
 // effects.go for whether a change can refuse more, pin.go and pin_end.go for pinned values, and reconcile.go for
 // changes that competed.
 //
@@ -81,7 +81,7 @@ type Budget struct {
 	// Tenants configures the tenants of some classes, in the classes' order.
 	Tenants []Tenants `json:"tenants,omitempty"`
 	// TakeoverPPM is the part of each node's base that peers may take over, in parts per million;
-	// nil disables takeover. Copies of a document share the pointer.
+	// nil, which only a stored budget has, disables handovers too. Copies of a document share the pointer.
 	TakeoverPPM *int64 `json:"takeover_ppm,omitempty"`
 	// Allowances holds at most one daily allowance, followed by at most one monthly allowance.
 	Allowances []Allowance `json:"allowances,omitempty"`

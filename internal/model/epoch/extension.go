@@ -50,6 +50,8 @@ type Notes struct {
 	Files []uint64 `json:"files,omitempty"`
 	// Sources records who has declared each limit (see sources.go).
 	Sources Sources `json:"sources,omitempty"`
+	// Agreement records the operators' file (see agreement.go). It is nil until the members have agreed on one.
+	Agreement *Agreement `json:"agreement,omitempty"`
 	// Deployed summarizes the limits of a cluster's only program (see deployed.go).
 	Deployed map[string]uint64 `json:"deployed,omitempty"`
 }

@@ -44,6 +44,7 @@ func Reconcile(base, lost, winner *Document) *Document {
 	base, out := m.base, m.out
 	out.mergeOverrides(base, lost, winner)
 	out.mergeSources(base, lost, winner)
+	out.Notes.Agreement = mergedAgreement(base.Notes.Agreement, lost.Notes.Agreement, winner.Notes.Agreement)
 	out.Journal = winner.Journal.merged(lost.Journal)
 	pinned := out.WithMergedPins(pinnedWinner, pinnedLost)
 	out = pinned.Unpinned()

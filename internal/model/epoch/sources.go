@@ -38,6 +38,9 @@ type Declaration struct {
 	Classes []string `json:"classes,omitempty"`
 	// Unowned marks a pending declaration of a limit whose source was unknown. An aborted rollout leaves such a limit.
 	Unowned bool `json:"unowned,omitempty"`
+	// StoredVersion is the Version that a stored record has if the source spells out a takeover of 0%, which Version
+	// ignores (see unset_takeover.go). It is 0 in a record.
+	StoredVersion uint64 `json:"-"`
 }
 
 // isPending reports whether the source has yet to request the limit. A rollout declares a limit that the cluster
@@ -49,7 +52,8 @@ func (d Declaration) equal(o Declaration) bool {
 }
 
 func (d Declaration) sameSettings(o Declaration) bool {
-	return d.Version == o.Version && slices.Equal(d.Values, o.Values)
+	same := d.Version == o.Version || !d.isPending() && !o.isPending() && (d.Version == o.StoredVersion || d.StoredVersion == o.Version)
+	return same && slices.Equal(d.Values, o.Values)
 }
 
 // Declarations has the limits of one source, by subject. It is never modified in place.
@@ -108,7 +112,11 @@ func (s Sources) declareClass(subject, class string) bool {
 func (n *Notes) record(source Source, declared Declarations) {
 	sources := Sources{}
 	maps.Copy(sources, n.Sources)
-	sources[source] = declared
+	sources[source] = maps.Clone(declared)
+	for subject, x := range declared {
+		x.StoredVersion = 0
+		sources[source][subject] = x
+	}
 	n.Sources = sources
 	if slices.Equal(sources.Programs(), []Source{source}) {
 		n.Deployed = deployedOf(declared)
@@ -138,6 +146,15 @@ func (b *Budget) subject() string {
 
 // Declarations returns d's limits, which do not depend on its nodes. d must be in canonical order.
 func (d *Document) Declarations() Declarations {
+	out := d.WithoutZeroTakeover().declarations()
+	for subject, x := range d.declarations() {
+		x.Version, x.StoredVersion = out[subject].Version, x.Version
+		out[subject] = x
+	}
+	return out
+}
+
+func (d *Document) declarations() Declarations {
 	versions, out, bare := map[string]uint64{}, Declarations{}, d.WithNodes(nil)
 	classes, values := map[string][]string{}, map[string][]uint32{}
 	for _, b := range bare.Budgets {

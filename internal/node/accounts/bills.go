@@ -109,7 +109,7 @@ func (b *Bills) Run(ctx context.Context) error {
 func (b *Bills) Save(final bool) error {
 	b.Spending.DropSettled(time.Now())
 	cfg, err := b.deps.Config, b.Replicator.Save(final)
-	if volatile := err != nil || cfg.Cluster.DataDir == "" || cfg.Usage.HandOver; final && volatile && !b.HandedOver() {
+	if volatile := err != nil || cfg.Cluster.DataDir == "" || cfg.DataDirMayVanish(); final && volatile && !b.HandedOver() {
 		b.log()
 	}
 	if err != nil {

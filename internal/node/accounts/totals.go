@@ -102,13 +102,13 @@ func (t *totals) close() error {
 
 // lostOnStop reports whether stopping the node would lose some totals.
 func (t *totals) lostOnStop() bool {
-	return t.failure() != nil || !t.deps.hasDisk() || t.deps.Config.Usage.HandOver
+	return t.failure() != nil || !t.deps.hasDisk() || t.deps.Config.DataDirMayVanish()
 }
 
 // volatile returns the scope that selects those of the totals that would be lost when the node
-// stops: all of them with usage.hand_over, and otherwise the unsaved ones.
+// stops: all of them if its data directory may vanish, and otherwise the unsaved ones.
 func (t *totals) volatile() usage.Scope {
-	if t.deps.Config.Usage.HandOver {
+	if t.deps.Config.DataDirMayVanish() {
 		return usage.AllCounts
 	}
 	return usage.UnsavedCounts

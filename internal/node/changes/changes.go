@@ -15,9 +15,10 @@
 //	trial.go        trying a change at one canary node first
 //	reload.go       Reloader, which reloads the file on SIGHUP or when it changes
 //	loaded_file.go  how that file differs from the cluster's configuration
-//	rollout.go      Rollout, which deploys the limits of a program that embeds the node
-//	removals.go     when that program may remove a limit
-//	members.go      which programs the members run
+//	rollout.go      Rollout, which deploys the limits that the members start with
+//	deploy.go       its part for the operators' file
+//	removals.go     when a program may remove a limit
+//	members.go      which programs the members run, and files.go which files they have
 //	recorder.go     completing the cluster's notes on sources and overrides
 //	history.go      who made each change, and how to undo it
 //
@@ -69,6 +70,7 @@ type Deps struct {
 type Manager struct {
 	deps      Deps
 	recorder  recorder
+	ownFile   func() uint32 // the digest of the operators' file at this node, or 0
 	pins      pinKeeper
 	trial     trial
 	logged    loggedEpoch
@@ -78,7 +80,7 @@ type Manager struct {
 
 // New returns a manager with no change in progress.
 func New(deps Deps) *Manager {
-	return &Manager{deps: deps, recorder: recorder{source: deps.Source}, firstSeen: map[ledger.EpochID]int64{}}
+	return &Manager{deps: deps, recorder: recorder{source: deps.Source}, ownFile: func() uint32 { return 0 }, firstSeen: map[ledger.EpochID]int64{}}
 }
 
 // UnderWay reports whether err rejects a change because another one is in progress. With an
@@ -95,7 +97,7 @@ func (d *Manager) Change(r api.ChangeRequest) (api.Change, error) {
 	if err != nil {
 		return api.Change{}, err
 	}
-	ch := core.Change{Canary: r.Canary, Revert: r.Revert, DryRun: r.DryRun, Replace: r.Replace, AcceptDropped: r.File != "", Forget: map[string]uint64{}}
+	ch := core.Change{Canary: r.Canary, Revert: r.Revert, DryRun: r.DryRun, Replace: r.Replace, AcceptDropped: r.File != "", KeepServing: r.File != "", Forget: map[string]uint64{}}
 	ch.Author = d.commandAuthor(&r)
 	for _, name := range r.Forget {
 		ch.Forget[name] = 0
@@ -174,6 +176,9 @@ func (d *Manager) change(r *api.ChangeRequest, ch core.Change, span time.Duratio
 	out, err := loop.Query(d.deps.Calls, func(t loop.Turn) (api.Change, error) {
 		if t.Core.Unpinned() != present {
 			return api.Change{}, errEpochChanged
+		}
+		if r.File != "" {
+			ch.Agreement = present.Notes.Agreement.AfterApply(membersFiles(t, d.ownFile()).digests())
 		}
 		return d.Apply(t, ch, span)
 	})
@@ -274,9 +279,12 @@ func (d *Manager) checkAuto(doc *epoch.Document) error {
 // majority.
 var errFenced = fmt.Errorf("most members receive no messages from this node and may have removed it, so %w", change.ErrNotReady)
 
+const fixStops = "start the missing nodes, or run subak forget for those that are gone; or deploy it without new names of budgets and without new allowances"
+
 // changeError adds a suggested fix and an admin API error class to the error of a rejected change.
 func changeError(err error) error {
 	fix := ""
+	_, stops := errors.AsType[*change.StopsError](err)
 	switch {
 	case errors.Is(err, loop.ErrBusy):
 		return err
@@ -302,6 +310,8 @@ func changeError(err error) error {
 		fix = "see subak change for what is under way"
 	case errors.Is(err, change.ErrNotSaved):
 		fix = "free disk space for cluster.data_dir, then check with subak change whether the change was applied"
+	case stops:
+		fix = fixStops
 	default:
 		if UnderWay(err) {
 			fix = "wait for it, or replace it with --replace; subak status says whether subak forget can remove a node that is gone"

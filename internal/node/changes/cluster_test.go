@@ -121,10 +121,10 @@ func (c *cluster) start(i int, source epoch.Source, limits string) *member {
 		LoadKeysFiles: func(*config.Config) error { return nil },
 		SetSecrets:    func(config.Secrets) error { return nil },
 		CheckSeeds:    func([]string) error { return nil },
-		Swap:          func(_ loop.Turn, _ *config.Config, changeBudgets func()) error { changeBudgets(); return nil },
+		Swap:          func(_ loop.Turn, _ *config.Config, changeBudgets func() bool) error { changeBudgets(); return nil },
 	})
 	if announces {
-		m.rollout = NewRollout(RolloutDeps{Log: log, Changes: m.Manager, File: m.reloader, Tick: simtest.Tick, Term: simtest.Term})
+		m.rollout = NewRollout(RolloutDeps{Log: log, Changes: m.Manager, File: m.reloader, Tick: simtest.Tick, Term: simtest.Term, Inviting: func(int64) bool { return false }})
 	}
 	c.Configure = func(core *core.Config) { core.File = epoch.File{} }
 	m.host.Turned = m.turned

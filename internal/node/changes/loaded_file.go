@@ -12,6 +12,7 @@ import (
 type loadedFile struct {
 	source epoch.Source
 	doc    *epoch.Document
+	digest uint32 // see config.Config.Digest
 	// wasInForce means that the cluster has had these sections at some time since this process loaded them. Any
 	// difference then stems from a later change, however little of its history the cluster has kept.
 	wasInForce bool
@@ -33,7 +34,7 @@ type comparison struct {
 func newLoadedFile(source epoch.Source, cfg *config.Config) *loadedFile {
 	doc := cfg.Document()
 	doc.Canonical()
-	return &loadedFile{source: source, doc: doc}
+	return &loadedFile{source: source, doc: doc, digest: cfg.Digest()}
 }
 
 // fileHash identifies a file among those that the cluster has applied. A program's file does not make an
@@ -109,7 +110,8 @@ func (f *loadedFile) valuesThatStay(asked *epoch.Document) (c comparison) {
 }
 
 // diffToFile ignores a maximum request cost that is lower in the file than in the epoch, because the epoch must
-// also cover other nodes' rules, which may charge more per request.
+// also cover other nodes' rules, which may charge more per request. It also ignores that a stored budget has no
+// takeover, because the same file has asked for that budget.
 func diffToFile(present, file *epoch.Document) []epoch.Difference {
-	return epoch.Diff(present.WithModes(file.Sizes), file.Over(present).WithSizes(file.Sizes.Raised(present.Sizes)))
+	return epoch.Diff(present.WithModes(file.Sizes), file.WithUnsetTakeoverOf(present).Over(present).WithSizes(file.Sizes.Raised(present.Sizes)))
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Once the cluster has recorded a program, each node announces in its gossip rows what it runs. The extension field
+// Each node announces in its gossip rows what it runs. The extension field
 // ledger.TagSource has an optional [announcement], followed by one byte of flags.
 
 // notNew is a flag; see [newFor]. The lowest bit is protocol.ReadsPins, which is never read.
 const notNew = 1 << 1
 
-// announcement has the digests of a node's source and, for a program, of the limits in its code. On the wire it is
+// announcement has the digests of a node's source, and of the limits in its code or file. On the wire it is
 // two big-endian 32-bit integers, and a receiver ignores further bytes.
 type announcement struct{ source, code uint32 }
 

@@ -45,8 +45,8 @@ type ReloadDeps struct {
 	CheckSeeds func([]string) error
 	SetSeeds   func([]string)
 	// Swap calls changeBudgets, and then applies the listeners of cfg. After an error, the
-	// listeners are unchanged.
-	Swap func(t loop.Turn, cfg *config.Config, changeBudgets func()) error
+	// listeners are unchanged. It fails if they need budgets that the cluster has refused.
+	Swap func(t loop.Turn, cfg *config.Config, changeBudgets func() (refused bool)) error
 	// Done is called after each reload, successful or not.
 	Done func(loop.Turn)
 }
@@ -56,13 +56,16 @@ type ReloadDeps struct {
 // reloader records which changes were rejected, retries those that failed temporarily, and reports
 // how the file differs from the configuration in force.
 //
-// Run reads the files outside the main loop. All other methods must be called on the main loop.
+// Run reads the files, and Reload waits, outside the main loop. All other methods must be called on the main loop.
 type Reloader struct {
 	deps     ReloadDeps
 	reader   *configReader
+	requests chan chan struct{} // of Reload; Run closes each when it has passed the file to the main loop
 	file     *loadedFile
 	accepted *epoch.Document // see Accepted
-	outcome  api.Reload      // without Problems, which Status derives from the errors below
+	// heldForReload reports whether the members have agreed on a file that only a reload may apply. It may be nil.
+	heldForReload func(*loadedFile) bool
+	outcome       api.Reload // without Problems, which Status derives from the errors below
 	// Each of these errors says why one part of the file was not applied. In order, they cover the
 	// entire file, its gossip keys and admin tokens, its listeners, and its cluster-wide nodes and
 	// budgets.
@@ -83,17 +86,12 @@ type fileChange struct {
 	adds   []string // the nodes that the edit has added to a file that was current
 }
 
-// errAtStart is the reason reported if the file has differed from the configuration in force since
-// startup. This can happen because a node starts with the cluster's configuration, not with its own
-// file.
-var errAtStart = errors.New("the cluster had a different configuration when this node started")
-
 // NewReloader returns a reloader that holds the configuration from startup.
 func NewReloader(deps ReloadDeps) *Reloader {
-	r := &Reloader{deps: deps, reader: newConfigReader(deps), file: newLoadedFile(deps.Changes.deps.Source, deps.Config)}
+	r := &Reloader{deps: deps, reader: newConfigReader(deps), requests: make(chan chan struct{}), file: newLoadedFile(deps.Changes.deps.Source, deps.Config)}
 	r.accepted = r.file.doc
-	if r.watching() { // with node.watch, operators expect the file to be in force, so report any difference
-		r.sharedErr = errAtStart
+	if !r.file.source.IsProgram() {
+		deps.Changes.ownFile = func() uint32 { return r.file.digest }
 	}
 	return r
 }
@@ -134,10 +132,36 @@ func (r *Reloader) Run(ctx context.Context) error {
 		case <-r.deps.Signals:
 			files.Mark()
 			follow(r.reloadOnce(ctx))
+		case done := <-r.requests:
+			files.Mark()
+			follow(r.reloadOnce(ctx))
+			close(done)
 		case <-polls:
 			if values := r.reader.values.Changed(); files.Changed() || values {
 				follow(r.reloadOnce(ctx))
 			}
+		}
+	}
+}
+
+// Reload reloads the configuration, and returns the result. If the change must wait for another one, Reload waits a
+// little too.
+func (r *Reloader) Reload(ctx context.Context) (result api.Reload, err error) {
+	done := make(chan struct{})
+	select {
+	case r.requests <- done:
+		<-done
+	case <-ctx.Done():
+		return result, ctx.Err()
+	}
+	for start := time.Now(); ; time.Sleep(loop.PollEvery) {
+		waits := false
+		result, err = loop.Query(r.deps.Calls, func(t loop.Turn) (api.Reload, error) {
+			waits = r.pending != nil
+			return r.Status(t), nil
+		})
+		if err != nil || !waits || time.Since(start) > 2*rosterChangeTimeout {
+			return result, err
 		}
 	}
 }
@@ -220,7 +244,7 @@ func (r *Reloader) applySecrets(cfg *config.Config) error {
 }
 
 // apply applies a validated configuration in two steps: the listeners at this node, and the nodes
-// and budgets in the cluster. If one step fails, the other is still applied. Both happen in one
+// and budgets in the cluster. If one step fails, the other is still applied, unless it depends on it. Both happen in one
 // iteration of the main loop, so that no request sees the rules of one file with the budgets of
 // another.
 func (r *Reloader) apply(t loop.Turn, cfg *config.Config, restart []string) {
@@ -235,13 +259,13 @@ func (r *Reloader) apply(t loop.Turn, cfg *config.Config, restart []string) {
 	// If the file matched the cluster's configuration before this reload, then a change of the file
 	// to older content is a deliberate revert. If the file already differed, it may merely be out
 	// of date, and must not revert the cluster.
-	ch.revert = ch.edited && before.current
+	ch.revert = ch.edited && before.current || !ch.edited && r.heldForReload != nil && r.heldForReload(former)
 	if before.current {
 		ch.adds = slices.DeleteFunc(doc.NodeNames(), func(name string) bool { return slices.Contains(former.doc.NodeNames(), name) })
 	}
 	r.file.wasInForce = former.wasInForce && !ch.edited
 
-	r.frontendsErr = r.deps.Swap(t, cfg, func() {
+	r.frontendsErr = r.deps.Swap(t, cfg, func() bool {
 		switch {
 		case !r.file.wasInForce, before.current && len(before.differs) == 0:
 			r.applyFile(t, ch)
@@ -251,8 +275,9 @@ func (r *Reloader) apply(t loop.Turn, cfg *config.Config, restart []string) {
 			r.sharedErr, r.pending = change.ErrOlder, nil
 		}
 		if r.sharedErr != nil {
-			r.deps.Log.Error("reload: nodes and budgets stay as they are", "err", sentences(r.sharedProblem()))
+			r.deps.Log.Error("reload: nodes and budgets stay as they are", "err", sentences(r.problemOf(r.sharedErr)))
 		}
+		return r.sharedErr != nil && r.pending == nil && !t.Provisional
 	})
 	if r.frontendsErr != nil {
 		r.deps.Log.Error("reload: listeners stay as they are", "err", r.frontendsErr)
@@ -297,12 +322,37 @@ func (r *Reloader) submit(t loop.Turn, ch fileChange) (api.Change, error) {
 	if t.Provisional {
 		return api.Change{}, change.ErrNotReady
 	}
-	present, changes := t.Core.Unpinned(), r.deps.Changes
-	doc, err := ch.file.reloaded(changes.recorder.recorded(present, ch.former.doc))
+	c, err := r.changeFor(t, ch)
 	if err != nil {
 		return api.Change{}, err
 	}
+	if !ch.file.source.IsProgram() {
+		c.Agreement = r.agreementAfter(t, ch)
+	}
+	c.Author = r.deps.Changes.authorOf("reload of the "+string(ch.file.source), rollbackOf(ch.file.source))
+	return r.deps.Changes.Apply(t, c, 0)
+}
+
+// agreementAfter returns the record of the operators' file after a reload.
+func (r *Reloader) agreementAfter(t loop.Turn, ch fileChange) *epoch.Agreement {
+	record, file := t.Core.Unpinned().Notes.Agreement, ch.file.digest
+	if record != nil && record.File == file && !record.Unapplied && !ch.edited {
+		return record // a reload for a certificate, for example, does not overtake a deploy
+	}
+	return record.AfterReload(membersFiles(t, file).digests(), r.deps.Config.Node.Name, file)
+}
+
+// changeFor returns the change that a file asks for.
+func (r *Reloader) changeFor(t loop.Turn, ch fileChange) (core.Change, error) {
+	present := t.Core.Unpinned()
+	doc, err := ch.file.reloaded(r.deps.Changes.recorder.recorded(present, ch.former.doc))
+	if err != nil {
+		return core.Change{}, err
+	}
 	doc = doc.WithSizes(doc.Sizes.Reloaded(ch.former.doc.Sizes, present.Sizes))
+	if !ch.edited {
+		doc = doc.WithUnsetTakeoverOf(present)
+	}
 	// An outdated file has the limit in force if `subak limit` has taken back a deploy that is still under way.
 	// The override must outlast the rest of that deploy.
 	if !ch.edited && r.file.wasInForce {
@@ -310,11 +360,11 @@ func (r *Reloader) submit(t loop.Turn, ch fileChange) (api.Change, error) {
 	}
 	// A file that is in force is not outdated. It can still remove a limit that only the former file shows to be its own.
 	revert := ch.revert || ch.edited && len(ch.file.compare(present).differs) == 0
-	by := "reload of the " + string(ch.file.source)
-	return changes.Apply(t, core.Change{
-		Document: doc, File: fileHash(ch.file.source, ch.file.doc), Adds: ch.adds, Revert: revert,
-		Author: changes.authorOf(by, rollbackOf(ch.file.source)),
-	}, 0)
+	source, file := ch.file.source, ch.file.doc
+	return core.Change{
+		Document: doc, File: fileHash(source, file), StoredFile: fileHash(source, file.WithoutZeroTakeover()),
+		Adds: ch.adds, Revert: revert, KeepServing: !source.IsProgram(),
+	}, nil
 }
 
 // FollowUp clears the error of a rejected change once the cluster's configuration matches the file,
@@ -360,7 +410,7 @@ func (r *Reloader) WarnIfDiffers(t loop.Turn) {
 	if len(words) == 0 {
 		return
 	}
-	r.deps.Log.Warn("the file differs from the epoch in force and is not applied; update the file and reload, or apply it: `subak apply -f FILE` (an older one needs --revert)",
+	r.deps.Log.Warn("the file differs from the cluster's configuration; if it has changed, it is applied once all running nodes have it",
 		"epoch", t.Core.Epoch().ID.String(), "differs", strings.Join(words, "; "))
 }
 

@@ -13,6 +13,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
+const notInForce = "the file's nodes and budgets are not in force: "
+
 // Status reports the results of the reloads.
 func (r *Reloader) Status(t loop.Turn) api.Reload {
 	s := r.outcome
@@ -33,7 +35,7 @@ func (r *Reloader) Status(t loop.Turn) api.Reload {
 		s.Faults = append(s.Faults, fault.Join("; ", faultsOfFile(r.frontendsErr)).WithPrefix(consequence))
 	}
 	if r.sharedErr != nil && len(r.compare(t).differs) > 0 {
-		f := r.sharedProblem().WithPrefix("the file's nodes and budgets are not in force: ")
+		f := r.problemOf(r.sharedErr).WithPrefix(notInForce)
 		s.Problems, s.Faults = append(s.Problems, sentences(f)), append(s.Faults, f)
 	}
 	return s
@@ -55,9 +57,8 @@ func faultsOfFile(err error) (faults []fault.Fault) {
 	return faults
 }
 
-// sharedProblem explains why the file's nodes and budgets were rejected, and suggests a command.
-func (r *Reloader) sharedProblem() fault.Fault {
-	err := r.sharedErr
+// problemOf explains why the file's nodes and budgets were rejected, and suggests a command.
+func (r *Reloader) problemOf(err error) fault.Fault {
 	f := fault.Fault{What: err.Error(), Fix: "Update the file, or put it in force at a node that is ready", Command: "subak apply -f FILE --revert"}
 	if len(r.deps.Files) == 1 {
 		f.Command = "subak apply -f " + r.deps.Files[0] + " --revert"
@@ -66,11 +67,16 @@ func (r *Reloader) sharedProblem() fault.Fault {
 		f.Command += " --replace"
 	}
 	misfit, pinned := errors.AsType[*epoch.PinError](err)
+	_, stops := errors.AsType[*change.StopsError](err)
 	switch {
+	case stops:
+		return fault.New("%v. Deploy the file again after this: %s", err, fixStops)
 	case pinned:
 		f.What, f.Fix, f.Command = misfit.Error(), "Update the file, or reload it again after this", misfit.Pin.UnpinCommand()
 	case errors.Is(err, change.ErrOlder):
 		f.What, f.Fix = "they are older than the cluster's configuration", "Update the file, or go back to it"
+	case errors.Is(err, errStaleImage):
+		f.Fix = "Update the file; or, to go back to it, reload one node or run this"
 	case errors.Is(err, change.ErrForeign):
 		return fault.New("%v. Correct cluster.name in the file", err)
 	case r.pending != nil:
@@ -79,7 +85,7 @@ func (r *Reloader) sharedProblem() fault.Fault {
 	return f
 }
 
-// sentences writes a result of sharedProblem, whose fix is a sentence of its own.
+// sentences writes a result of problemOf, whose fix is a sentence of its own.
 func sentences(f fault.Fault) string {
 	if f.Command == "" {
 		return f.What

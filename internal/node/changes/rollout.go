@@ -24,10 +24,12 @@ type RolloutDeps struct {
 	Changes    *Manager
 	File       *Reloader
 	Tick, Term time.Duration
+	// Inviting reports whether other nodes may still be joining a lineage that this node has just founded for them.
+	Inviting func(now int64) bool
 }
 
 // Rollout makes the changes that follow from starting a node. Every node completes the cluster's notes (see
-// recorder.go). A program that embeds the node also deploys its limits. What its code adds is applied by the first
+// recorder.go), and deploys its limits: the operators' file as deploy.go describes, or those of a program. What a program adds is applied by the first
 // replica that has it. What it changes or removes is applied once all of its replicas have the same code. So no
 // replica needs to know which of two builds is newer, and a rollback is just another rollout. Removals may wait
 // longer (see removals.go).
@@ -39,6 +41,7 @@ type Rollout struct {
 	// serving means that the replica has started, and its additions have been in force. From then on, it stays ready.
 	serving  bool
 	removals removalTimer
+	deploy   fileDeploy
 	warned   bool // of replicas that keep different limits
 
 	core         *core.Core // to which the fields below belong
@@ -51,7 +54,6 @@ type Rollout struct {
 type rolloutPlan struct {
 	present, code *epoch.Document
 	own           announcement
-	announces     bool
 	next          *epoch.Document // present, with this node's notes and the code's additions
 	expected      *epoch.Document // next, with the pins; nil unless missing
 	missing       bool            // present lacks some of the additions
@@ -61,7 +63,11 @@ type rolloutPlan struct {
 }
 
 // NewRollout returns the Rollout of a node that has no core yet.
-func NewRollout(deps RolloutDeps) *Rollout { return &Rollout{deps: deps} }
+func NewRollout(deps RolloutDeps) *Rollout {
+	r := &Rollout{deps: deps}
+	deps.File.heldForReload = r.heldForReload
+	return r
+}
 
 func (r *Rollout) planFor(t loop.Turn) *rolloutPlan {
 	present, code, notes := t.Core.Unpinned(), r.deps.File.Accepted(t), &r.deps.Changes.recorder
@@ -71,8 +77,7 @@ func (r *Rollout) planFor(t loop.Turn) *rolloutPlan {
 	notes.observe(present, r.deps.File.Document())
 	source := notes.source
 	r.plan = rolloutPlan{
-		present: present, code: code, own: announcement{source: source.Digest()},
-		announces: len(present.Notes.Sources.Programs()) > 0, finished: true,
+		present: present, code: code, own: announcement{source: source.Digest()}, finished: true,
 	}
 	if source.IsProgram() {
 		p, inCode := &r.plan, code.Declarations()
@@ -143,8 +148,7 @@ func (r *Rollout) Turn(t loop.Turn) {
 	if t.Now < r.due {
 		return
 	}
-	nothingToSubmit := p.finished && !p.early && !notes.isDue(t)
-	if nothingToSubmit || !r.knowsCluster(t) {
+	if !r.knowsCluster(t) {
 		return
 	}
 	r.due = t.Now + int64(r.deps.Tick)
@@ -153,8 +157,10 @@ func (r *Rollout) Turn(t loop.Turn) {
 		r.report(r.submit(t, p.next))
 	case notes.isDue(t):
 		r.report(r.submit(t, notes.recorded(p.present, p.code)))
-	case !p.finished && p.announces && replicasAgree(t, p.own):
+	case !p.finished && replicasAgree(t, p.own):
 		r.report(r.finish(t, p, r.removals.mayRemove(t.Now, peers)))
+	case r.deploysFile(t):
+		r.deployFile(t)
 	}
 }
 
@@ -193,7 +199,9 @@ func (r *Rollout) Announce(c *core.Core) {
 		if r.plan.present != c.Unpinned() { // the row's epoch may come from a reload that has replaced the code
 			own.code = 0
 		}
-		if r.plan.announces && r.core == c {
+		if source := r.deps.Changes.recorder.source; !source.IsProgram() {
+			dst = announcement{source.Digest(), r.deps.File.file.digest}.append(dst)
+		} else if r.core == c {
 			dst = own.append(dst)
 		}
 		if r.removals.isNew(now) {

@@ -101,12 +101,13 @@ func TestANodeThatDoesNotKnowTheConfigurationExpectsAndChangesNothing(t *testing
 	}
 }
 
-func TestOnlyAProgramsNodeRollsOutItsLimits(t *testing.T) {
+func TestOneNodeWithTheOperatorsFileAddsNoLimit(t *testing.T) {
 	c := started(t, "api=100", epoch.Operators)
 	m := c.start(0, epoch.Operators, "api=100 new=2")
 	c.settle()
-	if got := m.host.Core.Epoch().ID.Version; got != 1 || m.rollout.UnderWay(m.turn()) {
-		t.Errorf("epoch %d, want the first", got)
+	c.wantLimits("limits", "api=100")
+	if m.rollout.UnderWay(m.turn()) {
+		t.Error("a rollout is under way")
 	}
 	c.start(1, shop, "api=100")
 	c.settle()

@@ -107,12 +107,6 @@ func (l *Manager) majorityMet() bool {
 	return 2*met > len(l.deps.File().Nodes)
 }
 
-// bootstrapAdvice returns the readiness message of a node that is waiting for its bootstrap file.
-func bootstrapAdvice(file string) string {
-	return "no epoch yet: neither this node nor its peers have one stored; if the cluster is new, start most of its nodes and write true to " +
-		file + " on each (in Kubernetes: kubectl annotate pods NAME... subak.io/bootstrap=true)"
-}
-
 // readFounder checks whether the operator has named this node as the founder of a new cluster.
 func (l *Manager) readFounder() error {
 	if l.joiner == nil {

@@ -231,12 +231,9 @@ func (j *joiner) reason() string {
 	const none = "no epoch yet: this node has none stored, and "
 	switch j.stage {
 	case noPeers:
-		return none + "it has not reached a peer to ask; check gossip.seeds and that a peer runs (only the first start of a whole cluster takes --bootstrap)"
+		return none + "it has not reached a peer to ask; check gossip.seeds, and start the other nodes"
 	case noLineage:
-		if j.bootstrapFile != "" {
-			return bootstrapAdvice(j.bootstrapFile)
-		}
-		return none + "neither has any peer that it has reached; if the whole cluster lost its persisted state, start all nodes with --bootstrap once"
+		return none + "neither has any peer that it has reached, although a cluster has existed; if all nodes have lost their state, restart them together, with empty data directories"
 	case severalLineages:
 		return none + "peers of several lineages answer, so two clusters share this name and key: " + j.describeLineages() + "; separate them, or stop the wrong one"
 	}

@@ -126,7 +126,7 @@ func TestAJoinerSaysWhatItWaitsForAndTheFix(t *testing.T) {
 	}{
 		{"nobody", nil, "gossip.seeds"},
 		{"only refused and dead ones", []gossip.Member{{Name: "a", Fingerprint: 1, Refused: "fingerprint"}, {Name: "b", Fingerprint: 1, State: gossip.Dead}}, "gossip.seeds"},
-		{"none that knows", []gossip.Member{peerOf("a", 0), peerOf("b", 0)}, "start all nodes with --bootstrap once"},
+		{"none that knows", []gossip.Member{peerOf("a", 0), peerOf("b", 0)}, "restart them together"},
 		{"one that knows", []gossip.Member{peerOf("a", 0), peerOf("b", 7)}, "being asked"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -51,7 +51,7 @@ func (l *Manager) runAgent(now int64) (next int64) {
 	}
 	l.due = max(l.due+interval, now+interval-slack)
 	g := l.gossip
-	env := lineage.Environment{WallMillis: loop.WallMillis(), Addr: g.Addr(), Founder: l.founder, SawPacket: g.Overheard(), Leaving: l.deps.Leaving()}
+	env := lineage.Environment{WallMillis: loop.WallMillis(), Addr: g.Addr(), Founder: l.founder, HadState: l.hadState, SawPacket: g.Overheard(), Leaving: l.deps.Leaving()}
 	env.Firewalled = l.deps.Network().MayHideCluster()
 	for _, m := range g.Members() {
 		// Gossip refuses the peers of other lineages, but the agent must know of them.
@@ -70,6 +70,9 @@ func (l *Manager) runAgent(now int64) (next int64) {
 	l.logEvents(now)
 	return l.due + slack
 }
+
+// Inviting is [lineage.Agent.Inviting].
+func (l *Manager) Inviting(now int64) bool { return l.agent.Inviting(now) }
 
 // Foreign returns the peers that belong to another lineage, or have left one and not joined this
 // node's lineage yet. It is safe for concurrent use.

@@ -30,6 +30,9 @@ func (l *Manager) logEvents(now int64) {
 			l.witness.reportEmptied()
 		}
 	}
+	if e.StartedEmpty && !l.logged.StartedEmpty {
+		log.Warn(api.StartedEmptyWords)
+	}
 	if e.RecordsLost > 0 && l.logged.RecordsLost == 0 {
 		log.Error("the record at the witness is damaged, and is rebuilt from the state of the running nodes")
 	}
@@ -122,6 +125,8 @@ func (l *Manager) waitReason(now int64) string {
 		return "no epoch yet: this node has left its cluster for another of the same name, and asks its new peers"
 	case j.stage > noLineage:
 		return j.reason()
+	case s.FirstStart && j.stage == noLineage:
+		return "no epoch yet: neither this node nor its peers have one stored; " + l.firstStartReason(s)
 	case s.Pledged:
 		return "no epoch yet: no majority runs; " + l.regroupReason(now)
 	case l.deps.Config.Membership.WithoutMajority.Recovers() && !l.founder:
@@ -143,6 +148,22 @@ func (l *Manager) waitReason(now int64) string {
 	return none + "start one node with --bootstrap --founder NAME, where NAME is its own; or set membership.without_majority: " + string(config.Regroup)
 }
 
+// firstStartReason explains what nodes without state wait for before they form a cluster.
+func (l *Manager) firstStartReason(s lineage.Status) string {
+	const begin = "they form a new cluster "
+	withoutAll := "start the others with --bootstrap once"
+	if file := l.joiner.bootstrapFile; file != "" {
+		withoutAll = "write true to " + file + " on the others (in Kubernetes: kubectl annotate pods NAME... subak.io/bootstrap=true)"
+	}
+	switch names := status.Names(s.Obstacle.Names); {
+	case s.Obstacle.Kind == lineage.Absent:
+		return begin + "once all listed nodes run; start " + names + ". If the cluster is new and cannot wait for that, " + withoutAll
+	case s.Obstacle.Kind == lineage.NotEmpty:
+		return begin + "once all have the same nodes and limits, and none has known an earlier cluster; that is not so at " + names + ", so compare its file with that of " + s.Leader + ", and restart it"
+	}
+	return begin + "in a few seconds, unless a running one is found"
+}
+
 // duplicateHint returns a suffix for the readiness message if the peers already have a member with
 // this node's name at another address. Otherwise it returns "".
 func (l *Manager) duplicateHint() string {
@@ -157,7 +178,7 @@ func (l *Manager) duplicateHint() string {
 
 // Status returns the messages about joining that the node's status shows.
 func (l *Manager) Status(now int64) status.Lineage {
-	w := status.Lineage{Regroup: l.regroupReason(now), Duplicate: l.duplicateHint(), Regrouping: l.agent.Status(now).Regrouping}
+	w := status.Lineage{Regroup: l.regroupReason(now), Duplicate: l.duplicateHint(), Regrouping: l.agent.Status(now).Regrouping, StartedEmpty: l.logged.StartedEmpty}
 	if l.joiner != nil {
 		w.Stopped = l.provisionalReason(now)
 	}
