@@ -11,9 +11,7 @@
 
 x-node: &node
   image: ${SUBAK_IMAGE:-subak-cluster}
-  # The flag is for the first start. With its volume a node ignores it afterwards;
-  # see docs/operate/run.md for its effect without a volume.
-  command: ["run", "--bootstrap"]
+  command: ["run"]
   depends_on: [origin]
   # Enough for the node.drain of a model gateway. A node exits as soon as its last request ends.
   stop_grace_period: 16m

@@ -166,7 +166,7 @@ func TestTheFirstScreenSaysWhoIsRefusedWhereWhyAndWhatToDo(t *testing.T) {
 	c.expect("calm", `Nothing is refused\.`, `the 5 nodes together admitted 14/s and refused 0/s`)
 
 	c.reload(strings.Replace(file, "limit: 40/s", "limit: 40/sek", 1), n4)
-	c.expect("reload", `A reload failed at n4\.`, `last good configuration`, `40/sek`, `subak config check`)
+	c.expect("reload", `The file is not in force at n4\.`, `last good configuration`, `40/sek`, `subak config check`)
 	c.reload(file, n4)
 
 	n3.Kill()

@@ -72,6 +72,8 @@ func (n *Node) Launch(o Options) {
 	if o.Disk {
 		f.check(os.MkdirAll(n.DataDir, 0o700))
 		l.Args = append(l.Args, "--cluster-data-dir", n.DataDir)
+	} else {
+		l.Args = append(l.Args, "--cluster-data-dir=")
 	}
 	l.Args = append(l.Args, o.Flags...)
 	f.check(n.Node.Launch(l))

@@ -20,6 +20,7 @@ import (
 	"github.com/subak-io/subak/internal/base/memnet"
 	"github.com/subak-io/subak/internal/cluster/witness"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/node"
 )
 
@@ -33,10 +34,11 @@ type cluster struct {
 	net     *memnet.Network
 	log     lockedText
 	reloads map[string]chan os.Signal // by node
+	opened  map[string]api.Epoch      // with which each node has started
 }
 
 func startCluster(t *testing.T, c *Case, dir string) *cluster {
-	cl := &cluster{Case: c, t: t, dir: dir, net: memnet.New(1), reloads: map[string]chan os.Signal{}}
+	cl := &cluster{Case: c, t: t, dir: dir, net: memnet.New(1), reloads: map[string]chan os.Signal{}, opened: map[string]api.Epoch{}}
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(cl.log.String())
@@ -93,11 +95,11 @@ func (cl *cluster) start(n Node, backends http.RoundTripper, pod *witness.Client
 	load := func() (*config.Config, error) { return config.Load(files, []string{}, nil) }
 	cfg, err := load()
 	must(cl.t, err)
-	endpoint, started, done := cl.net.Attach(n.Gossip), make(chan struct{}), make(chan struct{})
+	endpoint, started, done := cl.net.Attach(n.Gossip), make(chan *node.Node, 1), make(chan struct{})
 	cl.reloads[n.Name] = make(chan os.Signal)
 	options := node.Options{
 		Log: slog.New(slog.NewTextHandler(&cl.log, nil)).With("at", n.Name), Program: n.Program,
-		Load: load, Reload: cl.reloads[n.Name], Started: func(*node.Node) { close(started) },
+		Load: load, Reload: cl.reloads[n.Name], Started: func(n *node.Node) { started <- n },
 		Host: node.Host{
 			Clock: clock.NewVirtual(max(cl.Uptime, time.Minute)), BootID: cl.Boot,
 			Gossip: endpoint, Listen: endpoint.Listen, Backends: backends, Witness: pod,
@@ -114,7 +116,8 @@ func (cl *cluster) start(n Node, backends http.RoundTripper, pod *witness.Client
 		endpoint.Kill()
 	})
 	select {
-	case <-started:
+	case running := <-started:
+		cl.opened[n.Name] = running.Status().Epoch
 	case <-done:
 		cl.t.FailNow()
 	}
@@ -142,6 +145,21 @@ func (cl *cluster) writeFlags(n Node) string {
 	path := filepath.Join(cl.dir, n.Name+".flags.yaml")
 	must(cl.t, os.WriteFile(path, []byte(text), 0o600))
 	return path
+}
+
+// checkEpoch checks and removes the epoch that a step names. A node must start with that one, but the members' first
+// agreement on their file may follow it.
+func (cl *cluster) checkEpoch(s Step) {
+	status, _ := s.Want.(map[string]any)
+	want, _ := status["epoch"].(map[string]any)
+	if want["hash"] == nil {
+		return
+	}
+	if got := cl.opened[s.Node]; want["hash"] != got.Hash || want["version"] != float64(got.Version) {
+		cl.t.Errorf("%s starts with the epoch %+v, want %v", s.Node, got, want)
+	}
+	delete(want, "hash")
+	delete(want, "version")
 }
 
 func (cl *cluster) reload(name, file string) {

@@ -84,6 +84,7 @@ func replay(t *testing.T, c *Case, dir string) {
 		case s.Reload != "":
 			cluster.reload(s.Node, s.Reload)
 		default:
+			cluster.checkEpoch(s)
 			send(s)
 		}
 	}

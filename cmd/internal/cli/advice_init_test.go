@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"strings"
@@ -31,18 +32,19 @@ func TestTheFixForATeamWithSpacesLeavesOneTeam(t *testing.T) {
 	})
 }
 
-func TestBothFixesForAnOldDataDirectoryPutTheNewLimitInForce(t *testing.T) {
-	for _, advice := range []string{"stop them and move it away", "or else run subak (apply -f subak.yaml)"} {
-		t.Run(advice, func(t *testing.T) {
+func TestAnOldDataDirectoryKeepsItsCountsUnlessItIsMovedAway(t *testing.T) {
+	for moved, left := range map[bool]int{true: 5, false: 2} {
+		t.Run(fmt.Sprint("moved: ", moved), func(t *testing.T) {
 			t.Chdir(t.TempDir())
 			_, old := initialized(t, "--job=per-key", "--each=3/month")
 			withWholeFile(t, "", old, func(s site) {
 				s.judge(visit{send: 10, request: "GET /|X-Api-Key: a", passes: 3})
 				said, file := initialized(s.t, "--job=per-key", "--each=5/month", "--force")
-				command := strings.Fields(edited(s.t, "<<|${1}>>", advice, said))
+				edited(s.t, "<<|>>", "stop them and move it away", said)
+				time.Sleep(time.Minute)
 				s.endpoint.Kill()
 				time.Sleep(time.Minute)
-				if len(command) == 0 {
+				if moved {
 					s.must(os.Rename("data", "old"))
 					if again, _ := initialized(s.t, "--job=per-key", "--each=5/month", "--force"); again != "" {
 						s.t.Errorf("after the fix: %s", again)
@@ -50,15 +52,8 @@ func TestBothFixesForAnOldDataDirectoryPutTheNewLimitInForce(t *testing.T) {
 				}
 				s.virtualNode = startVirtualNode(s.t, s.network, time.Now().Add(-2*time.Hour), file)
 				s.await(func() string { return s.pipe("", "health") }, `^exit 0`)
-				if len(command) > 0 {
-					time.Sleep(noticeTime)
-					s.judge(visit{send: 10, request: "GET /|X-Api-Key: b", passes: 3})
-					if out := s.pipe("", command...); !strings.HasPrefix(out, "exit 0") {
-						s.t.Fatal(out)
-					}
-				}
 				time.Sleep(noticeTime)
-				s.judge(visit{send: 10, request: "GET /|X-Api-Key: c", passes: 5})
+				s.judge(visit{send: 10, request: "GET /|X-Api-Key: a", passes: left}, visit{send: 10, request: "GET /|X-Api-Key: c", passes: 5})
 			})
 		})
 	}

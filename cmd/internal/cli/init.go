@@ -282,7 +282,7 @@ func (n *initRun) warnings(start *scaffold.Setup) (warnings, ofFile []string) {
 		warnings = append(warnings, fmt.Sprintf("--teams is read as %d teams, because a name has no spaces; if it is one, write %s in place of each of their names in %s", len(start.Teams), strings.Join(start.Teams, "-"), scaffold.TeamFile))
 	}
 	if cfg.Cluster.DataDir != "" && exists(cfg.Cluster.DataDir) {
-		warnings = append(warnings, fmt.Sprintf("%s exists, and nodes prefer the limits that they have saved there; for a new cluster, stop them and move it away, or else run subak apply -f %s", scaffold.DataDir, scaffold.SharedFile))
+		warnings = append(warnings, fmt.Sprintf("%s exists, so the nodes continue the cluster and the counts that they have saved there; for a new cluster, stop them and move it away", scaffold.DataDir))
 	}
 	return warnings, cfg.Warnings()
 }

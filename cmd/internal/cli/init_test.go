@@ -34,7 +34,7 @@ func TestInitAsksWhatTheFlagsLeaveOpenAndAgainAfterAMistake(t *testing.T) {
 	if got.code != exitOK || strings.Count(got.err, "The limit of all nodes") != 2 || strings.Contains(got.err, "How many") || strings.Contains(got.err, "The header") {
 		t.Fatalf("got %+v", got)
 	}
-	for _, want := range []string{"limit: 600/min, takeover: 0%}", "per: {client: true}, limit: 10/s, burst: 100}", `"http://localhost:3000"`, "key_file: gossip.keys"} {
+	for _, want := range []string{"limit: 600/min}", "per: {client: true}, limit: 10/s, burst: 100}", `"http://localhost:3000"`, "key_file: gossip.keys"} {
 		if text := contentOf(t, "subak.yaml"); !strings.Contains(text, want) {
 			t.Errorf("no %s in\n%s", want, text)
 		}

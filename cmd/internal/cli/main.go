@@ -208,7 +208,7 @@ Subak can also
 	addGroup(root, "Inspect", p.statusCommand(), p.healthCommand(), p.doctorCommand(), p.membersCommand(), p.topCommand(), usageCommand(p), p.explainCommand())
 	addGroup(root, "Change", p.limitCommand(), p.applyCommand(), p.changeCommand(), p.forgetCommand(), p.keyCommand(), p.correctCommand(), snapshotCommand(p), p.lossCommand(), p.freezeCommand(), p.unfreezeCommand())
 	addGroup(root, "Simulate", p.simCommand(), p.auditCommand(), p.traceCommand())
-	root.AddCommand(p.openAPICommand(), p.versionCommand(), p.manCommand(), p.chartHookCommand(), p.originCommand())
+	root.AddCommand(p.openAPICommand(), p.versionCommand(), p.manCommand(), p.chartHookCommand(), p.systemdReloadCommand(), p.originCommand())
 	shortenHelp(root)
 	acceptFileSpellings(root)
 	nameValues(root)

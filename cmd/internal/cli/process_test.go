@@ -23,6 +23,7 @@ import (
 type process struct {
 	t                *testing.T
 	dir, file, admin string
+	env, flags       []string
 	cmd              *exec.Cmd
 }
 
@@ -33,21 +34,33 @@ const withListener = loneNode + `listeners: [{name: edge, listen: "127.0.0.1:0",
 // the test ends.
 func launch(t *testing.T, text string, flags ...string) *process {
 	t.Helper()
-	p := &process{t: t, dir: t.TempDir()}
+	p := &process{t: t, flags: flags}
+	p.launch(text)
+	return p
+}
+
+func (p *process) launch(text string) {
+	p.t.Helper()
+	p.dir = p.t.TempDir()
 	p.file = filepath.Join(p.dir, "subak.yaml")
 	p.must(os.Symlink("..data/subak.yaml", p.file))
 	p.deploy(text)
+	p.start()
+}
+
+func (p *process) start() {
+	p.t.Helper()
 	log, err := os.Create(filepath.Join(p.dir, "log"))
 	p.must(err)
 	defer log.Close()
 	args := []string{"-c", `ulimit -n 64 && exec "$@"`, "sh", os.Args[0], "run", "-c", p.file, "--node", "ams", "--admin-listen", "127.0.0.1:0"}
-	p.cmd = exec.Command("sh", append(args, flags...)...)
-	p.cmd.Env, p.cmd.Stderr = append(rig.CleanEnv(), envMain+"=1"), log
-	p.must(p.cmd.Start())
-	t.Cleanup(func() { _ = p.cmd.Process.Kill(); _ = p.cmd.Wait() })
+	cmd := exec.Command("sh", append(args, p.flags...)...)
+	cmd.Env, cmd.Stderr = append(append(rig.CleanEnv(), p.env...), envMain+"=1"), log
+	p.must(cmd.Start())
+	p.cmd = cmd
+	p.t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 	p.admin = p.await(p.log, `admin=(\S+) `)[1]
 	p.await(p.status, `ready +yes`)
-	return p
 }
 
 func (p *process) must(err error) {

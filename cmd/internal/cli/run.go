@@ -24,7 +24,8 @@ immediately.
 SIGHUP reloads the configuration and the TLS files; --watch does so whenever a file
 changes. Changes to "listeners" and "envoy" apply to this node. Changes to "nodes" and
 "budgets" apply to the entire cluster, as with "subak apply". A file with errors
-changes nothing, and "subak status" reports the errors.
+changes nothing, and "subak status" reports the errors. A restart applies a changed
+file too, once all running nodes have it.
 
 Most configuration fields outside a list are also a flag and an environment
 variable: gossip.listen is --gossip-listen and SUBAK_GOSSIP_LISTEN. Flags override the
@@ -35,9 +36,8 @@ These fields have no flag and, unless stated, no variable:
     "membership.max_nodes", "membership.joins_per_second" and "membership.remove_after"
   - the file's "format", and the sections "prices" and "limit_api"
   - the secret "gossip.keys", which ps would show; its variable is SUBAK_GOSSIP_KEYS`,
-		Example: `  subak run --config subak.yaml --node ams
-  subak run --config subak.yaml --node ams --bootstrap     first start of the whole cluster`,
-		Args: p.needsFiles,
+		Example: `  subak run --config subak.yaml --node ams`,
+		Args:    p.needsFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			names := p.files(args)
 			load := func() (*config.Config, error) { return config.Load(names, p.env, cmd.Flags()) }

@@ -48,6 +48,7 @@ func startNode(ctx context.Context, p *program, cfg *config.Config, opts node.Op
 		setTimerSlack()
 		go tuneGC(tuning, p.getenv("GOGC"), n)
 		go dropStartupPages(tuning)
+		p.serveReloads(tuning, log, n.Reload)
 		go p.systemd().started(tuning, n.Ready, cfg.Gossip.Term)
 	}
 	return p.systemd().ended(node.Run(ctx, cfg, opts))

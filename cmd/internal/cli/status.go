@@ -141,6 +141,9 @@ func (p *page) nodeLines(s *api.Status, o *api.Overview) {
 		p.labelled("BASELINE", s.Baseline+": this node is for comparisons; the budget is not protected")
 	}
 	p.labelled("ready", readyWords(s, o)...)
+	if s.StartedEmpty {
+		p.labelled("state", api.StartedEmptyWords)
+	}
 	p.labelled("UNPRICED", s.Unpriced...)
 	p.labelled("TAKEOVER", takeoverWords(s)...)
 }
@@ -246,16 +249,21 @@ func differenceWords(s *api.Status) (words []string) {
 	if len(s.DifferingReplicas) > 0 {
 		words = append(words, "this program has other limits at "+list(s.DifferingReplicas)+"; unless a deploy is under way, that is another service: give each its own Options.Program")
 	}
+	if f := s.ChangedFile; f != nil {
+		words = append(words, fmt.Sprintf("a changed file is loaded at %s, and not yet at %s; if it is an outdated one, replace it", list(f.At), list(f.Lacking)))
+	}
 	if len(s.FileDiffers) == 0 {
 		return words
 	}
 	words = append(words, "as it was last loaded, this node's file differs from the cluster's configuration: "+strings.Join(api.Abbreviate(s.FileDiffers, 5), "; "))
 	switch {
 	case len(s.Reload.Problems) > 0: // reload errors come with their own suggested fix
+	case s.ChangedFile != nil && slices.Contains(s.ChangedFile.At, s.Node):
+		words = append(words, "this file is applied once all running nodes have it")
 	case s.RollingOut:
 		words = append(words, "this program's rollout applies its limits once all of its replicas have the same ones, and no member is down")
 	default:
-		words = append(words, "the cluster's configuration applies, also after a restart; subak change shows who changed it, and how to undo that; only if the cluster's values are right, update this node's file")
+		words = append(words, "the cluster's configuration applies until the file changes; subak change shows who changed it, and how to undo that; only if the cluster's values are right, update this node's file")
 	}
 	return words
 }

@@ -46,6 +46,13 @@ func (s systemd) started(ctx context.Context, ready func() (bool, string), term 
 	s.notify("READY=1")
 }
 
+// reloaded shows in systemctl status why a reload has failed, or clears that.
+func (s systemd) reloaded(problems []string) {
+	if s.socket != "" {
+		s.notify("STATUS=" + strings.ReplaceAll(strings.Join(problems, "; "), "\n", " "))
+	}
+}
+
 // stopping notifies systemd that the node is shutting down, and extends the stop timeout to atMost.
 // Otherwise systemd would kill a node that drains requests for longer than TimeoutStopSec.
 func (s systemd) stopping(atMost time.Duration) {

@@ -120,7 +120,10 @@ prints '^500000$' cat "/proc/$pid/timerslack_ns"
 step "reload"
 sed -i 's|10/s|fast|' $config
 fails systemctl reload subak
-sed -i 's|fast|18/s|' $config
+sed -i 's|fast|18/s|; s|name: edge|name: other|' $config # valid, but the cluster refuses it
+fails systemctl reload subak
+prints 'cluster.name' property StatusText
+sed -i 's|name: other|name: edge|' $config
 systemctl reload subak
 eventually prints '"limit": 18,' subak status --json --admin 127.0.0.1:7949
 [[ $(property MainPID) == "$pid" ]]
