@@ -40,8 +40,8 @@ func (n *Node) facts(t loop.Turn) status.Facts {
 	}
 	unready := cmp.Or(n.frontends.Unready(), n.durable.Unready(), n.checkpointer.Waiting(), n.rollout.Unready(t), n.keys.Unready(), n.opts.Replica.unready(n.keys))
 	return status.Facts{
-		Turn: t, Config: n.cfg, File: n.loadedConfig, Gossip: n.gossip, Replica: n.opts.Replica != nil, Leaving: n.leaving.Load(), Unready: fault.Fault{What: unready}, Lineage: n.joining.Status(t.Now), Change: n.changes.Summary(t),
-		Alarms:     slices.Concat(n.network.Alarms(), n.accounts.Alarms(t), n.bills.Alarms(), n.joining.Alarms(t.Now), n.mergeWatch.limits.alarms(t.Now, t.Core.Document()), n.checkpointAlarms(), lossAlarms, n.incidents.Alarms(t.Now), t.Core.Steering().Alarms(t.Now), n.frontends.Alarms(), n.digests.alarms(), n.clocks.Alarms(), n.frontends.KeyEntryAlarms(), n.keyFiles.Alarms(), keyAlarms, n.opts.Replica.alarms()),
+		Turn: t, Config: n.cfg, File: n.owned.loadedConfig, Gossip: n.gossip, Replica: n.opts.Replica != nil, Leaving: n.leaving.Load(), Unready: fault.Fault{What: unready}, Lineage: n.joining.Status(t.Now), Change: n.changes.Summary(t),
+		Alarms:     slices.Concat(n.network.Alarms(), n.accounts.Alarms(t), n.bills.Alarms(), n.joining.Alarms(t.Now), n.owned.mergeWatch.limits.alarms(t.Now, t.Core.Document()), n.checkpointAlarms(), lossAlarms, n.incidents.Alarms(t.Now), t.Core.Steering().Alarms(t.Now), n.frontends.Alarms(), n.digests.alarms(), n.clocks.Alarms(), n.frontends.KeyEntryAlarms(), n.keyFiles.Alarms(), keyAlarms, n.opts.Replica.alarms()),
 		ServesKeys: n.keys.ServesAlone(), Awaited: awaited, NetworkFault: n.network.Finding().Fault, DiskHangs: n.volume.Hangs(), Starved: n.watchdog.recentStarvation(t.Now),
 		Prefilled: api.Status{
 			Version: n.opts.Version, Baseline: n.opts.Baseline, Uptime: time.Since(n.started).Seconds(), Dropped: n.drops.Counts(),
@@ -87,7 +87,7 @@ func (n *Node) Freeze(on bool) error {
 // Sums implements web.Backend. If the main loop does not respond, it returns nil, which leaves a
 // gap in the history.
 func (n *Node) Sums() []api.Sum {
-	sums, _ := loop.Query(n.calls, func(t loop.Turn) ([]api.Sum, error) { return n.board.Sums(t), nil })
+	sums, _ := loop.Query(n.calls, func(t loop.Turn) ([]api.Sum, error) { return n.owned.board.Sums(t), nil })
 	return sums
 }
 
@@ -96,7 +96,9 @@ func (n *Node) Shares() api.Shares { return status.Shares(n.clock.Now(), n.inFor
 
 // Explain implements web.Backend.
 func (n *Node) Explain(budget, class, node string) (api.Explanation, error) {
-	e, err := loop.Query(n.calls, func(t loop.Turn) (api.Explanation, error) { return n.board.Explain(n.facts(t), budget, class, node) })
+	e, err := loop.Query(n.calls, func(t loop.Turn) (api.Explanation, error) {
+		return n.owned.board.Explain(n.facts(t), budget, class, node)
+	})
 	if err != nil {
 		return e, err
 	}

@@ -50,7 +50,7 @@ func (n *Node) putInForce() {
 // frontends to the new limiters, because the old ones refuse all requests from then on.
 func (n *Node) installed([]*core.Budget) {
 	n.putInForce()
-	if !n.reloading {
+	if !n.owned.reloading {
 		n.renewFrontends()
 	}
 	n.epochs.changed.Store(true)
@@ -69,16 +69,16 @@ func (n *Node) setFrontends(cfg *config.Config) error {
 	if err := n.frontends.Set(cfg); err != nil {
 		return err
 	}
-	n.core.Steering().Configure(n.clock.Now(), n.frontends.Steered())
+	n.owned.core.Steering().Configure(n.clock.Now(), n.frontends.Steered())
 	return nil
 }
 
 // swapFile implements [changes.ReloadDeps].Swap. It switches the frontends to the new limiters only
 // at the end, so that the old file's request rules are never combined with the new file's budgets.
 func (n *Node) swapFile(t loop.Turn, cfg *config.Config, changeBudgets func() (refused bool)) error {
-	n.reloading = true
+	n.owned.reloading = true
 	defer func() {
-		n.reloading = false
+		n.owned.reloading = false
 		n.renewFrontends()
 	}()
 	if changeBudgets() {
@@ -89,9 +89,7 @@ func (n *Node) swapFile(t loop.Turn, cfg *config.Config, changeBudgets func() (r
 	if err := n.setFrontends(cfg); err != nil {
 		return err
 	}
-	n.loadedConfig = cfg
-	n.tagsObjects = cfg.TagsObjects()
-	n.hasClearance = cfg.HasClearance()
+	n.owned.setConfig(cfg)
 	n.followKeys(t) // a new frontend may need the key counter
 	return t.Core.SetFile(t.Now, epoch.FileOf(cfg.Document()))
 }

@@ -136,15 +136,15 @@ func (n *Node) RateLimits() []*ratelimit.Service { return n.frontends.RateLimits
 // keeps the lower ones. A new roster or calendar applies only once the epoch is in force in the
 // cluster. Call followKeys only on the main loop, or before the loop starts.
 func (n *Node) followKeys(t loop.Turn) {
-	from := keysSource{t.Core.Document(), nil, t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.loadedConfig.HasRateLimit(), n.loadedConfig.LimitAPI != nil,
-		replication.Tuning{MaxShards: n.loadedConfig.Node.KeyTable, Wait: n.loadedConfig.Node.KeyWait},
-		t.Core.Epoch().Root, n.joining.Regroups(), n.joining.Merges(), n.bootstrapped, !n.resumed && !t.Core.Ledger().Standing().Proved,
-		n.tagsObjects, n.hasClearance, false, !t.Core.Epoch().Scales, n.rollout.Expected(t), t.Fenced()}
+	from := keysSource{t.Core.Document(), nil, t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.owned.loadedConfig.HasRateLimit(), n.owned.loadedConfig.LimitAPI != nil,
+		replication.Tuning{MaxShards: n.owned.loadedConfig.Node.KeyTable, Wait: n.owned.loadedConfig.Node.KeyWait},
+		t.Core.Epoch().Root, n.joining.Regroups(), n.joining.Merges(), n.owned.bootstrapped, !n.resumed && !t.Core.Ledger().Standing().Proved,
+		n.owned.tagsObjects, n.owned.hasClearance, false, !t.Core.Epoch().Scales, n.rollout.Expected(t), t.Fenced()}
 	if from.active != from.adopted {
 		from.parent = t.Core.Record(t.Core.Epoch().Parent)
 	}
-	newLineage := from.lineage != n.keysFrom.lineage
-	noneInForceSoFar := n.keysFrom.starting || n.keysFrom.provisional || newLineage
+	newLineage := from.lineage != n.owned.keysFrom.lineage
+	noneInForceSoFar := n.owned.keysFrom.starting || n.owned.keysFrom.provisional || newLineage
 	from.starting = from.active != from.adopted && noneInForceSoFar
 	members := n.replicas()
 	// During a change, a node takes the roster from its peers' rows, so that all voters switch as soon as one of them has
@@ -161,10 +161,10 @@ func (n *Node) followKeys(t loop.Turn) {
 		// do not depend. So they keep the last roster and limits, and treat the peers as unreachable.
 		return
 	}
-	if from == n.keysFrom && (members == nil || slices.Equal(members, n.keys.Members())) {
+	if from == n.owned.keysFrom && (members == nil || slices.Equal(members, n.keys.Members())) {
 		return
 	}
-	n.keysFrom = from
+	n.owned.keysFrom = from
 	s := from.limits(n.keys.InForce)
 	if from.expected != nil && !from.trial { // a program that serves before it is ready must not lack its new key limits
 		s.Limits = from.expected.KeyLimits
@@ -182,7 +182,7 @@ func (n *Node) followKeys(t loop.Turn) {
 	s.QuickRestart = n.quickRestart
 	s.Merges = from.merges
 	s.Unconfirmed = from.unconfirmed
-	s.Group = n.group
+	s.Group = n.owned.group
 	s.Tags = from.tags
 	s.Clearance = from.clearance
 	switch {

@@ -55,7 +55,7 @@ type schedule struct{ state, status int64 }
 // turn returns the current time and core, for passing to components. Call it only on the main loop,
 // or before the loop starts.
 func (n *Node) turn() loop.Turn {
-	return loop.Turn{Now: n.clock.Now(), Core: n.core, Provisional: n.joining.Provisional()}
+	return loop.Turn{Now: n.clock.Now(), Core: n.owned.core, Provisional: n.joining.Provisional()}
 }
 
 // runDueWork runs the tasks that are due, and returns the time until the next one. Some tasks can
@@ -71,7 +71,7 @@ func (n *Node) runDueWork(at *schedule, hasInput bool) time.Duration {
 		next = n.joining.Turn(now)
 	}
 	if !n.joining.Provisional() {
-		next = min(next, n.core.Turn(n.clock.Now(), loop.WallMillis(), hasInput))
+		next = min(next, n.owned.core.Turn(n.clock.Now(), loop.WallMillis(), hasInput))
 	}
 	t := n.turn()
 	if !n.leaving.Load() {
@@ -90,10 +90,10 @@ func (n *Node) runDueWork(at *schedule, hasInput bool) time.Duration {
 		n.markAlive(n.turn())
 		n.announceHang(n.turn())
 		if n.opts.Replica == nil {
-			n.gossip.SetState(n.core.State())
+			n.gossip.SetState(n.owned.core.State())
 		}
 		n.accounts.Observe(n.turn())
-		n.board.Watch(n.facts(n.turn()))
+		n.owned.board.Watch(n.facts(n.turn()))
 		n.reloader.FollowUp(n.turn())
 		n.compactNames(n.turn())
 	}
@@ -141,7 +141,7 @@ func (n *Node) receive(m gossip.Message) {
 	switch now := n.clock.Now(); {
 	case n.joining.Receive(now, m):
 	case m.Via == gossip.Sync:
-		n.core.ReceiveState(now, m.From, m.Packet)
+		n.owned.core.ReceiveState(now, m.From, m.Packet)
 	default:
 		n.receivePacket(now, m)
 	}

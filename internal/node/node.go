@@ -77,7 +77,6 @@ import (
 	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/cluster/snapshot"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/frontend"
@@ -166,7 +165,7 @@ type Node struct {
 	network      *netcheck.Watch
 	changes      *changes.Manager
 	reloader     *changes.Reloader
-	rollout      *changes.Rollout // nil unless the node is embedded
+	rollout      *changes.Rollout
 	bills        *accounts.Bills
 	forecasts    *forecast.Forecaster
 	digests      fileDigests
@@ -183,23 +182,7 @@ type Node struct {
 	drops        status.Drops
 	watchdog     watchdog
 
-	// The fields below, up to configGap, are owned by the main loop.
-	core         *core.Core
-	board        *status.Reporter
-	loadedConfig *config.Config // the latest configuration whose rules were applied
-	tagsObjects  bool           // loadedConfig.TagsObjects(), which is too slow for each turn of the main loop
-	hasClearance bool           // likewise for loadedConfig.HasClearance()
-	reloading    bool           // a reload is about to replace the frontends' rules
-	handingOver  bool           // see beginHandover
-	keysFrom     keysSource
-	mergeWatch   mergeWatch
-	namesMax     int // see compactNames
-	// bootstrapped is true if the current core was created by bootstrapping a new cluster.
-	bootstrapped bool
-	group        []string // the peers that regrouped with this node to create the current core
-	// configGap is the ID of the gap (loss record) that was reported for a lost state file. It is
-	// non-empty only while the node waits to receive the lost configuration from its peers.
-	configGap string
+	owned loopState
 
 	inForce        atomic.Pointer[inForce]
 	lastStatus     atomic.Pointer[api.Status]
@@ -228,7 +211,7 @@ func (n *Node) run(ctx context.Context) error {
 		admin = n.web.Addr()
 	}
 	if !n.joining.Provisional() {
-		epochName = n.core.Epoch().ID.String()
+		epochName = n.owned.core.Epoch().ID.String()
 	}
 	if opts.Baseline != "" {
 		n.log.Warn("THIS NODE IS A BASELINE FOR COMPARISONS, NOT SUBAK: do not use it to protect a real service", "baseline", opts.Baseline)

@@ -42,9 +42,10 @@ func open(cfg *config.Config, opts Options) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{
-		cfg: cfg, loadedConfig: cfg, tagsObjects: cfg.TagsObjects(), hasClearance: cfg.HasClearance(), opts: opts, log: opts.Log, started: time.Now(), clock: opts.Host.leaseClock(), reg: prometheus.NewRegistry(),
-		calls: make(loop.Calls), wake: make(chan struct{}, 1), board: status.NewReporter(opts.Log), watchdog: watchdog{stallMax: max(time.Second, 5*cfg.Gossip.Tick)},
+		cfg: cfg, opts: opts, log: opts.Log, started: time.Now(), clock: opts.Host.leaseClock(), reg: prometheus.NewRegistry(),
+		calls: make(loop.Calls), wake: make(chan struct{}, 1), owned: loopState{board: status.NewReporter(opts.Log)}, watchdog: watchdog{stallMax: max(time.Second, 5*cfg.Gossip.Tick)},
 	}
+	n.owned.setConfig(cfg)
 	if err := n.openParts(secrets); err != nil {
 		return nil, errors.Join(err, n.close())
 	}
@@ -68,7 +69,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	n.bills = accounts.NewBills(accounts.BillsDeps{Config: cfg, Volume: n.volume, Log: n.log, Calls: n.calls, Drops: &n.drops, RPC: &n.rpc, Gaps: n.durable, Cluster: n.partsCluster()})
 	n.accounts = accounts.New(accounts.Deps{
 		Config: cfg, Volume: n.volume, Log: n.log, Now: n.clock.Now, Calls: n.calls, Drops: &n.drops, RPC: &n.rpc, Gaps: n.durable, Cluster: n.partsCluster(),
-		File: func() *config.Config { return n.loadedConfig }, Core: func() *core.Core { return n.core },
+		File: func() *config.Config { return n.owned.loadedConfig }, Core: func() *core.Core { return n.owned.core },
 		Peers: func() []gossip.Member { return n.gossip.Members() }, Calendar: n.bills.Spending.SetCalendar,
 	})
 	n.forecasts = n.newForecasts()
@@ -101,7 +102,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	n.network = netcheck.New()
 	n.joining = joining.New(joining.Deps{
 		Config: cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Drops: &n.drops, Gaps: n.durable, BootstrapFile: opts.BootstrapFile, Witness: opts.Host.Witness,
-		File: n.reloader.Document, Core: func() *core.Core { return n.core }, Leaving: n.leaving.Load, Network: n.network.Finding,
+		File: n.reloader.Document, Core: func() *core.Core { return n.owned.core }, Leaving: n.leaving.Load, Network: n.network.Finding,
 		Begin: func(s lineage.Start, provisional bool) error {
 			n.changes.ResetForIncarnation(provisional)
 			return n.begin(s, provisional)
@@ -179,7 +180,7 @@ func (n *Node) openGossip(keys [][]byte) error {
 	if err != nil {
 		return err
 	}
-	root := n.core.Epoch().Root
+	root := n.owned.core.Epoch().Root
 	if n.joining.Provisional() {
 		root = 0
 	}

@@ -15,15 +15,15 @@ import (
 // row is no evidence, because it may come from a process that has been upgraded since.
 func (n *Node) receivePacket(now int64, m gossip.Message) {
 	before := n.rowOf(m.From)
-	n.core.Receive(now, m.From, m.Packet)
+	n.owned.core.Receive(now, m.From, m.Packet)
 	if row := n.rowOf(m.From); row != before && m.Via == gossip.Direct && changes.IsOutdated(row) {
 		n.gossip.RefuseOutdated(m.From)
 	}
 }
 
 func (n *Node) rowOf(name string) *ledger.Row {
-	if id, known := n.core.NodeID(name); known {
-		return n.core.Ledger().PeerRow(id)
+	if id, known := n.owned.core.NodeID(name); known {
+		return n.owned.core.Ledger().PeerRow(id)
 	}
 	return nil
 }

@@ -52,7 +52,7 @@ func (n *Node) newRefusals() *refusals.Collector {
 
 // health is for a peer's overview. It avoids the status, whose cost grows with nodes times budgets.
 func (n *Node) health() overview.Health {
-	s, err := loop.Query(n.calls, func(t loop.Turn) (*api.Status, error) { return n.board.Health(n.facts(t)), nil })
+	s, err := loop.Query(n.calls, func(t loop.Turn) (*api.Status, error) { return n.owned.board.Health(n.facts(t)), nil })
 	if err != nil {
 		return overview.NotReady(fault.New("its decision loop does not answer").WithFix(status.StarvedFix))
 	}

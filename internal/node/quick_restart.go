@@ -16,7 +16,7 @@ import (
 
 // markAlive records that a restart would now be a quick one. A failure only makes the restart wait for peers.
 func (n *Node) markAlive(t loop.Turn) {
-	if n.state == nil || n.bootID == "" || n.handingOver || t.Provisional || t.Automatic() || !t.Core.Ledger().Continuable() {
+	if n.state == nil || n.bootID == "" || n.owned.handingOver || t.Provisional || t.Automatic() || !t.Core.Ledger().Continuable() {
 		return
 	}
 	n.state.MarkAlive(state.Alive{Boot: n.bootID, Incarnation: t.Core.Ledger().Incarnation(), At: t.Now})
@@ -25,7 +25,7 @@ func (n *Node) markAlive(t loop.Turn) {
 // beginHandover invalidates the record, because no restart after a handover may be a quick one (rule
 // "retire-after-handover"). The ledger ensures that too.
 func (n *Node) beginHandover() {
-	n.handingOver = true
+	n.owned.handingOver = true
 	if n.state != nil && n.bootID != "" {
 		_ = n.state.ClearAlive(n.bootID)
 	}
@@ -34,7 +34,7 @@ func (n *Node) beginHandover() {
 // endHandover reports whether the node has handed over. If not, it never will, and may restart quickly again.
 func (n *Node) endHandover(t loop.Turn) bool {
 	t.Core.Ledger().DeferHandover(math.MaxInt64)
-	n.handingOver = false
+	n.owned.handingOver = false
 	n.markAlive(t)
 	return t.Core.Ledger().Tenure(t.Now).HandedOver
 }

@@ -48,7 +48,7 @@ type mergeWatch struct {
 // checkMergedSettings reports a loss if the node has left its cluster for another one, whose
 // configuration has no use for some of the counts that the node brings. Call it on the main loop.
 func (n *Node) checkMergedSettings(t loop.Turn) {
-	w := &n.mergeWatch
+	w := &n.owned.mergeWatch
 	if t.Provisional {
 		return
 	}

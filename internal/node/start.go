@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/gossip/wire"
 	"github.com/subak-io/subak/internal/cluster/lineage"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
@@ -41,7 +40,7 @@ func (n *Node) openCore() error {
 	if err := n.joining.OpenAgent(); err != nil {
 		return err
 	}
-	n.frontends.LoadQuotas(n.core, n.joining.Provisional())
+	n.frontends.LoadQuotas(n.owned.core, n.joining.Provisional())
 	return nil
 }
 
@@ -61,7 +60,7 @@ func (n *Node) reportStateDamage() {
 				"Unless a peer still has it, the changes made with `subak apply` are undone", n.cfg.Node.Name, fault.Err),
 		})
 		if n.joining.Provisional() {
-			n.configGap = id
+			n.owned.configGap = id
 		}
 	case fault.Err != nil:
 		n.log.Warn("cluster.data_dir: a file was torn or missing; nothing is lost, because its backup copy was used", "err", fault.Err)
@@ -124,22 +123,20 @@ func (n *Node) begin(s lineage.Start, provisional bool) error {
 		Live: n.cfg.LiveFor(), EpsPPM: int64(n.cfg.Protocol.Eps), Guard: n.cfg.Protocol.Guard,
 		Bootstrap: s.Bootstrap, Durable: n.state != nil, Stored: s.Stored, Stowed: stowed, KeepsBase: n.cfg.Membership.WithoutMajority == config.Regroup,
 		NewIncarnation: newIncarnation, Wake: n.wakeLoop, Baseline: n.opts.Baseline, DelegatedBefore: frontend.DelegatedBefore(n.cfg),
-		File: epoch.FileOf(n.loadedConfig.Document()), CoarseClock: n.cfg.Node.CoarseClock, Now: n.clock.Now, CountDrop: func(reason string) { n.drops.Count(reason); n.incidents.Dropped(reason) },
+		File: epoch.FileOf(n.owned.loadedConfig.Document()), CoarseClock: n.cfg.Node.CoarseClock, Now: n.clock.Now, CountDrop: func(reason string) { n.drops.Count(reason); n.incidents.Dropped(reason) },
 		SizesByRate: frontend.DelegatesToEnvoy(n.cfg), WholeBursts: &n.wholeBursts,
 		Installed: n.installed, Usage: usage, QuickRestart: n.restartsQuickly(s.Stored),
 	}, out, s.Directory, s.Record.Epoch, s.Record.Doc, n.clock.Now())
 	if err != nil {
 		return err
 	}
-	if !provisional && n.configGap != "" {
+	if !provisional && n.owned.configGap != "" {
 		if !s.Bootstrap { // the configuration was recovered from the peers
-			n.durable.Recover(n.configGap)
+			n.durable.Recover(n.owned.configGap)
 		}
-		n.configGap = ""
+		n.owned.configGap = ""
 	}
-	before := n.core
-	n.bootstrapped, n.group = s.Bootstrap, s.Group
-	n.core, n.namesMax = c, c.Names()+newNamesLimit()
+	before := n.owned.setCore(c, s)
 	c.Steering().Configure(n.clock.Now(), n.frontends.Steered())
 	n.rollout.Announce(c)
 	n.putInForce()
@@ -162,16 +159,11 @@ func newIncarnation(floor uint64) (uint64, error) {
 	return ledger.IncarnationAbove(floor, uint64(time.Now().UnixMilli()), rand.Uint32())
 }
 
-// newNamesLimit returns how many new node names a core may store before compactNames replaces the
-// core to free their memory. The limit is random, so that nodes that started together do not
-// replace their cores at the same time.
-func newNamesLimit() int { return wire.MaxLearned/2 + rand.IntN(wire.MaxLearned/4) }
-
 // compactNames replaces the core once it has encountered too many node names, because a core never
 // frees the memory for a name. To the peers, this looks like a restart with persisted state.
 func (n *Node) compactNames(t loop.Turn) {
 	old, now := t.Core, t.Now
-	if !t.Automatic() || old.Names() <= n.namesMax || !old.Ledger().MayEdit() || n.leaving.Load() {
+	if !t.Automatic() || !n.owned.hasTooManyNames() || !old.Ledger().MayEdit() || n.leaving.Load() {
 		return
 	}
 	stored, dir := old.Ledger().Stored(), ledger.NewDirectory()
@@ -185,5 +177,5 @@ func (n *Node) compactNames(t loop.Turn) {
 		n.log.Error("cannot drop the names of former nodes; restart this node", "err", err)
 		return
 	}
-	n.log.Info("dropped the names of former nodes; this node borrows for up to a term", "before", old.Names(), "now", n.core.Names())
+	n.log.Info("dropped the names of former nodes; this node borrows for up to a term", "before", old.Names(), "now", n.owned.core.Names())
 }

@@ -63,7 +63,7 @@ func (n *Node) refreshStatus(t loop.Turn) {
 	defer n.epochs.changed.Store(false)
 	asked := n.requestedCells.recent()
 	_, all := asked[status.AllBudgets]
-	n.lastStatus.Store(n.board.Status(n.facts(t), func(budget string) bool {
+	n.lastStatus.Store(n.owned.board.Status(n.facts(t), func(budget string) bool {
 		_, one := asked[budget]
 		return all || one
 	}))
