@@ -124,7 +124,9 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	if err := n.openGossip(secrets.Keys); err != nil {
 		return err
 	}
-	n.rollout.Turn(n.turn()) // a single node serves no request under its former limits
+	if n.resumed { // a single node serves no request under its former limits
+		n.rollout.Turn(n.turn())
+	}
 	if err := n.setFrontends(n.cfg); err != nil {
 		return err
 	}
