@@ -28,8 +28,15 @@ func TestSearch(t *testing.T) {
 	if *seeds == 0 {
 		*seeds = tier.Pick[uint64](2, 2, 10)
 	}
+	runSearch(t, *from, *seeds)
+}
+
+// In this seed, a joiner receives an epoch that no member has activated, and must not rebase it.
+func TestDeadMembersDoNotBlockTheRosterForGood(t *testing.T) { runSearch(t, 59, 1) }
+
+func runSearch(t *testing.T, first, count uint64) {
 	var healed, besideDisks, epochs, removed, alive int
-	for seed := *from; seed < *from+*seeds; seed++ {
+	for seed := first; seed < first+count; seed++ {
 		s := newSearch(seed)
 		if *seeds == 1 {
 			s.Log = func(line string) { t.Log(line) }
