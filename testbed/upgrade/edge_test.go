@@ -134,6 +134,9 @@ func keepsVersion3(g *gateway, old release, by transfer) {
 			g.wantServed(pair[0], 1)
 		}
 		by(g, binary)
+		if binary == present {
+			want = awaitFileRecord(g.Fleet, want)
+		}
 		for _, n := range g.Running() {
 			if got := n.Status().Epoch; got != want {
 				g.t.Errorf("%s has the epoch %+v, want %+v", binary, got, want)

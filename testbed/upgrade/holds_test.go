@@ -122,6 +122,9 @@ func TestUpgradeKeepsVersion2OfTheEpochAndBans(t *testing.T) {
 				want := g.changeKeyLimits(fmt.Sprintf(holdLimits, slots))
 				g.ban(key)
 				by(g, binary)
+				if binary == present {
+					want = awaitFileRecord(g.Fleet, want)
+				}
 				for _, n := range g.Running() {
 					if got := n.Status().Epoch; got != want {
 						t.Errorf("%s has the epoch %+v, want %+v", binary, got, want)

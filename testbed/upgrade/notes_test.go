@@ -152,7 +152,9 @@ func (s *shop) revertWithoutC(round int) {
 // Only the note shows that the pending revert has set the limit, because its value is that of the active epoch.
 func TestUpgradeKeepsAPendingRevertOfTheOtherVersion(t *testing.T) {
 	old := lastRelease(t)
-	s := newShop(t, old, noProgram, revertedLimits)
+	s := emptyShop(t, old, abc...)
+	s.more = ", takeover: 0%" // or this tree's first reload turns it on, which nobody acknowledges without c
+	s.bootstrap(noProgram, revertedLimits)
 	for round, version := range []release{thisTree, old} {
 		s.revertWithoutC(round)
 		s.version = version

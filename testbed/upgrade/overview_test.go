@@ -12,9 +12,10 @@ import (
 
 func TestUpgradeShowsOneOverviewAtBothVersions(t *testing.T) {
 	old := lastRelease(t)
+	// The versions have different defaults for takeover, and would found two clusters without it.
 	const config = `
 nodes: [{name: ams}, {name: fra}]
-budgets: [{name: origin, limit: 10/s}]` + fleet.ListenerConfig
+budgets: [{name: origin, limit: 10/s, takeover: 0%}]` + fleet.ListenerConfig
 	f := fleet.New(t, config)
 	f.Node("fra") // so that it is a seed of ams
 	ams := f.Node("ams").Start(fleet.Options{Disk: true, Flags: first, Binary: present})
@@ -41,7 +42,7 @@ budgets: [{name: origin, limit: 10/s}]` + fleet.ListenerConfig
 		at            *fleet.Node
 		longer, lower string
 	}{{ams, "10/s, burst: 2s", "9/s"}, {fra, "10/s, burst: 3s", "8/s"}} {
-		c.at.MustRun("apply", "--wait", "--revert", "-f", f.File("budgets: [{name: origin, limit: "+c.longer+"}]"))
+		c.at.MustRun("apply", "--wait", "--revert", "-f", f.File("budgets: [{name: origin, limit: "+c.longer+", takeover: 0%}]"))
 		if status := await(ams, ams, `(?s)^[^\n]*of budget origin.*burst `+c.longer[len(c.longer)-2:]); strings.Contains(status, "CHANGED") {
 			t.Errorf("a longer burst from %s is blamed:\n%s", c.at.Name, status)
 		}

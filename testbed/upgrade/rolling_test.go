@@ -235,6 +235,9 @@ func TestUpgradeOpensTheOtherVersionsStateFiles(t *testing.T) {
 			r.binaries[i] = binary
 		}
 		r.startAll()
+		if binary == present {
+			want = awaitFileRecord(r.Fleet, want)
+		}
 		if s := r.await(0, "its base", hasBase); s.Epoch != want {
 			t.Errorf("version %s starts with epoch %+v, want %+v", s.Version, s.Epoch, want)
 		}

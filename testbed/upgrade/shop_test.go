@@ -31,6 +31,7 @@ type shop struct {
 	t        *testing.T
 	version  release // of later starts and commands
 	auto     bool
+	more     string // further fields of each budget, each after a comma
 	term     time.Duration
 	machines map[string]*machine
 	names    []string
@@ -90,7 +91,7 @@ func (s *shop) sections(limits string) (text string, names []string) {
 			keyLimits = append(keyLimits, fmt.Sprintf("{name: %s, per: {header: X-User}, limit: %s}", name, value))
 			continue
 		}
-		names, budgets = append(names, name), append(budgets, fmt.Sprintf("{name: %s, limit: %s}", name, value))
+		names, budgets = append(names, name), append(budgets, fmt.Sprintf("{name: %s, limit: %s%s}", name, value, s.more))
 	}
 	return fmt.Sprintf("budgets: [%s]\nkey_limits: [%s]\n", strings.Join(budgets, ", "), strings.Join(keyLimits, ", ")), names
 }

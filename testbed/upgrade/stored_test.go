@@ -190,8 +190,8 @@ func TestUpgradeOpensTheVotesOfTakeover(t *testing.T) {
 	nodes[0].MustRun("apply", "--wait", "-f", f.File(slowerBudgets))
 	load := f.Offer(fleet.Traffic{Rate: 100})
 	nodes[2].Kill()
+	f.AwaitShared(nodes[:2]...)
 	for _, binary := range []string{present, old.binary} {
-		f.AwaitShared(nodes[:2]...)
 		for _, n := range nodes[:2] {
 			n.Kill()
 			text, err := os.ReadFile(filepath.Join(n.DataDir, "state.json"))
@@ -201,9 +201,11 @@ func TestUpgradeOpensTheVotesOfTakeover(t *testing.T) {
 			}
 		}
 		f.Start(fleet.Options{Disk: true, Binary: binary}, "ams", "fra")
-		f.AwaitShared(nodes[:2]...)
-		if b := nodes[0].Status().Budgets[0]; b.Limit != 48 || b.Ceiling != 24 {
-			t.Errorf("%s starts with %v/s of %v/s, want 24/s of 48/s", binary, b.Ceiling, b.Limit)
+		for _, n := range nodes[:2] { // the epoch that records their file is not active until sin returns
+			f.Await(n.Name+" has 24/s of 48/s with "+binary, func() bool {
+				s := n.Status()
+				return s.Ready && s.Budgets[0].Limit == 48 && s.Budgets[0].Ceiling == 24
+			})
 		}
 		load.AwaitRate(40)
 	}
