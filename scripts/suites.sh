@@ -187,7 +187,7 @@ suite_demos() { ## each form of subak demo
 
 suite_recovery() { ## accidents: nothing is lost, and service returns
     build_release
-    slice TestCampaignOnRealProcesses
+    slice 'TestCampaignOnRealProcesses|TestAMonthOfDeploys'
     tagged -parallel 8
 }
 

@@ -129,6 +129,47 @@ func TestRuleFilesAgree_TheEndOfARollingRestartKeepsALaterChange(t *testing.T) {
 	})
 }
 
+func TestRuleFilesAgree_TheEndOfARollingRestartKeepsALaterReload(t *testing.T) {
+	withDeployment(t, listedRoster, func(d deployment) {
+		d.start(allThree, limitOf(30))
+		d.restart(nodeA, limitOf(60))
+		d.reload(nodeB, limitOf(9))
+		d.restart(nodeB|nodeC, limitOf(60))
+		d.expectRate(allThree, 9)
+		d.expectProblem(0, "subak apply -f FILE")
+	})
+}
+
+func TestRuleFilesAgree_ARestartRollsBackAReloadUnlessTheMachineIsNew(t *testing.T) {
+	withDeployment(t, listedRoster, func(d deployment) {
+		d.start(allThree, limitOf(30))
+		d.reload(nodeA, limitOf(15))
+		d.restart(nodeA, limitOf(30))
+		d.expectRate(allThree, 30)
+		d.reload(nodeA, limitOf(9))
+		d.Kill(nodeA)
+		d.check(os.RemoveAll(d.DataDir(0)))
+		d.start(nodeA, limitOf(30))
+		d.expectRate(allThree, 9)
+		d.expectProblem(0, "subak apply -f FILE")
+	})
+}
+
+func TestRestartsAddANodeAgainThatWasForgotten(t *testing.T) {
+	withDeployment(t, listedRoster, func(d deployment) {
+		d.start(allThree, limitOf(30))
+		d.Kill(nodeC)
+		time.Sleep(2 * time.Minute)
+		_, err := (&operator{cluster: d.virtual}).call(0, "/v1/apply", api.ChangeRequest{Forget: []string{"c"}}, new(api.Change))
+		d.check(err)
+		without := deployment{apiCluster{d.virtual, "nodes: [{name: a}, {name: b}]\n"}}
+		without.restart(nodeA|nodeB, limitOf(30))
+		d.restart(nodeA|nodeB, limitOf(30))
+		d.start(nodeC, limitOf(30))
+		d.expectReason(2, true, "configuration in force")
+	})
+}
+
 func TestRuleFilesAgree_AnOldImageRaisesNoLimitWithoutAReload(t *testing.T) {
 	withDeployment(t, autoRoster, func(d deployment) {
 		d.start(allThree, limitOf(30))

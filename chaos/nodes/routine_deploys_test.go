@@ -71,14 +71,17 @@ func (l *limitsModel) deployCommonFile(group, members, accepting history.Set) (n
 	}
 	r := l.loaded[firstOf(holders)]
 	switch file := l.contentOf(r); {
-	case holders&l.reloadedAt != 0:
-	case file == l.agreed:
+	case l.agreed == fileContent{}, slices.Contains(l.overtaken, file):
+		l.agreed, l.overtaken, l.reloadedAt = file, nil, 0
+		return 0
+	case file != l.agreed:
+	case holders&l.reloadedAt == 0:
 		if members&^group == 0 {
 			l.overtaken = nil
 		}
 		return 0
-	case l.agreed == fileContent{}, slices.Contains(l.overtaken, file):
-		l.agreed, l.overtaken = file, nil
+	case (l.auto || l.stateless&l.reloadedAt != 0) && l.either(): // the machine may have started without its state
+		l.overtaken, l.reloadedAt = nil, 0
 		return 0
 	}
 	if l.auto && l.mayLoosenToEarlierFile(group, r) && l.either() {

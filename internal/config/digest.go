@@ -3,6 +3,8 @@ package config
 import (
 	"slices"
 	"strings"
+
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 // Digest identifies the values that the files give to the cluster-wide fields. Clusters store it, so the same files
@@ -19,4 +21,9 @@ func isDigested(path string) bool {
 		"nodes", "budgets", "key_limits", "cluster.time_zone", "cluster.first_day",
 		"membership.max_nodes", "membership.joins_per_second", "membership.remove_after",
 	}, section)
+}
+
+// StoredDocument is like Document, but as a cluster's history may have it: a budget that mentions no takeover has none.
+func (c *Config) StoredDocument() *epoch.Document {
+	return c.Document().WithoutTakeoverIn(c.noTakeover)
 }

@@ -35,3 +35,15 @@ func TestTheDigestCoversOnlyWhatIsWrittenInTheClusterWideSections(t *testing.T) 
 		}
 	}
 }
+
+func TestTheStoredDocumentHasOnlyTheTakeoverThatIsWritten(t *testing.T) {
+	c, err := Parse("x", []byte(strings.Replace(digested, "10/s}", "10/s}, {name: other, limit: 5/s, takeover: 0%}", 1)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, b := range c.StoredDocument().Budgets {
+		if (b.TakeoverPPM != nil) != (b.Name == "other") {
+			t.Errorf("%s has a takeover: %v", b.Name, b.TakeoverPPM != nil)
+		}
+	}
+}

@@ -112,7 +112,7 @@ func TestTheExampleSetsDefaults(t *testing.T) {
 	d.Budgets = c.Budgets
 	d.Listeners = c.Listeners
 	d.Envoy = c.Envoy
-	d.warnings, d.digest = c.warnings, c.digest
+	d.warnings, d.digest, d.noTakeover = c.warnings, c.digest, c.noTakeover
 	if diff := cmp.Diff(d, c, compareAddresses(), cmp.AllowUnexported(Config{}, Backend{})); diff != "" {
 		t.Error(diff)
 	}

@@ -79,6 +79,11 @@ func checked(r *yamlfile.Report, c *Config, self bool) (*Config, error) {
 		return nil, r.Faults()
 	}
 	c.digest = r.Digest(isDigested)
+	for i := range c.Budgets {
+		if !r.Given(fmt.Sprintf("budgets[%d].takeover", i)) {
+			c.noTakeover = append(c.noTakeover, c.Budgets[i].Name)
+		}
+	}
 	for i, w := range c.warnings {
 		c.warnings[i] = c.references.Hide("", w)
 	}

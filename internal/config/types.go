@@ -66,8 +66,10 @@ type Config struct {
 	// See docs/reference/limit-api.md.
 	LimitAPI *LimitAPI `yaml:"limit_api,omitempty"`
 
-	warnings     []string
-	digest       uint32
+	warnings []string
+	digest   uint32
+	// noTakeover names the budgets that mention no takeover.
+	noTakeover   []string
 	droppedCosts epoch.Sizes          // costs named by the frontends that ParseChange dropped
 	references   *yamlfile.References // ${env:} and ${file:} references in the loaded files; nil if none
 	// The configuration was loaded with flags, so the node runs in the subak command and is not

@@ -53,8 +53,8 @@ type Quota struct {
 	// Enabled turns the quota service on. Default false.
 	Enabled bool `yaml:"enabled" default:"false"`
 	// TTL is how long a quota lasts without renewal, and so the longest that capacity takes to move
-	// between Envoys. Whole seconds, 1s to 10s, below gossip.term. Default 2s. With 10s, a 13s term
-	// and a data directory, quotas survive a lost stream or node restart.
+	// between Envoys. Whole seconds, 1s to 10s, below gossip.term. Default 2s. With 10s and a 13s
+	// term, quotas survive a lost stream, or the restart of a single node.
 	TTL time.Duration `yaml:"ttl" default:"2s"`
 }
 

@@ -96,7 +96,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	if opts.Replica == nil {
 		n.rollout = changes.NewRollout(changes.RolloutDeps{
 			Log: n.log, Changes: n.changes, File: n.reloader, Tick: cfg.Gossip.Tick, Term: cfg.Gossip.Term,
-			Inviting: func(now int64) bool { return n.joining.Inviting(now) },
+			Inviting: func(now int64) bool { return n.joining.Inviting(now) }, Resumed: func() bool { return n.resumed },
 		})
 	}
 	n.network = netcheck.New()

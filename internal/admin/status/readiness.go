@@ -160,7 +160,7 @@ func (v *view) outsideFault() fault.Fault {
 		if slices.Contains(v.Core.Wanted().NodeNames(), v.Config.Node.Name) {
 			return cmp.Or(v.blockingDisks(), fault.Fault{What: v.Change.Words}).WithPrefix(prefix) // the change that adds it is postponed
 		}
-		return fault.New(prefix + "the cluster's configuration does not list this node, so it has no part of any limit; add it to nodes, then run on a member: subak apply -f FILE (with --revert if it was a member before)")
+		return fault.New(prefix + "the cluster's configuration does not list this node, so it has no part of any limit; add it to nodes, then deploy that file at the members, or run on one: subak apply -f FILE (with --revert if it was a member before)")
 	}
 	nodes, state := len(v.Core.Epoch().Roster), v.Core.Membership(v.Now)
 	switch _, remedy := v.silent(); {

@@ -16,13 +16,15 @@ const overtakenMax = 8
 type Agreement struct {
 	// File is the one on which the members last agreed.
 	File uint32 `json:"file"`
+	// Nodes is a digest of the names that File lists.
+	Nodes uint32 `json:"nodes"`
 	// Unapplied means that File was only recorded, and that no other has been applied since.
 	Unapplied bool `json:"unapplied,omitempty"`
 	// Overtaken lists the files that some members had when an operator made a change. Their deploy began before that
 	// change, and must not undo it.
 	Overtaken []uint32 `json:"overtaken,omitempty"`
-	// ReloadedAt is the member whose reload has put another file than File in force. Whichever file it has from then on
-	// is at least as new as that one.
+	// ReloadedAt is the member whose reload has put another file than File in force. If it restarts with File and its
+	// state, somebody has rolled that reload back.
 	ReloadedAt string `json:"reloaded_at,omitempty"`
 }
 
@@ -36,37 +38,41 @@ const (
 	ApplyFile
 )
 
-// Judge returns what to do once the given members, which are a majority, have a file.
-func (a *Agreement) Judge(file uint32, members []string) Verdict {
+// Judge returns what a member does once it and a majority have a file. resumed means that the
+// member has started with its stored state.
+func (a *Agreement) Judge(file uint32, self string, resumed bool) Verdict {
 	switch {
 	case a == nil:
 		return RecordFile
-	case slices.Contains(members, a.ReloadedAt):
-		return ApplyFile
-	case file == a.File:
-		return KeepRecord
 	//mutant:files-agree/overtaken set false
 	case slices.Contains(a.Overtaken, file):
+		return RecordFile
+	case file != a.File:
+		return ApplyFile
+	case self != a.ReloadedAt:
+		return KeepRecord
+	case !resumed: // the machine may have been restored from an image that is older than its reload
 		return RecordFile
 	}
 	return ApplyFile
 }
 
-// Recorded returns the record after the verdict [RecordFile].
-func (a *Agreement) Recorded(file uint32, inForce bool) *Agreement {
-	next := &Agreement{File: file, Unapplied: !inForce}
-	if a != nil {
-		next.ReloadedAt = a.ReloadedAt
-	}
-	return next
+// NewAgreement returns the record of a file with the given digest.
+func NewAgreement(digest uint32, file *Document, inForce bool) *Agreement {
+	return &Agreement{File: digest, Nodes: nodesDigest(file), Unapplied: !inForce}
 }
+
+// ListsOnly reports whether the recorded file lists exactly the nodes of d, and so none that has been forgotten.
+func (a *Agreement) ListsOnly(d *Document) bool { return a != nil && a.Nodes == nodesDigest(d) }
+
+func nodesDigest(d *Document) uint32 { return uint32(digestOf(d.NodeNames())) }
 
 // AfterApply returns the record after `subak apply`, given the files of the running members.
 func (a *Agreement) AfterApply(files []uint32) *Agreement {
 	if a == nil {
 		return nil
 	}
-	return (&Agreement{File: a.File}).withOvertaken(slices.Concat(a.Overtaken, files))
+	return (&Agreement{File: a.File, Nodes: a.Nodes}).withOvertaken(slices.Concat(a.Overtaken, files))
 }
 
 // AfterReload is like AfterApply, for the reload of a file at one member.
@@ -103,7 +109,8 @@ func mergedAgreement(base, lost, winner *Agreement) *Agreement {
 	}
 	out := *winner
 	if winner.File == base.File {
-		out.File, out.Unapplied = lost.File, lost.Unapplied && (lost.File != base.File || winner.Unapplied)
+		out.File, out.Nodes = lost.File, lost.Nodes
+		out.Unapplied = lost.Unapplied && (lost.File != base.File || winner.Unapplied)
 	}
 	if winner.ReloadedAt == base.ReloadedAt {
 		out.ReloadedAt = lost.ReloadedAt

@@ -7,23 +7,24 @@ import (
 
 func TestTheVerdictOnAFileThatAllMembersHave(t *testing.T) {
 	const agreed, other, newer = 1, 2, 3
-	record, members := &Agreement{File: agreed}, []string{"a", "b"}
+	record := &Agreement{File: agreed}
 	for name, tc := range map[string]struct {
 		record *Agreement
 		file   uint32
 		want   Verdict
 	}{
-		"the first agreement":                   {nil, other, RecordFile},
-		"the same file":                         {record, agreed, KeepRecord},
-		"another file":                          {record, other, ApplyFile},
-		"the same file after subak apply":       {record.AfterApply([]uint32{agreed}), agreed, KeepRecord},
-		"a deploy that subak apply overtook":    {record.AfterApply([]uint32{agreed, other}), other, RecordFile},
-		"a deploy that began after subak apply": {record.AfterApply([]uint32{agreed, other}), newer, ApplyFile},
-		"restarts roll back a reload":           {record.AfterReload([]uint32{agreed, other}, "a", other), agreed, ApplyFile},
-		"the member that reloaded is down":      {record.AfterReload([]uint32{agreed, other}, "c", other), agreed, KeepRecord},
-		"a deploy that a reload overtook":       {record.AfterReload([]uint32{other, newer}, "c", newer), other, RecordFile},
+		"the first agreement":                      {nil, other, RecordFile},
+		"the same file":                            {record, agreed, KeepRecord},
+		"another file":                             {record, other, ApplyFile},
+		"the same file after subak apply":          {record.AfterApply([]uint32{agreed}), agreed, KeepRecord},
+		"a deploy that subak apply overtook":       {record.AfterApply([]uint32{agreed, other}), other, RecordFile},
+		"a deploy that began after subak apply":    {record.AfterApply([]uint32{agreed, other}), newer, ApplyFile},
+		"restarts roll back a reload":              {record.AfterReload([]uint32{agreed, other}, "a", other), agreed, ApplyFile},
+		"another member has reloaded":              {record.AfterReload([]uint32{agreed, other}, "c", other), agreed, KeepRecord},
+		"the member that overtook a deploy has it": {record.AfterReload([]uint32{other, newer}, "a", newer), other, RecordFile},
+		"a deploy that a reload overtook":          {record.AfterReload([]uint32{other, newer}, "c", newer), other, RecordFile},
 	} {
-		if got := tc.record.Judge(tc.file, members); got != tc.want {
+		if got := tc.record.Judge(tc.file, "a", true); got != tc.want {
 			t.Errorf("%s: got the verdict %d, want %d", name, got, tc.want)
 		}
 	}

@@ -7,19 +7,26 @@ import "slices"
 
 // WithoutZeroTakeover returns d as it is stored if its file mentions no takeover of 0%. The result may be d itself.
 func (d *Document) WithoutZeroTakeover() *Document {
-	return d.unsettingTakeover(func(string) bool { return true })
+	return d.unsettingTakeover(func(Budget) bool { return true })
+}
+
+// WithoutTakeoverIn is like WithoutZeroTakeover, but only for the named budgets and their tenants.
+func (d *Document) WithoutTakeoverIn(budgets []string) *Document {
+	return d.unsettingTakeover(func(b Budget) bool {
+		return slices.ContainsFunc(budgets, func(name string) bool { return budgetSubject(name) == b.subject() })
+	})
 }
 
 // WithUnsetTakeoverOf is like WithoutZeroTakeover, but only for the budgets that have no takeover in present.
 func (d *Document) WithUnsetTakeoverOf(present *Document) *Document {
-	return d.unsettingTakeover(func(name string) bool {
-		b := present.budget(name)
+	return d.unsettingTakeover(func(asked Budget) bool {
+		b := present.budget(asked.Name)
 		return b != nil && b.TakeoverPPM == nil
 	})
 }
 
-func (d *Document) unsettingTakeover(selected func(budget string) bool) *Document {
-	affected := func(b Budget) bool { return b.TakeoverPPM != nil && *b.TakeoverPPM == 0 && selected(b.Name) }
+func (d *Document) unsettingTakeover(selected func(Budget) bool) *Document {
+	affected := func(b Budget) bool { return b.TakeoverPPM != nil && *b.TakeoverPPM == 0 && selected(b) }
 	if !slices.ContainsFunc(d.Budgets, affected) {
 		return d
 	}

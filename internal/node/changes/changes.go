@@ -279,7 +279,7 @@ func (d *Manager) checkAuto(doc *epoch.Document) error {
 // majority.
 var errFenced = fmt.Errorf("most members receive no messages from this node and may have removed it, so %w", change.ErrNotReady)
 
-const fixStops = "start the missing nodes, or run subak forget for those that are gone; or deploy it without new names of budgets and without new allowances"
+const fixStops = "start the missing nodes, or deploy it without new names of budgets and without new allowances"
 
 // changeError adds a suggested fix and an admin API error class to the error of a rejected change.
 func changeError(err error) error {

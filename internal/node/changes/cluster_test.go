@@ -124,7 +124,7 @@ func (c *cluster) start(i int, source epoch.Source, limits string) *member {
 		Swap:          func(_ loop.Turn, _ *config.Config, changeBudgets func() bool) error { changeBudgets(); return nil },
 	})
 	if announces {
-		m.rollout = NewRollout(RolloutDeps{Log: log, Changes: m.Manager, File: m.reloader, Tick: simtest.Tick, Term: simtest.Term, Inviting: func(int64) bool { return false }})
+		m.rollout = NewRollout(RolloutDeps{Log: log, Changes: m.Manager, File: m.reloader, Tick: simtest.Tick, Term: simtest.Term, Inviting: func(int64) bool { return false }, Resumed: func() bool { return true }})
 	}
 	c.Configure = func(core *core.Config) { core.File = epoch.File{} }
 	m.host.Turned = m.turned

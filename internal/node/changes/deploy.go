@@ -28,7 +28,22 @@ var (
 type fileDeploy struct {
 	present *epoch.Document
 	file    *loadedFile
+	live    int // members, on which a refusal may depend
 	refusal error
+}
+
+// isCurrent reports whether another attempt would have the same result.
+func (d *fileDeploy) isCurrent(t loop.Turn, file *loadedFile) bool {
+	return d.present == t.Core.Unpinned() && d.file == file && d.live == liveMembers(t)
+}
+
+func liveMembers(t loop.Turn) (n int) {
+	for _, m := range t.Core.Epoch().Roster {
+		if t.Core.Ledger().Live(t.Now, m.ID) {
+			n++
+		}
+	}
+	return n
 }
 
 // deployFile applies or records this node's file if all running members have it.
@@ -36,7 +51,7 @@ func (r *Rollout) deployFile(t loop.Turn) {
 	reloader := r.deps.File
 	file, present := reloader.file, t.Core.Unpinned()
 	record := present.Notes.Agreement
-	if isSettled(record, file.digest) || r.deploy.present == present && r.deploy.file == file || !r.mayChangeEpoch(t) {
+	if isSettled(record, file.digest) || r.deploy.isCurrent(t, file) || !r.mayChangeEpoch(t) {
 		return
 	}
 	files := membersFiles(t, file.digest)
@@ -46,18 +61,20 @@ func (r *Rollout) deployFile(t loop.Turn) {
 		return
 	}
 	var err error
-	switch verdict := record.Judge(file.digest, holders); {
+	switch verdict := record.Judge(file.digest, holders[0], r.deps.Resumed()); {
 	case verdict == epoch.ApplyFile:
 		err = r.applyFile(t, file)
 	case verdict == epoch.RecordFile:
-		err = r.recordFile(t, record.Recorded(file.digest, file.compare(present).current))
+		err = r.recordFile(t, epoch.NewAgreement(file.digest, file.doc, file.compare(present).current))
 	case len(record.Overtaken) > 0 && allPresent(t): // their deploys were rolled back, and may be repeated
-		err = r.recordFile(t, &epoch.Agreement{File: record.File, Unapplied: record.Unapplied, ReloadedAt: record.ReloadedAt})
+		ended := *record
+		ended.Overtaken = nil
+		err = r.recordFile(t, &ended)
 	}
 	if err == nil || isTemporary(err) || errors.Is(err, change.ErrNotMember) {
 		return
 	}
-	r.deploy = fileDeploy{present, file, err}
+	r.deploy = fileDeploy{present, file, liveMembers(t), err}
 	r.deps.Log.Error("deploy: all nodes have this file, but it is not in force", "err", sentences(reloader.problemOf(err)))
 }
 
@@ -85,11 +102,14 @@ func (r *Rollout) applyFile(t loop.Turn, file *loadedFile) error {
 		return err
 	}
 	present := t.Core.Unpinned()
+	if present.Notes.Agreement.ListsOnly(present) { // so an edit has listed any forgotten node again
+		ch.Adds = file.doc.NodeNames()
+	}
 	//mutant:files-agree/stale-image set false
 	if t.Automatic() && epoch.Loosens(present, ch.Document.Over(present)) {
 		ch.Revert = false
 	}
-	ch.Agreement, ch.RecordsAgreement = &epoch.Agreement{File: file.digest}, true
+	ch.Agreement, ch.RecordsAgreement = epoch.NewAgreement(file.digest, file.doc, true), true
 	ch.Author = r.deps.Changes.authorOf("restarts with a changed file", rollbackOf(epoch.Operators))
 	c, err := r.deps.Changes.Apply(t, ch, 0)
 	if errors.Is(err, change.ErrOlder) {
@@ -135,7 +155,7 @@ func (r *Rollout) obstacle(t loop.Turn) error {
 	switch record := present.Notes.Agreement; {
 	case holders == nil, !r.knowsCluster(t):
 		return nil
-	case r.deploy.present == present && r.deploy.file == file:
+	case r.deploy.isCurrent(t, file):
 		return r.deploy.refusal
 	case record == nil && !allPresent(t), record != nil && record.File == file.digest && record.Unapplied:
 		if file.wasInForce { // so a later command has changed the cluster

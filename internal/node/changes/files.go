@@ -45,7 +45,7 @@ func membersFiles(t loop.Turn, own uint32) rosterFiles {
 	return f
 }
 
-// agreeing returns the running members that have a file, or nil if another one lacks it. A member that the file
+// agreeing returns the running members that have this node's file, beginning with itself, or nil if another one lacks it. A member that the file
 // removes cannot load it, and need not have it.
 func (f rosterFiles) agreeing(digest uint32, file *epoch.Document) (members []string) {
 	listed := file.NodeNames()

@@ -13,6 +13,7 @@ type loadedFile struct {
 	source epoch.Source
 	doc    *epoch.Document
 	digest uint32 // see config.Config.Digest
+	stored uint64 // see change.Change.StoredFile
 	// wasInForce means that the cluster has had these sections at some time since this process loaded them. Any
 	// difference then stems from a later change, however little of its history the cluster has kept.
 	wasInForce bool
@@ -34,7 +35,7 @@ type comparison struct {
 func newLoadedFile(source epoch.Source, cfg *config.Config) *loadedFile {
 	doc := cfg.Document()
 	doc.Canonical()
-	return &loadedFile{source: source, doc: doc, digest: cfg.Digest()}
+	return &loadedFile{source: source, doc: doc, digest: cfg.Digest(), stored: fileHash(source, cfg.StoredDocument())}
 }
 
 // fileHash identifies a file among those that the cluster has applied. A program's file does not make an

@@ -362,7 +362,7 @@ func (r *Reloader) changeFor(t loop.Turn, ch fileChange) (core.Change, error) {
 	revert := ch.revert || ch.edited && len(ch.file.compare(present).differs) == 0
 	source, file := ch.file.source, ch.file.doc
 	return core.Change{
-		Document: doc, File: fileHash(source, file), StoredFile: fileHash(source, file.WithoutZeroTakeover()),
+		Document: doc, File: fileHash(source, file), StoredFile: ch.file.stored,
 		Adds: ch.adds, Revert: revert, KeepServing: !source.IsProgram(),
 	}, nil
 }

@@ -26,6 +26,8 @@ type RolloutDeps struct {
 	Tick, Term time.Duration
 	// Inviting reports whether other nodes may still be joining a lineage that this node has just founded for them.
 	Inviting func(now int64) bool
+	// Resumed reports whether the process has started with stored state.
+	Resumed func() bool
 }
 
 // Rollout makes the changes that follow from starting a node. Every node completes the cluster's notes (see
