@@ -58,7 +58,7 @@ func (f *fleet) expectAlarms(t *testing.T, want ...api.AlarmKind) {
 	}
 }
 
-// stallingLog stalls the main loop for a minute when it logs a new configuration.
+// stallingLog stalls the main loop for a minute when it logs a changed limit.
 type stallingLog struct{ slog.Handler }
 
 func (l stallingLog) Enabled(context.Context, slog.Level) bool { return true }
@@ -66,7 +66,7 @@ func (l stallingLog) WithAttrs([]slog.Attr) slog.Handler       { return l }
 
 func (l stallingLog) Handle(_ context.Context, r slog.Record) error {
 	r.Attrs(func(a slog.Attr) bool {
-		if a.Key == "before" {
+		if a.Key == "change" {
 			time.Sleep(time.Minute)
 		}
 		return true
