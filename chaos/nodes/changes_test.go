@@ -222,11 +222,11 @@ func TestThePlanSaysWhatAnUnreachableNodeDelays(t *testing.T) {
 
 		c.apply(lowerOrigin)
 		time.Sleep(time.Second)
-		warns("", origin+search, "admit nothing: search")
+		warns("", origin+search)
 		_, err := c.submit(api.ChangeRequest{Revert: true}, origin+search)
 		c.check(err)
 		c.expectRate("origin", reachable, 80)
-		c.expectRate("search", reachable, 0)
+		c.expectRate("search", reachable, 40)
 	})
 }
 
@@ -235,8 +235,11 @@ func TestThePlanSaysWhatAnInterruptedChangeOfWeightsDelays(t *testing.T) {
 		c.crash()
 		c.applyAt(0, api.ChangeRequest{File: strings.Replace(fiveListed, "name: a", "name: a, weight: 2", 1)}, origin)
 	}, func(c outage) {
-		warnings := strings.Join(c.applyAt(0, api.ChangeRequest{DryRun: true}, origin+search).Warnings, "\n")
-		for _, want := range []string{"admit nothing: search", "cannot rise to its new size: origin", "stays not ready"} {
+		if _, err := c.submit(api.ChangeRequest{DryRun: true}, origin+search); !strings.Contains(fmt.Sprint(err), "search would admit nothing") {
+			t.Errorf("a new budget gets the error %v", err)
+		}
+		warnings := strings.Join(c.applyAt(0, api.ChangeRequest{DryRun: true}, "{name: origin, limit: 100/s, burst: 2s}").Warnings, "\n")
+		for _, want := range []string{"cannot rise to its new size: origin", "stays not ready"} {
 			if !strings.Contains(warnings, want) {
 				t.Errorf("the warnings lack %q:\n%s", want, warnings)
 			}

@@ -25,5 +25,5 @@ func isDigested(path string) bool {
 
 // StoredDocument is like Document, but as a cluster's history may have it: a budget that mentions no takeover has none.
 func (c *Config) StoredDocument() *epoch.Document {
-	return c.Document().WithoutTakeoverIn(c.noTakeover)
+	return c.Document().WithZeroTakeoverExcept(c.noTakeover)
 }

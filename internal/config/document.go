@@ -22,7 +22,7 @@ func (c *Config) Document() *epoch.Document {
 	}
 	c.AddLimits(d)
 	if c.Nodes.Auto() {
-		return makeAuto(d, c)
+		return makeAuto(d.WithoutZeroTakeover(), c)
 	}
 	return d
 }

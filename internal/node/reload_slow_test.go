@@ -63,8 +63,9 @@ func TestRulesFollowBudgetsThatComeAndGoUnderLoad(t *testing.T) {
 			t.Errorf("a request of the default class: %d", status)
 		}
 
-		deny := strings.Replace(withRule, "default: {budget: origin, class: low}", "on_unknown: deny", 1)
-		mustLog(t, a.reload(deny), "older than the cluster's configuration", "subak apply -f FILE --revert", "listeners are as in the file")
+		deny := strings.NewReplacer("default: {budget: origin, class: low}", "on_unknown: deny")
+		mustLog(t, a.reload(deny.Replace(withRule)), "older than the cluster's configuration", "subak apply -f FILE --revert", "listeners stay as they are")
+		mustLog(t, a.reload(deny.Replace(plain)), "listeners are as in the file")
 		if status := a.get("/new"); status != 403 {
 			t.Errorf("a request without a budget where unknown ones are denied: %d, want 403", status)
 		}

@@ -58,7 +58,10 @@ func read(t *testing.T, file string) string {
 }
 
 // removed lists what the changelog's section "Unreleased" says is gone.
-var removed = []string{"ignoring", "older", ".components.schemas.KeyChange.properties.ignoring", ".components.schemas.Overview.properties.older"}
+var removed = []string{
+	"ignoring", "older", ".components.schemas.KeyChange.properties.ignoring", ".components.schemas.Overview.properties.older",
+	`.cluster.data_dir=""`, // as a default
+}
 
 // kept fails the test for each name that the release has (old) and the current tree lacks (now).
 func kept(t *testing.T, what string, old, now []string) {

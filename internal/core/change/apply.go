@@ -29,6 +29,9 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	if doc.Cluster != c.Document().Cluster {
 		return p, fmt.Errorf("%w: %q, not %q", ErrForeign, doc.Cluster, c.Document().Cluster)
 	}
+	if ch.Document != nil && doc.Auto != nil {
+		doc = doc.WithoutNewHandovers(c.Document())
+	}
 	if ch.Document != nil && !ch.SetsPins {
 		if doc, err = doc.WithPins(c.Document().PinSet()); err != nil {
 			return p, err

@@ -81,7 +81,7 @@ type Budget struct {
 	// Tenants configures the tenants of some classes, in the classes' order.
 	Tenants []Tenants `json:"tenants,omitempty"`
 	// TakeoverPPM is the part of each node's base that peers may take over, in parts per million;
-	// nil, which only a stored budget has, disables handovers too. Copies of a document share the pointer.
+	// nil disables handovers too (see unset_takeover.go). Copies of a document share the pointer.
 	TakeoverPPM *int64 `json:"takeover_ppm,omitempty"`
 	// Allowances holds at most one daily allowance, followed by at most one monthly allowance.
 	Allowances []Allowance `json:"allowances,omitempty"`

@@ -147,7 +147,7 @@ func (b *Budget) subject() string {
 // Declarations returns d's limits, which do not depend on its nodes. d must be in canonical order.
 func (d *Document) Declarations() Declarations {
 	out := d.WithoutZeroTakeover().declarations()
-	for subject, x := range d.declarations() {
+	for subject, x := range d.withZeroTakeover().declarations() {
 		x.Version, x.StoredVersion = out[subject].Version, x.Version
 		out[subject] = x
 	}

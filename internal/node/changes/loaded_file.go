@@ -111,8 +111,8 @@ func (f *loadedFile) valuesThatStay(asked *epoch.Document) (c comparison) {
 }
 
 // diffToFile ignores a maximum request cost that is lower in the file than in the epoch, because the epoch must
-// also cover other nodes' rules, which may charge more per request. It also ignores that a stored budget has no
-// takeover, because the same file has asked for that budget.
+// also cover other nodes' rules, which may charge more per request. It also ignores the difference between no
+// takeover and 0%, because the same file has asked for either.
 func diffToFile(present, file *epoch.Document) []epoch.Difference {
 	return epoch.Diff(present.WithModes(file.Sizes), file.WithUnsetTakeoverOf(present).Over(present).WithSizes(file.Sizes.Raised(present.Sizes)))
 }
