@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
@@ -60,13 +61,17 @@ func (w *world) heal(f Fault) {
 }
 
 // calm reports whether the cluster can recover as soon as the network works again. That is so if
-// round trips are short, and no node is down, restarting or changing its config epoch.
+// round trips are short, and no node is down, restarting, changing its config epoch, or still yielding
+// after repeated stalls.
 func (w *world) calm() bool {
 	for _, h := range w.hosts {
 		if !h.Runs() || h.leaving || w.Now-h.StartedAt < w.Setup.LeaseWait() {
 			return false // loans to an earlier incarnation must first expire
 		}
 		if s := h.Ledger.Standing(); s.Quarantine || !s.Proved || s.Superseded {
+			return false
+		}
+		if slices.ContainsFunc(h.Core.Budgets(), func(b *core.Budget) bool { return b.Starved() }) {
 			return false
 		}
 	}

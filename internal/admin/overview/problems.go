@@ -38,7 +38,8 @@ func problemsOf(in Input) []problem {
 	}
 	eachAlarm(in, func(_ string, a *Alarm) {
 		for i := range absent.problems {
-			if p := &absent.problems[i]; a.Fault.Fix == api.FixGossipKey { // such a node runs, and must not be forgotten
+			p := &absent.problems[i]
+			if a.Fault.Fix == api.FixGossipKey { // such a node runs, and must not be forgotten
 				p.Remedy, p.ifGone = api.Remedy{Advice: "First correct the gossip key."}, ""
 			}
 		}

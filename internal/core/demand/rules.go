@@ -48,7 +48,7 @@ func (m *Meter) decide(alloc *allocator.Allocator, pos int) {
 			c.demand = decision{0, ReasonBucketFull}
 		}
 		c.addDebt(base)
-		if m.starvation.lasts(m.stalls.last) && c.demand.rate > base { // like early retries, the rest gets only what no other node needs
+		if m.Starved() && c.demand.rate > base { // like early retries, the rest gets only what no other node needs
 			m.excessRetries[k] += (c.demand.rate - base) / ledger.DemandGrain * ledger.DemandGrain
 			c.demand.rate = base
 		}

@@ -17,7 +17,10 @@ const starvedFor = int64(5 * time.Second)
 
 func (s *starvation) note(now int64) { s.earlierAt, s.lastAt = s.lastAt, now }
 
-func (s *starvation) lasts(now int64) bool { return s.earlierAt != 0 && now-s.earlierAt < starvedFor }
+// Starved reports whether the meter demands only its base, because the node keeps stalling.
+func (m *Meter) Starved() bool {
+	return m.starvation.earlierAt != 0 && m.stalls.last-m.starvation.earlierAt < starvedFor
+}
 
 // skip reports whether the reading at now should be skipped because the process has just resumed.
 // It never skips two in a row.

@@ -155,7 +155,8 @@ func (l *Manager) firstStartReason(s lineage.Status) string {
 	if file := l.joiner.bootstrapFile; file != "" {
 		withoutAll = "write true to " + file + " on the others (in Kubernetes: kubectl annotate pods NAME... subak.io/bootstrap=true)"
 	}
-	switch names := status.Names(s.Obstacle.Names); {
+	names := status.Names(s.Obstacle.Names)
+	switch {
 	case s.Obstacle.Kind == lineage.Absent:
 		return begin + "once all listed nodes run; start " + names + ". If the cluster is new and cannot wait for that, " + withoutAll
 	case s.Obstacle.Kind == lineage.NotEmpty:
