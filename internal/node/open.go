@@ -124,7 +124,7 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	if err := n.openGossip(secrets.Keys); err != nil {
 		return err
 	}
-	if n.resumed { // a single node serves no request under its former limits
+	if n.resumed || !n.opts.source().IsProgram() { // a single node applies or records its file before its first request
 		n.rollout.Turn(n.turn())
 	}
 	if err := n.setFrontends(n.cfg); err != nil {
