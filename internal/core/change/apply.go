@@ -56,7 +56,8 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 		same = false
 	}
 	p.Differences = append(p.Differences, epoch.EndedOverrides(c.Document(), doc)...)
-	same = same && (c.onTrial() != nil || doc.Notes.SameRecords(&c.Document().Notes) && !ch.RecordsAgreement) // notes alone are no reason to disturb a trial
+	sameNotes := doc.Notes.SameRecords(&c.Document().Notes) && !ch.RecordsAgreement
+	same = same && (c.onTrial() != nil || sameNotes) // notes alone are no reason to disturb a trial
 	if same && ch.AcceptDropped && len(c.Dropped()) > 0 {
 		p.Differences = append(p.Differences, droppedAccepted)
 		same = false

@@ -55,7 +55,8 @@ func (c *Tracker) outlook(now int64, r *epoch.Record, mustAck []string) (o Outlo
 			*list = append(*list, b.Name)
 		}
 		exists := slices.ContainsFunc(c.Document().Budgets, func(x epoch.Budget) bool { return x.Name == b.Name })
-		if list == &o.Stopped && b.Tenant == nil && (!exists || has.ceiling > 0) {
+		stoppedBefore := exists && has.ceiling == 0
+		if list == &o.Stopped && b.Tenant == nil && !stoppedBefore {
 			o.NewlyStopped = append(o.NewlyStopped, b.Name)
 		}
 	}

@@ -52,7 +52,9 @@ func (d Declaration) equal(o Declaration) bool {
 }
 
 func (d Declaration) sameSettings(o Declaration) bool {
-	same := d.Version == o.Version || !d.isPending() && !o.isPending() && (d.Version == o.StoredVersion || d.StoredVersion == o.Version)
+	spellsOutZero := d.Version == o.StoredVersion || d.StoredVersion == o.Version
+	sameAsStored := spellsOutZero && !d.isPending() && !o.isPending()
+	same := d.Version == o.Version || sameAsStored
 	return same && slices.Equal(d.Values, o.Values)
 }
 

@@ -259,7 +259,10 @@ func (r *Reloader) apply(t loop.Turn, cfg *config.Config, restart []string) {
 	// If the file matched the cluster's configuration before this reload, then a change of the file
 	// to older content is a deliberate revert. If the file already differed, it may merely be out
 	// of date, and must not revert the cluster.
-	ch.revert = ch.edited && before.current || !ch.edited && r.heldForReload != nil && r.heldForReload(former)
+	ch.revert = before.current
+	if !ch.edited {
+		ch.revert = r.heldForReload != nil && r.heldForReload(former)
+	}
 	if before.current {
 		ch.adds = slices.DeleteFunc(doc.NodeNames(), func(name string) bool { return slices.Contains(former.doc.NodeNames(), name) })
 	}
