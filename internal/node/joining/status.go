@@ -156,10 +156,10 @@ func (l *Manager) firstStartReason(s lineage.Status) string {
 		withoutAll = "write true to " + file + " on the others (in Kubernetes: kubectl annotate pods NAME... subak.io/bootstrap=true)"
 	}
 	names := status.Names(s.Obstacle.Names)
-	switch {
-	case s.Obstacle.Kind == lineage.Absent:
+	switch s.Obstacle.Kind {
+	case lineage.Absent:
 		return begin + "once all listed nodes run; start " + names + ". If the cluster is new and cannot wait for that, " + withoutAll
-	case s.Obstacle.Kind == lineage.NotEmpty:
+	case lineage.NotEmpty:
 		return begin + "once all have the same nodes and limits, and none has known an earlier cluster; that is not so at " + names + ", so compare its file with that of " + s.Leader + ", and restart it"
 	}
 	return begin + "in a few seconds, unless a running one is found"
