@@ -7,7 +7,7 @@
 #
 # The stages that need no base image come first: the classic builder builds
 # all stages up to the requested one.
-ARG GO=1.26
+ARG GO=1.27
 
 FROM scratch AS base
 # Owned by the user below, so that a fresh volume is too.

@@ -43,8 +43,8 @@ needs() {
 		helm|helm|conda-forge|kubernetes-helm=4.2.0|make suite NAME=kube|kube
 		kubernetes|kube-apiserver|conda-forge|kubernetes-server=1.34.3|make suite NAME=kube|kube
 		etcd|etcd|conda-forge|etcd=3.4.16|make suite NAME=kube|kube
-		node|npm|conda-forge|nodejs=22|make suite NAME=sdks|sdks
-		client-tools|bin/client-tools/bin/mypy|conda-forge, apart|nodejs=20 python=3.11 pip flit-core=4.0.2 h11=0.16 limits=5.8.0 flask=3.1 flask-limiter=3.13 redis-py=7.4 mypy=2.3.0 ruff=0.16.9|make suite NAME=clients and make package|clients
+		node|npm|conda-forge|nodejs=26|make suite NAME=sdks|sdks
+		client-tools|bin/client-tools/bin/mypy|conda-forge, apart|nodejs=26 python=3.11 pip flit-core=4.0.2 h11=0.16 limits=5.8.0 flask=3.1 flask-limiter=3.13 redis-py=7.4 mypy=2.3.0 ruff=0.16.9|make suite NAME=clients and make package|clients
 		engine|dockerd|Debian|docker.io|make suite NAME=docker|docker
 		compose|docker-compose|Debian|docker-compose|make suite NAME=docker|docker
 		nft|nft|Debian|nftables|the suites docker and machines|docker

@@ -84,7 +84,7 @@ func writeFile(t *testing.T, dir, name, text string) {
 
 func newModule(t *testing.T) options {
 	dir := t.TempDir()
-	for name, text := range map[string]string{"go.mod": "module example.com/m\ngo 1.26\n", "shop/shop.go": shop, "shop/shop_test.go": shopTest, "till/till_test.go": tillTest} {
+	for name, text := range map[string]string{"go.mod": "module example.com/m\ngo 1.27\n", "shop/shop.go": shop, "shop/shop_test.go": shopTest, "till/till_test.go": tillTest} {
 		writeFile(t, dir, name, text)
 	}
 	return options{dir: dir, patterns: []string{"./..."}, distance: 1, budget: time.Hour}

@@ -10,7 +10,7 @@ import (
 func TestANameThatOnlyLinuxHasFailsForMacOS(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"go.mod":     "module example.com/m\ngo 1.26\n",
+		"go.mod":     "module example.com/m\ngo 1.27\n",
 		"a.go":       "package a\n\nfunc Size() int { return 1 }\n",
 		"a_linux.go": "package a\n\nconst pageSize = 1\n",
 		"a_test.go":  "package a\n\nfunc wasted() int { return pageSize - Size() }\n",
