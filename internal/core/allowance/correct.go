@@ -15,7 +15,7 @@ var (
 	ErrUnknown    = errors.New("no such allowance")
 	ErrOutOfRange = errors.New("the count must be 0 to 10^18")
 	ErrNoMajority = errors.New("too few members are reachable to determine the count")
-	ErrUnreported = errors.New("a count cannot be lowered until every member has reported what it spent; try again, or remove the members that are down")
+	ErrUnreported = errors.New("a count cannot be lowered until every member has reported what it spent; start or remove the members that are down")
 )
 
 // corrected returns a sum of claims without the units that operators have removed.

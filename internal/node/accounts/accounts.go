@@ -10,7 +10,7 @@
 //
 // Usage and bills are replicated by package internal/durable/parts. This package also serves `subak
 // top` (top.go), `subak usage` (usage_report.go and bills_report.go) and `subak correct`
-// (allowance_store.go).
+// (correct.go).
 //
 // ForCore and the methods that take a [loop.Turn] run on the node's main loop, which owns the
 // counts. The other methods are safe for concurrent use.

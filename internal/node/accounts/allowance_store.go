@@ -1,25 +1,17 @@
 package accounts
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync/atomic"
-	"time"
 
-	"github.com/subak-io/subak/internal/admin/web"
-	"github.com/subak-io/subak/internal/base/calendar"
 	"github.com/subak-io/subak/internal/base/volume"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core/allowance"
-	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/durable"
-	"github.com/subak-io/subak/internal/model/api"
-	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/model/state"
 )
 
@@ -111,52 +103,4 @@ func (c *allowanceStore) close() (err error) {
 		return err
 	}
 	return errors.Join(err, c.dir.Close())
-}
-
-// correctionTimeout is how long Correct waits for a majority of nodes to confirm a correction.
-const correctionTimeout = 3 * time.Second
-
-// Correct implements web.Backend.
-func (a *Accounts) Correct(ctx context.Context, c api.Correction) (api.Corrected, error) {
-	var budget string
-	done, err := loop.Query(a.deps.Calls, func(t loop.Turn) (api.Corrected, error) {
-		fits := slices.DeleteFunc(a.allowances(t), func(x api.Allowance) bool {
-			// The operator may omit the budget and the period, and may give the tenant's ID or its name.
-			budgetFits := c.Budget == "" || x.Budget == c.Budget
-			periodFits := c.Per == "" || x.Per == c.Per
-			tenantFits := x.Tenant == c.Tenant || c.Tenant != "" && x.Tenant == epoch.IDOf(c.Tenant).String()
-			return !budgetFits || !periodFits || !tenantFits
-		})
-		switch {
-		case len(fits) == 0 || t.Provisional:
-			return api.Corrected{}, fmt.Errorf("%w: no such allowance; `subak top` lists them", web.ErrInvalid)
-		case len(fits) > 1:
-			return api.Corrected{}, fmt.Errorf("%w: %d allowances fit; name the budget, and day or month", web.ErrInvalid, len(fits))
-		}
-		x := fits[0]
-		budget = budgetOfAllowance(t, &x)
-		before, err := t.Core.Accounts().Correct(t.Now, budget, calendar.Period(x.Per), c.Used)
-		if errors.Is(err, allowance.ErrOutOfRange) {
-			return api.Corrected{}, fmt.Errorf("%w: %w", web.ErrInvalid, err)
-		} else if err != nil {
-			return api.Corrected{}, fmt.Errorf("%w: %w", web.ErrConflict, err)
-		}
-		a.deps.Log.Warn("an operator corrected the count of an allowance", "budget", x.Budget, "tenant", x.Tenant, "per", x.Per, "before", before, "now", c.Used)
-		return api.Corrected{Budget: x.Budget, Unit: x.Unit, Per: x.Per, Amount: x.Amount, Before: before, Used: c.Used}, nil
-	})
-	for start := time.Now(); err == nil && !done.Confirmed && ctx.Err() == nil && time.Since(start) < correctionTimeout; time.Sleep(loop.PollEvery) {
-		done.Confirmed = a.deps.Calls.Is(func(t loop.Turn) bool { return !t.Core.Accounts().Correcting(budget, calendar.Period(done.Per)) })
-	}
-	return done, err
-}
-
-// budgetOfAllowance returns the name under which the core holds the budget of an allowance. A
-// tenant's allowance has an internal budget of its own, whose name differs from x.Budget.
-func budgetOfAllowance(t loop.Turn, x *api.Allowance) string {
-	for _, b := range t.Core.Budgets() {
-		if of := b.Doc.Tenant; of != nil && of.Budget == x.Budget && epoch.IDOf(of.Name).String() == x.Tenant {
-			return b.Name
-		}
-	}
-	return x.Budget
 }
