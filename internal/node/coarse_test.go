@@ -1,6 +1,3 @@
-// Under the race detector, these tests have one core (see race_test.go), which never leases tokens.
-//go:build !race
-
 package node
 
 import (

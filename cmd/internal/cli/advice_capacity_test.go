@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
-	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -78,7 +77,6 @@ func followAtThreeNodes(t *testing.T, file, advice string, test func([]site)) {
 	if said := checked(t, head(0)+file); regexp.MustCompile(advice).MatchString(said) {
 		t.Fatalf("after the fix: %s", said)
 	}
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // see TestKeyCommandsWorkAtAnyOfThreeNodes
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(2 * time.Minute) }) // memberlist's last goroutines end only with their timeouts
 		network, booted, nodes := memnet.New(1), time.Now().Add(-time.Hour), make([]site, 3)

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/signal"
 	"regexp"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -54,7 +53,6 @@ func withMembers(t *testing.T, test func(*members)) {
 	// subak snapshot catches signals, and the runtime's channels for that must not be made inside a bubble.
 	_, stop := signal.NotifyContext(t.Context(), os.Interrupt)
 	stop()
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // see TestKeyCommandsWorkAtAnyOfThreeNodes
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(2 * time.Minute) }) // memberlist's last goroutines end only with their timeouts
 		test(&members{t: t, network: memnet.New(1), secret: rig.NewKey(), dirs: map[int]string{}, at: map[int]site{}})

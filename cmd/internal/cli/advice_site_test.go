@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -50,7 +49,6 @@ func withSite(t *testing.T, rest string, test func(site)) {
 }
 
 func withWholeFile(t *testing.T, head, rest string, test func(site)) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // see TestKeyCommandsWorkAtAnyOfThreeNodes
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(2 * time.Minute) }) // memberlist's last goroutines end only with their timeouts
 		s := site{startVirtualNode(t, memnet.New(1), time.Now().Add(-time.Hour), head+rest), head}

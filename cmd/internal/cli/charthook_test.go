@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -59,7 +58,6 @@ listeners: [{name: edge, listen: "127.0.0.1:800%[3]d", check: {enabled: true, pa
 `
 
 func TestAFailedShrinkHookLeavesAllPodsInTheCluster(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // see TestKeyCommandsWorkAtAnyOfThreeNodes
 	for name, c := range map[string]shrinkCase{
 		"the surplus pod is down":      {down: 2, since: 10 * time.Second},
 		"the surplus pod dies":         {down: 2},

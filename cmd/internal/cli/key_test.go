@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -36,8 +35,6 @@ func (p *process) pipe(input string, args ...string) string {
 }
 
 func TestKeyCommandsWorkAtAnyOfThreeNodes(t *testing.T) {
-	// The race detector crashes if two threads run the timers of a bubble at once (golang/go#78156).
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	synctest.Test(t, keyAdminScenario)
 }
 

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -55,7 +54,6 @@ type countingCluster struct {
 
 // withCountingCluster appends more to each node's file, with the node's number in place of NODE.
 func withCountingCluster(t *testing.T, more string, test func(*countingCluster)) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // see TestKeyCommandsWorkAtAnyOfThreeNodes
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(2 * time.Minute) }) // memberlist's last goroutines end only with their timeouts
 		c, network, key := &countingCluster{t: t}, memnet.New(1), rig.NewKey()
@@ -220,7 +218,6 @@ func TestOnlyAChangeThatCanRefuseMoreIsBlamed(t *testing.T) {
 
 func TestRulesThatDifferOnlyInAHiddenValueShowTheirClasses(t *testing.T) {
 	const rules = "      - {match: {header: {X-Class: sk-1}}, budget: api, class: gold}\n      - {match: {header: {X-Class: sk-2}}, budget: api, class: iron}\n"
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(2 * time.Minute) })
 		file := fmt.Sprintf(countingNode, t.TempDir(), 0, rig.NewKey()) + "budgets: [{name: api, limit: 40/s, classes: [{name: gold, reserve: 50%}, {name: iron, reserve: 50%}]}]\n" +
