@@ -93,7 +93,8 @@ func TestARemovedNodeIsNotAwaitedOnceAnotherHasActivatedTheRemoval(t *testing.T)
 		"a child of the removal":   {true, func(f *fixture, removal *Epoch) { f.adopt(auto(3, removal, firstThree)) }, false},
 		"a rival of the removal":   {true, func(f *fixture, _ *Epoch) { f.adopt(auto(3, f.epoch, firstFour)) }, true},
 		"a report, listed nodes":   {false, func(f *fixture, _ *Epoch) { f.l.SeenActive() }, true},
-		"a child, listed nodes":    {false, func(f *fixture, removal *Epoch) { f.adopt(epochOf(3, removal, firstThree)) }, true},
+		"a child, listed nodes":    {false, func(f *fixture, removal *Epoch) { f.adopt(epochOf(3, removal, firstThree)) }, false},
+		"a rival, listed nodes":    {false, func(f *fixture, _ *Epoch) { f.adopt(epochOf(3, f.epoch, firstFour)) }, true},
 	} {
 		first := epochOf(1, nil, fiveBases)
 		removal := epochOf(2, first, firstFour)

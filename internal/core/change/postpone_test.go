@@ -148,8 +148,7 @@ func TestOnlyAMinorityOfUnlistedNodesIsRetiredAfterAHandover(t *testing.T) {
 	wantNames(t, "one stays listed: awaited", p.Postponed.Members, "n02")
 }
 
-// Such a node waits for the members of the epoch that it last knew (rule "wait-set").
-func TestAReturningNodeJoinsAlthoughItWaitsForAFormerMember(t *testing.T) {
+func TestAReturningNodeDoesNotWaitForTheMembersOfTheEpochThatItLastKnew(t *testing.T) {
 	c := simtest.Started(t, 5)
 	h, returning := c.Hosts[0], c.Hosts[3]
 	withholdEpochs(c.Hosts[4])
@@ -163,8 +162,8 @@ func TestAReturningNodeJoinsAlthoughItWaitsForAFormerMember(t *testing.T) {
 	returning.Start(false)
 	c.Run(simtest.Term + time.Second)
 	c.Edit(h, simtest.WithNodes("n03"))
-	if dead := adopted(h).Forced(); len(dead) != 1 || dead["n04"] != c.Hosts[4].Ledger.Incarnation() {
-		t.Errorf("the change declares %v dead, want the last incarnation of n04", dead)
+	if dead := adopted(h).Forced(); len(dead) != 0 {
+		t.Errorf("the change declares %v dead", dead)
 	}
 	c.Within(3*simtest.Term, "the node is added", membersAre(returning, "n00", "n01", "n02", "n03"))
 }

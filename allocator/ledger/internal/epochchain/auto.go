@@ -1,7 +1,5 @@
 package epochchain
 
-import "github.com/subak-io/subak/allocator/ledger/internal/model"
-
 // With automatic membership, epochs follow each other quickly, removed nodes stop immediately, and
 // node names are never reused. This file keeps removed nodes out of wait sets, rows and the state
 // file.
@@ -12,22 +10,6 @@ const floorTerms = 20
 
 // SeenActive records that some node has activated the adopted epoch.
 func (c *Chain) SeenActive() { c.seenActive = c.cur.ID }
-
-// CatchUp must be called before config epoch e is adopted. With automatic membership, it skips the
-// wait for older epochs: the node that created e must have activated e's parent (rule
-// "active-parent"). So if the currently adopted epoch is that parent or older, its wait set is
-// cleared. CatchUp reports whether it also marked the currently adopted epoch as active.
-func (c *Chain) CatchUp(e *model.Epoch, proved bool) bool {
-	if !c.cur.Auto || e.Parent.Less(c.cur.ID) {
-		return false
-	}
-	clear(c.wait)
-	if e.Parent != c.cur.ID || !c.acked || !proved {
-		return false
-	}
-	c.active, c.strayed = c.cur.ID, c.position < 0
-	return true
-}
 
 // Outsiders returns the known nodes that are neither members of the adopted config epoch nor needed
 // to activate it. guests are those that are asking to join, and gone are the rest. started is when

@@ -53,6 +53,22 @@ type Persisted struct {
 // New returns a chain that must be given its first epoch by Adopt.
 func New(cfg model.Config, t *peers.Table) *Chain { return &Chain{cfg: cfg, peers: t} }
 
+// CatchUp must be called before config epoch e is adopted. It skips the wait for older epochs: the node
+// that created e must have activated e's parent (rule "active-parent"). So if the currently adopted epoch
+// is that parent or older, its wait set is cleared. With automatic membership, CatchUp may also mark the
+// currently adopted epoch as active, and reports whether it did.
+func (c *Chain) CatchUp(e *model.Epoch, proved bool) bool {
+	if e.Parent.Less(c.cur.ID) {
+		return false
+	}
+	clear(c.wait)
+	if !c.cur.Auto || e.Parent != c.cur.ID || !c.acked || !proved {
+		return false
+	}
+	c.active, c.strayed = c.cur.ID, c.position < 0
+	return true
+}
+
 // Adopt makes e the current epoch.
 func (c *Chain) Adopt(now int64, e *model.Epoch) {
 	c.steady = c.SteadyAfter(e)
