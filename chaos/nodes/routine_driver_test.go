@@ -3,6 +3,7 @@
 package nodes
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -233,7 +234,7 @@ func (d *driver) forget(nodes history.Set) {
 			d.meter.offer(time.Minute - time.Since(m.downSince[machine]))
 			r.Forget = append(r.Forget, history.Name(machine))
 		}
-		if _, accepted := d.submit(firstOf(m.serving(group)), r); !accepted {
+		if _, accepted := d.submit(firstOf(cmp.Or(m.serving(group), m.voters(group))), r); !accepted {
 			d.t.Fatal("nodes: a majority refuses subak forget")
 		}
 		m.forgot(nodes)

@@ -42,7 +42,9 @@ func (m *routineModel) judge(o *observation) error {
 		if !m.isMajority(group) {
 			continue
 		}
-		if r := o.reports[firstOf(m.voters(group))]; r.Epoch.Active {
+		r := o.reports[firstOf(m.voters(group))]
+		m.sawBudgets(group, r.limits)
+		if r.Epoch.Active {
 			m.finished(group, r.listed)
 			m.communicate()
 		}
@@ -184,9 +186,10 @@ func (m *routineModel) exceptPortionWithoutBase(group history.Set) float64 {
 }
 
 // exceptChangeThatNeedsAnAbsentNode: an absent node may be serving its old fraction, so the fractions
-// cannot change. That does not apply if it is forgotten, or is removed after it has handed over.
+// cannot change. That does not apply if it is forgotten, or is removed after it has handed over
+// the budgets that exist.
 func (m *routineModel) exceptChangeThatNeedsAnAbsentNode(group history.Set) bool {
-	retired := m.handedOver &^ (m.wanted | m.optional)
+	retired := m.handedOver &^ (m.wanted | m.optional | m.missedBudget)
 	return !m.auto() && (m.members|m.wanted|m.optional)&^(group|m.forgotten|retired) != 0
 }
 

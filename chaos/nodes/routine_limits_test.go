@@ -195,7 +195,8 @@ func (l *limitsModel) requested(group history.Set, r release) {
 func (l *limitsModel) reloaded(group, members history.Set, machine int, to release, mustAccept bool) {
 	from := l.loaded[machine]
 	l.loaded[machine] = to
-	if !l.isNews(group, from, to) || !mustAccept && l.either() {
+	mayRefuse := !mustAccept || from == to && l.isOverruled(group, to)
+	if !l.isNews(group, from, to) || mayRefuse && l.either() {
 		return
 	}
 	l.code[machine] = to
@@ -213,6 +214,21 @@ func (l *limitsModel) reloaded(group, members history.Set, machine int, to relea
 		return
 	}
 	l.overtakeIfChanged(group&members, history.One(machine), request)
+}
+
+// isOverruled reports whether a file was being deployed when subak limit set another value, which is no longer pinned.
+// The node may then refuse the untouched file as older than the commands.
+func (l *limitsModel) isOverruled(group history.Set, file release) bool {
+	for kind, value := range file.limits {
+		h := &l.values[kind]
+		overrules := func(r limitRequest) bool {
+			return r.command && r.replaced != value && slices.Contains(r.earlier, value)
+		}
+		if h.any(h.received[firstOf(group)], overrules) && !l.inForce(group, kind).command {
+			return true
+		}
+	}
+	return false
 }
 
 // isNews reports whether a reloaded file is a request. A file has no version number, so an outdated one

@@ -34,6 +34,9 @@ type routineModel struct {
 	emptyDisk   history.Set // started without state, and has not met all members since
 	handedOver  history.Set // stopped gracefully within a majority, and has not met one since
 	maybeHanded history.Set // the same, but including ties, which one node's second vote decides
+	// missedBudget has the nodes that were away when a budget was added or removed, and budgets those that exist.
+	missedBudget history.Set
+	budgets      [limitKinds]bool
 
 	limits outcomes
 }
@@ -126,6 +129,7 @@ func (m *routineModel) voidRequestsOf(nodes history.Set) {
 
 func (m *routineModel) stopped(machine int) {
 	group, node := m.groupOf(machine), history.One(machine)
+	m.missedBudget &^= node
 	if m.isHalf(group) {
 		if m.isMajority(group&^node) && m.interrupted == 0 {
 			m.handedOver |= node & m.serving(group)
@@ -197,6 +201,16 @@ func (m *routineModel) finished(group, listed history.Set) {
 	m.members ^= changed
 	m.emptyDisk &^= changed & m.members
 	m.interrupted, m.unresumed = 0, 0
+}
+
+// sawBudgets records which budgets a majority has. Another law checks that somebody asked for them.
+func (m *routineModel) sawBudgets(group history.Set, limits limitValues) {
+	for kind, value := range limits {
+		if exists := value != 0 && !isKeyLimit(kind); exists != m.budgets[kind] {
+			m.budgets[kind] = exists
+			m.missedBudget |= m.members &^ group
+		}
+	}
 }
 
 // accepts reports whether a machine must accept changes.
