@@ -39,6 +39,31 @@ func TestRuleRetryWhereReachable_ANodeThatHearsNobodyHasARequestCountedTwiceAtMo
 	}
 }
 
+func TestRuleDebtRepeatsOnce_ANodeThatKeepsMissingResponsesUsesUpNoKey(t *testing.T) {
+	t.Parallel()
+	w := NewWorld(1, 5)
+	w.Slots = 64
+	w.Delay = func(_, _ *Node) time.Duration { return 60 * time.Millisecond }
+	w.startAll()
+	keys := w.clients(30, perHour(20))
+	for i, c := range keys {
+		w.After(time.Duration(i)*40*time.Millisecond, func() { c.call(w.Nodes[0]) })
+	}
+	for range 30 {
+		w.cut(func(_, to int) bool { return to == 0 })
+		w.Run(1265 * time.Millisecond)
+		w.cut(func(_, _ int) bool { return false })
+		w.Run(98 * time.Millisecond)
+	}
+	w.Run(3 * second)
+	for _, c := range keys {
+		c.want(t, 1, 0)
+		if used := c.used(w.Nodes[1]); used < 1 || used > 2 {
+			failChecker(t, used, 2, "one request was counted %d times", used)
+		}
+	}
+}
+
 // The node that sent the request declares the key's owner dead before the owner's replica does.
 func TestARepeatedRequestIsNotForwardedToTheOwnerThatLeftItUnanswered(t *testing.T) {
 	t.Parallel()

@@ -300,6 +300,20 @@ func (pr *proposer) lostDispute(d *strictKey) bool {
 	return d.disputed && d.tally.all >= pr.voter.countPeers(pr.members, func(p *peer) bool { return p.live && !p.silent })
 }
 
+// hasOutdatedVotes reports whether a round is waiting only for members that are unresponsive or demoted, because others
+// voted before they had caught up with a new roster. Enough of those have caught up since for a new round to succeed.
+func (pr *proposer) hasOutdatedVotes(d *strictKey) bool {
+	reliable := func(p *peer) bool { return p == pr.self || p.responds() && p.hello.State != wire.Demoted }
+	if d.tally.caughtUp == d.tally.all || d.tally.all < pr.voter.countPeers(pr.members, reliable) {
+		return false
+	}
+	caughtUp := func(p *peer) bool {
+		sameRoster := p == pr.self || p.hello.Roster == pr.roster
+		return reliable(p) && sameRoster && pr.voter.announcedWeight(p) == wire.CaughtUp
+	}
+	return pr.voter.countPeers(pr.members, caughtUp) >= pr.majority()
+}
+
 // fail aborts a voting round, and queues its token requests again. The round's units stay counted,
 // because a competing owner may have granted the same units. They are refunded only if this round
 // created the counter shard.
@@ -398,7 +412,7 @@ func (pr *proposer) tick() {
 }
 
 // shouldAbort reports whether the round in progress should wait for no more votes: it has timed out, its
-// roster has been replaced, or it is disputed and only unresponsive members have yet to vote.
+// roster has been replaced, or only unreliable members have yet to vote, and a new round may succeed without them.
 func (pr *proposer) shouldAbort(d *strictKey) bool {
-	return pr.now >= d.ends || d.roster != pr.roster || pr.lostDispute(d)
+	return pr.now >= d.ends || d.roster != pr.roster || pr.lostDispute(d) || pr.hasOutdatedVotes(d)
 }

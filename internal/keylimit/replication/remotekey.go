@@ -135,6 +135,7 @@ type inflightRequest struct {
 	session, number uint64
 	sent            int64
 	need, debt      int64
+	repeatedDebt    int64         // the part of debt that the request before this one has also reported
 	validFor        time.Duration // how long granted tokens must stay usable; carried over to the next request
 }
 

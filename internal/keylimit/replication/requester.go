@@ -205,7 +205,11 @@ func (rq *requester) sendRequest(rk *remoteKey) {
 	if to != rk.source && rk.used > 0 && rk.rule.Kind == count.Window && left > 0 {
 		request.Seen = count.Copy{Tag: rk.tag, Used: rk.used, TTL: time.Duration(left)}
 	}
-	rk.request, rk.debt = inflightRequest{to, to.session, request.Number, rq.now, request.Need, request.Debt, rk.request.validFor}, 0
+	var repeatedDebt int64
+	if repeated {
+		repeatedDebt = min(rk.resentDebt, request.Debt)
+	}
+	rk.request, rk.debt = inflightRequest{to, to.session, request.Number, rq.now, request.Need, request.Debt, repeatedDebt, rk.request.validFor}, 0
 	if rk.class != nil {
 		rq.describeClass(rk, &request, to)
 	}
@@ -515,8 +519,11 @@ func (rq *requester) watch(rk *remoteKey) {
 	if request := &rk.request; request.to != nil && rq.shouldRetry(request, rk.id, to) {
 		rq.proposer.noteStrictDoubt(rk.id, &rk.rule, request.need+request.debt)
 		rk.resentNumber = request.number
-		rk.resentDebt = request.debt
-		rk.debt = rk.debt + request.debt
+		// Each node that receives a debt counts it, whether or not its response arrives. So a debt is repeated only
+		// once, or a node that keeps missing responses would use up the key (rule "debt-repeats-once").
+		//mutant:debt-repeats-once set #1
+		rk.resentDebt = request.debt - request.repeatedDebt
+		rk.debt = rk.debt + rk.resentDebt
 		request.to, request.debt = nil, 0
 	}
 	if rk.busy() {
