@@ -26,6 +26,21 @@ func TestASickNodeIsNoWorseThanADeadOne(t *testing.T) {
 	}
 }
 
+func TestRestartsWithAutomaticMembershipFareNoWorseBesideASickNode(t *testing.T) {
+	cases := []struct {
+		name string
+		seed uint64
+	}{
+		{"it hears its peers only now and then", 10711},
+		{"it keeps crashing", 10863},
+		{"it misses the responses to its debts", 10645},
+		{"it misses the first votes under a new roster", 30189},
+	}
+	for _, c := range cases[:tier.Pick(1, len(cases), len(cases))] {
+		t.Run(c.name, func(t *testing.T) { checkSickLaw(t, drawSickPlan(c.seed)) })
+	}
+}
+
 func checkSickLaw(t *testing.T, plan sickPlan) {
 	sick := runSick(t, plan, false, nil)
 	// The run with a dead node cannot have fewer than no refusals, so it is needed only to excuse some.

@@ -55,6 +55,7 @@ func (c *Core) ReceiveState(now int64, from string, blob []byte) {
 // merge passes a peer's row to the ledger and, if the ledger accepts it, to each component that
 // reads rows.
 func (c *Core) merge(now int64, row *ledger.Row, packet []byte) {
+	c.members.Observe(now, row)
 	if c.members.Ignores(row) || c.quotas.shouldDelay(now, row, packet, c.shares.Set) {
 		return
 	}

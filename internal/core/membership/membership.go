@@ -9,7 +9,8 @@
 // unreachable node may be running behind a partition. So every incarnation of a node holds a lease
 // that half of the roster must keep renewing, and the incarnation ends permanently when that lease
 // expires (lease.go). A member declares an incarnation dead only with proof that its lease has
-// expired (silence.go). A member that cannot save its state is removed in the same way (unsaved.go).
+// expired (silence.go). A member that cannot save its state, or keeps lapsing, is removed in the same way
+// (ignore.go).
 package membership
 
 import (
@@ -61,7 +62,9 @@ type Manager struct {
 	// Outlives.
 	lapsedUnder ledger.EpochID
 
-	unsaved  map[ledger.NodeID]unsavedPeer
+	lapses   lapses
+	restarts map[ledger.NodeID]restarts
+	impaired map[ledger.NodeID]impairedPeer
 	probeDue int64
 
 	leaving  bool
@@ -74,6 +77,7 @@ type Manager struct {
 // New returns the manager of a node whose incarnation starts at now.
 func New(now int64, node *local.Node, changes *change.Tracker, cfg Config) *Manager {
 	m := &Manager{node: node, changes: changes, cfg: cfg, first: node.Epoch.ID, probeDue: now + int64(probeEvery)}
+	m.restarts = map[ledger.NodeID]restarts{}
 	node.Until = math.MaxInt64
 	m.Adopted(now)
 	m.noteActive(now)
@@ -86,7 +90,12 @@ func New(now int64, node *local.Node, changes *change.Tracker, cfg Config) *Mana
 // lease expiry has moved, in which case the caller must update the limiters.
 func (m *Manager) Tick(now int64) (moved bool) {
 	m.noteActive(now)
-	m.watchDisks(now)
+	if m.node.Epoch.Auto {
+		m.watchDisk(now)
+		m.chooseIgnored(now)
+	} else {
+		m.impaired = nil
+	}
 	if !m.node.Epoch.Auto && m.node.Until == math.MaxInt64 {
 		return false
 	}
@@ -95,6 +104,7 @@ func (m *Manager) Tick(now int64) (moved bool) {
 	}
 	moved = m.turningOn && m.turnOn(now)
 	moved = m.renew(now) || moved
+	m.watchLease(now)
 	if m.node.Epoch.Auto {
 		m.changeRoster(now)
 	}
@@ -107,6 +117,7 @@ type Status struct {
 	Unready          []string // reachable members that may not use their base shares yet; no node can join meanwhile
 	Removed          []string // nodes that have left the roster but still send rows
 	Fenced           bool     // this node's lease has expired, and peers have not confirmed it since
+	Lapsing          bool     // this node keeps losing its peers, which then do not add it
 	Expired          int      // how many times this node's lease has expired
 	Majority         bool     // this node reaches enough members to remove the rest
 	// NeedForget lists dead members that only an operator can remove, because all other members
@@ -116,7 +127,7 @@ type Status struct {
 
 // Status returns the present state.
 func (m *Manager) Status(now int64) Status {
-	s := Status{Fenced: m.fenced, Expired: m.expired, NeedForget: m.undeclared, Majority: m.reachesMajority(now)}
+	s := Status{Fenced: m.fenced, Lapsing: m.lapses.repeated, Expired: m.expired, NeedForget: m.undeclared, Majority: m.reachesMajority(now)}
 	for id := range ledger.NodeID(m.node.Dir.Len()) {
 		n, ok := m.stateOf(now, id)
 		switch listed := m.node.Epoch.Position(id) >= 0; {

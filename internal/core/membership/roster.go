@@ -37,7 +37,7 @@ func (m *Manager) changeRoster(now int64) {
 	if m.someMember(now, unsaved) {
 		// That member could not adopt the next epoch. A change that stays pending would lower the
 		// members' bases, and keep a member that restarts meanwhile from serving. The wait ends
-		// once this node ignores that member (unsaved.go).
+		// once this node ignores that member (ignore.go).
 		m.task = task{}
 		return
 	}
@@ -196,7 +196,9 @@ func hasReceivedFrom(row *ledger.Row, nodes []ledger.NodeID) bool {
 func (m *Manager) waiting(now int64, members int, ready func(ledger.NodeID, nodeState) bool) (nodes []epoch.Node) {
 	for id := range ledger.NodeID(m.node.Dir.Len()) {
 		n, _ := m.stateOf(now, id)
-		if n.has(usable) && !n.has(leaving) && m.node.Epoch.Position(id) < 0 && m.node.Ledger.Live(now, id) && ready(id, n) {
+		//mutant:ignore-lapsing/rejoin set true at 3
+		wantsIn := n.has(usable) && !n.has(leaving) && m.isSteady(now, id, n)
+		if wantsIn && m.node.Epoch.Position(id) < 0 && m.node.Ledger.Live(now, id) && ready(id, n) {
 			nodes = append(nodes, epoch.Node{Name: m.node.Dir.Name(id), Weight: cmp.Or(n.weight, 1)})
 		}
 	}
@@ -251,4 +253,12 @@ func (m *Manager) Departure(now int64) Departure {
 	return Released
 }
 
-func (m *Manager) hasJoiners(now int64) bool { return len(m.Status(now).Joining) > 0 }
+// hasJoiners reports whether a node wants to join. One that is not steady must wait in any case.
+func (m *Manager) hasJoiners(now int64) bool {
+	for id := range ledger.NodeID(m.node.Dir.Len()) {
+		if n, ok := m.stateOf(now, id); ok && m.node.Epoch.Position(id) < 0 && !n.has(leaving) && m.isSteady(now, id, n) {
+			return true
+		}
+	}
+	return false
+}

@@ -73,12 +73,12 @@ func (s *silence) continues(now int64, incarnation uint64, row *ledger.Row) bool
 // receive would otherwise never be removed, and would block every config change. A node whose own
 // start is unconfirmed ignores no rows, so that nodes with expired leases can find each other.
 //
-// It also ignores a member that is due for removal because it cannot save, until a row says that it can.
+// It also ignores an impaired member that is due for removal, until a row says that it has recovered.
 func (m *Manager) Ignores(row *ledger.Row) bool {
 	if !m.node.Epoch.Auto || row.Node == m.node.ID {
 		return false
 	}
-	if m.unsaved[row.Node].ignored && announces(row, unsaved) {
+	if m.impaired[row.Node].ignores(row) {
 		return true
 	}
 	if n, _ := parseState(row.Tagged.Part(ledger.TagMembership)); !n.has(fenced) {

@@ -20,6 +20,7 @@ const (
 	leaving
 	fenced
 	unsaved // the node cannot save its state
+	lapsing // see lapses.lapsing
 )
 
 const weightMax = 1_000_000_000
@@ -61,6 +62,9 @@ func (m *Manager) ownState() nodeState {
 	if m.cfg.SavesFail() {
 		n.flags |= unsaved
 	}
+	if m.lapses.lapsing() {
+		n.flags |= lapsing
+	}
 	return n
 }
 
@@ -72,7 +76,7 @@ func (m *Manager) appendState(_ int64, dst []byte) []byte {
 }
 
 // stateOf returns the membership state of a node that has recently sent a row. If that row belongs
-// to another epoch, all flags except leaving and unsaved are cleared.
+// to another epoch, all flags except leaving, unsaved and lapsing are cleared.
 func (m *Manager) stateOf(now int64, id ledger.NodeID) (nodeState, bool) {
 	if id == m.node.ID {
 		return m.ownState(), true
@@ -83,7 +87,7 @@ func (m *Manager) stateOf(now int64, id ledger.NodeID) (nodeState, bool) {
 	}
 	n, ok := parseState(row.Tagged.Part(ledger.TagMembership))
 	if row.Epoch != m.node.Epoch.ID {
-		n.flags &= leaving | unsaved
+		n.flags &= leaving | unsaved | lapsing
 	}
 	return n, ok
 }
