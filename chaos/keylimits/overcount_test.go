@@ -39,15 +39,16 @@ func TestRuleRetryWhereReachable_ANodeThatHearsNobodyHasARequestCountedTwiceAtMo
 	}
 }
 
-func TestRuleDebtRepeatsOnce_ANodeThatKeepsMissingResponsesUsesUpNoKey(t *testing.T) {
+func TestRuleDebtRepeatsOnce_ANodeThatKeepsMissingResponsesHasARequestCountedTwiceAtMost(t *testing.T) {
 	t.Parallel()
 	w := NewWorld(1, 5)
 	w.Slots = 64
-	w.Delay = func(_, _ *Node) time.Duration { return 60 * time.Millisecond }
+	w.Delay = func(a, b *Node) time.Duration { return (time.Duration(a.Index-b.Index) * 30 * time.Millisecond).Abs() }
 	w.startAll()
+	w.Run(3 * second)
 	keys := w.clients(30, perHour(20))
 	for i, c := range keys {
-		w.After(time.Duration(i)*40*time.Millisecond, func() { c.call(w.Nodes[0]) })
+		w.After(time.Duration(i)*140*time.Millisecond, func() { c.call(w.Nodes[0]) })
 	}
 	for range 30 {
 		w.cut(func(_, to int) bool { return to == 0 })
