@@ -1,11 +1,14 @@
 package cli
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // restart stops the process, and starts it again with another file.
@@ -41,6 +44,37 @@ func TestANodeDoesNotStartIfItCannotWriteToItsDefaultDataDirectory(t *testing.T)
 	}
 }
 
+// underSystemd returns a process that will have the unit's runtime directory.
+func underSystemd(t *testing.T) *process {
+	runtime, err := os.MkdirTemp("", "run") // the path of a socket must be short
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(runtime) })
+	return &process{t: t, env: []string{"RUNTIME_DIRECTORY=" + runtime}}
+}
+
+func TestTheUnitsReloadOfChangedLimitsFailsAtANodeThatHasNotJoined(t *testing.T) {
+	t.Parallel()
+	stopped, err := rig.FreePorts("127.0.0.1", 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	gossip := fmt.Sprintf(`:0", seeds: [%q], keys: [%q]}`, stopped[0], rig.NewKey())
+	file := strings.NewReplacer(", single: true", "", "weight: 1}", "weight: 1}, {name: fra}", `:0"}`, gossip).Replace(loneNode)
+	p := underSystemd(t)
+	p.staysUnready = true
+	p.launch(file)
+	p.await(p.status, `no epoch yet`)
+	if r := subak(t, p.env, "systemd-reload"); r.code != 0 {
+		t.Errorf("an untouched file: exit %d: %s", r.code, r.err)
+	}
+	p.deploy(strings.Replace(file, "100/s", "50/s", 1))
+	if r := subak(t, p.env, "systemd-reload"); r.code == 0 || !strings.Contains(r.err, "not in force") {
+		t.Errorf("a lower limit: exit %d: %s", r.code, r.err)
+	}
+}
+
 func TestTheUnitsReloadFailsWithTheCauseIfTheFileIsRefused(t *testing.T) {
 	t.Parallel()
 	unit, err := os.ReadFile("../../../scripts/packaging/subak.service")
@@ -49,12 +83,7 @@ func TestTheUnitsReloadFailsWithTheCauseIfTheFileIsRefused(t *testing.T) {
 	}
 	_, command, _ := strings.Cut(string(unit), "\nExecReload=/usr/bin/subak ")
 	command, _, _ = strings.Cut(command, "\n")
-	runtime, err := os.MkdirTemp("", "run") // the path of a socket must be short
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer os.RemoveAll(runtime)
-	p := &process{t: t, env: []string{"RUNTIME_DIRECTORY=" + runtime}}
+	p := underSystemd(t)
 	p.launch(loneNode)
 	for _, step := range [][2]string{
 		{limited("plenty"), "subak.yaml:7"},

@@ -25,6 +25,7 @@ type process struct {
 	dir, file, admin string
 	env, flags       []string
 	cmd              *exec.Cmd
+	staysUnready     bool
 }
 
 const withListener = loneNode + `listeners: [{name: edge, listen: "127.0.0.1:0", check: {enabled: true}, default: {budget: origin, class: a}}]
@@ -60,7 +61,9 @@ func (p *process) start() {
 	p.cmd = cmd
 	p.t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 	p.admin = p.await(p.log, `admin=(\S+) `)[1]
-	p.await(p.status, `ready +yes`)
+	if !p.staysUnready {
+		p.await(p.status, `ready +yes`)
+	}
 }
 
 func (p *process) must(err error) {

@@ -58,11 +58,12 @@ type ReloadDeps struct {
 //
 // Run reads the files, and Reload waits, outside the main loop. All other methods must be called on the main loop.
 type Reloader struct {
-	deps     ReloadDeps
-	reader   *configReader
-	requests chan chan struct{} // of Reload; Run closes each when it has passed the file to the main loop
-	file     *loadedFile
-	accepted *epoch.Document // see Accepted
+	deps        ReloadDeps
+	reader      *configReader
+	requests    chan chan struct{} // of Reload; Run closes each when it has passed the file to the main loop
+	file        *loadedFile
+	accepted    *epoch.Document // see Accepted
+	startedWith uint32          // the digest of the first file
 	// heldForReload reports whether the members have agreed on a file that only a reload may apply. It may be nil.
 	heldForReload func(*loadedFile) bool
 	outcome       api.Reload // without Problems, which Status derives from the errors below
@@ -89,7 +90,7 @@ type fileChange struct {
 // NewReloader returns a reloader that holds the configuration from startup.
 func NewReloader(deps ReloadDeps) *Reloader {
 	r := &Reloader{deps: deps, reader: newConfigReader(deps), requests: make(chan chan struct{}), file: newLoadedFile(deps.Changes.deps.Source, deps.Config)}
-	r.accepted = r.file.doc
+	r.accepted, r.startedWith = r.file.doc, r.file.digest
 	if !r.file.source.IsProgram() {
 		deps.Changes.ownFile = func() uint32 { return r.file.digest }
 	}

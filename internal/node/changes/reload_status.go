@@ -34,11 +34,20 @@ func (r *Reloader) Status(t loop.Turn) api.Reload {
 		s.Problems = append(s.Problems, consequence+r.frontendsErr.Error())
 		s.Faults = append(s.Faults, fault.Join("; ", faultsOfFile(r.frontendsErr)).WithPrefix(consequence))
 	}
-	if r.sharedErr != nil && len(r.compare(t).differs) > 0 {
+	if r.sharedErr != nil && r.asksForChange(t) {
 		f := r.problemOf(r.sharedErr).WithPrefix(notInForce)
 		s.Problems, s.Faults = append(s.Problems, sentences(f)), append(s.Faults, f)
 	}
 	return s
+}
+
+// asksForChange reports whether the file differs from the cluster's configuration or, while that is unknown, from the file
+// with which the node started.
+func (r *Reloader) asksForChange(t loop.Turn) bool {
+	if t.Provisional {
+		return r.file.digest != r.startedWith
+	}
+	return len(r.compare(t).differs) > 0
 }
 
 // faultsOfFile returns the errors of a configuration. Their IDs omit the place, because each node may have
