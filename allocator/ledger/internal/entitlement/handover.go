@@ -1,5 +1,7 @@
 package entitlement
 
+import "slices"
+
 // Leave begins a planned stop.
 func (t *Tenure) Leave() { t.leaving = true }
 
@@ -15,7 +17,28 @@ func (t *Tenure) DeferHandover(until int64) { t.handOverFrom = max(t.handOverFro
 // the same majority under either of them.
 func (t *Tenure) mayHandOver(now int64) bool {
 	//mutant:handover/quarantine set true at 1
-	return t.incarnation.Usable() && t.chain.HasSameVotes() && !t.disk.SavesFailing() && t.InForce() && now < t.until
+	return t.incarnation.Usable() && t.chain.HasSameVotes() && !t.disk.SavesFailing() && t.InForce() && now < t.until && !t.lacksWitnesses(now)
+}
+
+// lacksWitnesses reports whether this node's majority depends on members that have lost their state. They vote, but
+// cannot confirm its next start, so after a handover it would not get its base back.
+func (t *Tenure) lacksWitnesses(now int64) bool {
+	e := t.chain.Epoch()
+	absent := func(k int) bool { return k != t.cfg.Self && !t.peers.Live(now, k) }
+	staysPending := !t.chain.IsActive() && slices.ContainsFunc(e.Roster, absent)
+	able, unable := 0, 0
+	for _, k := range e.Roster {
+		switch r := t.peers.FullRow(k); {
+		case absent(k):
+		case k == t.cfg.Self || r == nil:
+			able++
+		case r.Recovering, staysPending && r.Epoch == e.ID && !r.Support.Steady():
+			unable++
+		default:
+			able++
+		}
+	}
+	return unable > 0 && 2*able <= len(e.Roster)
 }
 
 // TryHandOver gives a leaving node's base to the other nodes, once none of its loans is outstanding
