@@ -55,6 +55,9 @@ type strictKey struct {
 	tally  tally
 	// disputed is set if a voter had recorded the round's units before the proposal reached it.
 	disputed bool
+	// earlyVoters have voted in this round before they had caught up.
+	earlyVoters   []*peer
+	reliableVotes int
 }
 
 type granted struct {
@@ -214,7 +217,7 @@ func (pr *proposer) propose(d *strictKey, k *count.Key, n int64, validFor time.D
 	d.roster = pr.roster
 	d.ends = pr.now + roundTimeout
 	d.tally = tally{}
-	d.disputed = false
+	d.disputed, d.earlyVoters, d.reliableVotes = false, nil, 0
 	for _, v := range voters {
 		v.transfer.noteProposal(d.number, v.accepts())
 	}
@@ -224,7 +227,7 @@ func (pr *proposer) propose(d *strictKey, k *count.Key, n int64, validFor time.D
 	pr.voter.broadcast(voters)
 	pr.stats.Rounds++
 	if pr.self.member {
-		d.tally.add(pr.voteOf(pr.self, &d.grants[0].Rule))
+		pr.addVote(d, pr.self, pr.voteOf(pr.self, &d.grants[0].Rule))
 		pr.evaluate(d)
 	}
 }
@@ -266,7 +269,7 @@ func (pr *proposer) handleVote(from *peer, v *wire.Vote) {
 		v.Weight = wire.NoWeight
 		d.disputed = true
 	}
-	d.tally.add(pr.voter.effectiveWeight(from, v.Weight, &d.grants[0].Rule))
+	pr.addVote(d, from, pr.voter.effectiveWeight(from, v.Weight, &d.grants[0].Rule))
 	pr.evaluate(d)
 }
 
@@ -300,18 +303,34 @@ func (pr *proposer) lostDispute(d *strictKey) bool {
 	return d.disputed && d.tally.all >= pr.voter.countPeers(pr.members, func(p *peer) bool { return p.live && !p.silent })
 }
 
+// addVote tallies a member's vote.
+func (pr *proposer) addVote(d *strictKey, from *peer, w wire.Weight) {
+	d.tally.add(w)
+	if pr.isReliable(from) {
+		d.reliableVotes++
+	}
+	if w != wire.CaughtUp && !pr.hasCaughtUp(from) {
+		d.earlyVoters = append(d.earlyVoters, from)
+	}
+}
+
+func (pr *proposer) isReliable(p *peer) bool {
+	return p == pr.self || p.responds() && p.hello.State != wire.Demoted
+}
+
+// hasCaughtUp reports whether a voter says that it has caught up under this node's roster.
+func (pr *proposer) hasCaughtUp(p *peer) bool {
+	sameRoster := p == pr.self || p.hello.Roster == pr.roster
+	return sameRoster && pr.voter.announcedWeight(p) == wire.CaughtUp
+}
+
 // hasOutdatedVotes reports whether a round is waiting only for members that are unresponsive or demoted, because others
 // voted before they had caught up with a new roster. Enough of those have caught up since for a new round to succeed.
 func (pr *proposer) hasOutdatedVotes(d *strictKey) bool {
-	reliable := func(p *peer) bool { return p == pr.self || p.responds() && p.hello.State != wire.Demoted }
-	if d.tally.caughtUp == d.tally.all || d.tally.all < pr.voter.countPeers(pr.members, reliable) {
+	if len(d.earlyVoters) == 0 || d.reliableVotes < pr.voter.countPeers(pr.members, pr.isReliable) {
 		return false
 	}
-	caughtUp := func(p *peer) bool {
-		sameRoster := p == pr.self || p.hello.Roster == pr.roster
-		return reliable(p) && sameRoster && pr.voter.announcedWeight(p) == wire.CaughtUp
-	}
-	return pr.voter.countPeers(pr.members, caughtUp) >= pr.majority()
+	return d.tally.caughtUp+countOf(d.earlyVoters, pr.hasCaughtUp) >= pr.majority()
 }
 
 // fail aborts a voting round, and queues its token requests again. The round's units stay counted,

@@ -333,7 +333,7 @@ func (rq *requester) handleLateResponse(from *peer, rk *remoteKey, in *wire.Toke
 	}
 	if rk != nil && rk.resentNumber == in.Number && rk.resentDebt > 0 && !rk.rule.Strict {
 		rq.sendReturnOnce(from, &wire.TokenReturn{ID: rk.countID(), Tokens: rk.resentDebt, Rule: rk.rule, Tag: count.AnyShard, Forwarded: true})
-		rk.resentDebt = 0
+		rk.resentDebt, rk.request.repeatedDebt = 0, 0
 	}
 }
 
