@@ -144,6 +144,11 @@ func (d *driver) perform(op operation) {
 // expectLaws fails the test unless all laws come to hold within the given time.
 func (d *driver) expectLaws(within time.Duration) {
 	d.model.communicate()
+	if d.model.wanted != d.model.members { // a removal can end a rollout, which the model learns only afterwards
+		for machine := range d.model.running.Each {
+			d.meter.allow(d.releaseAt(machine).limits[budgetLimit])
+		}
+	}
 	deadline := time.Now().Add(within)
 	d.meter.offer(2 * time.Second) // a term, in which the loans from before the step expire
 	for {
@@ -157,6 +162,7 @@ func (d *driver) expectLaws(within time.Duration) {
 				r := d.last.reports[machine]
 				d.note("  %s admitted %d, has %v for %v in epoch %d: %s. %s", r.Node, d.last.admitted[machine], r.limits, r.listed, r.Epoch.Version, r.Reason, r.Change)
 			}
+			d.note("  the model has the members %v, wants %v, and leaves %v open", d.model.members, d.model.wanted, d.model.optional)
 			d.t.Fatalf(`checker "routine" objects at a peak of 0 ppm: %v`, err) // in the form that chaos/mutants reads
 		}
 	}

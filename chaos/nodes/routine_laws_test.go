@@ -3,6 +3,7 @@
 package nodes
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -39,10 +40,11 @@ func (o *observation) rate(nodes history.Set) (least, most float64) {
 // judge returns the first law that an observation breaks.
 func (m *routineModel) judge(o *observation) error {
 	for _, group := range m.groups() {
-		if !m.isMajority(group) {
+		// A change may also finish at members that the model still takes to lack their state.
+		if 2*(group&m.members).Len() <= m.members.Len() {
 			continue
 		}
-		r := o.reports[firstOf(m.voters(group))]
+		r := o.reports[firstOf(cmp.Or(m.voters(group), group&m.members))]
 		m.sawBudgets(group, r.limits)
 		if r.Epoch.Active {
 			m.finished(group, r.listed)
