@@ -1,10 +1,10 @@
 package churn
 
 import (
-	"slices"
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
@@ -47,8 +47,8 @@ func (*world) crashes(h *engine.Host) func(bool) {
 	}
 }
 
-func TestRuleIgnoreLapsing_ASickMemberDelaysOnlyTheFirstJoin(t *testing.T) {
-	const ms = time.Millisecond
+func TestRuleIgnoreLapsing_ASickMemberDelaysAtMostOneJoin(t *testing.T) {
+	const ms, joinTime = time.Millisecond, 5 * time.Second
 	for _, tc := range []struct {
 		name             string
 		sickness         func(*world, *engine.Host) func(bool)
@@ -56,26 +56,28 @@ func TestRuleIgnoreLapsing_ASickMemberDelaysOnlyTheFirstJoin(t *testing.T) {
 	}{
 		{"it receives nothing", (*world).deafens, 12 * time.Second, 120 * ms},
 		{"it is cut off", (*world).isolates, 6 * time.Second, 500 * ms},
+		{"it is cut off for almost a lease", (*world).isolates, 9500 * ms, 2 * time.Second},
 		{"it is well for seconds", (*world).isolates, 5 * time.Second, 4 * time.Second},
-		{"it crashes", (*world).crashes, 400 * ms, time.Second},
+		{"it crashes", (*world).crashes, 400 * ms, 150 * ms},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			w := started(t, 5)
 			sick := w.Hosts[2]
 			heal := w.alternate(tc.sickFor, tc.wellFor, tc.sickness(w, sick))
-			othersSettled := func() bool {
-				return w.isFullCluster(slices.DeleteFunc(w.running(), func(h *engine.Host) bool { return h == sick }))
-			}
 			w.Run(13 * time.Second)
-			toNotice := 2 * (tc.sickFor + tc.wellFor) // the joining node must see the repetition too
-			for _, within := range []time.Duration{toNotice + crashRemoval, 5 * time.Second, 5 * time.Second} {
-				w.add(1)
-				if !w.runUntil(within, othersSettled) {
-					w.Fail("capacity", "the steady nodes do not have the budget after %v\n%s", within, w)
+			delayed := 0
+			for range 5 {
+				began, joiner := w.Now, w.add(1)[0]
+				if !w.runUntil(tc.sickFor+crashRemoval+joinTime, func() bool { return joiner.Share("b0") > 0 }) {
+					w.Fail("capacity", "a node has not joined\n%s", w)
 				}
-				if w.runUntil(removeAfter, func() bool { return !othersSettled() }) {
-					w.Fail("capacity", "the sick node has joined again\n%s", w)
+				if w.Now-began > int64(2*joinTime) {
+					delayed++
 				}
+				w.Run(7 * time.Second)
+			}
+			if delayed > 1 {
+				w.Fail("capacity", "%d of 5 joins were delayed\n%s", delayed, w)
 			}
 			heal()
 			w.requireFullCluster(tc.sickFor + crashRemoval)
@@ -98,5 +100,46 @@ func TestRuleIgnoreLapsing_AMemberStaysIfItDelaysNothingOrLapsesOnce(t *testing.
 	w.requireFullCluster(5 * time.Second)
 	if len(w.declared) > 0 {
 		t.Errorf("a node was removed\n%s", w)
+	}
+}
+
+// lapseTwice cuts a host off twice, for long enough that it notices.
+func (w *world) lapseTwice(h *engine.Host) {
+	for range 2 {
+		w.isolates(h)(true)
+		w.Run(3500 * time.Millisecond)
+		w.isolates(h)(false)
+		w.Run(1500 * time.Millisecond)
+	}
+}
+
+func TestAMemberThatHasRecoveredFromItsLapsesDelaysNoChange(t *testing.T) {
+	const recovered = 2
+	// Its acknowledgements reach one member long before the others.
+	delay := func(i, j int) int64 {
+		if i != 0 && j != 0 && (i == recovered) != (j == recovered) {
+			return 80e6
+		}
+		return 1e6
+	}
+	for name, change := range map[string]func(*world) error{
+		"a limit":      func(w *world) error { return w.edit(w.Hosts[1], core.Change{}, setLimit(15000)) },
+		"a join":       func(w *world) error { w.add(1); return nil },
+		"its own stop": func(w *world) error { w.stop(w.Hosts[recovered]); return nil },
+	} {
+		for seed := range uint64(8) {
+			s := setup(seed, 5)
+			s.Delay = engine.Matrix(5, delay)
+			w := newWorld(s)
+			w.Run(10 * time.Second)
+			w.lapseTwice(w.Hosts[recovered])
+			w.Run(time.Duration(seed) * 17 * time.Millisecond)
+			if err := change(w); err != nil {
+				t.Fatal(err)
+			}
+			if !w.runUntil(6*time.Second, w.settled) || len(w.declared) > 0 {
+				t.Fatalf("%s, seed %d: the change has not finished with that member (violation: %v)\n%s", name, seed, w.Err(), w)
+			}
+		}
 	}
 }

@@ -175,7 +175,7 @@ func (v *view) outsideFault() fault.Fault {
 	case v.Core.Progress(v.Now).Canary != "":
 		return fault.New(prefix+"no node can join during a canary trial, and %s", v.Change.Words).WithID("canary")
 	case state.Lapsing:
-		return fault.New(prefix+"this node keeps losing contact with the members; it joins once it has kept contact for %v", v.Core.Document().Auto.RemoveAfter)
+		return fault.New(prefix + "this node keeps losing contact with the members, and joins once its contact is steady")
 	case state.Unready != nil:
 		return fault.New(prefix+"these members must first have their base shares; run subak health on them: %s", Names(state.Unready))
 	}

@@ -20,6 +20,8 @@ const (
 	cannotSave
 	restarting
 	losesPeers
+	// unreachable may turn out to be a repeated lapse. Merging the row that says so would renew the member's lease.
+	unreachable
 )
 
 // impairedPeer is a member that is impaired, according to its newest merged row and its restarts.
@@ -40,6 +42,8 @@ func (m *Manager) impairmentOf(now int64, id ledger.NodeID) impairment {
 		return restarting
 	case announces(row, lapsing):
 		return losesPeers
+	case !m.node.Ledger.Live(now, id):
+		return unreachable
 	}
 	return unimpaired
 }
@@ -51,18 +55,24 @@ func (p impairedPeer) ignores(row *ledger.Row) bool {
 		return p.ignored && announces(row, unsaved)
 	case losesPeers:
 		return p.ignored && announces(row, lapsing)
+	case unreachable:
+		return p.ignored && announces(row, relapsed)
 	default:
 		return p.ignored
 	}
 }
 
-// isSteady reports whether a node with the given state neither lapses nor keeps restarting.
+// isSteady reports whether a node with the given state neither lapses nor keeps restarting, and has not just been removed for that.
 func (m *Manager) isSteady(now int64, id ledger.NodeID, n nodeState) bool {
-	return !n.has(lapsing) && !m.keepsRestarting(now, id)
+	_, held := m.heldUntil[id]
+	return !n.has(lapsing) && !m.keepsRestarting(now, id) && !held
 }
 
 // chooseIgnored decides which members' rows this node ignores until the next tick.
 func (m *Manager) chooseIgnored(now int64) {
+	if !m.changeWaits(now) {
+		m.idleAt = now
+	}
 	next := map[ledger.NodeID]impairedPeer{}
 	for _, id := range m.node.Ledger.Concerned() {
 		kind := m.impairmentOf(now, id)
@@ -80,6 +90,7 @@ func (m *Manager) chooseIgnored(now int64) {
 		next[id] = peer
 	}
 	m.impaired = next
+	m.holdBackRemoved(now)
 }
 
 // removalDue reports whether an impaired member should be removed.
@@ -87,13 +98,19 @@ func (m *Manager) removalDue(now int64, peer impairedPeer) bool {
 	if m.longestRemoveAfter() == 0 {
 		return false
 	}
-	rosterWaits := m.hasJoiners(now) || m.someMember(now, leaving)
 	if peer.kind == cannotSave {
 		//mutant:ignore-unsaved set false
-		return rosterWaits || m.unsavedTooLong(now, peer.since)
+		return m.hasJoiners(now, 0) || m.someMember(now, leaving) || m.unsavedTooLong(now, peer.since)
 	}
+	// An unsteady member may have recovered, and then delays nothing. A removal takes a whole lease, so it is
+	// worth beginning only after a considerable part of that.
 	//mutant:ignore-lapsing set false
-	return rosterWaits || m.node.Ledger.Active() != m.node.Epoch.ID
+	return now-max(m.idleAt, m.baseAt) >= int64(m.longestRemoveAfter())/3
+}
+
+// changeWaits reports whether a node is ready to join or leave, or no node has activated the adopted epoch.
+func (m *Manager) changeWaits(now int64) bool {
+	return m.hasJoiners(now, usable) || m.someMember(now, leaving) || m.base != m.node.Epoch.ID
 }
 
 // canRemove reports whether this node and a majority of each roster can finish the removal of peer. It
@@ -148,7 +165,9 @@ func (m *Manager) tooFewStay(now int64) bool {
 
 // stays reports whether a node runs and is not stopping.
 func (m *Manager) stays(now int64, id ledger.NodeID) bool {
-	runs := m.node.Ledger.Live(now, id) || m.impaired[id].ignored
+	peer := m.impaired[id]
+	heard := peer.ignored && peer.kind != unreachable
+	runs := m.node.Ledger.Live(now, id) || heard
 	return runs && !m.isStopping(id)
 }
 

@@ -62,10 +62,12 @@ type Manager struct {
 	// Outlives.
 	lapsedUnder ledger.EpochID
 
-	lapses   lapses
-	restarts map[ledger.NodeID]restarts
-	impaired map[ledger.NodeID]impairedPeer
-	probeDue int64
+	lapses    lapses
+	restarts  map[ledger.NodeID]restarts
+	idleAt    int64                   // the last tick at which no change waited
+	heldUntil map[ledger.NodeID]int64 // the nodes that were removed while they lapsed, and when they may join again
+	impaired  map[ledger.NodeID]impairedPeer
+	probeDue  int64
 
 	leaving  bool
 	leaveAt  int64
@@ -76,8 +78,8 @@ type Manager struct {
 
 // New returns the manager of a node whose incarnation starts at now.
 func New(now int64, node *local.Node, changes *change.Tracker, cfg Config) *Manager {
-	m := &Manager{node: node, changes: changes, cfg: cfg, first: node.Epoch.ID, probeDue: now + int64(probeEvery)}
-	m.restarts = map[ledger.NodeID]restarts{}
+	m := &Manager{node: node, changes: changes, cfg: cfg, first: node.Epoch.ID, idleAt: now, probeDue: now + int64(probeEvery)}
+	m.restarts, m.heldUntil = map[ledger.NodeID]restarts{}, map[ledger.NodeID]int64{}
 	node.Until = math.MaxInt64
 	m.Adopted(now)
 	m.noteActive(now)
@@ -94,7 +96,7 @@ func (m *Manager) Tick(now int64) (moved bool) {
 		m.watchDisk(now)
 		m.chooseIgnored(now)
 	} else {
-		m.impaired = nil
+		m.impaired, m.idleAt = nil, now
 	}
 	if !m.node.Epoch.Auto && m.node.Until == math.MaxInt64 {
 		return false

@@ -9,7 +9,7 @@ import "github.com/subak-io/subak/allocator/ledger"
 // restarts records the incarnations of one peer, including those whose rows this node ignores.
 type restarts struct {
 	incarnation uint64
-	// recentUntil is half a lease after the last restart. Lease expiries also begin incarnations, but are further apart.
+	// recentUntil is half of steadyAfter after the last restart. Lease expiries also begin incarnations, but are further apart.
 	recentUntil int64
 	repeated    bool // the last restart came while the one before it was recent
 }
@@ -22,7 +22,7 @@ func (m *Manager) Observe(now int64, row *ledger.Row) {
 	}
 	next := restarts{incarnation: row.Inc, recentUntil: now}
 	if known {
-		next.recentUntil, next.repeated = now+int64(m.longestRemoveAfter()/2), now < last.recentUntil
+		next.recentUntil, next.repeated = now+int64(m.steadyAfter()/2), now < last.recentUntil
 	}
 	m.restarts[row.Node] = next
 }

@@ -233,7 +233,7 @@ func (m *Manager) Departure(now int64) Departure {
 	switch {
 	case !e.Auto:
 		return Released
-	case m.node.Pos >= 0 && len(e.Roster) == 1 && led.Active() == e.ID && !m.hasJoiners(now):
+	case m.node.Pos >= 0 && len(e.Roster) == 1 && led.Active() == e.ID && !m.hasJoiners(now, 0):
 		return Last
 	case m.node.Pos >= 0 || slices.Contains(e.ParentRoster, m.node.ID) && m.base != e.ID:
 		if m.mayLeaveUnremoved(now) {
@@ -253,10 +253,11 @@ func (m *Manager) Departure(now int64) Departure {
 	return Released
 }
 
-// hasJoiners reports whether a node wants to join. One that is not steady must wait in any case.
-func (m *Manager) hasJoiners(now int64) bool {
+// hasJoiners reports whether a node with the given flags wants to join. One that is not steady must wait in any case.
+func (m *Manager) hasJoiners(now int64, flags byte) bool {
 	for id := range ledger.NodeID(m.node.Dir.Len()) {
-		if n, ok := m.stateOf(now, id); ok && m.node.Epoch.Position(id) < 0 && !n.has(leaving) && m.isSteady(now, id, n) {
+		n, ok := m.stateOf(now, id)
+		if ok && n.has(flags) && m.node.Epoch.Position(id) < 0 && !n.has(leaving) && m.isSteady(now, id, n) {
 			return true
 		}
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // nodeState is the membership extension field of a gossip row. On the wire it is one byte of flags,
-// and the weight as a varint. Further flags and bytes are reserved for later versions.
+// and the weight as a varint. Further bytes are reserved for later versions.
 type nodeState struct {
 	flags  byte
 	weight int64
@@ -19,8 +19,9 @@ const (
 	mayForce
 	leaving
 	fenced
-	unsaved // the node cannot save its state
-	lapsing // see lapses.lapsing
+	unsaved  // the node cannot save its state
+	lapsing  // see lapses.lapsing
+	relapsed // the lapse is a repeated one
 )
 
 const weightMax = 1_000_000_000
@@ -64,6 +65,9 @@ func (m *Manager) ownState() nodeState {
 	}
 	if m.lapses.lapsing() {
 		n.flags |= lapsing
+	}
+	if m.lapses.repeated {
+		n.flags |= relapsed
 	}
 	return n
 }

@@ -16,7 +16,8 @@ import (
 )
 
 // correctionTimeout is how long Correct waits for the members' counts, and again for a majority's confirmation.
-const correctionTimeout = 3 * time.Second
+// Both waits must fit in the command's default timeout.
+const correctionTimeout = 2 * time.Second
 
 // Correct implements web.Backend.
 func (a *Accounts) Correct(ctx context.Context, c api.Correction) (done api.Corrected, err error) {
