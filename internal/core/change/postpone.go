@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -25,7 +26,7 @@ func (c postponer) stage(now int64, e *epoch.Edit) {
 		return
 	}
 	declared := c.declarations(now, wanted, e.Forced)
-	dead := c.withRetired(wanted, declared)
+	dead := c.withRetired(now, wanted, declared)
 	remaining := present.Without(func(name string) bool { return dead[name] != 0 })
 	switch {
 	case wanted.Auto != nil, slices.Equal(wanted.Nodes, present.Nodes), 2*len(declared) >= len(present.Nodes): // the ledger refuses that many
@@ -62,8 +63,12 @@ func (c postponer) declarations(now int64, wanted *epoch.Document, fresh map[str
 }
 
 // withRetired adds to the declarations the members that wanted omits and that have handed over (rule
-// "retire-after-handover"), unless that would be half of the members.
-func (c postponer) withRetired(wanted *epoch.Document, declared map[string]uint64) map[string]uint64 {
+// "retire-after-handover"), unless that would be half of the members. It adds none while a running member is
+// unconfirmed, because the removal could not finish before that member is confirmed (rule "lost-witness").
+func (c postponer) withRetired(now int64, wanted *epoch.Document, declared map[string]uint64) map[string]uint64 {
+	if slices.ContainsFunc(c.node.Epoch.Roster, func(m ledger.Member) bool { return c.runs(now, m.ID) && c.unconfirmed(m.ID) }) {
+		return declared
+	}
 	dead := maps.Clone(declared)
 	for _, m := range c.node.Epoch.Roster {
 		name := c.node.Dir.Name(m.ID)
@@ -118,7 +123,7 @@ func (c postponer) describe(now int64, r *epoch.Record) (p Postponement) {
 		return p
 	}
 	p.Differences = epoch.Diff(doc, wanted)
-	dead := c.withRetired(wanted, c.declarations(now, wanted, doc.Notes.Postponed.Dead))
+	dead := c.withRetired(now, wanted, c.declarations(now, wanted, doc.Notes.Postponed.Dead))
 	members := c.absent(now, r.Forced()) // r may not be adopted yet
 	p.MayForget = 2*len(members) < len(doc.Nodes)
 	p.Members = slices.DeleteFunc(slices.Clone(members), func(name string) bool { return dead[name] != 0 })
