@@ -107,7 +107,7 @@ func (m *routineModel) servesItsFraction(group history.Set, o *observation) erro
 	bases := m.serving(group)
 	limit := o.reports[firstOf(bases)].limits[budgetLimit]
 	if m.isMajority(group) && m.interrupted == 0 {
-		bases |= m.handedOver & m.members
+		bases |= m.handedOverTo(group)
 		if m.takeover == "100%" {
 			bases |= m.members &^ group
 		}
@@ -191,7 +191,7 @@ func (m *routineModel) exceptPortionWithoutBase(group history.Set) float64 {
 // cannot change. That does not apply if it is forgotten, or is removed after it has handed over
 // the budgets that exist.
 func (m *routineModel) exceptChangeThatNeedsAnAbsentNode(group history.Set) bool {
-	retired := m.handedOver &^ (m.wanted | m.optional | m.missedBudget)
+	retired := m.handedOverTo(group) &^ (m.wanted | m.optional | m.missedBudget)
 	return !m.auto() && (m.members|m.wanted|m.optional)&^(group|m.forgotten|retired) != 0
 }
 

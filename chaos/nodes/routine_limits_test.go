@@ -195,7 +195,9 @@ func (l *limitsModel) requested(group history.Set, r release) {
 func (l *limitsModel) reloaded(group, members history.Set, machine int, to release, mustAccept bool) {
 	from := l.loaded[machine]
 	l.loaded[machine] = to
-	mayRefuse := !mustAccept || from == to && l.isOverruled(group, to)
+	untouched := from.source == to.source && l.contentOf(from) == l.contentOf(to)
+	isOlder := slices.Contains(l.overtaken, l.contentOf(to)) || l.isOverruled(group, to)
+	mayRefuse := !mustAccept || untouched && isOlder
 	if !l.isNews(group, from, to) || mayRefuse && l.either() {
 		return
 	}

@@ -29,11 +29,12 @@ type routineModel struct {
 	// unaware has the nodes that were away when an interrupted change from formerMembers finished.
 	unaware, formerMembers history.Set
 
-	unconfirmed history.Set // started after a long stop, and has not met half of the members since
-	unresumed   history.Set // started during an interrupted change, after a long stop or without a hard part
-	emptyDisk   history.Set // started without state, and has not met all members since
-	handedOver  history.Set // stopped gracefully within a majority, and has not met one since
-	maybeHanded history.Set // the same, but including ties, which one node's second vote decides
+	unconfirmed history.Set                  // started after a long stop, and has not met half of the members since
+	unresumed   history.Set                  // started during an interrupted change, after a long stop or without a hard part
+	emptyDisk   history.Set                  // started without state, and has not met all members since
+	handedOver  history.Set                  // stopped gracefully within a majority, and has not met one since
+	maybeHanded history.Set                  // the same, but including ties, which one node's second vote decides
+	sawStop     [routineMachines]history.Set // the members that ran when each node stopped, and have kept their state
 	// missedBudget has the nodes that were away when a budget was added or removed, and budgets those that exist.
 	missedBudget history.Set
 	budgets      [limitKinds]bool
@@ -130,6 +131,7 @@ func (m *routineModel) voidRequestsOf(nodes history.Set) {
 func (m *routineModel) stopped(machine int) {
 	group, node := m.groupOf(machine), history.One(machine)
 	m.missedBudget &^= node
+	m.sawStop[machine] = group &^ node
 	if m.isHalf(group) {
 		if m.isMajority(group&^node) && m.interrupted == 0 {
 			m.handedOver |= node & m.serving(group)
@@ -161,6 +163,9 @@ func (m *routineModel) started(machine int, with release) {
 
 func (m *routineModel) lostDisk(machine int) {
 	m.emptyDisk |= history.One(machine)
+	for stopped := range m.sawStop {
+		m.sawStop[stopped] &^= history.One(machine)
+	}
 	m.limits.step(func(l *limitsModel) { l.lostState(machine) })
 }
 
@@ -201,6 +206,16 @@ func (m *routineModel) finished(group, listed history.Set) {
 	m.members ^= changed
 	m.emptyDisk &^= changed & m.members
 	m.interrupted, m.unresumed = 0, 0
+}
+
+// handedOverTo returns the stopped nodes whose handover a majority of the group has seen and remembers.
+func (m *routineModel) handedOverTo(group history.Set) (nodes history.Set) {
+	for machine := range (m.handedOver & m.members).Each {
+		if m.isMajority(group & m.sawStop[machine]) {
+			nodes |= history.One(machine)
+		}
+	}
+	return nodes
 }
 
 // sawBudgets records which budgets a majority has. Another law checks that somebody asked for them.

@@ -49,6 +49,8 @@ func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
 		{"a change just after a reinstall", "322212 0%: become Q dc; commit-q-login Q; restart c; crash b; forget b; reinstall d"},
 		{"a new node sees a change that loses", "322212 0%: commit-q-pool 30 F; restart abcde; commit-add f; crash b & reload abcdef; cut ca; start b; install f; quota 1100 c & limit 20 c; commit-rollback F; reload e; reload abcdf; heal"},
 		{"a restart beside empty disks", "322212 0%: crash a; limit 20 d; reinstall bc; restart d"},
+		{"an untouched file that a reload has overtaken", "152134 0%: commit-add f; restart d; commit-quota 970 F; reload be; hup de"},
+		{"a retirement beside an empty disk", "322212 0%: crash b; commit-remove d; commit-remove b; restart ae; forget b; stop d; reinstall ce; restart a"},
 		{"forget during maintenance", "322211 0%: stop a; crash e; forget e; commit-quota 2000; reload bcd; restart bcd; start a"},
 		{"a forgotten machine boots", "111111 0%: cut e; quota 1100 e & quota 1200 e & quota 1300 e & quota 1400 e; crash e & heal; forget e; limit 20 a; quota 2000 a; start e"},
 		{"a removal after one that was interrupted", "111111 0%: commit-remove c; crash e & reload a; commit-remove d; reload ab; restart b; start e"},

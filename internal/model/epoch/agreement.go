@@ -45,7 +45,7 @@ func (a *Agreement) Judge(file uint32, self string, resumed bool) Verdict {
 	case a == nil:
 		return RecordFile
 	//mutant:files-agree/overtaken set false
-	case slices.Contains(a.Overtaken, file):
+	case a.WasOvertaken(file):
 		return RecordFile
 	case file != a.File:
 		return ApplyFile
@@ -55,6 +55,11 @@ func (a *Agreement) Judge(file uint32, self string, resumed bool) Verdict {
 		return RecordFile
 	}
 	return ApplyFile
+}
+
+// WasOvertaken reports whether the deploy of a file began before a change that it must not undo.
+func (a *Agreement) WasOvertaken(file uint32) bool {
+	return a != nil && slices.Contains(a.Overtaken, file)
 }
 
 // NewAgreement returns the record of a file with the given digest.

@@ -268,10 +268,12 @@ func (r *Reloader) apply(t loop.Turn, cfg *config.Config, restart []string) {
 		ch.adds = slices.DeleteFunc(doc.NodeNames(), func(name string) bool { return slices.Contains(former.doc.NodeNames(), name) })
 	}
 	r.file.wasInForce = former.wasInForce && !ch.edited
+	// A reload for a certificate, for example, must not finish a deploy that a later change has overtaken.
+	overtaken := !ch.edited && !t.Provisional && t.Core.Unpinned().Notes.Agreement.WasOvertaken(r.file.digest)
 
 	r.frontendsErr = r.deps.Swap(t, cfg, func() bool {
 		switch {
-		case !r.file.wasInForce, before.current && len(before.differs) == 0:
+		case !r.file.wasInForce && !overtaken, before.current && len(before.differs) == 0:
 			r.applyFile(t, ch)
 		case before.current, t.Provisional: // the file asks for nothing new, not even for a forgotten node
 			r.WarnIfDiffers(t)
