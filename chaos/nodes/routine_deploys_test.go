@@ -150,7 +150,7 @@ func (m *routineModel) deployFiles(hadTime bool) {
 		m.limits.step(func(l *limitsModel) {
 			var nodes history.Set
 			if hadTime || l.either() {
-				nodes = l.deployCommonFile(group, m.members, m.serving(group))
+				nodes = l.deployCommonFile(group, m.membersOrTarget(l), m.serving(group))
 			}
 			lists = append(lists, nodes)
 		})

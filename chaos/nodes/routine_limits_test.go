@@ -17,8 +17,9 @@ type limitsModel struct {
 	values [limitKinds]limitHistory
 	// declared has each source's own values. One that a start has declared is negative until it is requested.
 	declared  [sources][limitKinds]limitHistory
-	loaded    [routineMachines]release // the file or code that each machine last read
-	code      [routineMachines]release // the same, unless the reload was refused
+	loaded    [routineMachines]release     // the file or code that each machine last read
+	code      [routineMachines]release     // the same, unless the reload was refused
+	seenBy    [routineMachines]history.Set // the machines that have met each one since it has had its present source
 	releases  []requestedRelease
 	stateless history.Set // has lost its state, and met no other node since
 }
@@ -59,7 +60,12 @@ func (l *limitsModel) clone() *limitsModel {
 	return &c
 }
 
-func (l *limitsModel) started(machine int, r release) { l.loaded[machine], l.code[machine] = r, r }
+func (l *limitsModel) started(machine int, r release) {
+	if r.source != l.code[machine].source {
+		l.seenBy[machine] = 0
+	}
+	l.loaded[machine], l.code[machine] = r, r
+}
 
 func (l *limitsModel) lostState(machine int) {
 	l.stateless |= history.One(machine)
@@ -72,6 +78,9 @@ func (l *limitsModel) lostState(machine int) {
 func (l *limitsModel) spread(group, members history.Set) {
 	for h := range l.histories {
 		h.spread(group, members)
+	}
+	for machine := range group.Each {
+		l.seenBy[machine] |= group
 	}
 	for i, r := range l.releases {
 		if r.knownTo&group&members != 0 {
@@ -218,6 +227,16 @@ func (l *limitsModel) reloaded(group, members history.Set, machine int, to relea
 	l.overtakeIfChanged(group&members, history.One(machine), request)
 }
 
+// addsBudget reports whether the operators' file has a budget that a group may lack. Only a majority can serve it.
+func (l *limitsModel) addsBudget(group history.Set, file release) bool {
+	for kind, value := range file.limits {
+		if value != 0 && !isKeyLimit(kind) && valuesOf(l.values[kind].inForce(firstOf(group)))[0] == 0 {
+			return file.source == operatorsFile
+		}
+	}
+	return false
+}
+
 // isOverruled reports whether a file was being deployed when subak limit set another value, which is no longer pinned.
 // The node may then refuse the untouched file as older than the commands.
 func (l *limitsModel) isOverruled(group history.Set, file release) bool {
@@ -280,7 +299,7 @@ func (l *limitsModel) hasNewValue(group history.Set, from, to limitValues) bool 
 func (l *limitsModel) applied(group, members history.Set, file release) {
 	for _, program := range []source{programP, programQ} {
 		// Nobody knows what an absent member runs by now.
-		if l.replicas(program, members) != 0 || !l.isKnown(group, program) || members&^group != 0 && l.either() {
+		if l.knowsReplica(group, l.replicas(program, members)) || !l.isKnown(group, program) || members&^group != 0 && l.either() {
 			continue
 		}
 		for kind := range limitKinds {
@@ -294,6 +313,15 @@ func (l *limitsModel) applied(group, members history.Set, file release) {
 		}
 	}
 	l.requested(group, file)
+}
+
+func (l *limitsModel) knowsReplica(group, replicas history.Set) bool {
+	for machine := range replicas.Each {
+		if group.Has(machine) || l.seenBy[machine]&group != 0 {
+			return true
+		}
+	}
+	return false
 }
 
 func (l *limitsModel) replicas(program source, among history.Set) (nodes history.Set) {

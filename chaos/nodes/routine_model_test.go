@@ -101,10 +101,18 @@ func (m *routineModel) rollOut(l *limitsModel) {
 		for machine := range (group & m.members).Each {
 			l.add(group, machine, m.accepts(machine))
 		}
-		if m.members&^group == 0 {
-			l.endRollouts(group, m.members)
+		if members := m.membersOrTarget(l); members&^group == 0 {
+			l.endRollouts(group, members)
 		}
 	}
+}
+
+// membersOrTarget returns the nodes whose files count. During an interrupted change, those may be the new ones.
+func (m *routineModel) membersOrTarget(l *limitsModel) history.Set {
+	if m.interrupted != 0 && l.either() {
+		return m.interrupted
+	}
+	return m.members
 }
 
 // passedThrough records a state that the next step ends at once, so the nodes may or may not act on it.
@@ -150,7 +158,7 @@ func (m *routineModel) crashed(machine int) {
 func (m *routineModel) started(machine int, with release) {
 	m.limits.step(func(l *limitsModel) { l.started(machine, with) })
 	node := history.One(machine)
-	if m.auto() || time.Since(m.downSince[machine]) > 55*time.Second { // a minute, less the time that a stop takes
+	if m.auto() || m.interrupted != 0 || time.Since(m.downSince[machine]) > 55*time.Second { // a minute, less the time that a stop takes
 		m.unconfirmed |= node
 	}
 	if m.interrupted != 0 && (m.unconfirmed.Has(machine) || m.takeover == "100%") {
@@ -241,7 +249,9 @@ func (m *routineModel) commanded(machine, kind, value, newestRevision int) {
 func (m *routineModel) reloaded(machine int, from, to release, refused bool) {
 	m.limits.step(func(l *limitsModel) {
 		if m.members.Has(machine) {
-			l.reloaded(m.groupOf(machine), m.members, machine, to, m.accepts(machine))
+			group := m.groupOf(machine)
+			cannotOpenBudget := !m.isMajority(group) && l.addsBudget(group, to)
+			l.reloaded(group, m.members, machine, to, m.accepts(machine) && !cannotOpenBudget)
 		} else {
 			l.loaded[machine] = to
 		}
