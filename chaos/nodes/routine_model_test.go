@@ -101,9 +101,12 @@ func (m *routineModel) rollOut(l *limitsModel) {
 		for machine := range (group & m.members).Each {
 			l.add(group, machine, m.accepts(machine))
 		}
-		if members := m.membersOrTarget(l); members&^group == 0 {
-			l.endRollouts(group, members)
+		members := m.membersOrTarget(l)
+		mayWait := !m.isMajority(group) // members without state can keep an earlier change from finishing
+		if members&^group != 0 || mayWait && l.either() {
+			continue
 		}
+		l.endRollouts(group, members)
 	}
 }
 
@@ -250,7 +253,8 @@ func (m *routineModel) reloaded(machine int, from, to release, refused bool) {
 	m.limits.step(func(l *limitsModel) {
 		if m.members.Has(machine) {
 			group := m.groupOf(machine)
-			cannotOpenBudget := !m.isMajority(group) && l.addsBudget(group, to)
+			lacksQuorum := !m.isMajority(group) || m.interrupted != 0
+			cannotOpenBudget := lacksQuorum && l.addsBudget(group, to)
 			l.reloaded(group, m.members, machine, to, m.accepts(machine) && !cannotOpenBudget)
 		} else {
 			l.loaded[machine] = to

@@ -46,7 +46,7 @@ node: {key_wait: 1s}
 gossip: {tick: 100ms, term: 1s}
 nodes: [{name: %s}]
 budgets: [{name: origin, limit: %g/s, burst: %v%s}]
-listeners: [{name: door, listen: "$LISTENER", wait: 0s, backends: [{url: "http://%s"}], default: {budget: origin, class: default}, rules: [%s]}]
+listeners: [{name: web, listen: "$LISTENER", wait: 0s, backends: [{url: "http://%s"}], default: {budget: origin, class: default}, rules: [%s]}]
 %s`, strings.Join(c.nodes, "}, {name: "), c.limit, monthBurst, classes, origin, rules, keyLimits)
 }
 

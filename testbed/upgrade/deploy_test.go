@@ -21,7 +21,7 @@ gossip: {tick: 100ms, term: 1s}
 budgets: [{name: origin, limit: %g/s, burst: 500ms}, {name: users, limit: 3000/s, takeover: 0%%}]
 key_limits: [{name: daily, match: {header: {X-Limit: daily}}, per: {header: X-Key}, limit: 3/day}]
 listeners:
-  - {name: door, listen: "$LISTENER", wait: 0s, check: {enabled: true, path: /check}, default: {budget: origin},
+  - {name: web, listen: "$LISTENER", wait: 0s, check: {enabled: true, path: /check}, default: {budget: origin},
      rules: [{match: {header: {X-Limit: daily}}, budget: users}]}
 `
 

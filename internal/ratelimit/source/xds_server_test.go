@@ -157,7 +157,7 @@ func (p *controlPlane) serve(ca *tls.Certificate) {
 			p.headers.add(md)
 			return nil
 		},
-		StreamRequestFunc: func(_ int64, r *discovery.DiscoveryRequest) error {
+		StreamRequestFunc: func(_ context.Context, _ int64, r *discovery.DiscoveryRequest) error {
 			p.requests.add(proto.CloneOf(r))
 			return nil
 		},
