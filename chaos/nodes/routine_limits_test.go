@@ -205,7 +205,8 @@ func (l *limitsModel) reloaded(group, members history.Set, machine int, to relea
 	from := l.loaded[machine]
 	l.loaded[machine] = to
 	untouched := from.source == to.source && l.contentOf(from) == l.contentOf(to)
-	isOlder := slices.Contains(l.overtaken, l.contentOf(to)) || l.isOverruled(group, to)
+	wasRequested := slices.ContainsFunc(l.releases, func(r requestedRelease) bool { return r.release == to && r.knownTo&group != 0 })
+	isOlder := wasRequested || slices.Contains(l.overtaken, l.contentOf(to)) || l.isOverruled(group, to)
 	mayRefuse := !mustAccept || untouched && isOlder
 	if !l.isNews(group, from, to) || mayRefuse && l.either() {
 		return

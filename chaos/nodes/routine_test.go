@@ -51,6 +51,7 @@ func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
 		{"a restart beside empty disks", "322212 0%: crash a; limit 20 d; reinstall bc; restart d"},
 		{"an untouched file that a reload has overtaken", "152134 0%: commit-add f; restart d; commit-quota 970 F; reload be; hup de"},
 		{"a retirement beside an empty disk", "322212 0%: crash b; commit-remove d; commit-remove b; restart ae; forget b; stop d; reinstall ce; restart a"},
+		{"add a forgotten node that has later changes", "111111 0%: commit-limit 30; canary-promote c; crash a; cut c & quota 1100 c & limit 50 c & quota 1200 c; forget a; crash c & heal; forget c; limit 80 d; start c; reload bde"},
 		{"forget during maintenance", "322211 0%: stop a; crash e; forget e; commit-quota 2000; reload bcd; restart bcd; start a"},
 		{"a forgotten machine boots", "111111 0%: cut e; quota 1100 e & quota 1200 e & quota 1300 e & quota 1400 e; crash e & heal; forget e; limit 20 a; quota 2000 a; start e"},
 		{"a removal after one that was interrupted", "111111 0%: commit-remove c; crash e & reload a; commit-remove d; reload ab; restart b; start e"},

@@ -38,6 +38,7 @@ func (c postponer) stage(now int64, e *epoch.Edit) {
 		e.Document, e.Forced = wanted.PostponingNodes(remaining, nil), dead
 	default:
 		e.Forced = dead
+		maps.Copy(e.Forced, c.formerMembersAwaited(now, wanted))
 	}
 	for _, name := range slices.Sorted(maps.Keys(e.Forced)) {
 		if notes := &e.Document.Notes; declared[name] == 0 && !slices.Contains(notes.Retired, name) {
@@ -78,6 +79,26 @@ func (c postponer) withRetired(now int64, wanted *epoch.Document, declared map[s
 	}
 	if 2*len(c.stillDead(&epoch.Edit{Document: wanted, Forced: dead})) >= len(c.node.Epoch.Roster) {
 		return declared
+	}
+	return dead
+}
+
+// formerMembersAwaited returns declarations for the stopped nodes that a new node of wanted waits for, although
+// no member does. The new node knows them from an earlier epoch, and would make all members wait for them (rule
+// "wait-set"). They have no base, because an epoch that gave them one would have needed this node's acknowledgement.
+func (c postponer) formerMembersAwaited(now int64, wanted *epoch.Document) map[string]uint64 {
+	led, dead := c.node.Ledger, map[string]uint64{}
+	concerned := led.Concerned()
+	for _, name := range wanted.NodeNames() {
+		joiner := c.node.Dir.Intern(name)
+		if slices.Contains(concerned, joiner) || led.PeerRow(joiner) == nil {
+			continue
+		}
+		for _, id := range led.PeerRow(joiner).Extra {
+			if !slices.Contains(concerned, id) && !c.runs(now, id) {
+				dead[c.node.Dir.Name(id)] = max(led.HighestOf(id), 1)
+			}
+		}
 	}
 	return dead
 }
