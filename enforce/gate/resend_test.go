@@ -65,7 +65,8 @@ func TestARequestWithoutABodyIsSentAgainSoonAndNotForEver(t *testing.T) {
 		status         int
 	}{
 		"refused":                 {http2.ErrCodeRefusedStream, 6, 7, 200}, // net/http alone would pause for 31 s
-		"always a protocol error": {http2.ErrCodeProtocol, 999, 64, 502},
+		"always refused":          {http2.ErrCodeRefusedStream, 999, 64, 502},
+		"always a protocol error": {http2.ErrCodeProtocol, 999, 1, 502}, // the backend may have processed it
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -112,6 +112,7 @@ func TestAnIdleCallStaysOpenUntilTheServerEndsIt(t *testing.T) {
 func TestABodyMayBeIdleOnceItsResponseHasBegun(t *testing.T) {
 	for _, h2 := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
+			t.Cleanup(func() { time.Sleep(time.Second) }) // net/http waits before it closes a connection with an unread body
 			back := servePipes(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				http.NewResponseController(w).Flush()
 				io.CopyN(w, r.Body, 2)

@@ -152,7 +152,7 @@ func (p *fastParser) requestLine(r *fastRequest, line []byte) (ok bool) {
 		r.Close = true
 	}
 	method, target, _ := bytes.Cut(line, []byte(" "))
-	if !ok || len(target) == 0 || target[0] != '/' {
+	if !ok || len(target) == 0 || target[0] != '/' || string(method) == http.MethodConnect { // its response has a framing of its own
 		return false
 	}
 	if string(method) != p.method {

@@ -3,6 +3,7 @@ package pricing
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -33,31 +34,32 @@ func (t *Table) Len() int { return len(t.prices) }
 // free.
 func ReadTable(data []byte) (*Table, error) {
 	t := &Table{prices: map[string]*Price{}}
-	in := json.NewDecoder(bytes.NewReader(data))
+	in := jsontext.NewDecoder(bytes.NewReader(data), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	fail := func(err error) (*Table, error) {
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 			return nil, errors.New("its JSON is cut off")
 		}
 		return nil, fmt.Errorf("near line %d: %w", 1+bytes.Count(data[:in.InputOffset()], []byte("\n")), err)
 	}
-	if first, err := in.Token(); err != nil || first != json.Delim('{') {
+	if first, err := in.ReadToken(); err != nil || first.Kind() != '{' {
 		return nil, errors.New("it is not a JSON object with an entry for each model")
 	}
-	var entry json.RawMessage
-	for in.More() {
-		name, err := in.Token()
-		if err == nil {
-			err = in.Decode(&entry)
-		}
+	for in.PeekKind() != '}' {
+		token, err := in.ReadToken()
 		if err != nil {
 			return fail(err)
 		}
-		t.add(fmt.Sprint(name), entry)
+		name := token.String() // the next read invalidates the token
+		entry, err := in.ReadValue()
+		if err != nil {
+			return fail(err)
+		}
+		t.add(name, json.RawMessage(entry))
 	}
-	if _, err := in.Token(); err != nil {
+	if _, err := in.ReadToken(); err != nil {
 		return fail(err)
 	}
-	if _, err := in.Token(); !errors.Is(err, io.EOF) {
+	if _, err := in.ReadToken(); !errors.Is(err, io.EOF) {
 		return fail(errors.New("there is more after the table's end"))
 	}
 	if t.Len() == 0 {
