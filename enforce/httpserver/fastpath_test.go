@@ -204,7 +204,7 @@ func (tw serverPair) same(t interface{ Fatalf(string, ...any) }, pieces [][]byte
 }
 
 // plainHeads is the number of entries in heads that qualify for the fast path.
-const plainHeads = 16
+const plainHeads = 15
 
 var heads = []string{
 	"GET / HTTP/1.1\r\nHost: a\r\n\r\n",

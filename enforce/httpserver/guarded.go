@@ -358,8 +358,15 @@ func (c *guarded) signal() {
 	}
 }
 
-// CloseWrite lets net/http half-close the connection.
-func (c *guarded) CloseWrite() error { return CloseWrite(c.Conn) }
+// CloseWrite half-closes the connection. net/http does that only if it leaves input unread, and then waits before
+// it calls Close. So the connection lingers during that wait, and not after it.
+func (c *guarded) CloseWrite() error {
+	if c.hijacked.Load() {
+		return CloseWrite(c.Conn)
+	}
+	c.surplus.Store(true)
+	return c.Close()
+}
 
 func (c *guarded) Close() error {
 	if c.closed.Swap(true) {
@@ -380,7 +387,7 @@ func (c *guarded) Close() error {
 func (c *guarded) linger() {
 	socket := c.socket()
 	defer socket.Close()
-	if c.CloseWrite() == nil && socket.SetReadDeadline(time.Now().Add(lingerMax)) == nil {
+	if CloseWrite(c.Conn) == nil && socket.SetReadDeadline(time.Now().Add(lingerMax)) == nil {
 		_, _ = io.Copy(io.Discard, socket) // EOF, a timeout and an error all mean that the socket can be closed
 	}
 }

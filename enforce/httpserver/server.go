@@ -108,15 +108,16 @@ func New(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
 	}
 	s.conns.heads.capacity = max(headsCapacity, minLargeHeads*int64(cfg.HeaderBytes))
 	s.http = &http.Server{
-		Handler:           withStack(h),
-		ReadHeaderTimeout: cfg.HeaderTimeout,
-		IdleTimeout:       cfg.IdleTimeout,
-		MaxHeaderBytes:    cfg.HeaderBytes,
-		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
-		Protocols:         new(http.Protocols),
-		ConnState:         follow,
-		ConnContext:       connContext,
-		BaseContext:       s.baseContext,
+		Handler:             withStack(h),
+		ReadHeaderTimeout:   cfg.HeaderTimeout,
+		IdleTimeout:         cfg.IdleTimeout,
+		MaxHeaderBytes:      cfg.HeaderBytes,
+		MaxHeaderValueCount: cfg.HeaderBytes, // only the size of a head is limited
+		ErrorLog:            slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+		Protocols:           new(http.Protocols),
+		ConnState:           follow,
+		ConnContext:         connContext,
+		BaseContext:         s.baseContext,
 	}
 	// Pings detect a dead client while its streams are idle.
 	s.http.HTTP2 = &http.HTTP2Config{SendPingTimeout: 30 * time.Second, PingTimeout: 15 * time.Second, MaxReadFrameSize: frameMax}
