@@ -52,10 +52,12 @@ func (c *Core) Obstacle(now int64) Obstacle {
 func (c *Core) rateObstacle(now int64) Obstacle {
 	led, e := c.node.Ledger, c.node.Epoch
 	standing, tenure := led.Standing(), led.Tenure(now)
-	pending := led.Active() != e.ID
+	pending, awaitsVotes := led.Active() != e.ID, tenure.Returning && !tenure.Held
 	switch {
 	case c.leaving:
 		return Leaving
+	case c.HasCapacity(now) && awaitsVotes && c.members.Majority(now): // only a budget without takeover is usable so far
+		return Returning
 	case c.HasCapacity(now):
 		return NoObstacle
 	case c.Duplicate().Yielded:
@@ -76,7 +78,7 @@ func (c *Core) rateObstacle(now int64) Obstacle {
 		return Quarantined
 	case !standing.Proved:
 		return Unproved
-	case tenure.Returning && !tenure.Held:
+	case awaitsVotes:
 		return Returning
 	case pending && !c.keptBase():
 		return ChangePending

@@ -61,6 +61,9 @@ func (d *deployed) roll(binary string, nodes ...*fleet.Node) {
 		d.stop(n)
 		n.Start(fleet.Options{Disk: true, Binary: binary})
 		d.awaitReady()
+		if binary != present { // the release is ready as soon as it can serve one budget
+			d.Await(n.Name+" has its base in the budget users", func() bool { return n.Status().Budgets[1].Ceiling > 0 })
+		}
 		d.check()
 	}
 }
