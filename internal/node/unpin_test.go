@@ -149,6 +149,7 @@ func TestANodeThatMissedManyChangesDoesNotRestoreItsPin(t *testing.T) {
 				d.nodes[2].end()
 				for i := range 70 {
 					d.nodes[0].change(pinOf("origin", fmt.Sprint(10+i, "/s")))
+					time.Sleep(time.Millisecond) // otherwise b may miss most of these changes too, while they are pending
 				}
 				d.nodes[0].change(last)
 				d.nodes[2] = beginText(t, setup{name: "c"}, d.file(2, 3000, 60))

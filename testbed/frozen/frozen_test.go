@@ -70,6 +70,14 @@ func TestContains(t *testing.T) {
 	}
 }
 
+// viewsAgreeAfter is the time in which all nodes learn that the last one serves. Until then, two may count one key.
+const viewsAgreeAfter = 300 * time.Millisecond
+
+func awaitsKeyCounters(s Step) bool {
+	want, _ := s.Want.(map[string]any)
+	return s.Poll && want["keys"] != nil
+}
+
 func replay(t *testing.T, c *Case, dir string) {
 	time.Sleep(time.Until(c.Time))
 	cluster := startCluster(t, c, dir)
@@ -77,7 +85,10 @@ func replay(t *testing.T, c *Case, dir string) {
 		_, err := c.Send(t.Context(), cluster.net.Dial, s)
 		must(t, err)
 	}
-	for _, s := range c.Steps {
+	for i, s := range c.Steps {
+		if i > 0 && !s.Poll && awaitsKeyCounters(c.Steps[i-1]) {
+			time.Sleep(viewsAgreeAfter)
+		}
 		switch {
 		case s.Wait > 0:
 			time.Sleep(s.Wait)
