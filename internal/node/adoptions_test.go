@@ -3,6 +3,7 @@ package node
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/model/epoch"
@@ -26,6 +27,7 @@ func TestEveryNodeReportsTheValuesThatChangedThere(t *testing.T) {
 		eventually(t, "b has the first limit", func() bool { return d.nodes[1].status().Budgets[0].Limit == 500 })
 		d.nodes[0].change(limitOf("origin", "100/s"))
 		eventually(t, "b has the second limit", func() bool { return d.nodes[1].status().Budgets[0].Limit == 100 })
+		time.Sleep(time.Second) // otherwise the first change may still be on its way to c
 		d.restart(2, 3000, 60)
 		check(d.nodes[1], "budget origin: limit 500/s -> 100/s")
 		check(d.nodes[2], "budget origin: limit 3000/s -> 100/s")

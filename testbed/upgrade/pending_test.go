@@ -15,8 +15,9 @@ func TestUpgradeAndRollbackDuringARaiseThatWaits(t *testing.T) {
 	old := lastRelease(t)
 	const newer, older, down = 0, 1, 2
 	r := newTrio(t, old)
-	r.binaries[newer] = present
 	r.startAll()
+	r.restart(newer, present)
+	r.await(newer, "its base", hasBase)
 	expectCeiling := func(node int, want float64) {
 		t.Helper()
 		r.eventually(node, "its ceiling", func(s api.Status) bool {

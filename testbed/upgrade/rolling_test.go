@@ -225,7 +225,7 @@ func TestUpgradeNodeByNodeAndBackUnderLoad(t *testing.T) {
 func TestUpgradeOpensTheOtherVersionsStateFiles(t *testing.T) {
 	old := lastRelease(t)
 	r := newTrio(t, old)
-	r.binaries[0] = present
+	r.binaries[0], r.budget.more = present, ", takeover: 0%" // the versions differ in its default
 	r.startAll()
 	r.change(0)
 	want := r.await(0, "its base", hasBase).Epoch

@@ -99,8 +99,9 @@ func TestAPIKeepsCommandsAndFlags(t *testing.T) {
 func TestAPIKeepsMetricsAndRoutes(t *testing.T) {
 	old := lastRelease(t)
 	r := newTrio(t, old)
-	r.binaries[1] = present
 	r.startAll()
+	r.restart(1, present)
+	r.await(1, "its base", hasBase)
 	keepsMetrics(t, r.nodes[0].AdminAddress, r.nodes[1].AdminAddress)
 	keepsRoutes(t, old, r.nodes[0].AdminAddress, r.nodes[1].AdminAddress)
 }
