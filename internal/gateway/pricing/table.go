@@ -54,7 +54,7 @@ func ReadTable(data []byte) (*Table, error) {
 		if err != nil {
 			return fail(err)
 		}
-		t.add(name, json.RawMessage(entry))
+		t.add(name, entry)
 	}
 	if _, err := in.ReadToken(); err != nil {
 		return fail(err)
