@@ -78,18 +78,15 @@ type month struct {
 func TestAMonthOfDeploys(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		activate   func(*month, *fleet.Node)
-		down, inCI bool
+		activate func(*month, *fleet.Node)
+		down     bool
 	}{
-		"restarts":                       {(*month).restart, false, true},
-		"reloads":                        {(*month).reload, false, true},
-		"restarts with one machine down": {(*month).restart, true, true},
-		"reloads with one machine down":  {(*month).reload, true, false},
+		"restarts":                       {(*month).restart, false},
+		"reloads":                        {(*month).reload, false},
+		"restarts with one machine down": {(*month).restart, true},
+		"reloads with one machine down":  {(*month).reload, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if !c.inCI && !tier.Full() {
-				t.Skip("only in the full tier")
-			}
 			t.Parallel()
 			m := &month{Fleet: fleet.New(t, ""), t: t, activate: c.activate, received: map[string]int{}}
 			m.origin = fleet.Origin(t, m.receive)
