@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -90,10 +91,10 @@ func TestARealNodeMatchesTheOpenAPIDescription(t *testing.T) {
 		if len(doc.Paths.Value(path).Servers) > 0 {
 			server = limitAPI
 		}
-		got := validatedCall(t, &routers.Route{Spec: doc, Path: path, Method: method, PathItem: doc.Paths.Value(path), Operation: doc.Paths.Value(path).GetOperation(method)}, server+target, body)
+		got, answer := validatedCall(t, &routers.Route{Spec: doc, Path: path, Method: method, PathItem: doc.Paths.Value(path), Operation: doc.Paths.Value(path).GetOperation(method)}, server+target, body)
 		succeeded[path] = succeeded[path] || got == http.StatusOK
 		if got != want {
-			t.Errorf("%s %s: got %d, want %d", method, target, got, want)
+			t.Errorf("%s %s: got %d, want %d: %s", method, target, got, want, answer)
 		}
 	}
 	change := func(limit int, more string) string {
@@ -166,8 +167,8 @@ func savedSnapshot(t *testing.T, admin string) string {
 }
 
 // validatedCall sends a request, validates it and the response against the route's schema, and
-// returns the status.
-func validatedCall(t *testing.T, route *routers.Route, url, body string) int {
+// returns the status and the body of an error.
+func validatedCall(t *testing.T, route *routers.Route, url, body string) (status int, problem []byte) {
 	r, err := http.NewRequestWithContext(t.Context(), route.Method, url, strings.NewReader(body))
 	must(t, err)
 	r.Header.Set("Content-Type", "application/json")
@@ -185,10 +186,15 @@ func validatedCall(t *testing.T, route *routers.Route, url, body string) int {
 	if kind := answer.Header.Get("Content-Type"); kind == "text/event-stream" { // an event stream never ends
 		options.ExcludeResponseBody = route.Operation.Responses.Status(200).Value.Content.Get(kind) != nil
 	}
+	if answer.StatusCode != http.StatusOK {
+		problem, err = io.ReadAll(answer.Body)
+		must(t, err)
+		answer.Body = io.NopCloser(bytes.NewReader(problem))
+	}
 	if err := openapi3filter.ValidateResponse(t.Context(), &openapi3filter.ResponseValidationInput{
 		RequestValidationInput: request, Status: answer.StatusCode, Header: answer.Header, Body: answer.Body, Options: options,
 	}); err != nil {
 		t.Errorf("%s %s: %.2000v", route.Method, url, err)
 	}
-	return answer.StatusCode
+	return answer.StatusCode, problem
 }

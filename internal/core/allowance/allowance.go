@@ -123,6 +123,8 @@ type Tracker struct {
 
 	tables map[uint64]*table // by StoredTable.key
 	open   []*table          // two tables for each allowance: one for the current day or month, and one for the next
+	// listed has the first of each pair, for operators. Unlike open, it is not empty between Configure and the next Step.
+	listed []*table
 
 	day, dayEnd time.Time // start and end of the day for which the open tables were selected
 
@@ -155,6 +157,7 @@ func (b *Tracker) Configure(budgets []Budget, roster Roster) {
 	b.day = time.Time{}
 	b.auto = roster.Auto
 	b.open, b.part = nil, nil
+	b.unlistRemoved()
 	// A roster change may wait a long time for a crashed node, and nodes must be able to claim more
 	// units meanwhile. So the old members keep voting until the change is in force.
 	stays := b.peers.members[b.self] && slices.Contains(roster.Names, b.cfg.Self)
@@ -167,6 +170,16 @@ func (b *Tracker) Configure(budgets []Budget, roster Roster) {
 	if b.cfg.First && b.sinceUnder == 0 {
 		b.sinceUnder = b.roster
 	}
+}
+
+func (b *Tracker) unlistRemoved() {
+	allowances := map[string][]epoch.Allowance{}
+	for _, budget := range b.budgets {
+		allowances[budget.Name] = budget.Allowances
+	}
+	b.listed = slices.DeleteFunc(b.listed, func(t *table) bool {
+		return !slices.ContainsFunc(allowances[t.Budget], func(a epoch.Allowance) bool { return a.Per == t.Per })
+	})
 }
 
 // enter makes the roster's nodes the voting members, and discards all votes.
@@ -255,7 +268,7 @@ func (b *Tracker) openWindows(wall time.Time) {
 	}
 	b.pruneEnded()
 	b.day, b.dayEnd = b.calendar.Window(calendar.Day, wall)
-	b.open = b.open[:0]
+	b.open, b.listed = b.open[:0], b.listed[:0]
 	for _, t := range b.tables {
 		t.budget = nil
 	}
@@ -263,6 +276,7 @@ func (b *Tracker) openWindows(wall time.Time) {
 		for _, a := range b.budgets[i].Allowances {
 			present := b.openTable(&b.budgets[i], a, wall)
 			b.open = append(b.open, present, b.openTable(&b.budgets[i], a, present.end()))
+			b.listed = append(b.listed, present)
 		}
 	}
 	b.migrateWindows(wall)

@@ -27,8 +27,8 @@ func (t *table) corrected(sum int64) int64 {
 }
 
 func (b *Tracker) present(budget string, per calendar.Period) *table {
-	for i := 0; i < len(b.open); i += 2 {
-		if t := b.open[i]; t.Budget == budget && t.Per == per {
+	for _, t := range b.listed {
+		if t.Budget == budget && t.Per == per {
 			return t
 		}
 	}
@@ -48,7 +48,7 @@ func (b *Tracker) Correct(now int64, budget string, per calendar.Period, used in
 	switch {
 	case used < 0 || used > unitsMax/2 || sum >= unitsMax || change > unitsMax-sum:
 		return before, ErrOutOfRange
-	case !t.synced || !b.reachesMajority(now):
+	case len(b.open) == 0 || !t.synced || !b.reachesMajority(now): // t.synced is outdated until a Step has opened t
 		return before, ErrNoMajority
 	case change < 0 && !b.allReported(t):
 		t.correcting = true // makes the next rows request the members' reports

@@ -171,7 +171,7 @@ func (c Claim) moved(from, to uint64) Claim {
 // would still let a restarted node spend them.
 func (b *Tracker) Retire() {
 	b.budgets = nil
-	b.open = nil
+	b.open, b.listed = nil, nil
 	b.part = nil
 	for _, t := range b.tables {
 		t.lower(0)

@@ -27,8 +27,7 @@ type Status struct {
 
 // Status lists the allowances.
 func (b *Tracker) Status(now int64) (all []Status) {
-	for i := 0; i < len(b.open); i += 2 {
-		t := b.open[i]
+	for _, t := range b.listed {
 		s := Status{
 			Budget: t.Budget, Per: t.Per, Ends: t.end(), Amount: cmp.Or(t.Amount, t.adoptedAmount), Here: max(t.Granted-t.spent(), 0),
 			Waiting: t.unconfirmedSince != 0 && now-t.unconfirmedSince >= peerTimeout, Unsaved: b.disk != Working, Used: t.corrected(b.reported(t)),

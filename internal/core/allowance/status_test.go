@@ -1,6 +1,7 @@
 package allowance
 
 import (
+	"errors"
 	"math"
 	"testing"
 	"time"
@@ -8,6 +9,8 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/bucket"
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 func TestEveryNodeNamesTheEndOfTheWindowSoonAfterTheLastUnitIsSpent(t *testing.T) {
@@ -45,5 +48,22 @@ func TestAnAllowanceIsNotReportedAsSpentWhileAPeerCanReturnUnits(t *testing.T) {
 	}
 	if l.spent != l.amount {
 		t.Errorf("spent %d of %d", l.spent, l.amount)
+	}
+}
+
+func TestAnAllowanceIsListedBetweenAChangeAndTheNextStep(t *testing.T) {
+	l := newTestCluster(1, 3, 80)
+	l.rounds(10, l.nodes, 0)
+	m := l.nodes[0]
+	m.Configure(m.budgets, Roster{Names: l.roster})
+	if got := m.Status(l.now); len(got) != 1 || got[0].Amount != 80 {
+		t.Errorf("got %+v, want the allowance", got)
+	}
+	if _, err := m.Correct(l.now, "b", calendar.Month, 5); !errors.Is(err, ErrNoMajority) {
+		t.Errorf("a correction gets %v, want an error after which it is repeated", err)
+	}
+	m.Configure([]Budget{{Name: "b", Allowances: []epoch.Allowance{{Amount: 9, Per: calendar.Day}}}}, Roster{Names: l.roster})
+	if got := m.Status(l.now); len(got) != 0 {
+		t.Errorf("got %+v after the allowance was removed", got)
 	}
 }
