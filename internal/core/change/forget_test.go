@@ -64,6 +64,22 @@ func TestANodeThatWasNeverSeenCanBeForgottenAndCannotResume(t *testing.T) {
 	c.Within(2*simtest.Term, "the node is removed", membersAre(h, "n00", "n01"))
 }
 
+func TestARowThatAPeerPassesOnDoesNotShowThatItsNodeRuns(t *testing.T) {
+	c := simtest.Started(t, 3)
+	h, peer := c.Hosts[0], c.Hosts[1]
+	c.Crash(c.Hosts[2], h)
+	h.Start(false)
+	c.Within(2*simtest.Term, "the node may edit", h.Ledger.MayEdit)
+	h.Core.ReceiveState(h.Reading(), peer.Name, peer.Core.State())
+	if heard := progressOf(h, "n02").Heard; heard < 0 || heard > time.Second {
+		t.Fatalf("the dead node's row arrived %v ago, want just now", heard)
+	}
+	if _, err := c.Try(h, forget("n01")); !errors.Is(err, change.ErrAlive) {
+		t.Errorf("got %v for a running node", err)
+	}
+	c.Apply(h, forget("n02"))
+}
+
 // Files often still list a forgotten node. Adding it would give it a base that nobody can use.
 func TestAForgottenNodeStaysOutUntilItRunsOrIsAddedOnPurpose(t *testing.T) {
 	c := simtest.Started(t, 3)

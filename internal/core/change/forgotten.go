@@ -39,11 +39,7 @@ func (c *Tracker) stayOut(now int64, doc *epoch.Document) []string {
 			return true
 		}
 		id, known := c.node.Dir.Lookup(name)
-		if !known {
-			return false
-		}
-		age := c.node.Ledger.Age(now, id)
-		return age >= 0 && age <= c.node.Live.Nanoseconds()
+		return known && c.node.Ledger.Sends(now, id)
 	})
 }
 
