@@ -161,6 +161,9 @@ func (d *driver) expectLaws(within time.Duration) {
 			for machine := range d.model.running.Each {
 				r := d.last.reports[machine]
 				d.note("  %s admitted %d, has %v for %v in epoch %d: %s. %s", r.Node, d.last.admitted[machine], r.limits, r.listed, r.Epoch.Version, r.Reason, r.Change)
+				if b := r.Budget(limitName(budgetLimit)); b != nil {
+					d.note("    its base is %.1f, its ceiling %.1f and its share %.1f; it lends %.1f and borrows %.1f", b.Base, b.Ceiling, b.Share, b.Lent, b.Borrow)
+				}
 			}
 			d.note("  the model has the members %v, wants %v, and leaves %v open", d.model.members, d.model.wanted, d.model.optional)
 			d.t.Fatalf(`checker "routine" objects at a peak of 0 ppm: %v`, err) // in the form that chaos/mutants reads

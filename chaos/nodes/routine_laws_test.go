@@ -161,9 +161,10 @@ func (m *routineModel) serving(group history.Set) history.Set {
 }
 
 // exceptMinorityThatMayBeReplaced: with nodes: auto or takeover: 100%, a majority may be using the bases of
-// all nodes that it does not reach.
+// all nodes that it does not reach. During an interrupted change, that can be a majority of either list of nodes.
 func (m *routineModel) exceptMinorityThatMayBeReplaced(group history.Set) bool {
-	return m.auto() && !m.isHalf(group) || m.takeover == "100%" && !m.isMajority(group)
+	minority := !m.isMajority(group) || m.interrupted != 0 && 2*(group&m.interrupted).Len() <= m.interrupted.Len()
+	return m.auto() && !m.isHalf(group) || m.takeover == "100%" && minority
 }
 
 // exceptLongStop: a node that was down for a minute may have been forgotten, and with nodes: auto it may

@@ -182,7 +182,8 @@ type Gossip struct {
 	Tick time.Duration `yaml:"tick" default:"200ms"`
 	// Term is how long capacity lent between nodes stays valid without renewal. A longer term
 	// tolerates more packet loss (20% at 2s, 40% at 3s), but recovers capacity from dead nodes
-	// later. 4 ticks to 60s. Default 3s.
+	// later. 4 ticks to 60s. Below 5 ticks, loans of capacity that takeover covers lapse between
+	// renewals. Default 3s.
 	Term time.Duration `yaml:"term" default:"3s"`
 }
 
