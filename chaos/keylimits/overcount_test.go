@@ -65,6 +65,33 @@ func TestRuleDebtRepeatsOnce_ANodeThatKeepsMissingResponsesHasARequestCountedTwi
 	}
 }
 
+func TestADebtThatWasRefundedIsRepeatedIfItsSecondReceiverCrashes(t *testing.T) {
+	t.Parallel()
+	w := NewWorld(1, 3)
+	w.Slots = 64
+	w.Delay = func(_, _ *Node) time.Duration { return 30 * time.Millisecond }
+	w.startAll()
+	w.Run(3 * second)
+	const asker, owner, replica = 0, 1, 2
+	w.cut(func(from, to int) bool { return from == owner && to == asker || from == asker && to == replica })
+	keys := make([]*client, 8)
+	for i := range keys {
+		keys[i] = w.clientOf(w.Nodes[owner], perHour(20))
+		keys[i].call(w.Nodes[asker])
+	}
+	w.Run(700 * time.Millisecond)
+	w.cut(func(from, to int) bool { return from == asker && to == replica })
+	w.Run(500 * time.Millisecond)
+	w.kill(w.Nodes[replica])
+	w.Run(10 * second)
+	for _, c := range keys {
+		c.want(t, 1, 0)
+		if used := c.used(w.Nodes[owner]); used != 1 {
+			t.Errorf("one request was counted %d times", used)
+		}
+	}
+}
+
 // The node that sent the request declares the key's owner dead before the owner's replica does.
 func TestARepeatedRequestIsNotForwardedToTheOwnerThatLeftItUnanswered(t *testing.T) {
 	t.Parallel()

@@ -40,18 +40,23 @@ func (l *limitsModel) binaries(among history.Set) (nodes history.Set) {
 	return nodes
 }
 
+// holdersOf returns the machines that have the same operators' file as a given one.
+func (l *limitsModel) holdersOf(machine int, among history.Set) (holders history.Set) {
+	for other := range l.binaries(among).Each {
+		if l.contentOf(l.loaded[other]) == l.contentOf(l.loaded[machine]) {
+			holders |= history.One(other)
+		}
+	}
+	return holders
+}
+
 // commonFile returns the members that have one file, if they are a majority, and no other running member lacks it
 // that it lists.
 func (l *limitsModel) commonFile(group, members history.Set) (holders history.Set) {
 	running := l.binaries(group & members)
 	for machine := range running.Each {
 		file := l.contentOf(l.loaded[machine])
-		holders = 0
-		for other := range running.Each {
-			if l.contentOf(l.loaded[other]) == file {
-				holders |= history.One(other)
-			}
-		}
+		holders = l.holdersOf(machine, running)
 		if running&^holders&file.nodes != 0 || 2*holders.Len() <= l.binaries(members).Len() {
 			continue
 		}
@@ -164,6 +169,28 @@ func (m *routineModel) deployFiles(hadTime bool) {
 			if nodes != 0 {
 				m.askedForNodes(firstOf(cmp.Or(m.serving(group), group)), nodes, meant)
 			}
+		}
+	}
+}
+
+// healing records that the sides of a partition meet node by node. A majority that has one file may therefore deploy it
+// before it meets a member that lacks it.
+func (m *routineModel) healing() {
+	var lists []history.Set
+	m.limits.step(func(l *limitsModel) {
+		for machine := range l.binaries(m.running & m.members).Each {
+			met := m.running &^ l.binaries(m.running) | l.holdersOf(machine, m.running)
+			isEarly := met != m.running && met&m.cutOff != 0 && met&^m.cutOff != 0
+			if isEarly && l.contentOf(l.loaded[machine]) != l.agreed && l.commonFile(met, m.members) != 0 && l.either() {
+				l.spread(met, m.members)
+				lists = append(lists, l.deployCommonFile(met, m.members, met))
+				return
+			}
+		}
+	})
+	for _, nodes := range lists {
+		if nodes != 0 {
+			m.askedForNodes(firstOf(m.running), nodes, 0)
 		}
 	}
 }

@@ -217,6 +217,9 @@ func (d *driver) partition(side history.Set) {
 			d.Cut(from, to, side.Has(from) != side.Has(to))
 		}
 	}
+	if side == 0 {
+		d.model.healing()
+	}
 	d.model.cutOff = side
 	d.model.justFailed |= side
 }

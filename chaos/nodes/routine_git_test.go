@@ -168,12 +168,12 @@ func (r revision) file(s script, of source, bootstrap bool) string {
 	if bootstrap {
 		state = "new"
 	}
-	term := "2s"
+	tick := "500ms"
 	if s.takeover == "100%" {
-		term = "2500ms" // a loan that rests on votes lapses between renewals unless the term is at least five ticks
+		tick = "400ms" // a loan that rests on votes lapses between renewals unless the term is at least five ticks
 	}
 	return r.of(of).shared(s) + fmt.Sprintf(`cluster: {name: routine, state: %s}
-gossip: {seeds: [%s], tick: 500ms, term: %s}
+gossip: {seeds: [%s], tick: %s, term: 2s}
 listeners: [{name: web, listen: "$LISTENER", budget: api, backends: [{url: "http://10.0.1.1:%d"}]}]
-`, state, strings.Join(seeds, ", "), term, 9000+r.backend)
+`, state, strings.Join(seeds, ", "), tick, 9000+r.backend)
 }

@@ -33,6 +33,7 @@ func TestRestartsWithAutomaticMembershipFareNoWorseBesideASickNode(t *testing.T)
 	}{
 		{"it hears its peers only now and then", 10711},
 		{"it keeps crashing", 10863},
+		{"it returns from a second lapse", 10636},
 		{"it misses the responses to its debts", 10645},
 		{"it misses the first votes under a new roster", 30189},
 	}
