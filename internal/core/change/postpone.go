@@ -28,17 +28,18 @@ func (c postponer) stage(now int64, e *epoch.Edit) {
 	declared := c.declarations(now, wanted, e.Forced)
 	dead := c.withRetired(now, wanted, declared)
 	remaining := present.Without(func(name string) bool { return dead[name] != 0 })
+	former := c.formerMembersAwaited(now, wanted)
 	switch {
 	case wanted.Auto != nil, slices.Equal(wanted.Nodes, present.Nodes), 2*len(declared) >= len(present.Nodes): // the ledger refuses that many
 		e.Forced = declared
 	//mutant:finish-or-postpone set false
-	case len(c.absent(now, dead)) > 0 || len(dead) > 0 && e.Canary != "":
+	case len(c.absent(now, dead)) > 0 || len(dead)+len(former) > 0 && e.Canary != "":
 		e.Document, e.Forced = wanted.PostponingNodes(present, declared), nil
 	case len(c.missing(now, wanted)) > 0: // only new nodes are missing, and need not delay the removal of dead ones
 		e.Document, e.Forced = wanted.PostponingNodes(remaining, nil), dead
 	default:
-		e.Forced = dead
-		maps.Copy(e.Forced, c.formerMembersAwaited(now, wanted))
+		e.Forced = former
+		maps.Copy(e.Forced, dead)
 	}
 	for _, name := range slices.Sorted(maps.Keys(e.Forced)) {
 		if notes := &e.Document.Notes; declared[name] == 0 && !slices.Contains(notes.Retired, name) {

@@ -196,3 +196,33 @@ func TestAPostponedChangeWaitsForTheEndOfATrialAndSurvivesIt(t *testing.T) {
 	}
 	c.Within(3*simtest.Term, "the node is added", membersAre(h, "n00", "n01", "n02", "n03"))
 }
+
+// A forgotten node with a higher epoch of its own returns, and still waits for the members of that epoch.
+func TestOnlyAChangeWithoutACanaryDeclaresAFormerMemberDead(t *testing.T) {
+	for _, canary := range []string{"", "n01"} {
+		c := simtest.Started(t, 5)
+		h, former, returning := c.Hosts[0], c.Hosts[3], c.Hosts[4]
+		c.Crash(former)
+		c.Isolate(returning)
+		for limit := range int64(3) {
+			c.Edit(returning, simtest.WithLimit(500+limit))
+		}
+		c.Crash(returning)
+		c.Heal()
+		c.Apply(h, forget("n03", "n04"))
+		c.Settle()
+		c.Edit(h, withLongerBurst)
+		c.Settle()
+		c.Crash(c.Hosts[2])
+		c.Edit(h, withOtherBudget)
+		c.Edit(h, withOtherBudget)
+		c.Hosts[2].Start(false)
+		returning.Start(false)
+		c.Run(3 * simtest.Term)
+
+		p := c.Apply(h, trial(h, canary, simtest.WithNodes("n04")))
+		if r := h.Core.Record(p.Epoch); (r.Forced()["n03"] != 0) != (canary == "") {
+			t.Errorf("with the canary %q, the epoch declares %v dead", canary, r.Forced())
+		}
+	}
+}
