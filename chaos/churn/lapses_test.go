@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
@@ -110,6 +111,22 @@ func (w *world) lapseTwice(h *engine.Host) {
 		w.Run(3500 * time.Millisecond)
 		w.isolates(h)(false)
 		w.Run(1500 * time.Millisecond)
+	}
+}
+
+func TestANodeThatFindsNoRoomGetsNoLapsingMemberRemoved(t *testing.T) {
+	w := started(t, 5)
+	w.mustEdit(t, w.Hosts[0], core.Change{}, func(d *epoch.Document) {
+		full := *d.Auto
+		full.MaxNodes, d.Auto = 5, &full
+	})
+	w.expect(t, "the change", 5*time.Second, w.settled)
+	w.add(1)
+	w.Run(removeAfter)
+	w.lapseTwice(w.Hosts[2])
+	w.Run(2 * removeAfter)
+	if len(w.declared) > 0 {
+		t.Errorf("a node was removed\n%s", w)
 	}
 }
 

@@ -108,9 +108,10 @@ func (m *Manager) removalDue(now int64, peer impairedPeer) bool {
 	return now-max(m.idleAt, m.baseAt) >= int64(m.longestRemoveAfter())/3
 }
 
-// changeWaits reports whether a node is ready to join or leave, or no node has activated the adopted epoch.
+// changeWaits reports whether a node could join or leave, or no node has activated the adopted epoch.
 func (m *Manager) changeWaits(now int64) bool {
-	return m.hasJoiners(now, usable) || m.someMember(now, leaving) || m.base != m.node.Epoch.ID
+	mayGrow := len(m.node.Epoch.Roster) < m.changes.Document().Auto.MaxNodes && !m.changes.OnTrial()
+	return mayGrow && m.hasJoiners(now, usable) || m.someMember(now, leaving) || m.base != m.node.Epoch.ID
 }
 
 // canRemove reports whether this node and a majority of each roster can finish the removal of peer. It
