@@ -96,6 +96,10 @@ func (d *driver) perform(op operation) {
 		each(up, func(machine int) { d.setLimit(machine, kind, op.value) })
 		return
 	}
+	if name, ok := strings.CutPrefix(op.verb, "pin-"); ok { // without a value, it ends the pin
+		each(up, func(machine int) { d.pin(machine, slices.Index(limitVerbs(), name), op.value) })
+		return
+	}
 	switch op.verb {
 	case "wait":
 		d.meter.offer(time.Duration(op.value) * time.Second)
@@ -259,6 +263,17 @@ func (d *driver) setLimit(machine, kind, value int) {
 		d.model.commanded(machine, kind, value, d.git.head().number)
 	} else if d.model.accepts(machine) && d.model.limits.allowed(kind, machine)[0] != 0 {
 		d.t.Fatal("limits: a serving node refuses subak limit")
+	}
+	d.meter.offer(offerEvery)
+}
+
+func (d *driver) pin(machine, kind, value int) {
+	change := &api.LimitChange{Name: limitName(kind), Unpin: true}
+	if value != 0 {
+		change = &api.LimitChange{Name: limitName(kind), Amounts: []string{limitAmount(kind, value)}, Pin: true}
+	}
+	if _, accepted := d.submit(machine, api.ChangeRequest{Limit: change}); accepted {
+		d.model.pinned(machine, kind, value)
 	}
 	d.meter.offer(offerEvery)
 }

@@ -54,7 +54,7 @@ func generateScript(seed uint64, membership string) string {
 		}
 		tasks = append(g.mix(pick(g.Rand, 0, 1, 1), g.emergency, g.deploy, g.deploy, g.overtakenDeploy, g.overtakenDeploy, g.repeat, g.retireProgram), second)
 	}
-	tasks = append(tasks, g.maybe("advice abcdef"), g.maybe("hup "+g.someNodes(firstNodes)))
+	tasks = append(tasks, g.maybe("advice abcdef"), g.maybe("hup "+g.someNodes(firstNodes)), g.pin())
 	return header + ": " + strings.Join(append(first, g.interleave(tasks...)...), "; ")
 }
 
@@ -222,6 +222,15 @@ func (g *routineGenerator) emergency() task {
 	value := g.newValue(of)
 	afterwards := pick(g.Rand, nil, task{g.commands(g.anyNode(), 1)}, g.release(of, fmt.Sprint(value, " ", of)))
 	return append(task{value + " " + g.anyNode()}, afterwards...)
+}
+
+// pin pins a limit in one routine of three, and sometimes ends that.
+func (g *routineGenerator) pin() task {
+	if g.IntN(3) > 0 {
+		return nil
+	}
+	verb := "pin-" + strings.Fields(g.newValue(g.anySource()))[0]
+	return append(task{verb + " 15 " + g.survivor()}, g.maybe(verb+" "+g.anyNode())...)
 }
 
 // deploy releases an edit. Sometimes it is rolled back, after or before it has reached all hosts.

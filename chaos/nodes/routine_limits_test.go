@@ -15,6 +15,7 @@ type limitsModel struct {
 	*choices
 	deploysModel
 	values [limitKinds]limitHistory
+	pins   [limitKinds]limitHistory // a request for 0 ends a pin
 	// declared has each source's own values. One that a start has declared is negative until it is requested.
 	declared  [sources][limitKinds]limitHistory
 	loaded    [routineMachines]release     // the file or code that each machine last read
@@ -45,6 +46,7 @@ func newLimitsModel(first release, auto bool) *limitsModel {
 func (l *limitsModel) histories(yield func(*limitHistory) bool) {
 	for kind := range limitKinds {
 		yield(&l.values[kind])
+		yield(&l.pins[kind])
 		for s := range sources {
 			yield(&l.declared[s][kind])
 		}
@@ -75,7 +77,7 @@ func (l *limitsModel) lostState(machine int) {
 }
 
 // spread lets the nodes of a group learn of each other's requests.
-func (l *limitsModel) spread(group, members history.Set) {
+func (l *limitsModel) spread(group, members, emptyDisk history.Set) {
 	for h := range l.histories {
 		h.spread(group, members)
 	}
@@ -88,11 +90,17 @@ func (l *limitsModel) spread(group, members history.Set) {
 		}
 	}
 	for kind := range limitKinds {
-		l.learnOfCommands(kind, group, members&^l.stateless)
+		l.learnOfCommands(kind, group, l.witnesses(members&^l.stateless, emptyDisk))
 	}
 	if group&members&^l.stateless != 0 {
 		l.stateless &^= group
 	}
+}
+
+// witnesses returns the members whose values certainly count as older than a command. A node with an empty disk
+// cannot record its value while a member is away. A program's rollout waits for that, but a deploy of the file does not.
+func (l *limitsModel) witnesses(members, emptyDisk history.Set) history.Set {
+	return members &^ l.binaries(emptyDisk)
 }
 
 // learnOfCommands records the value that each node has when it learns of a subak limit. A node that was
@@ -131,7 +139,8 @@ func (l *limitsModel) declaration(group history.Set, s source, kind int) int {
 }
 
 // command records an accepted subak limit. To repeat the value in force changes nothing.
-func (l *limitsModel) command(group, members history.Set, kind, value, newestRevision int) {
+func (l *limitsModel) command(group, members, emptyDisk history.Set, kind, value, newestRevision int) {
+	l.pin(group, kind, 0)
 	last := l.inForce(group, kind)
 	if last.value == value || last.value == 0 {
 		return
@@ -151,7 +160,27 @@ func (l *limitsModel) command(group, members history.Set, kind, value, newestRev
 	}
 	r.unsure = withValue(r.unsure, r.replaced)
 	l.values[kind].ask(group, r)
-	l.learnOfCommands(kind, group, members)
+	l.learnOfCommands(kind, group, l.witnesses(members, emptyDisk))
+}
+
+// pin records an accepted subak limit --pin, or with the value 0, the end of a pin.
+func (l *limitsModel) pin(group history.Set, kind, value int) {
+	if !slices.Equal(valuesOf(l.pins[kind].inForce(firstOf(group))), []int{value}) {
+		l.pins[kind].ask(group, limitRequest{value: value})
+	}
+}
+
+// enforced returns the values that a limit may have at a machine. A pin replaces any value of a limit that exists.
+func (l *limitsModel) enforced(kind, machine int) (values []int) {
+	for _, deployed := range l.values[kind].inForce(machine) {
+		for _, pin := range l.pins[kind].inForce(machine) {
+			if deployed.value == 0 {
+				pin.value = 0
+			}
+			values = append(values, cmp.Or(pin.value, deployed.value))
+		}
+	}
+	return values
 }
 
 // set puts a value in force, and ends any subak limit.
@@ -238,7 +267,7 @@ func (l *limitsModel) addsBudget(group history.Set, file release) bool {
 	return false
 }
 
-// isOverruled reports whether a file was being deployed when subak limit set another value, which is no longer pinned.
+// isOverruled reports whether a file was being deployed when subak limit set another value, which is no longer in force.
 // The node may then refuse the untouched file as older than the commands.
 func (l *limitsModel) isOverruled(group history.Set, file release) bool {
 	for kind, value := range file.limits {

@@ -75,7 +75,7 @@ func (m *routineModel) communicate() {
 		if m.isMajority(group) {
 			m.voidRequestsOf(group & m.declaredDead)
 		}
-		m.limits.step(func(l *limitsModel) { l.spread(group, m.members) })
+		m.limits.step(func(l *limitsModel) { l.spread(group, m.members, m.emptyDisk) })
 		if m.isHalf(group) {
 			m.unconfirmed &^= group
 		}
@@ -244,7 +244,12 @@ func (m *routineModel) accepts(machine int) bool { return m.serving(m.groupOf(ma
 
 // commanded records an accepted subak limit.
 func (m *routineModel) commanded(machine, kind, value, newestRevision int) {
-	m.limits.step(func(l *limitsModel) { l.command(m.groupOf(machine), m.members, kind, value, newestRevision) })
+	m.limits.step(func(l *limitsModel) { l.command(m.groupOf(machine), m.members, m.emptyDisk, kind, value, newestRevision) })
+}
+
+// pinned records an accepted subak limit --pin, or --unpin if the value is 0.
+func (m *routineModel) pinned(machine, kind, value int) {
+	m.limits.step(func(l *limitsModel) { l.pin(m.groupOf(machine), kind, value) })
 }
 
 // reloaded records that a machine has replaced the file from with the file to. The list of nodes is not

@@ -60,9 +60,9 @@ func (o *outcomes) step(do func(*limitsModel)) {
 
 // allowed returns the values that a limit may have at a machine, in ascending order.
 func (o *outcomes) allowed(kind, machine int) []int {
-	var requests []limitRequest
+	var values []int
 	for _, l := range *o {
-		requests = append(requests, l.values[kind].inForce(machine)...)
+		values = withValue(values, l.enforced(kind, machine)...)
 	}
-	return valuesOf(requests)
+	return values
 }

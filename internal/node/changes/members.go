@@ -62,7 +62,7 @@ func peerAnnouncements(t loop.Turn) (all []announcement, complete bool) {
 type replicas struct {
 	differ    bool     // one of them has other limits
 	differing []string // the reachable ones that have
-	unsure    bool     // one of them does not state its limits, because it has just adopted an epoch
+	unsure    bool     // one of them does not state its limits, as when it has just adopted an epoch
 	anyNew    bool
 }
 

@@ -198,7 +198,9 @@ func (r *Rollout) Announce(c *core.Core) {
 	}
 	c.Attach(ledger.TagSource, func(now int64, dst []byte) []byte {
 		own := r.plan.own
-		if r.plan.present != c.Unpinned() { // the row's epoch may come from a reload that has replaced the code
+		// The row's epoch may come from a reload that has replaced the code. And a rollout must not end before this node
+		// has recorded that its code is older than an override.
+		if r.plan.present != c.Unpinned() || len(r.deps.Changes.recorder.waiting) > 0 {
 			own.code = 0
 		}
 		if source := r.deps.Changes.recorder.source; !source.IsProgram() {
