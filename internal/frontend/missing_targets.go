@@ -137,7 +137,7 @@ func (f frontendTargets) consequence(t config.Target, names classNames) string {
 func (m *Manager) ruleAlarms() []api.Alarm {
 	if len(m.ruleProblems) > 0 {
 		return api.AlarmOf(api.AlarmRule, fault.Join(api.Also, fault.Whole(m.ruleProblems)).
-			WithFix("to restore the classes, run subak apply -f FILE --revert with this node's file; to do without them, edit its rules and reload"))
+			WithFix("if a deploy is under way, finish it; otherwise, to restore the classes, run subak apply -f FILE --revert with this node's file; to do without them, edit its rules and reload"))
 	}
 	var gone []string
 	for _, p := range m.allPlanners() {

@@ -150,6 +150,7 @@ func joining() api.Status {
 // configuration.
 func fileDiffers() api.Status {
 	s := healthy()
+	s.Member = true
 	s.FileDiffers = []string{"node ams: weight 55 in the cluster, 60 in the file", "node fra (weight 80) is in the cluster but not in the file", "3", "4", "5", "6", "7"}
 	s.Members = append(s.Members, api.Member{Name: "lhr", Address: "10.0.0.4:7946", Gossip: "alive", AgeMillis: -1, RTTMillis: 12, Provisional: true})
 	return s
@@ -468,4 +469,13 @@ func pageOf(s api.Status, r *http.Request) api.Status {
 	}
 	offset, _ := strconv.Atoi(q.Get("offset"))
 	return s.Page(api.PageQuery{Budget: q.Get("budget"), Urgent: q.Get("order") == "urgent", Offset: offset, Limit: limit})
+}
+
+func TestANodeThatWaitsToJoinIsNotToldThatSomebodyChangedTheCluster(t *testing.T) {
+	s := fileDiffers()
+	for _, s.Member = range []bool{true, false} {
+		if got := strings.Join(differenceWords(&s), "\n"); strings.Contains(got, "who changed it") != s.Member {
+			t.Errorf("member %v: got %s", s.Member, got)
+		}
+	}
 }

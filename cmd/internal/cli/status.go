@@ -257,7 +257,7 @@ func differenceWords(s *api.Status) (words []string) {
 	}
 	words = append(words, "as it was last loaded, this node's file differs from the cluster's configuration: "+strings.Join(api.Abbreviate(s.FileDiffers, 5), "; "))
 	switch {
-	case len(s.Reload.Problems) > 0: // reload errors come with their own suggested fix
+	case len(s.Reload.Problems) > 0, !s.Member: // a failed reload and a wait to join come with their own fix
 	case s.ChangedFile != nil && slices.Contains(s.ChangedFile.At, s.Node):
 		words = append(words, "this file is applied once all running nodes have it")
 	case s.RollingOut:

@@ -232,6 +232,9 @@ func TestJudge(t *testing.T) {
 		{"two peers cannot reach each other", func(in *Input) {
 			in.at(2).Health.Alarms = []Alarm{{Kind: api.AlarmUnreachable, Unreachable: []string{"n3"}}}
 		}, []string{"bad n2 cannot reach n3.", "", "subak doctor"}},
+		{"the fix is a question", func(in *Input) {
+			in.reload(2, fault.New("the reload at 11:59 UTC failed").WithID("failed"), faultOf("n2.yaml:6: bad; fix: did you mean limit?").WithID("bad"))
+		}, []string{"bad The file is not in force at n2.", "", "reload|At n2: the reload at 11:59 UTC failed. n2.yaml:6: bad.|Fix: did you mean limit? Correct the file at n2, and reload it with SIGHUP. To check it first:|subak config check FILE"}},
 		{"the same reload fails twice", func(in *Input) {
 			in.reload(4, fault.New("the reload at 11:58 UTC failed").WithID("failed"), faultOf("n4.yaml:6: bad; fix: write a unit").WithID("bad"))
 			in.reload(2, fault.New("the reload at 11:59 UTC failed").WithID("failed"), faultOf("n2.yaml:6: bad; fix: write a unit").WithID("bad"))

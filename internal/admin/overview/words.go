@@ -112,8 +112,8 @@ func capitalized(text string) string {
 
 // sentence ends text with a full stop.
 func sentence(text string) string {
-	if text == "" {
-		return ""
+	if text == "" || strings.HasSuffix(text, "?") {
+		return text
 	}
 	return strings.TrimSuffix(text, ".") + "."
 }
