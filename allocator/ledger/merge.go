@@ -126,13 +126,6 @@ func (l *Ledger) Live(now int64, k NodeID) bool {
 	return k == l.cfg.Self || l.peers.Live(now, int(k))
 }
 
-// Sends reports whether the peer k is running, although it may not receive this node's rows. A low [Ledger.Age] does
-// not show that, because a node that starts receives the last row of each member, however old it is.
-func (l *Ledger) Sends(now int64, k NodeID) bool {
-	l.grow()
-	return l.peers.Sends(now, int(k))
-}
-
 // HighestOf returns the highest known incarnation of k, or 0 if none is known.
 func (l *Ledger) HighestOf(k NodeID) uint64 {
 	if k == l.cfg.Self {

@@ -11,19 +11,27 @@ import (
 // Receive processes one packet from a peer; the next Turn acts on it. An unusable packet is counted
 // and treated as lost, which is always safe.
 func (c *Core) Receive(now int64, from string, packet []byte) {
+	if row := c.receive(now, from, packet); row != nil {
+		c.changes.NoteSent(now, row.Node)
+	}
+}
+
+// receive is Receive for a packet of any age. It returns the packet's row, if it has one.
+func (c *Core) receive(now int64, from string, packet []byte) (row *ledger.Row) {
 	c.endExpiredIncarnation(now)
 	m, ok := c.rows.Decode(now, from, packet)
 	if !ok {
-		return
+		return nil
 	}
 	switch m.Kind {
 	case wire.KindRow, wire.KindDelta, wire.KindCopy:
-		c.merge(now, m.Row, packet)
+		row = m.Row
+		c.merge(now, row, packet)
 	case wire.KindEpoch:
 		if m.Epoch != nil {
 			c.changes.Receive(now, m.Epoch)
-			for _, row := range c.rows.TakeHeld(m.Epoch.ID) {
-				c.Receive(now, from, row)
+			for _, held := range c.rows.TakeHeld(m.Epoch.ID) {
+				c.receive(now, from, held)
 			}
 		}
 	case wire.KindRowWanted:
@@ -38,6 +46,7 @@ func (c *Core) Receive(now int64, from string, packet []byte) {
 		c.chunks.Receive(now, from, m.Parcel)
 	case wire.KindVector, wire.KindUnknown:
 	}
+	return row
 }
 
 // ReceiveState processes the result of a peer's [Core.State].
@@ -48,7 +57,7 @@ func (c *Core) ReceiveState(now int64, from string, blob []byte) {
 			return
 		}
 		c.rows.HoldIfEarly(p)
-		c.Receive(now, from, p)
+		c.receive(now, from, p)
 	}
 }
 

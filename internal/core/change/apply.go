@@ -187,7 +187,7 @@ func (c *Tracker) declaredDead(now int64, names map[string]uint64) (map[string]u
 		switch _, left := c.node.Ledger.HasLeft(id); {
 		case id == c.node.ID:
 			return nil, fmt.Errorf("%w: %s is this node", ErrAlive, name)
-		case !left && c.node.Ledger.Sends(now, id):
+		case !left && c.sends(now, id):
 			return nil, fmt.Errorf("%w: %s sent data %s ago", ErrAlive, name, rounded(c.node.Ledger.Age(now, id)))
 		case inc != 0 && inc < high:
 			return nil, fmt.Errorf("%w: %s was seen in a later incarnation (%d) than the one declared dead (%d)", ErrAlive, name, high, inc)

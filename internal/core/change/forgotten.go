@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -39,8 +40,19 @@ func (c *Tracker) stayOut(now int64, doc *epoch.Document) []string {
 			return true
 		}
 		id, known := c.node.Dir.Lookup(name)
-		return known && c.node.Ledger.Sends(now, id)
+		return known && c.sends(now, id)
 	})
+}
+
+// NoteSent records that a node has just sent a row. That a row was merged does not show this, because a node that
+// starts receives the last row of each member, however old it is.
+func (c *Tracker) NoteSent(now int64, id ledger.NodeID) { c.sent[id] = now }
+
+// sends reports whether a peer runs, although it may not receive this node's rows.
+func (c *Tracker) sends(now int64, id ledger.NodeID) bool {
+	at, ok := c.sent[id]
+	age := c.node.Ledger.Age(now, id)
+	return ok && age >= 0 && max(age, now-at) <= c.node.Live.Nanoseconds()
 }
 
 // forgottenAfter returns Notes.Forgotten for a change to doc that declares the given nodes dead.

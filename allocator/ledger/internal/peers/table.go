@@ -30,8 +30,6 @@ type peer struct {
 	full  Row    // newest row of the same incarnation that carries the full Heard vector
 	at    int64  // clock reading when row was merged
 	floor uint64 // rows of lower incarnations are refused
-	// renewed means that row has replaced another one. A first row may be an old one that a peer has passed on.
-	renewed bool
 	// refusedUntil is set to a future time when a row of the peer is rejected because its
 	// incarnation is below floor. Until that time, this node's rows report floor to the peer, so
 	// that the peer can restart with a higher incarnation.
@@ -120,7 +118,7 @@ func (t *Table) Stale(k int, h Heard) bool {
 // Put stores a copy of r as the newest row of k. full is set if r carries the full Heard vector.
 func (t *Table) Put(now int64, k int, r *Row, full bool) {
 	p := &t.peers[k]
-	p.row, p.at, p.renewed = *r, now, p.row.Inc != 0
+	p.row, p.at = *r, now
 	if full {
 		p.full = *r
 		p.full.Layout = nil // the layout may be evicted while this row is still stored
@@ -210,11 +208,6 @@ func (t *Table) Live(now int64, k int) bool {
 	}
 	at, ok := t.Sent(t.peers[k].row.Echo)
 	return ok && now-at <= int64(t.cfg.Live)
-}
-
-// Sends is like Live, but k need not receive this node's rows.
-func (t *Table) Sends(now int64, k int) bool {
-	return t.Live(now, k) || t.Fresh(now, k) && t.peers[k].renewed
 }
 
 // Distrust sets whether k's clock drifts too much for loans and votes.
