@@ -470,12 +470,3 @@ func pageOf(s api.Status, r *http.Request) api.Status {
 	offset, _ := strconv.Atoi(q.Get("offset"))
 	return s.Page(api.PageQuery{Budget: q.Get("budget"), Urgent: q.Get("order") == "urgent", Offset: offset, Limit: limit})
 }
-
-func TestANodeThatWaitsToJoinIsNotToldThatSomebodyChangedTheCluster(t *testing.T) {
-	s := fileDiffers()
-	for _, s.Member = range []bool{true, false} {
-		if got := strings.Join(differenceWords(&s), "\n"); strings.Contains(got, "who changed it") != s.Member {
-			t.Errorf("member %v: got %s", s.Member, got)
-		}
-	}
-}

@@ -119,9 +119,10 @@ func TestAFileThatDiffersGetsTheAdviceForItsCause(t *testing.T) {
 		status api.Status
 		want   []string
 	}{
-		"another change":  {api.Status{}, []string{applies, "not " + rollout}},
-		"a rollout":       {api.Status{RollingOut: true}, []string{rollout, "not " + applies}},
-		"a failed reload": {api.Status{Reload: api.Reload{Problems: []string{"bad"}}}, []string{"not " + applies}},
+		"another change":  {api.Status{Member: true}, []string{applies, "not " + rollout}},
+		"a rollout":       {api.Status{Member: true, RollingOut: true}, []string{rollout, "not " + applies}},
+		"a wait to join":  {api.Status{}, []string{"not " + applies}},
+		"a failed reload": {api.Status{Member: true, Reload: api.Reload{Problems: []string{"bad"}}}, []string{"not " + applies}},
 	} {
 		c.status.FileDiffers = []string{"limit"}
 		wantTexts(t, name, result{out: strings.Join(configWords(&c.status), "\n")}, c.want...)
