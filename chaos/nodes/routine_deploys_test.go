@@ -21,6 +21,7 @@ type deploysModel struct {
 	agreed     fileContent   // zero until binaries have agreed
 	overtaken  []fileContent // were being deployed when somebody made another change
 	reloadedAt history.Set   // has put a file in force that the members have not agreed on
+	unresumed  history.Set   // its present process has started without state
 }
 
 func (d *deploysModel) contentOf(r release) fileContent {
@@ -85,7 +86,7 @@ func (l *limitsModel) deployCommonFile(group, members, accepting history.Set) (n
 			l.overtaken = nil
 		}
 		return 0
-	case (l.auto || l.stateless&l.reloadedAt != 0) && l.either(): // the machine may have started without its state
+	case (l.auto || l.unresumed&l.reloadedAt != 0) && l.either(): // the machine may have started without its state
 		l.overtaken, l.reloadedAt = nil, 0
 		return 0
 	}

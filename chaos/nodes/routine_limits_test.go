@@ -67,10 +67,12 @@ func (l *limitsModel) started(machine int, r release) {
 		l.seenBy[machine] = 0
 	}
 	l.loaded[machine], l.code[machine] = r, r
+	l.unresumed &^= history.One(machine) &^ l.stateless
 }
 
 func (l *limitsModel) lostState(machine int) {
 	l.stateless |= history.One(machine)
+	l.unresumed |= history.One(machine)
 	for h := range l.histories {
 		h.received[machine] = 0
 	}
@@ -91,6 +93,7 @@ func (l *limitsModel) spread(group, members, emptyDisk history.Set) {
 	}
 	for kind := range limitKinds {
 		l.learnOfCommands(kind, group, l.witnesses(members&^l.stateless, emptyDisk))
+		l.endCommandIfPinned(group, kind)
 	}
 	if group&members&^l.stateless != 0 {
 		l.stateless &^= group
@@ -167,6 +170,17 @@ func (l *limitsModel) command(group, members, emptyDisk history.Set, kind, value
 func (l *limitsModel) pin(group history.Set, kind, value int) {
 	if !slices.Equal(valuesOf(l.pins[kind].inForce(firstOf(group))), []int{value}) {
 		l.pins[kind].ask(group, limitRequest{value: value})
+	}
+	l.endCommandIfPinned(group, kind)
+}
+
+// endCommandIfPinned records that a pin replaces a plain subak limit, so that its end restores the deployed value.
+func (l *limitsModel) endCommandIfPinned(group history.Set, kind int) {
+	if valuesOf(l.pins[kind].inForce(firstOf(group)))[0] == 0 {
+		return
+	}
+	if last := l.inForce(group, kind); last.command {
+		l.values[kind].ask(group, limitRequest{value: last.replaced})
 	}
 }
 
