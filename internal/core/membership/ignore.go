@@ -111,7 +111,8 @@ func (m *Manager) removalDue(now int64, peer impairedPeer) bool {
 // changeWaits reports whether a node could join or leave, or no node has activated the adopted epoch.
 func (m *Manager) changeWaits(now int64) bool {
 	mayGrow := len(m.node.Epoch.Roster) < m.changes.Document().Auto.MaxNodes && !m.changes.OnTrial()
-	return mayGrow && m.hasJoiners(now, usable) || m.someMember(now, leaving) || m.base != m.node.Epoch.ID
+	joinWaits := mayGrow && m.hasJoiners(now, usable)
+	return joinWaits || m.someMember(now, leaving) || m.base != m.node.Epoch.ID
 }
 
 // canRemove reports whether this node and a majority of each roster can finish the removal of peer. It
