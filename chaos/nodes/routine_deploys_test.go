@@ -180,7 +180,7 @@ func (m *routineModel) healing() {
 	var lists []history.Set
 	m.limits.step(func(l *limitsModel) {
 		for machine := range l.binaries(m.running & m.members).Each {
-			met := m.running &^ l.binaries(m.running) | l.holdersOf(machine, m.running)
+			met := m.running&^l.binaries(m.running) | l.holdersOf(machine, m.running)
 			isEarly := met != m.running && met&m.cutOff != 0 && met&^m.cutOff != 0
 			if isEarly && l.contentOf(l.loaded[machine]) != l.agreed && l.commonFile(met, m.members) != 0 && l.either() {
 				l.spread(met, m.members, m.emptyDisk)

@@ -244,7 +244,9 @@ func (m *routineModel) accepts(machine int) bool { return m.serving(m.groupOf(ma
 
 // commanded records an accepted subak limit.
 func (m *routineModel) commanded(machine, kind, value, newestRevision int) {
-	m.limits.step(func(l *limitsModel) { l.command(m.groupOf(machine), m.members, m.emptyDisk, kind, value, newestRevision) })
+	m.limits.step(func(l *limitsModel) {
+		l.command(m.groupOf(machine), m.members, m.emptyDisk, kind, value, newestRevision)
+	})
 }
 
 // pinned records an accepted subak limit --pin, or --unpin if the value is 0.
