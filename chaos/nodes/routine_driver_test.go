@@ -261,7 +261,7 @@ func (d *driver) setLimit(machine, kind, value int) {
 	change := &api.LimitChange{Name: limitName(kind), Amounts: []string{limitAmount(kind, value)}}
 	if _, accepted := d.submit(machine, api.ChangeRequest{Limit: change}); accepted {
 		d.model.commanded(machine, kind, value, d.git.head().number)
-	} else if d.model.accepts(machine) && d.model.limits.allowed(kind, machine)[0] != 0 {
+	} else if d.model.accepts(machine) && d.model.limits.exists(kind, machine) {
 		d.t.Fatal("limits: a serving node refuses subak limit")
 	}
 	d.meter.offer(offerEvery)
@@ -269,11 +269,15 @@ func (d *driver) setLimit(machine, kind, value int) {
 
 func (d *driver) pin(machine, kind, value int) {
 	change := &api.LimitChange{Name: limitName(kind), Unpin: true}
+	applies := d.model.limits.isPinned(kind, machine)
 	if value != 0 {
 		change = &api.LimitChange{Name: limitName(kind), Amounts: []string{limitAmount(kind, value)}, Pin: true}
+		applies = d.model.limits.exists(kind, machine)
 	}
 	if _, accepted := d.submit(machine, api.ChangeRequest{Limit: change}); accepted {
 		d.model.pinned(machine, kind, value)
+	} else if d.model.accepts(machine) && applies {
+		d.t.Fatal("limits: a serving node refuses subak limit --pin or --unpin")
 	}
 	d.meter.offer(offerEvery)
 }

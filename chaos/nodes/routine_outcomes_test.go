@@ -66,3 +66,11 @@ func (o *outcomes) allowed(kind, machine int) []int {
 	}
 	return values
 }
+
+// exists reports whether a machine has a limit in every state.
+func (o *outcomes) exists(kind, machine int) bool { return o.allowed(kind, machine)[0] != 0 }
+
+// isPinned reports whether a machine has a pin of a limit in every state.
+func (o *outcomes) isPinned(kind, machine int) bool {
+	return !slices.ContainsFunc(*o, func(l *limitsModel) bool { return valuesOf(l.pins[kind].inForce(machine))[0] == 0 })
+}
