@@ -2,6 +2,7 @@ package nodes
 
 import (
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -58,12 +59,18 @@ func (d deployment) status(machine int) api.Status { return d.processes[machine]
 // expectRate floods the nodes, and counts what they admit once their buckets are empty.
 func (d deployment) expectRate(nodes history.Set, want int) {
 	d.t.Helper()
+	d.expectRateOf(nodes, want, func(machine int) bool { return d.call(machine, "limit", `{"budget":"api","wait":"0s"}`).Allowed })
+}
+
+// expectRateOf is like expectRate, for any kind of request.
+func (d deployment) expectRateOf(nodes history.Set, want int, isAdmitted func(machine int) bool) {
+	d.t.Helper()
 	const perSecond, counted = 50, 4
 	admitted := 0
 	for step := range (3 + counted) * perSecond {
 		time.Sleep(time.Second / perSecond)
 		for machine := range nodes.Each {
-			if d.call(machine, "limit", `{"budget":"api","wait":"0s"}`).Allowed && step >= 3*perSecond {
+			if isAdmitted(machine) && step >= 3*perSecond {
 				admitted++
 			}
 		}
@@ -231,6 +238,28 @@ func TestARenamedBudgetServesAgainAfterARollbackWithAMachineDown(t *testing.T) {
 		d.expectRate(nodeA|nodeB, 20)
 		d.expectProblem(0, "")
 	})
+}
+
+func TestListenersServeARenamedBudgetThroughoutItsDeploy(t *testing.T) {
+	for name, deploy := range map[string]func(deployment, history.Set, string){"restarts": deployment.restart, "reloads": deployment.reload} {
+		t.Run(name, func(t *testing.T) {
+			withDeployment(t, listedRoster, func(d deployment) {
+				listener := fmt.Sprintf("listeners: [{name: web, listen: $LISTENER, wait: 0s, budget: api, backends: [{url: %q}]}]\n", d.ServeBackend(http.NotFoundHandler()))
+				isForwarded := func(machine int) bool { return d.post("http://"+d.Listener(machine), "").status == http.StatusNotFound }
+				d.start(allThree, limitOf(30)+listener)
+				for machine := range allThree.Each {
+					deploy(d, history.One(machine), strings.ReplaceAll(limitOf(30)+listener, "api", "origin"))
+					for other := range allThree.Each {
+						if !isForwarded(other) {
+							d.t.Errorf("%s refuses a request after the deploy at %s", history.Name(other), history.Name(machine))
+						}
+					}
+					d.expectRateOf(allThree, 30, isForwarded)
+				}
+				d.expect("alarms", len(d.status(0).Alarms), 0)
+			})
+		})
+	}
 }
 
 func TestAChangeThatWouldRefuseEveryRequestIsRefused(t *testing.T) {

@@ -95,7 +95,7 @@ func (d *envoyFrontend) prepare(c *config.Envoy, at int) (r renewal, err error) 
 		if quotas == nil {
 			return
 		}
-		if err := quotas.Renew(qc, d.deps.Budgets()); err != nil { // not expected: prepare has validated qc
+		if err := quotas.Renew(qc, d.deps.chargeable()); err != nil { // not expected: prepare has validated qc
 			d.deps.Log.Error("quota service keeps its previous rules and limits", "listener", c.Name, "err", err)
 		}
 	}
@@ -113,14 +113,14 @@ func (d *envoyFrontend) service() *envoy.Service {
 // nextService creates a rate limit service that inherits the counters of the current one.
 func (d *envoyFrontend) nextService(name string, ec envoy.Config, limits *rateLimit) (*envoy.Service, error) {
 	if s := d.service(); s != nil && limits == d.limits {
-		return s.Renew(ec, d.deps.Budgets())
+		return s.Renew(ec, d.deps.chargeable())
 	}
 	var tree *ratelimit.Service
 	if limits != nil {
 		tree = limits.Service
 	}
 	return envoy.New(ec, envoy.Deps{
-		Limits: d.deps.Budgets(), Now: d.deps.Relaxed, Rand: rand.Uint64, Hash: d.deps.Tenant, Log: d.deps.Log, Access: d.deps.access,
+		Limits: d.deps.chargeable(), Now: d.deps.Relaxed, Rand: rand.Uint64, Hash: d.deps.Tenant, Log: d.deps.Log, Access: d.deps.access,
 		Keys: d.deps.Keys, RateLimit: tree,
 		Missing: func(t envoy.Target) {
 			d.deps.Log.Warn("a rule's budget or class is not in force; see the alarm in subak status", "listener", name, "budget", t.Budget, "class", t.Class)

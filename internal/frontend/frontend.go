@@ -26,6 +26,7 @@
 //	steering.go          backend probes and routing tables
 //	weights.go           exporting backend weights to Envoy, nginx and HAProxy
 //	missing_targets.go   rules whose budget or class has gone
+//	renamed.go           rules whose budget is in force under another name
 //	decisions.go         the frontends' counts of requests, by decision and by rule
 //	shared_address.go    load balancers whose clients share one count
 //	warm.go              delaying requests just after a start
@@ -63,6 +64,7 @@ import (
 	"github.com/subak-io/subak/internal/gateway/objects"
 	"github.com/subak-io/subak/internal/gateway/spending"
 	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/queue"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
@@ -81,6 +83,9 @@ type Deps struct {
 	// Budgets returns the current limiters. Limit returns a budget's cluster-wide rate.
 	Budgets func() gate.Budgets
 	Limit   func(budget string) allocator.Rate
+	// Document returns the configuration that those budgets come from. Source is that of this node's file.
+	Document func() *epoch.Document
+	Source   epoch.Source
 	// Keys enforces the current key limits. It may be nil.
 	Keys *keylimit.Service
 	// Spending records the cost of calls to models. It may be nil.
@@ -118,6 +123,7 @@ type Deps struct {
 	waitQueue *queue.Queue
 	slots     *capacity.Pool
 	arrived   *atomic.Int64 // requests at the HTTP listeners
+	renames   *atomic.Pointer[renames]
 }
 
 // Manager owns all frontends of a node.
@@ -150,6 +156,8 @@ func New(cfg *config.Config, deps Deps) *Manager {
 	deps.access, deps.waitQueue = newAccessLog(cfg, deps.Log), new(queue.Queue)
 	deps.slots = capacity.NewPool(capacity.OfProcess().Requests())
 	deps.arrived = new(atomic.Int64)
+	deps.renames = new(atomic.Pointer[renames])
+	deps.renames.Store(new(renames))
 	deps.names = cfg.Usage.Names
 	deps.prices = &prices{log: deps.Log, fileNamed: make(chan struct{}, 1)}
 	return &Manager{warmUpMin: shortestWarmUp(cfg), deps: deps, cfg: &config.Config{}, planners: newPlanners(cfg, deps), steering: steeringWorkers{next: make(chan []worker, 1)}}
@@ -181,6 +189,8 @@ func (m *Manager) Renew() {
 }
 
 func (m *Manager) apply(cfg *config.Config) error {
+	renamed := m.deps.renamesIn(cfg, m.deps.Document())
+	former := m.deps.renames.Swap(&renamed)
 	e := &changeSet{deps: m.deps}
 	listeners, err := plan(e, m.listeners, cfg.Listeners, func() *listener { return &listener{deps: m.deps} },
 		func(l *config.Listener) (string, string) { return l.Name, l.Listen.String() })
@@ -204,6 +214,7 @@ func (m *Manager) apply(cfg *config.Config) error {
 		err = e.planAccessLog(cfg.AccessLog)
 	}
 	if err != nil {
+		m.deps.renames.Store(former)
 		return errors.Join(err, e.undo())
 	}
 	if hasAPITokens(m.cfg) && !hasAPITokens(cfg) {
@@ -219,7 +230,7 @@ func (m *Manager) apply(cfg *config.Config) error {
 	}
 	m.renewQuotaHandlers()
 	m.setCold(m.deps.waitQueue.Cold())
-	m.ruleProblems = lostTargets(cfg, classesInForce(m.deps.Budgets()))
+	m.ruleProblems = lostTargets(cfg, classesInForce(m.deps.Budgets()), renamed)
 	if m.start != nil {
 		startPlanners(m.start, m.allPlanners())
 	}

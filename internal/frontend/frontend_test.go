@@ -24,6 +24,7 @@ import (
 	"github.com/subak-io/subak/internal/base/clock"
 	"github.com/subak-io/subak/internal/base/fastpath/fastpathtest"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(fastpathtest.BothPaths{M: m}) }
@@ -48,7 +49,7 @@ func open(t *testing.T, cfg *config.Config) (*Manager, *[]func(context.Context) 
 	t.Helper()
 	fastpathtest.Repeat(t)
 	now := clock.NewBoot().Now
-	m := New(cfg, Deps{Log: slog.New(slog.DiscardHandler), Now: now, Relaxed: now, DrainMax: time.Second, Budgets: func() gate.Budgets {
+	m := New(cfg, Deps{Log: slog.New(slog.DiscardHandler), Now: now, Relaxed: now, DrainMax: time.Second, Document: func() *epoch.Document { return new(epoch.Document) }, Budgets: func() gate.Budgets {
 		return gate.Budgets{{Name: "origin", Classes: []string{"high", "low"}, Limiter: enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, now())}}
 	}})
 	var parts []func(context.Context) error

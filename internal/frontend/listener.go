@@ -110,10 +110,10 @@ func (d *listener) refusalPage(l *config.Listener) (string, error) {
 func (d *listener) nextGate(l *config.Listener, gc gate.Config) (*gate.Gate, error) {
 	gc.Steering = d.steering(l)
 	if g := d.gate.Load(); g != nil {
-		return g.Renew(gc, d.deps.Budgets())
+		return g.Renew(gc, d.deps.chargeable())
 	}
 	return gate.New(gc, gate.Deps{
-		Limits: d.deps.Budgets(), Now: d.deps.Relaxed, Hash: d.deps.Tenant, Rand: rand.Uint64, Log: d.deps.Log, Access: d.deps.access,
+		Limits: d.deps.chargeable(), Now: d.deps.Relaxed, Hash: d.deps.Tenant, Rand: rand.Uint64, Log: d.deps.Log, Access: d.deps.access,
 		Keys: d.deps.Keys, Room: d.deps.waitQueue, Slots: d.deps.slots, Prices: &d.deps.prices.Prices, Spending: d.deps.Spending, Forecasts: d.deps.Forecasts,
 		TagKeys: d.deps.TagKeys, ClearanceKeys: d.deps.ClearanceKeys, Transport: d.deps.Backends,
 		Abandoned: func() { d.outdated.raise(abandonsChecks, d.deps.Now()) },

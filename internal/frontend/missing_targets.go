@@ -87,29 +87,29 @@ func targetsOf(first config.Target, egress *config.Target, charges []config.Char
 
 // lostTargets describes what happens to the requests for each class that the frontends of cfg charge,
 // and that is not in names.
-func lostTargets(cfg *config.Config, names classNames) (problems []string) {
+func lostTargets(cfg *config.Config, names classNames, renamed renames) (problems []string) {
 	for i := range cfg.Listeners {
-		problems = append(problems, listenerTargets(&cfg.Listeners[i]).lost(names)...)
+		problems = append(problems, listenerTargets(&cfg.Listeners[i]).lost(names, renamed)...)
 	}
 	for i := range cfg.Envoy {
-		problems = append(problems, envoyTargets(&cfg.Envoy[i]).lost(names)...)
+		problems = append(problems, envoyTargets(&cfg.Envoy[i]).lost(names, renamed)...)
 	}
 	return problems
 }
 
 // CheckBudgets returns an error if the frontends of cfg charge a budget or class that doc lacks.
 func CheckBudgets(cfg *config.Config, doc *epoch.Document) error {
-	if problems := lostTargets(cfg, classesOf(doc)); len(problems) > 0 {
+	if problems := lostTargets(cfg, classesOf(doc), nil); len(problems) > 0 {
 		return errors.New("with this file, " + problems[0])
 	}
 	return nil
 }
 
-func (f frontendTargets) lost(names classNames) (problems []string) {
+func (f frontendTargets) lost(names classNames, renamed renames) (problems []string) {
 	seen := map[config.Target]bool{}
 	for _, t := range slices.Concat(f.rules, f.fallback, f.backends) {
 		if !seen[t] && !slices.Contains(names[t.Budget], t.Class) {
-			problems = append(problems, fmt.Sprintf("%s charges %s/%s, which is not in force, so %s", f.name, t.Budget, t.Class, f.consequence(t, names)))
+			problems = append(problems, fmt.Sprintf("%s charges %s/%s, which is not in force, so %s", f.name, t.Budget, t.Class, f.consequence(t, names, renamed)))
 		}
 		seen[t] = true
 	}
@@ -117,11 +117,14 @@ func (f frontendTargets) lost(names classNames) (problems []string) {
 }
 
 // consequence says what happens to the requests for a missing class; see [gate.Deps].Missing.
-func (f frontendTargets) consequence(t config.Target, names classNames) string {
-	budgetGone := func(t config.Target) bool { return names[t.Budget] == nil }
-	switch classes := names[t.Budget]; {
+func (f frontendTargets) consequence(t config.Target, names classNames, renamed renames) string {
+	budgetGone := func(t config.Target) bool { return names[renamed.inForce(t.Budget)] == nil }
+	budget := renamed.inForce(t.Budget)
+	switch classes := names[budget]; {
+	case slices.Contains(classes, t.Class):
+		return fmt.Sprintf("those requests pay in %s/%s", budget, t.Class)
 	case f.onUnknown.Gate() == gate.UnknownDefault && classes != nil:
-		return fmt.Sprintf("those requests pay in %s/%s", t.Budget, classes[len(classes)-1])
+		return fmt.Sprintf("those requests pay in %s/%s", budget, classes[len(classes)-1])
 	case slices.Contains(f.backends, t):
 		return "its backend gets no requests"
 	case f.onUnknown == config.Allow:
@@ -172,7 +175,7 @@ func (m *Manager) CheckChange(present, next *epoch.Document) (warnings []string,
 // unserved describes the requests that the frontends cannot charge as configured under doc. The caller
 // holds the manager's lock.
 func (m *Manager) unserved(doc *epoch.Document) []string {
-	problems := lostTargets(m.cfg, classesOf(doc))
+	problems := lostTargets(m.cfg, classesOf(doc), m.deps.renamesIn(m.cfg, doc))
 	for _, l := range doc.KeyLimits {
 		if l.CostOf == policy.Priced && !l.OnlyCallers() && m.cfg.Prices == nil && len(m.listeners) > 0 {
 			problems = append(problems, fmt.Sprintf("file has no prices, so calls that match the key limit %s are refused", l.Name))

@@ -87,7 +87,7 @@ func (ps *planners) next(present *planner, qc quota.Config) (*planner, error) {
 	if ps.countByName[qc.Name]++; ps.countByName[qc.Name] > 1 {
 		qc.Name = fmt.Sprintf("%s~%d", qc.Name, ps.countByName[qc.Name])
 	}
-	deps := quota.Deps{Limits: ps.deps.Budgets(), Now: ps.deps.Now, Hash: ps.deps.Tenant, Limit: ps.deps.Limit, OnCut: ps.deps.OnCut, OnFull: ps.deps.OnQuotasFull}
+	deps := quota.Deps{Limits: ps.deps.chargeable(), Now: ps.deps.Now, Hash: ps.deps.Tenant, Limit: ps.deps.chargeableLimit, OnCut: ps.deps.OnCut, OnFull: ps.deps.OnQuotasFull}
 	deps.WholeBursts = ps.deps.WholeBursts
 	ps.recorder.connect(qc.Name, &deps)
 	s, err := quota.New(qc, deps)
@@ -167,7 +167,7 @@ func (d *quotaHandler) authorize(w http.ResponseWriter, r *http.Request) bool {
 func (m *Manager) renewQuotaHandlers() {
 	if p := m.planners.proxies; p != nil { // even if no listener uses this planner, its quotas may still be valid
 		qc, _ := m.planners.proxiesConfig() // p was created from the same configuration, so neither call fails
-		_ = p.Renew(qc, m.planners.deps.Budgets())
+		_ = p.Renew(qc, m.planners.deps.chargeable())
 	}
 	for _, d := range m.listeners {
 		if !d.kind.cfg.Quota.Enabled {

@@ -24,6 +24,7 @@ import (
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/frontend"
+	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/node/accounts"
 	"github.com/subak-io/subak/internal/node/changes"
 	"github.com/subak-io/subak/internal/node/clocks"
@@ -78,8 +79,9 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 		Listen: opts.Host.Listen, Backends: opts.Host.Backends, Volume: n.volume,
 		Log: n.log, Now: n.clock.Now, Relaxed: n.clock.Relaxed, Tenant: tenant, Ready: n.Ready, RecentlyReady: n.recentlyReady, DrainMax: opts.DrainMax,
 		OnCut: n.incidents.Cut, OnQuotasFull: n.incidents.QuotasFull, WholeBursts: &n.wholeBursts,
-		Budgets: func() gate.Budgets { return n.inForce.Load().budgets },
-		Limit:   func(budget string) allocator.Rate { return n.inForce.Load().limits[budget] },
+		Budgets:  func() gate.Budgets { return n.inForce.Load().budgets },
+		Limit:    func(budget string) allocator.Rate { return n.inForce.Load().limits[budget] },
+		Document: func() *epoch.Document { return n.inForce.Load().doc }, Source: opts.source(),
 	})
 	n.refusals = n.newRefusals()
 	n.changes = changes.New(changes.Deps{
