@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/chaos/nodes/history"
+	"github.com/subak-io/subak/internal/admin/overview"
 	"github.com/subak-io/subak/internal/model/api"
 )
 
@@ -262,6 +263,41 @@ func TestListenersServeARenamedBudgetThroughoutItsDeploy(t *testing.T) {
 	}
 }
 
+func TestStatusDoesNotAskToStartANodeThatTheFileRetires(t *testing.T) {
+	for name, limits := range map[string]string{
+		"a budget":              limitOf(30),
+		"a conserved key limit": "key_limits: [{name: user, per: {header: User}, limit: 30/s, burst: 30, conserved: true}]\n",
+	} {
+		t.Run(name, func(t *testing.T) {
+			withDeployment(t, "nodes: [{name: a}, {name: b}, {name: c}]\n", func(d deployment) {
+				advice := func() string { return fmt.Sprint(overview.OfStatus(new(d.status(0))).Problems) }
+				d.start(allThree, limits)
+				d.Stop(nodeC)
+				time.Sleep(10 * time.Second)
+				if got := advice(); !strings.Contains(got, "Start c again") {
+					t.Errorf("while the file lists c, the problems are %s", got)
+				}
+				deployment{apiCluster{d.virtual, "nodes: [{name: a}, {name: b}]\n"}}.restart(nodeA, limits)
+				if got := advice(); strings.Contains(got, "Start c") || !strings.Contains(got, "file removes c") {
+					t.Errorf("once the file omits c, the problems are %s", got)
+				}
+			})
+		})
+	}
+}
+
+func TestStatusNamesAJoiningNodeAmongThoseThatHaveTheFile(t *testing.T) {
+	withDeployment(t, "nodes: [{name: a}, {name: b}]\n", func(d deployment) {
+		d.start(nodeA|nodeB, limitOf(30))
+		grown := deployment{apiCluster{d.virtual, "nodes: [{name: a}, {name: b}, {name: c}]\n"}}
+		grown.start(nodeC, limitOf(30))
+		grown.restart(nodeA, limitOf(30))
+		for machine := range (nodeA | nodeB).Each {
+			d.expect("who has the file", fmt.Sprint(d.status(machine).ChangedFile), "&{[a c] [b]}")
+		}
+	})
+}
+
 func TestAChangeThatWouldRefuseEveryRequestIsRefused(t *testing.T) {
 	withDeployment(t, listedRoster, func(d deployment) {
 		d.start(allThree, limitOf(30))
@@ -313,6 +349,24 @@ func TestBothSidesNameTheKeyWhenAMachineHasMissedItsRotation(t *testing.T) {
 			}
 		}
 		d.expectReason(2, false, "gossip.key_file")
+	})
+}
+
+func TestANodeThatResumesWithAWrongKeyNamesItAndSaysWhyItIsReady(t *testing.T) {
+	withDeployment(t, listedRoster, func(d deployment) {
+		fileWith := func(machine int, letter string) string {
+			return strings.Replace(d.fileAt(machine, limitOf(30)), "gossip: {", fmt.Sprintf("gossip: {keys: [%sA=], ", strings.Repeat(letter, 42)), 1)
+		}
+		for machine := range allThree.Each {
+			d.Start(machine, fileWith(machine, "x"))
+		}
+		time.Sleep(time.Minute)
+		d.Kill(nodeC)
+		d.Start(2, fileWith(2, "y"))
+		time.Sleep(10 * time.Second)
+		d.expectReason(2, true, "no gossip key in common")
+		d.expectReason(2, true, "serving without its peers")
+		d.expectRate(nodeC, 10)
 	})
 }
 

@@ -64,7 +64,7 @@ func missingCapacity(in Input, b *api.Budget, idle api.Idle) problem {
 	if len(idle.Nodes) > namesShown {
 		title = countWords(len(idle.Nodes), "node") + " are " + idle.State
 	}
-	p := newProblem("idle", api.LevelWarn, title, words, idle.Remedy)
+	p := newProblem("idle", api.LevelWarn, title, words, unlessRetiring(in.Status, idle.Nodes, idle.Remedy))
 	if idle.Cause.MayBeInUse() {
 		p.Kind = "missing"
 	}
@@ -116,7 +116,7 @@ func (a *absences) addIdleParts(s *api.Status) {
 		remedy = api.Remedy{Advice: "Open UDP on the gossip port. To test it, run there:", Command: "subak doctor"}
 	}
 	remedy.Advice = strings.TrimSpace(remedy.Advice)
-	a.problems = append(a.problems, newProblem("missing", api.LevelBad, title, title+", so "+cost, remedy))
+	a.problems = append(a.problems, newProblem("missing", api.LevelBad, title, title+", so "+cost, unlessRetiring(s, idle.Nodes, remedy)))
 	for _, node := range idle.Nodes {
 		a.nodes[node] = true
 	}
@@ -138,25 +138,40 @@ func (a *absences) addOtherMembers(s *api.Status) {
 	if s.Provisional || s.Quarantine > 0 { // the peers' messages may not have arrived yet
 		return
 	}
-	var all groups[string]
+	type absence struct {
+		state    string
+		retiring bool
+	}
+	var all groups[absence]
 	for i := range s.Members {
 		if m := &s.Members[i]; m.Listed && !m.Live && !m.Self && !a.nodes[m.Name] {
-			all.add(cmp.Or(m.State, m.Note), m.Name, fault.Fault{What: m.Note})
+			all.add(absence{cmp.Or(m.State, m.Note), m.Retiring}, m.Name, fault.Fault{What: m.Note})
 			a.nodes[m.Name] = true
 		}
 	}
 	for _, g := range all {
 		subject := g.names() + byCount(len(g.nodes), " is ", " are ")
 		level := api.LevelBad
-		if g.id == string(api.CauseStopped) || g.id == string(api.CauseStarting) {
+		if g.id.state == string(api.CauseStopped) || g.id.state == string(api.CauseStarting) {
 			level = api.LevelWarn
 		}
 		remedy := api.Remedy{Advice: "Start " + g.names() + ", or check the network. To see what this node reaches:", Command: "subak members"}
-		if g.id == string(api.CauseStopped) {
+		if g.id.state == string(api.CauseStopped) {
 			remedy = api.Remedy{Advice: "Start " + g.names() + " again."}
 		}
-		a.problems = append(a.problems, newProblem("missing", level, subject+g.id, subject+g.fault.What, remedy))
+		a.problems = append(a.problems, newProblem("missing", level, subject+g.id.state, subject+g.fault.What, unlessRetiring(s, g.nodes, remedy)))
 	}
+}
+
+// unlessRetiring returns the remedy for absent nodes, unless a deploy is about to remove all of them.
+func unlessRetiring(s *api.Status, nodes []string, remedy api.Remedy) api.Remedy {
+	isRetiring := func(node string) bool {
+		return slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.Name == node && m.Retiring })
+	}
+	if len(nodes) == 0 || slices.ContainsFunc(nodes, func(node string) bool { return !isRetiring(node) }) {
+		return remedy
+	}
+	return api.Remedy{Advice: "This node's file removes " + listWords(nodes) + ". Finish its deploy or, if the file is outdated, replace it."}
 }
 
 // cutOffProblems reports the nodes that some peers cannot reach, although the judging node can.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/base/fault"
+	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/membership"
 	"github.com/subak-io/subak/internal/model/api"
@@ -30,6 +31,7 @@ func (v *view) members(s *api.Status) {
 		if m.Age >= 0 {
 			x.AgeMillis = Millis(m.Age)
 		}
+		x.Retiring = v.isRetiring(name)
 		x.Clock = clockOf(v.Core.Clock(v.Now, m.Node))
 		x.Agrees = m.Self || m.Live && v.Core.Agrees(v.Now, m.Node)
 		if m.Self {
@@ -55,6 +57,16 @@ func (v *view) members(s *api.Status) {
 			s.Members = append(s.Members, x)
 		}
 	}
+}
+
+// isRetiring reports whether the cluster still wants a member that this node's changed file omits.
+func (v *view) isRetiring(member string) bool {
+	changed := v.Prefilled.ChangedFile
+	if changed == nil || !slices.Contains(changed.At, v.Config.Node.Name) || v.File.Nodes.Auto() {
+		return false
+	}
+	isInFile := slices.ContainsFunc(v.File.Roster(), func(n config.Node) bool { return n.Name == member })
+	return !isInFile && slices.Contains(v.Core.Wanted().NodeNames(), member)
 }
 
 func (v *view) fromGossip(x *api.Member, g gossip.Member) {

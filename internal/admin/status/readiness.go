@@ -33,8 +33,13 @@ func (v *view) readiness(join api.JoinState) (bool, fault.Fault) {
 		starved := fault.New("this process has just stood still for %v, because it has too little CPU or was paused", v.Starved.Round(time.Second)).WithFix(StarvedFix)
 		reason = reason.WithPrefix("%v. Meanwhile: ", starved).WithID("starved, and " + reason.Identity())
 	}
-	if key := v.keyFault(); !key.IsZero() && (!ready || join != api.Joined) {
-		reason = key // the other reasons assume that nodes are down, or the network is at fault
+	// The other reasons assume that nodes are down, or the network is at fault.
+	switch key := v.keyFault(); {
+	case key.IsZero():
+	case !ready:
+		reason = key
+	case join != api.Joined:
+		reason = key.WithPrefix("serving without its peers, because ")
 	}
 	if name := v.outdatedPeer(); name != "" {
 		reason = reason.WithPrefix("%s is not accepted: %s. Meanwhile: ", name, protocol.OutdatedAdvice)

@@ -159,6 +159,8 @@ type Member struct {
 	Note        string  `json:"note,omitempty"`        // the node's problem, if any; completes "NAME is ..."
 	// State is the first part of Note, if that goes on to name the nodes of TakenOverBy.
 	State string `json:"-"`
+	// Retiring means that the responding node's file, which is being deployed, removes this member.
+	Retiring bool `json:"retiring,omitempty"`
 	// Keys are the IDs of the node's gossip keys, starting with the one it encrypts with. Tokens is
 	// a single ID for all its admin tokens.
 	Keys   []string `json:"keys,omitempty"`

@@ -29,7 +29,7 @@ func (r *Reload) Add(faults ...fault.Fault) {
 
 // ChangedFile describes a configuration file that differs from the one on which the members last agreed.
 type ChangedFile struct {
-	// At lists the running members that have loaded the file, and Lacking the other ones.
+	// At lists the running nodes that have loaded the file, and Lacking the running members that have not.
 	At      []string `json:"at"`
 	Lacking []string `json:"lacking"`
 }

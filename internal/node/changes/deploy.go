@@ -179,7 +179,7 @@ func (r *Rollout) ChangedFile(t loop.Turn) *api.ChangedFile {
 	if record == nil {
 		return nil
 	}
-	return membersFiles(t, r.deps.File.file.digest).changed(record.File)
+	return membersFiles(t, r.deps.File.file.digest).changed(record.File, outsidersFiles(t))
 }
 
 func (r *Rollout) deploysFile(t loop.Turn) bool {

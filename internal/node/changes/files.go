@@ -3,6 +3,7 @@ package changes
 import (
 	"slices"
 
+	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/core/loop"
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/model/epoch"
@@ -45,6 +46,22 @@ func membersFiles(t loop.Turn, own uint32) rosterFiles {
 	return f
 }
 
+// outsidersFiles returns the files of the running nodes that are not members, such as those that wait to join.
+func outsidersFiles(t loop.Turn) (files []memberFile) {
+	led := t.Core.Ledger()
+	for id := range ledger.NodeID(t.Core.Names()) {
+		if t.Core.Epoch().Position(id) >= 0 || !led.Live(t.Now, id) {
+			continue
+		}
+		a, _ := parseSourceField(led.PeerRow(id))
+		left, _ := led.HasLeft(id)
+		if a.source == epoch.Operators.Digest() && !left {
+			files = append(files, memberFile{t.Core.NodeName(id), a.code})
+		}
+	}
+	return files
+}
+
 // agreeing returns the running members that have this node's file, beginning with itself, or nil if another one lacks it. A member that the file
 // removes cannot load it, and need not have it.
 func (f rosterFiles) agreeing(digest uint32, file *epoch.Document) (members []string) {
@@ -72,8 +89,9 @@ func (f rosterFiles) digests() (all []uint32) {
 	return all
 }
 
-// changed describes the first file other than the agreed one, or returns nil if no running member lacks it.
-func (f rosterFiles) changed(agreed uint32) *api.ChangedFile {
+// changed describes the first file other than the agreed one, or returns nil if no running member lacks it. It also names
+// the outsiders that have this file. The others do not lack it, because the deploy does not wait for them.
+func (f rosterFiles) changed(agreed uint32, outsiders []memberFile) *api.ChangedFile {
 	i := slices.IndexFunc(f.running, func(m memberFile) bool { return m.digest != agreed && m.digest != 0 })
 	if i < 0 {
 		return nil
@@ -88,6 +106,11 @@ func (f rosterFiles) changed(agreed uint32) *api.ChangedFile {
 	}
 	if c.Lacking == nil {
 		return nil
+	}
+	for _, m := range outsiders {
+		if m.digest == f.running[i].digest {
+			c.At = append(c.At, m.member)
+		}
 	}
 	slices.Sort(c.At)
 	slices.Sort(c.Lacking)
