@@ -197,29 +197,45 @@ func TestAPostponedChangeWaitsForTheEndOfATrialAndSurvivesIt(t *testing.T) {
 	c.Within(3*simtest.Term, "the node is added", membersAre(h, "n00", "n01", "n02", "n03"))
 }
 
-// A forgotten node with a higher epoch of its own returns, and still waits for the members of that epoch.
+// awaitingFormerMember returns a cluster to which the forgotten n04 has returned with a higher epoch of its own. It still
+// waits for n03, a member of that epoch.
+func awaitingFormerMember(t *testing.T) *simtest.Cluster {
+	c := simtest.Started(t, 5)
+	h, former, returning := c.Hosts[0], c.Hosts[3], c.Hosts[4]
+	c.Crash(former)
+	c.Isolate(returning)
+	for limit := range int64(3) {
+		c.Edit(returning, simtest.WithLimit(500+limit))
+	}
+	c.Crash(returning)
+	c.Heal()
+	c.Apply(h, forget("n03", "n04"))
+	c.Settle()
+	c.Edit(h, withLongerBurst)
+	c.Settle()
+	c.Crash(c.Hosts[2])
+	c.Edit(h, withOtherBudget)
+	c.Edit(h, withOtherBudget)
+	c.Hosts[2].Start(false)
+	returning.Start(false)
+	c.Run(3 * simtest.Term)
+	return c
+}
+
+func TestAFormerMemberIsNotedAsRetiredAlsoWhileAMemberIsUnconfirmed(t *testing.T) {
+	c := awaitingFormerMember(t)
+	h := c.Hosts[0]
+	c.Net.Cut = func(from, to int) bool { return min(from, to) == 1 && max(from, to) == 2 } // so that n01 cannot confirm n02
+	restartEmpty(t, c.Hosts[2], h)
+	c.Run(simtest.Term)
+	c.Edit(h, simtest.WithNodes("n04"))
+	wantNames(t, "retired", h.Core.Document().Notes.Retired, "n03")
+}
+
 func TestOnlyAChangeWithoutACanaryDeclaresAFormerMemberDead(t *testing.T) {
 	for _, canary := range []string{"", "n01"} {
-		c := simtest.Started(t, 5)
-		h, former, returning := c.Hosts[0], c.Hosts[3], c.Hosts[4]
-		c.Crash(former)
-		c.Isolate(returning)
-		for limit := range int64(3) {
-			c.Edit(returning, simtest.WithLimit(500+limit))
-		}
-		c.Crash(returning)
-		c.Heal()
-		c.Apply(h, forget("n03", "n04"))
-		c.Settle()
-		c.Edit(h, withLongerBurst)
-		c.Settle()
-		c.Crash(c.Hosts[2])
-		c.Edit(h, withOtherBudget)
-		c.Edit(h, withOtherBudget)
-		c.Hosts[2].Start(false)
-		returning.Start(false)
-		c.Run(3 * simtest.Term)
-
+		c := awaitingFormerMember(t)
+		h := c.Hosts[0]
 		p := c.Apply(h, trial(h, canary, simtest.WithNodes("n04")))
 		if r := h.Core.Record(p.Epoch); (r.Forced()["n03"] != 0) != (canary == "") {
 			t.Errorf("with the canary %q, the epoch declares %v dead", canary, r.Forced())
