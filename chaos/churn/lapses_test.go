@@ -130,6 +130,18 @@ func TestANodeThatFindsNoRoomGetsNoLapsingMemberRemoved(t *testing.T) {
 	}
 }
 
+func TestANodeThatWaitsForATrialGetsNoLapsingMemberRemoved(t *testing.T) {
+	w := started(t, 5)
+	w.mustEdit(t, w.Hosts[0], core.Change{Canary: w.Hosts[1].Name}, setLimit(15000))
+	w.add(1)
+	w.Run(removeAfter)
+	w.lapseTwice(w.Hosts[2])
+	w.Run(2 * removeAfter)
+	if h := w.Hosts[0]; len(w.declared) > 0 || h.Core.Progress(h.Reading()).Canary == "" {
+		t.Errorf("a node was removed, or the trial has ended\n%s", w)
+	}
+}
+
 func TestAMemberThatHasRecoveredFromItsLapsesDelaysNoChange(t *testing.T) {
 	const recovered = 2
 	// Its acknowledgements reach one member long before the others.

@@ -110,7 +110,10 @@ func (m *Manager) removalDue(now int64, peer impairedPeer) bool {
 
 // changeWaits reports whether a node could join or leave, or no node has activated the adopted epoch.
 func (m *Manager) changeWaits(now int64) bool {
-	mayGrow := len(m.node.Epoch.Roster) < m.changes.Document().Auto.MaxNodes && !m.changes.OnTrial()
+	if m.changes.OnTrial() { // no node joins meanwhile, and the canary's epoch does not wait to be activated
+		return m.someMember(now, leaving)
+	}
+	mayGrow := len(m.node.Epoch.Roster) < m.changes.Document().Auto.MaxNodes
 	joinWaits := mayGrow && m.hasJoiners(now, usable)
 	return joinWaits || m.someMember(now, leaving) || m.base != m.node.Epoch.ID
 }
