@@ -208,6 +208,7 @@ func (l *limitsModel) set(group history.Set, kind, value int) {
 func (l *limitsModel) declare(group history.Set, s source, kind, value int) {
 	before := l.declaration(group, s, kind)
 	if before == value {
+		l.restoreIfOnlySource(group, s, kind, value)
 		return
 	}
 	l.declared[s][kind].ask(group, limitRequest{value: value})
@@ -226,6 +227,17 @@ func (l *limitsModel) declare(group history.Set, s source, kind, value int) {
 		return
 	}
 	l.set(group, kind, value)
+}
+
+// restoreIfOnlySource puts the file's unchanged value in force again, if neither a program nor a command accounts for
+// another one. The merge after a partition can have replaced it.
+func (l *limitsModel) restoreIfOnlySource(group history.Set, s source, kind, value int) {
+	if s != operatorsFile || value == 0 || l.isKnown(group, programP) || l.isKnown(group, programQ) {
+		return
+	}
+	if last := l.inForce(group, kind); !last.command && last.value != 0 {
+		l.set(group, kind, value)
+	}
 }
 
 func (l *limitsModel) removeIfUndeclared(group history.Set, kind int) {
