@@ -26,6 +26,9 @@ func (c *Core) Wanted() *epoch.Document { return c.changes.Wanted() }
 // Unpinned calls [change.Tracker.Unpinned].
 func (c *Core) Unpinned() *epoch.Document { return c.changes.Unpinned() }
 
+// Merged calls [change.Tracker.Merged].
+func (c *Core) Merged() *epoch.Document { return c.changes.Merged() }
+
 // Active returns the newest config epoch that is in force at this node.
 func (c *Core) Active() ledger.EpochID { return c.node.Ledger.Active() }
 

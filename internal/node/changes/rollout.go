@@ -76,7 +76,8 @@ func (r *Rollout) planFor(t loop.Turn) *rolloutPlan {
 	if r.plan.present == present && r.plan.code == code {
 		return &r.plan
 	}
-	notes.observe(present, r.deps.File.Document())
+	// An override that a rival epoch lacks returns with the merge, and must not seem new then.
+	notes.observe(t.Core.Merged(), r.deps.File.Document())
 	source := notes.source
 	r.plan = rolloutPlan{
 		present: present, code: code, own: announcement{source: source.Digest()}, finished: true,
