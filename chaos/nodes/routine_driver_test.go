@@ -253,7 +253,7 @@ func (d *driver) forget(nodes history.Set) {
 		if _, accepted := d.submit(firstOf(cmp.Or(m.serving(group), m.voters(group))), r); !accepted {
 			d.t.Fatal("nodes: a majority refuses subak forget")
 		}
-		m.forgot(nodes)
+		m.forgot(group, nodes)
 	}
 }
 

@@ -21,7 +21,8 @@ type routineModel struct {
 	wanted       history.Set // the members that the operator has asked for
 	optional     history.Set // asked both in and out, or where the request may lose
 	forgotten    history.Set // and not started since
-	declaredDead history.Set // forgotten, and has not met a majority since
+	declaredDead history.Set // forgotten, and has met neither a majority nor a node of sawForget since
+	sawForget    history.Set // has learned of the last subak forget, and kept its state
 	// interrupted is the target of a change of nodes during which a node failed, or empty.
 	interrupted history.Set
 	justFailed  history.Set // since the last check, so the other nodes may not have noticed
@@ -72,7 +73,10 @@ func (m *routineModel) isHalf(group history.Set) bool {
 // communicate applies what follows from the nodes of each group exchanging messages.
 func (m *routineModel) communicate() {
 	for _, group := range m.groups() {
-		if m.isMajority(group) {
+		if group&m.sawForget != 0 {
+			m.sawForget |= group
+		}
+		if m.isMajority(group) || group&m.sawForget != 0 {
 			m.voidRequestsOf(group & m.declaredDead)
 		}
 		m.limits.step(func(l *limitsModel) { l.spread(group, m.members, m.emptyDisk) })
@@ -174,13 +178,15 @@ func (m *routineModel) started(machine int, with release) {
 
 func (m *routineModel) lostDisk(machine int) {
 	m.emptyDisk |= history.One(machine)
+	m.sawForget &^= history.One(machine)
 	for stopped := range m.sawStop {
 		m.sawStop[stopped] &^= history.One(machine)
 	}
 	m.limits.step(func(l *limitsModel) { l.lostState(machine) })
 }
 
-func (m *routineModel) forgot(nodes history.Set) {
+func (m *routineModel) forgot(group, nodes history.Set) {
+	m.sawForget = group
 	m.forgotten |= nodes
 	m.declaredDead |= nodes
 	m.wanted &^= nodes
