@@ -266,6 +266,9 @@ func (l *limitsModel) reloaded(group, members history.Set, machine int, to relea
 	if !l.isNews(group, from, to) || mayRefuse && l.either() {
 		return
 	}
+	if untouched && l.differsOnlyByCommands(group, to) && l.either() { // it is a request only if its nodes differ too
+		return
+	}
 	l.code[machine] = to
 	request := func() {
 		for kind, value := range to.limits {
@@ -306,6 +309,22 @@ func (l *limitsModel) isOverruled(group history.Set, file release) bool {
 		}
 	}
 	return false
+}
+
+// differsOnlyByCommands reports whether a file has values that its source has not declared yet, and subak limit has
+// overridden all of them. A reload of the untouched file then leaves the deploy of those values under way.
+func (l *limitsModel) differsOnlyByCommands(group history.Set, file release) (differs bool) {
+	for kind, value := range file.limits {
+		waitsForRollout := value == 0 && file.source != operatorsFile
+		if waitsForRollout || l.declaration(group, file.source, kind) == value {
+			continue
+		}
+		if last := l.inForce(group, kind); !last.command || !slices.Contains(last.earlier, value) {
+			return false
+		}
+		differs = true
+	}
+	return differs
 }
 
 // isNews reports whether a reloaded file is a request. A file has no version number, so an outdated one
