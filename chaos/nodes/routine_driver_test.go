@@ -45,6 +45,8 @@ func runScript(t *testing.T, text string) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newVirtual(t, plan, root, nodeLog())
 		defer v.close()
+		// Each command is a process of its own. A reused connection could meet the idle timeout of the node.
+		v.transport.DisableKeepAlives = true
 		d := &driver{virtual: v, model: newRoutineModel(s), operator: &operator{cluster: v}, git: repository{firstRevision(s)}, bootstrapped: firstNodes}
 		d.meter = &meter{cluster: v, model: d.model}
 		defer func() { t.Logf("-script '%s'\n%s", text, strings.Join(d.trace, "\n")) }()
