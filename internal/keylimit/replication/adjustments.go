@@ -55,29 +55,36 @@ func adjustable(r *count.Rule) bool {
 	return r.Monthly() && !r.Strict
 }
 
+// adjuster sends adjustments, and the responses whose loss needs one.
+type adjuster struct {
+	*view
+	unconfirmed []sentAdjustment
+	fallbacks   *wire.Coder
+}
+
 // adjust sends an adjustment to the node that serves its key.
-func (c *cluster) adjust(a *wire.Adjustment) {
-	to, substitute := c.route(a.ID)
+func (ad *adjuster) adjust(a *wire.Adjustment) {
+	to, substitute := ad.route(a.ID)
 	a.Forwarded = a.Forwarded || substitute
-	c.adjustAt(to, a)
+	ad.adjustAt(to, a)
 }
 
 // adjustAt sends an adjustment to a node. If that is not possible, this node applies it to a shard
 // of its own, which replication takes to the owner.
-func (c *cluster) adjustAt(to *peer, a *wire.Adjustment) {
+func (ad *adjuster) adjustAt(to *peer, a *wire.Adjustment) {
 	if a.Units == 0 && a.Lease == 0 {
 		return
 	}
 	if !to.accepts() {
-		to = c.self
+		to = ad.self
 		a.Forwarded = true
 	}
-	a.Code(c.begin(wire.KindAdjustment))
-	c.enqueueWithFallback(to, a)
+	a.Code(ad.begin(wire.KindAdjustment))
+	ad.enqueueWithFallback(to, a)
 	// A refund that is not known to be in this month may have no effect, so no opposite could undo it.
 	hasOpposite := a.Units > 0 || a.Units < 0 && a.Current
-	if to != c.self && hasOpposite {
-		c.unconfirmed = append(c.unconfirmed, sentAdjustment{to, to.restarts, to.link.Mark(), *a})
+	if to != ad.self && hasOpposite {
+		ad.unconfirmed = append(ad.unconfirmed, sentAdjustment{to, to.restarts, to.link.Mark(), *a})
 	}
 }
 
@@ -90,13 +97,13 @@ type sentAdjustment struct {
 }
 
 // redirectAdjustments repeats at the keys' substitutes what unresponsive nodes have not acknowledged.
-func (c *cluster) redirectAdjustments() {
+func (ad *adjuster) redirectAdjustments() {
 	var stuck []sentAdjustment
-	c.unconfirmed = slices.DeleteFunc(c.unconfirmed, func(s sentAdjustment) bool {
+	ad.unconfirmed = slices.DeleteFunc(ad.unconfirmed, func(s sentAdjustment) bool {
 		if s.restarts != s.to.restarts || s.to.link.Delivered(s.mark) || s.to.link.Backlog() >= backlogMax {
 			return true
 		}
-		if to, _ := c.route(s.ID); to == s.to || s.to.live && !s.to.silent {
+		if to, _ := ad.route(s.ID); to == s.to || s.to.live && !s.to.silent {
 			return false
 		}
 		stuck = append(stuck, s)
@@ -106,24 +113,24 @@ func (c *cluster) redirectAdjustments() {
 		stuck[i].Lease = 0
 		a, opposite := stuck[i].Adjustment, stuck[i].Adjustment
 		opposite.Units, opposite.Current = -a.Units, true
-		opposite.Code(c.begin(wire.KindAdjustment))
-		c.enqueueWithFallback(stuck[i].to, &opposite)
-		c.adjust(&a)
+		opposite.Code(ad.begin(wire.KindAdjustment))
+		ad.enqueueWithFallback(stuck[i].to, &opposite)
+		ad.adjust(&a)
 	}
 }
 
 // enqueueWithFallback is like enqueue. If the item cannot be delivered, the fallbacks take effect.
-func (c *cluster) enqueueWithFallback(to *peer, fallbacks ...*wire.Adjustment) {
-	c.pending = true
+func (ad *adjuster) enqueueWithFallback(to *peer, fallbacks ...*wire.Adjustment) {
+	ad.pending = true
 	//mutant:adjust-once set true
-	if to == c.self {
-		to.link.Add(c.items.Take())
+	if to == ad.self {
+		to.link.Add(ad.items.Take())
 		return
 	}
 	for _, a := range fallbacks {
-		a.Code(c.fallbacks.Begin(wire.KindAdjustment))
+		a.Code(ad.fallbacks.Begin(wire.KindAdjustment))
 	}
-	to.link.AddWithFallback(c.now, c.items.Take(), c.fallbacks.Take())
+	to.link.AddWithFallback(ad.now, ad.items.Take(), ad.fallbacks.Take())
 }
 
 // monthlyRule returns a rule that is good for adjusting a count of the month with so much time left.
@@ -146,9 +153,9 @@ func refundsOf(m *wire.Command, result *wire.Result) (refunds []*wire.Adjustment
 }
 
 // undoGrant refunds the counted tokens of a response that no client request will use.
-func (c *cluster) undoGrant(in *wire.TokenResponse) {
+func (ad *adjuster) undoGrant(in *wire.TokenResponse) {
 	if in.Monthly {
-		c.adjust(refundOf(in))
+		ad.adjust(refundOf(in))
 	}
 }
 
@@ -245,9 +252,9 @@ func (rq *requester) grantedElsewhere(r *Request, tag uint32) bool {
 
 // oldestAdjustment returns when the oldest adjustment that is not known to have taken effect was
 // sent, or never. A response that may still need its fallback counts as one.
-func (c *cluster) oldestAdjustment() int64 {
+func (ad *adjuster) oldestAdjustment() int64 {
 	oldest := int64(never)
-	for _, p := range c.peers {
+	for _, p := range ad.peers {
 		for since := range p.link.Fallbacks {
 			oldest = min(oldest, since)
 		}
@@ -270,4 +277,35 @@ func (c *Core) ReportUsage(now int64) {
 // acknowledged or applied. It is in the far future if there is none.
 func (c *Core) UnreportedSince() int64 {
 	return min(c.cluster.oldestAdjustment(), c.owner.oldestEarly())
+}
+
+func (ad *adjuster) respond(to *pendingRequest, a *wire.TokenResponse) {
+	a.Number, a.ID = to.Number, to.ID
+	if to.from.session != to.session || !to.from.accepts() { // a restarted peer would mistake the response for one to its own request
+		ad.undoGrant(a)
+		return
+	}
+	a.Code(ad.begin(a.Kind()))
+	if a.Monthly && a.Counted > 0 {
+		ad.enqueueWithFallback(to.from, refundOf(a))
+	} else {
+		ad.enqueue(to.from)
+	}
+}
+
+func (ad *adjuster) sendResult(to *pendingRequest, result *wire.Result) {
+	refunds := refundsOf(to.command, result)
+	if to.from.session != to.session || !to.from.accepts() {
+		for _, a := range refunds {
+			ad.adjust(a)
+		}
+		return
+	}
+	result.Number = to.command.Number
+	result.Code(ad.begin(wire.KindResult))
+	if len(refunds) > 0 {
+		ad.enqueueWithFallback(to.from, refunds...)
+	} else {
+		ad.enqueue(to.from)
+	}
 }

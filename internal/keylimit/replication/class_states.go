@@ -73,6 +73,7 @@ func (s *classState) expired(now int64) bool {
 
 // classStates holds the classes that are not calm, or have credit.
 type classStates struct {
+	*view
 	byID  map[uint64]*classState
 	order ring[*classState]
 
@@ -101,29 +102,29 @@ func (t *classStates) sweep(now int64) {
 	}
 }
 
-func (c *cluster) overloaded(id uint64) bool {
-	s := c.classStates.byID[id]
-	return s != nil && c.now < max(s.overloadedUntil, s.floodedUntil)
+func (t *classStates) overloaded(id uint64) bool {
+	s := t.byID[id]
+	return s != nil && t.now < max(s.overloadedUntil, s.floodedUntil)
 }
 
-func (c *cluster) overdrawn(id uint64) bool {
-	s := c.classStates.byID[id]
-	return s != nil && c.now < s.overdrawnUntil
+func (t *classStates) overdrawn(id uint64) bool {
+	s := t.byID[id]
+	return s != nil && t.now < s.overdrawnUntil
 }
 
 // challenges reports whether a request must be refused whatever the class's tokens.
-func (c *cluster) challenges(id uint64, intent Intent) bool {
-	return intent.Yields && (c.classFlooded(id) || c.classFlooded(saturationID(id)))
+func (t *classStates) challenges(id uint64, intent Intent) bool {
+	return intent.Yields && (t.classFlooded(id) || t.classFlooded(saturationID(id)))
 }
 
-func (c *cluster) classFlooded(id uint64) bool {
-	s := c.classStates.byID[id]
-	return s != nil && c.now < s.floodedUntil
+func (t *classStates) classFlooded(id uint64) bool {
+	s := t.byID[id]
+	return s != nil && t.now < s.floodedUntil
 }
 
 // extend makes a state last for stateFor and a further time, and reports whether that took a step.
-func (c *cluster) extend(until *int64, further time.Duration) bool {
-	needed := c.now + stateFor + int64(further)
+func (t *classStates) extend(until *int64, further time.Duration) bool {
+	needed := t.now + stateFor + int64(further)
 	if *until >= needed {
 		return false
 	}
@@ -132,34 +133,34 @@ func (c *cluster) extend(until *int64, further time.Duration) bool {
 }
 
 // markOverloaded is called by the owner. further is the time in which the class repays its debt.
-func (c *cluster) markOverloaded(id uint64, further time.Duration) {
-	if s := c.classStates.open(id, maxClassStates); s != nil && c.extend(&s.overloadedUntil, further) {
-		c.announce(id)
+func (t *classStates) markOverloaded(id uint64, further time.Duration) {
+	if s := t.open(id, maxClassStates); s != nil && t.extend(&s.overloadedUntil, further) {
+		t.announce(id)
 	}
 }
 
-func (c *cluster) markOverdrawn(id uint64, untilFull time.Duration) {
-	if s := c.classStates.open(id, maxClassStates); s != nil {
-		s.overdrawnUntil = c.now + int64(untilFull)
+func (t *classStates) markOverdrawn(id uint64, untilFull time.Duration) {
+	if s := t.open(id, maxClassStates); s != nil {
+		s.overdrawnUntil = t.now + int64(untilFull)
 	}
 }
 
 // recordRefusal counts a request for which its class had no token, and reports whether it may queue.
-func (c *cluster) recordRefusal(id uint64, intent Intent) (queues bool) {
+func (t *classStates) recordRefusal(id uint64, intent Intent) (queues bool) {
 	//mutant:class-challenge-is-free set false
 	if intent.Yields {
 		return false
 	}
-	s := c.classStates.open(id, maxClassStates)
+	s := t.open(id, maxClassStates)
 	switch {
 	case s == nil:
 		return false
-	case !intent.MayQueue || c.now < s.floodedUntil:
-		c.addRefusals(s, finalRefusal)
+	case !intent.MayQueue || t.now < s.floodedUntil:
+		t.addRefusals(s, finalRefusal)
 	case !intent.Queued:
-		c.countRefusals(saturationID(id), 1)
+		t.countRefusals(saturationID(id), 1)
 	}
-	return c.now >= s.floodedUntil
+	return t.now >= s.floodedUntil
 }
 
 // RecordRefusal counts a request that leaves its class's tokens to older requests at other nodes, and
@@ -185,79 +186,78 @@ func (c *Core) JoinQueue(now int64, id uint64) (leave func()) {
 }
 
 // countRefusals is addRefusals for an entry that may not exist yet.
-func (c *cluster) countRefusals(id uint64, n int64) {
-	if s := c.classStates.open(id, maxClassStates); s != nil {
-		c.addRefusals(s, n)
+func (t *classStates) countRefusals(id uint64, n int64) {
+	if s := t.open(id, maxClassStates); s != nil {
+		t.addRefusals(s, n)
 	}
 }
 
 // addRefusals floods a class if its refusals exceed a page. A requester tells the owner at once, and
 // the owner tells every node.
-func (c *cluster) addRefusals(s *classState, n int64) {
-	if c.now >= s.queuedUntil {
+func (t *classStates) addRefusals(s *classState, n int64) {
+	if t.now >= s.queuedUntil {
 		s.queued, s.unreported = 0, 0
 	}
 	s.queued = min(s.queued+n, finalRefusal)
 	s.unreported = min(s.unreported+n, finalRefusal)
-	s.queuedUntil = c.now + pagePause
+	s.queuedUntil = t.now + pagePause
 	//mutant:class-queues-a-page set false at 1
-	floods := s.queued > pageRequests && c.extend(&s.floodedUntil, 0)
+	floods := s.queued > pageRequests && t.extend(&s.floodedUntil, 0)
 	if !floods {
 		return
 	}
-	if owner, _ := c.route(s.id); owner == c.self {
-		c.announce(s.id)
+	if owner, _ := t.route(s.id); owner == t.self {
+		t.announce(s.id)
 	} else {
 		s.unreported = finalRefusal
-		c.reportRefusals(s.id, owner)
+		t.reportRefusals(s.id, owner)
 	}
 }
 
-func (c *cluster) reportRefusals(id uint64, owner *peer) {
-	s := c.classStates.byID[id]
-	if s == nil || s.unreported == 0 || c.now >= s.queuedUntil || owner == nil || owner == c.self {
+func (t *classStates) reportRefusals(id uint64, owner *peer) {
+	s := t.byID[id]
+	if s == nil || s.unreported == 0 || t.now >= s.queuedUntil || owner == nil || owner == t.self {
 		return
 	}
-	(&wire.Refusals{ID: id, Weight: s.unreported}).Code(c.begin(wire.KindRefusals))
-	c.enqueue(owner)
+	(&wire.Refusals{ID: id, Weight: s.unreported}).Code(t.begin(wire.KindRefusals))
+	t.enqueue(owner)
 	s.unreported = 0
 }
 
-func (c *cluster) describeState(id uint64) wire.ClassState {
+func (t *classStates) describeState(id uint64) wire.ClassState {
 	state := wire.ClassState{ID: id}
-	if s := c.classStates.byID[id]; s != nil {
-		state.Overloaded = time.Duration(max(0, s.overloadedUntil-c.now))
-		state.Flooded = time.Duration(max(0, s.floodedUntil-c.now))
+	if s := t.byID[id]; s != nil {
+		state.Overloaded = time.Duration(max(0, s.overloadedUntil-t.now))
+		state.Flooded = time.Duration(max(0, s.floodedUntil-t.now))
 	}
 	return state
 }
 
 // announce sends the state of a class to every node whose link has capacity to spare.
-func (c *cluster) announce(id uint64) {
-	t := &c.classStates
-	if c.now-t.announcedSince >= int64(time.Second) {
-		t.announced, t.announcedSince = 0, c.now
+func (t *classStates) announce(id uint64) {
+	if t.now-t.announcedSince >= int64(time.Second) {
+		t.announced, t.announcedSince = 0, t.now
 	}
 	t.announced++
 	//mutant:class-announced set true
 	if t.announced > maxAnnouncements {
 		return
 	}
-	state := c.describeState(id)
-	for _, p := range c.peers {
-		if p != c.self && p.link.Backlog() < backlogBusy {
-			state.Code(c.begin(wire.KindClassState))
-			c.enqueue(p)
+	state := t.describeState(id)
+	for _, p := range t.peers {
+		if p != t.self && p.link.Backlog() < backlogBusy {
+			state.Code(t.begin(wire.KindClassState))
+			t.enqueue(p)
 		}
 	}
 }
 
-func (c *cluster) mergeClassState(in *wire.ClassState) {
+func (t *classStates) mergeClassState(in *wire.ClassState) {
 	if in.Overloaded == 0 && in.Flooded == 0 {
 		return
 	}
-	if s := c.classStates.open(in.ID, maxClassStates); s != nil {
-		s.overloadedUntil = max(s.overloadedUntil, c.now+int64(in.Overloaded))
-		s.floodedUntil = max(s.floodedUntil, c.now+int64(in.Flooded))
+	if s := t.open(in.ID, maxClassStates); s != nil {
+		s.overloadedUntil = max(s.overloadedUntil, t.now+int64(in.Overloaded))
+		s.floodedUntil = max(s.floodedUntil, t.now+int64(in.Flooded))
 	}
 }

@@ -258,8 +258,3 @@ func (rq *requester) mostTokens(rk *remoteKey) int64 {
 	}
 	return stored + refill(2*rtt) // the response to the request in flight, and to the next one
 }
-
-func (c *cluster) sendTokenRequest(to *peer, a wire.TokenRequest) {
-	a.Code(c.begin(a.Kind()))
-	c.enqueue(to)
-}

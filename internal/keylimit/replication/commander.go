@@ -243,23 +243,6 @@ func (cm *commander) relay(request pendingRequest) {
 	cm.submit(call)
 }
 
-func (c *cluster) sendResult(to *pendingRequest, result *wire.Result) {
-	refunds := refundsOf(to.command, result)
-	if to.from.session != to.session || !to.from.accepts() {
-		for _, a := range refunds {
-			c.adjust(a)
-		}
-		return
-	}
-	result.Number = to.command.Number
-	result.Code(c.begin(wire.KindResult))
-	if len(refunds) > 0 {
-		c.enqueueWithFallback(to.from, refunds...)
-	} else {
-		c.enqueue(to.from)
-	}
-}
-
 func (cm *commander) handleResult(result *wire.Result) {
 	a := cm.attempts[result.Number]
 	if a == nil {

@@ -34,6 +34,7 @@ import (
 
 // demotion is this node's knowledge of who is unreliable.
 type demotion struct {
+	*support
 	reported wire.Reliability // what this node's hellos say, except for Demotes
 	// outdated is set if a report, a peer's state or the roster has changed since the last call of judge.
 	outdated     bool
@@ -49,95 +50,95 @@ type suspect struct {
 	demote         bool // this node's hellos tell the peer to stop owning keys
 }
 
-func (c *cluster) isDemoted() bool { return c.now < c.demotedUntil }
+func (d *demotion) isDemoted() bool { return d.now < d.demotedUntil }
 
 // lacksParts reports whether this node would refuse all requests for the conserved keys that it owns.
-func (c *cluster) lacksParts() bool { return c.parts.Of == nil && c.parts.LongestFill > 0 }
+func (d *demotion) lacksParts() bool { return d.parts.Of == nil && d.parts.LongestFill > 0 }
 
 // handleReliability records what a peer's latest hello has reported, and reports whether that demotes this node.
-func (c *cluster) handleReliability(p *peer, r *wire.Reliability) (demotes bool) {
-	if p.hello.Roster != c.roster {
+func (d *demotion) handleReliability(p *peer, r *wire.Reliability) (demotes bool) {
+	if p.hello.Roster != d.roster {
 		r.Late = wire.Set{}
 	}
 	if *r != p.reliability {
 		p.reliability = *r
-		c.outdated = true
+		d.outdated = true
 	}
 	if r.Demotes {
-		demotes = !c.isDemoted()
-		c.outdated = c.outdated || demotes // judge may have a reason to refuse
-		c.demotedUntil = c.now + quietFor
+		demotes = !d.isDemoted()
+		d.outdated = d.outdated || demotes // judge may have a reason to refuse
+		d.demotedUntil = d.now + quietFor
 	}
 	return demotes
 }
 
 // updateDemotions brings this node's report and its decisions up to date.
-func (c *cluster) updateDemotions() {
-	own := wire.Reliability{LacksParts: c.self.serves() && c.lacksParts()}
-	for i, p := range c.roll {
-		if c.hasFailed(p) {
+func (d *demotion) updateDemotions() {
+	own := wire.Reliability{LacksParts: d.self.serves() && d.lacksParts()}
+	for i, p := range d.roll {
+		if d.hasFailed(p) {
 			own.Late.Add(i)
 		}
 	}
-	if own != c.reported {
-		c.reported, c.self.reliability = own, own
-		c.version++
-		c.outdated = true
+	if own != d.reported {
+		d.reported, d.self.reliability = own, own
+		d.version++
+		d.outdated = true
 	}
-	if c.outdated || c.stale {
-		c.outdated = false
-		c.judge()
+	if d.outdated || d.stale {
+		d.outdated = false
+		d.judge()
 	}
 }
 
 // judge decides which peers this node demotes, and whether it must end its own demotion.
-func (c *cluster) judge() {
-	unreliable, reliableLive := c.findUnreliable()
-	mayDemoteAll := 2*unreliable < len(c.members)
+func (d *demotion) judge() {
+	unreliable, reliableLive := d.findUnreliable()
+	mayDemoteAll := 2*unreliable < len(d.members)
 	// An earlier demotion gives way if another member needs its place.
 	wanted := func(p *peer) bool { return p.unreliable && mayDemoteAll }
-	idle := countOf(c.roll, func(p *peer) bool { return wanted(p) || p.hello.State == wire.Demoted })
+	idle := countOf(d.roll, func(p *peer) bool { return wanted(p) || p.hello.State == wire.Demoted })
 	//mutant:unreliable-owns-nothing/minority set false
-	tooMany := 2*idle >= len(c.members)
+	tooMany := 2*idle >= len(d.members)
 
-	givesWay := tooMany && !wanted(c.self)
-	if givesWay || !c.hasOtherOwner() {
-		c.demotedUntil = 0
+	givesWay := tooMany && !wanted(d.self)
+	if givesWay || !d.hasOtherOwner() {
+		d.demotedUntil = 0
 	}
 	//mutant:unreliable-owns-nothing/majority set true at 1
-	decides := reliableLive >= c.majority() && !c.self.unreliable && !tooMany
+	decides := reliableLive >= d.majority() && !d.self.unreliable && !tooMany
 	// A node that was removed while it was lost still takes itself for an owner when it returns. But a node that is
 	// cut off may have removed all others from its own roster, so the removed nodes must be outnumbered too.
-	wasRemoved := func(p *peer) bool { return !p.member && c.hasFailed(p) }
-	outnumbersRemoved := countOf(c.peers, wasRemoved) < reliableLive
-	position := slices.Index(c.roll, c.self)
-	for _, p := range c.peers {
+	wasRemoved := func(p *peer) bool { return !p.member && d.hasFailed(p) }
+	outnumbersRemoved := countOf(d.peers, wasRemoved) < reliableLive
+	position := slices.Index(d.roll, d.self)
+	for _, p := range d.peers {
 		removed := wasRemoved(p) && outnumbersRemoved
 		// The other members' reports may be about the peer's previous process.
-		sawFailure := c.hasFailed(p) || p.reliability.Late.Has(position)
+		sawFailure := d.hasFailed(p) || p.reliability.Late.Has(position)
 		deservesDemotion := removed || p.unreliable && sawFailure
 		//mutant:unreliable-owns-nothing set false at 1
 		if demote := decides && deservesDemotion; demote != p.demote {
 			p.demote = demote
-			p.helloDue = c.now // no other peer's hello changes
+			p.helloDue = d.now // no other peer's hello changes
 		}
 	}
 }
 
 // findUnreliable marks the members whose working links connect them with no majority. It returns their number,
 // and that of the other members that are live.
-func (c *cluster) findUnreliable() (unreliable, reliableLive int) {
-	for _, p := range c.peers {
+func (d *demotion) findUnreliable() (unreliable, reliableLive int) {
+	for _, p := range d.peers {
 		p.unreliable = false
 	}
-	for i, p := range c.roll {
+	for i, p := range d.roll {
 		working := 0 // includes the member itself
-		for j, other := range c.roll {
+		for j, other := range d.roll {
 			if !p.reportsLate(j) && !other.reportsLate(i) {
 				working++
 			}
 		}
-		p.unreliable = working < c.majority()
+		p.unreliable = working < d.majority()
 		if p.unreliable {
 			unreliable++
 		} else if p.live {
@@ -152,11 +153,11 @@ func (p *peer) reportsLate(index int) bool { return p.live && p.reliability.Late
 // hasOtherOwner reports whether another member may own the slots. One that only this node has lost probably does.
 // An unreliable one does not count, because it gets the same demotion. The nodes of a minority that hears the majority, but
 // is not heard, would otherwise keep handing their slots to each other.
-func (c *cluster) hasOtherOwner() bool {
-	for i, p := range c.roll {
-		lostByOthers := slices.ContainsFunc(c.roll, func(other *peer) bool { return other != c.self && other.reportsLate(i) })
+func (d *demotion) hasOtherOwner() bool {
+	for i, p := range d.roll {
+		lostByOthers := slices.ContainsFunc(d.roll, func(other *peer) bool { return other != d.self && other.reportsLate(i) })
 		dead := !p.live && lostByOthers
-		if p != c.self && p.staysOwner() && !dead && !p.unreliable {
+		if p != d.self && p.staysOwner() && !dead && !p.unreliable {
 			return true
 		}
 	}
@@ -168,20 +169,11 @@ func (p *peer) staysOwner() bool {
 	return p.hello.State == wire.Serving || p.hello.State == wire.Joining
 }
 
-func countOf(peers []*peer, is func(*peer) bool) (n int) {
-	for _, p := range peers {
-		if is(p) {
-			n++
-		}
-	}
-	return n
-}
-
 // writeReliability adds this node's report to the hello for a peer, unless there is nothing to report.
-func (c *cluster) writeReliability(p *peer) {
-	r := c.reported
+func (d *demotion) writeReliability(p *peer) {
+	r := d.reported
 	r.Demotes = p.demote
 	if r != (wire.Reliability{}) {
-		r.Code(c.begin(wire.KindReliability))
+		r.Code(d.begin(wire.KindReliability))
 	}
 }

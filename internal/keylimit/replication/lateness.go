@@ -45,25 +45,25 @@ func (l *lateness) add(now int64) {
 
 // isLate reports whether a request that needed the peer would now have to wait. One lost heartbeat does not count,
 // since every network loses some.
-func (c *cluster) isLate(p *peer) bool {
-	missesHeartbeats := c.now-p.helloArrivedAt > 2*c.heartbeat()+silenceTimeout
+func (n *network) isLate(p *peer) bool {
+	missesHeartbeats := n.now-p.helloArrivedAt > 2*n.heartbeat()+silenceTimeout
 	return p.silent || missesHeartbeats || p.link.LatestRTT() > lateRoundTrip
 }
 
 // checkLate records it if a peer is late or lost. A peer that has stopped gracefully, or has not been met, is neither.
-func (c *cluster) checkLate(p *peer) {
-	if p == c.self || !p.hasHello || p.hello.State == wire.Guest {
+func (n *network) checkLate(p *peer) {
+	if p == n.self || !p.hasHello || p.hello.State == wire.Guest {
 		return
 	}
 	lost := p.wasLost() || p.reliability.LacksParts
-	if !lost && !c.isLate(p) {
+	if !lost && !n.isLate(p) {
 		p.lateness.inLapse = false
 		return
 	}
 	if lost {
-		p.lateness.slowSince = c.now
+		p.lateness.slowSince = n.now
 	}
-	p.lateness.add(c.now)
+	p.lateness.add(n.now)
 	p.lateness.lost = p.lateness.lost || lost
 }
 
@@ -72,22 +72,22 @@ func (p *peer) wasLost() bool { return !p.live && p.lostAt != 0 }
 
 // noteRestart lets a single crash count as one short delay, so that only a node that keeps crashing is demoted.
 // Call it before the hello of the previous process is discarded.
-func (c *cluster) noteRestart(p *peer) {
+func (n *network) noteRestart(p *peer) {
 	if !p.hasHello || p.hello.State == wire.Guest {
 		return
 	}
 	if beganWithThisCrash := p.lateness.first > p.helloArrivedAt; beganWithThisCrash {
 		p.lateness = lateness{}
 	}
-	p.lateness.add(c.now)
+	p.lateness.add(n.now)
 }
 
 // hasFailed reports whether the link to a peer has recently failed: the peer was lost, or it has been late again
 // after the time in which it would have been declared dead. A single short delay is thus no failure.
-func (c *cluster) hasFailed(p *peer) bool {
+func (n *network) hasFailed(p *peer) bool {
 	l := &p.lateness
-	repeated := l.last-l.first > c.heartbeat()*deadHeartbeats
-	return (l.lost || repeated) && c.now-l.last < reportFor
+	repeated := l.last-l.first > n.heartbeat()*deadHeartbeats
+	return (l.lost || repeated) && n.now-l.last < reportFor
 }
 
 // PeerLapses describes a peer that was lost or demoted, and has been late within the last minute.

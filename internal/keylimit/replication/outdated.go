@@ -11,18 +11,6 @@ import (
 // This file tells whether other nodes may have changed counts without this node, because its process was
 // paused or it could not reach a majority.
 
-// absent returns the number of members that do not respond.
-func (c *cluster) absent() (n int) {
-	for _, p := range c.peers {
-		if p.member && p != c.self && !p.responds() {
-			n++
-		}
-	}
-	return n
-}
-
-func (c *cluster) reachesMajority() bool { return len(c.members)-c.absent() >= c.majority() }
-
 // justResumed reports whether the copies that this process has missed in a pause may still be in flight.
 func (cm *commander) justResumed() bool {
 	return (cm.now-cm.tickedAt > stall || cm.now < cm.copiesDue) && cm.present > 1

@@ -183,20 +183,6 @@ func responseFor(a *pendingRequest, k *count.Key, tokens int64, got count.Taken)
 	}
 }
 
-func (c *cluster) respond(to *pendingRequest, a *wire.TokenResponse) {
-	a.Number, a.ID = to.Number, to.ID
-	if to.from.session != to.session || !to.from.accepts() { // a restarted peer would mistake the response for one to its own request
-		c.undoGrant(a)
-		return
-	}
-	a.Code(c.begin(a.Kind()))
-	if a.Monthly && a.Counted > 0 {
-		c.enqueueWithFallback(to.from, refundOf(a))
-	} else {
-		c.enqueue(to.from)
-	}
-}
-
 func (o *owner) handleReturn(from *peer, b *wire.TokenReturn) {
 	switch to, _ := o.route(b.ID); {
 	case b.Tokens == 0:

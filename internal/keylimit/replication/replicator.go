@@ -61,10 +61,10 @@ type cursor struct {
 
 // streamSlot sends a slot's shards to a peer, starting at the cursor, until the link is full. It
 // reports whether the slot is complete. It omits the shards that skip selects, if that is not nil.
-func (c *cluster) streamSlot(p *peer, kind wire.Kind, from *count.Counts, at *cursor, skip func(*peer, count.Copy) bool) bool {
+func (n *network) streamSlot(p *peer, kind wire.Kind, from *count.Counts, at *cursor, skip func(*peer, count.Copy) bool) bool {
 	for p.takesBulk() {
 		shards := from.Next(at.slot, max(at.id, table.First(at.slot)))
-		c.streamKey(p, kind, shards, skip)
+		n.streamKey(p, kind, shards, skip)
 		if len(shards) == 0 || shards[0].ID+1 == 0 {
 			return true
 		}
@@ -73,15 +73,15 @@ func (c *cluster) streamSlot(p *peer, kind wire.Kind, from *count.Counts, at *cu
 	return false
 }
 
-func (c *cluster) streamKey(p *peer, kind wire.Kind, shards []table.Shard, skip func(*peer, count.Copy) bool) {
+func (n *network) streamKey(p *peer, kind wire.Kind, shards []table.Shard, skip func(*peer, count.Copy) bool) {
 	for i := range shards {
-		if shards[i].End() <= c.now {
+		if shards[i].End() <= n.now {
 			continue
 		}
-		shard := count.CopyOf(c.now, &shards[i])
+		shard := count.CopyOf(n.now, &shards[i])
 		if skip == nil || !skip(p, shard) {
-			c.begin(kind).Copy(&shard)
-			c.enqueueBulk(p)
+			n.begin(kind).Copy(&shard)
+			n.enqueueBulk(p)
 		}
 	}
 }

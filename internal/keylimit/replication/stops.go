@@ -40,6 +40,7 @@ func (r PartRecord) with(other PartRecord) PartRecord {
 
 // stops is this node's state for the rules above.
 type stops struct {
+	*view
 	claimed bool // this process has claimed its part
 	// keptPart is set if no member can know of a stop of this node, in this process or an earlier one.
 	keptPart bool
@@ -83,84 +84,84 @@ func (c *Core) PartRecordSaved(now int64, r PartRecord) {
 }
 
 // knowsStop reports whether a member has stopped as far as this node knows.
-func (c *cluster) knowsStop(p *peer) bool {
+func (st *stops) knowsStop(p *peer) bool {
 	if p.hasHello {
 		return p.hello.State == wire.Guest
 	}
-	return slices.Contains(c.restored, p.name)
+	return slices.Contains(st.restored, p.name)
 }
 
 // listsAsStopped reports whether this node's hellos name a member as stopped.
-func (c *cluster) listsAsStopped(p *peer) bool {
-	stopped := c.knowsStop(p)
+func (st *stops) listsAsStopped(p *peer) bool {
+	stopped := st.knowsStop(p)
 	//mutant:stops-are-saved/return set false at 2
-	return stopped || slices.Contains(c.mayBeSaved.Stopped, p.name)
+	return stopped || slices.Contains(st.mayBeSaved.Stopped, p.name)
 }
 
 // hidesStop reports whether this node has handed over its slots, but may not announce its stop yet.
-func (c *cluster) hidesStop() bool {
+func (st *stops) hidesStop() bool {
 	//mutant:stops-are-saved set false at 2
-	return c.state() == wire.Guest && c.mayBeSaved.HasPart && c.leaving
+	return st.state() == wire.Guest && st.mayBeSaved.HasPart && st.leaving
 }
 
 // awaitsStopRecord reports whether this node will announce its stop once the record is saved.
-func (c *cluster) awaitsStopRecord() bool { return c.hidesStop() && !c.wanted.HasPart }
+func (st *stops) awaitsStopRecord() bool { return st.hidesStop() && !st.wanted.HasPart }
 
 // updateClaim claims this node's part if that is safe, and gives it up when the node stops or is removed.
-func (c *cluster) updateClaim() {
-	met := countOf(c.roll, func(p *peer) bool {
-		knowsOfStart := p.listsNoStop || p.hasSupport && !slices.Contains(p.sawStop, c.self)
-		return p == c.self || p.live && knowsOfStart
+func (st *stops) updateClaim(newCluster bool) {
+	met := countOf(st.roll, func(p *peer) bool {
+		knowsOfStart := p.listsNoStop || p.hasSupport && !slices.Contains(p.sawStop, st.self)
+		return p == st.self || p.live && knowsOfStart
 	})
 	// Without a stop there are no witnesses, and half of the members show that the node has not been removed.
-	hasMetEnough := met >= c.majority() || c.keptPart && 2*met >= len(c.members)
+	hasMetEnough := met >= st.majority() || st.keptPart && 2*met >= len(st.members)
 	//mutant:stopped-part-needs-majority/claim set true at 2
-	claims := c.claimed || c.parts.NewCluster || hasMetEnough
-	c.claimed = claims && c.state() != wire.Guest
+	claims := st.claimed || newCluster || hasMetEnough
+	st.claimed = claims && st.state() != wire.Guest
 
 	switch {
-	case !c.self.member || c.leaving && c.mayGivePartAway():
-		c.keptPart = false
-	case c.claimed && !c.leaving:
-		c.keptPart = true
+	case !st.self.member || st.leaving && st.mayGivePartAway():
+		st.keptPart = false
+	case st.claimed && !st.leaving:
+		st.keptPart = true
 	}
 }
 
 // mayGivePartAway reports whether some peer would hear of this node's stop, and a majority has not failed. Otherwise
 // nobody could use the part, and this node could not claim it again after its restart.
-func (c *cluster) mayGivePartAway() bool {
-	working := countOf(c.roll, func(p *peer) bool { return p.live || c.knowsStop(p) })
-	return c.present > 1 && working >= c.majority()
+func (st *stops) mayGivePartAway() bool {
+	working := countOf(st.roll, func(p *peer) bool { return p.live || st.knowsStop(p) })
+	return st.present > 1 && working >= st.majority()
 }
 
 // updatePartRecord tells the caller of the Core if the record that the disk should have has changed.
-func (c *cluster) updatePartRecord() {
+func (st *stops) updatePartRecord(conserves bool) {
 	var r PartRecord
-	if c.parts.LongestFill > 0 {
-		r.HasPart = c.keptPart
-		for _, p := range c.roll {
-			if p != c.self && c.knowsStop(p) {
+	if conserves {
+		r.HasPart = st.keptPart
+		for _, p := range st.roll {
+			if p != st.self && st.knowsStop(p) {
 				r.Stopped = append(r.Stopped, p.name)
 			}
 		}
 	}
-	if !r.Equal(c.wanted) {
-		c.wanted = r
-		if c.PartRecordChanged != nil {
-			c.PartRecordChanged()
+	if !r.Equal(st.wanted) {
+		st.wanted = r
+		if st.PartRecordChanged != nil {
+			st.PartRecordChanged()
 		}
 	}
 }
 
 // mayUseStopped reports whether a node with these supporters may use the part of a member that this node lists as stopped.
-func (c *cluster) mayUseStopped(stopped *peer, supporters []*peer) bool {
+func (st *stops) mayUseStopped(stopped *peer, supporters []*peer) bool {
 	witnesses := 0
 	for _, p := range supporters {
 		if p != stopped && slices.Contains(p.sawStop, stopped) {
 			witnesses++
 		}
 	}
-	needed := (len(c.members)-1)/2 + 1 // a majority of the other members
+	needed := (len(st.members)-1)/2 + 1 // a majority of the other members
 	//mutant:stopped-part-needs-majority set true
 	return witnesses >= needed
 }

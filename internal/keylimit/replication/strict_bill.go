@@ -32,9 +32,9 @@ func doubtID(id uint64) uint64 { return table.First(table.SlotOf(id)) | mix(id+4
 
 // billStrict adds units, which may be negative, to the bill of a strict monthly count. It ignores
 // other counts.
-func (c *cluster) billStrict(id uint64, r *count.Rule, units int64) {
+func (ad *adjuster) billStrict(id uint64, r *count.Rule, units int64) {
 	if r.Strict && r.Monthly() {
-		c.adjust(&wire.Adjustment{ID: billID(id), Rule: monthlyRule(r.WindowLeft), Units: units, Current: true})
+		ad.adjust(&wire.Adjustment{ID: billID(id), Rule: monthlyRule(r.WindowLeft), Units: units, Current: true})
 	}
 }
 

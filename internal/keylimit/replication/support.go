@@ -70,8 +70,8 @@ func Apportion(names []string, weights []int64) map[string]int64 {
 
 // support is this node's knowledge of where the members' parts go.
 type support struct {
+	stops
 	parts   Parts
-	roll    []*peer      // the members, in the order of the roster
 	stated  wire.Support // what this node's hellos say
 	version uint64       // changes with stated, and with the report of late links
 	// announced is the latest version that peers are sent before their next heartbeat. A later one waits until announceAt.
@@ -116,8 +116,8 @@ func (c *Core) SetParts(now int64, p Parts) {
 }
 
 // deadAfter is the longest time after the last contact at which both ends of a link have declared it dead.
-func (c *cluster) deadAfter(p *peer) int64 {
-	return 2*(c.heartbeat()*deadHeartbeats+2*p.link.Distance()) + 2*c.heartbeat()
+func (su *support) deadAfter(p *peer) int64 {
+	return 2*(su.heartbeat()*deadHeartbeats+2*p.link.Distance()) + 2*su.heartbeat()
 }
 
 // quietSince reports whether a peer's last return, which is 0 if there was none, was long before the time at.
@@ -126,38 +126,40 @@ func quietSince(returned, at int64) bool {
 	return returned == 0 || at-returned >= quietFor
 }
 
-func (c *cluster) noteLoss(p *peer) {
-	p.lostAt = c.now
-	if !quietSince(p.returnedAt, c.now) {
-		c.repeatedAt = c.now
+func (su *support) noteLoss(p *peer) {
+	p.lostAt = su.now
+	if !quietSince(p.returnedAt, su.now) {
+		su.repeatedAt = su.now
 	}
 }
 
 // mayOwe reports whether this node may admit requests under a rule without tokens. A side's debt ends when
 // the parts change, so a network that keeps changing must not allow any.
-func (c *cluster) mayOwe(r *count.Rule) bool { return !r.Conserved || quietSince(c.repeatedAt, c.now) }
-
-// mayReplace reports whether a replica may count the conserved keys of an owner that is silent.
-func (c *cluster) mayReplace(owner *peer) bool { return quietSince(owner.lapsedAt, c.now) }
-
-// holdsPartFor reports whether this node still gives its part to a peer that it has lost.
-func (c *cluster) holdsPartFor(p *peer) bool {
-	hold := c.heartbeat()*deadHeartbeats + 2*min(int64(c.parts.LongestFill), quietFor/2)
-	return !p.live && p.serves() && !quietSince(p.returnedAt, p.lostAt) && c.now-p.lostAt < hold
+func (su *support) mayOwe(r *count.Rule) bool {
+	return !r.Conserved || quietSince(su.repeatedAt, su.now)
 }
 
-func (c *cluster) standingOf(p *peer) standing {
+// mayReplace reports whether a replica may count the conserved keys of an owner that is silent.
+func (su *support) mayReplace(owner *peer) bool { return quietSince(owner.lapsedAt, su.now) }
+
+// holdsPartFor reports whether this node still gives its part to a peer that it has lost.
+func (su *support) holdsPartFor(p *peer) bool {
+	hold := su.heartbeat()*deadHeartbeats + 2*min(int64(su.parts.LongestFill), quietFor/2)
+	return !p.live && p.serves() && !quietSince(p.returnedAt, p.lostAt) && su.now-p.lostAt < hold
+}
+
+func (su *support) standingOf(p *peer) standing {
 	s := standing{stopped: p.hasHello && p.hello.State == wire.Guest}
-	current := p.rosterDiffersAt == 0 || c.now-p.rosterDiffersAt < c.deadAfter(p)
+	current := p.rosterDiffersAt == 0 || su.now-p.rosterDiffersAt < su.deadAfter(p)
 	// A node that keeps stalling declares its peers dead late, but they give their parts to other nodes in time.
 	//mutant:part-follows-route/stall set true at 2
-	inContact := p == c.self || p.link.ContactSince(c.now-c.deadAfter(p))
+	inContact := p == su.self || p.link.ContactSince(su.now-su.deadAfter(p))
 	s.supports = p.live && inContact && !s.stopped && current && p.hasSupport
 	switch {
 	case !p.live:
 		s.excused = inContact && (s.stopped || quietSince(p.returnedAt, p.lostAt))
 	case p.serves():
-		s.excused = inContact && p.silent && c.mayReplace(p)
+		s.excused = inContact && p.silent && su.mayReplace(p)
 	default:
 		s.excused = true
 	}
@@ -166,27 +168,27 @@ func (c *cluster) standingOf(p *peer) standing {
 
 // updateSupport brings this node's own Support up to date, and drops the cached parts if anything that they
 // depend on has changed.
-func (c *cluster) updateSupport() {
-	c.updateClaim()
-	c.updatePartRecord()
-	own := wire.Support{Roster: c.roster, HasPart: c.claimed}
-	for i, p := range c.roll {
-		if !(p.live && p.serves() || c.holdsPartFor(p)) {
+func (su *support) updateSupport() {
+	su.updateClaim(su.parts.NewCluster)
+	su.updatePartRecord(su.parts.LongestFill > 0)
+	own := wire.Support{Roster: su.roster, HasPart: su.claimed}
+	for i, p := range su.roll {
+		if !(p.live && p.serves() || su.holdsPartFor(p)) {
 			own.Skips.Add(i)
 		}
-		if c.listsAsStopped(p) {
+		if su.listsAsStopped(p) {
 			own.Stopped.Add(i)
 		}
 	}
-	if own != c.stated {
-		c.stated = own
-		c.version++
-		c.handleSupport(c.self, &own)
+	if own != su.stated {
+		su.stated = own
+		su.version++
+		su.handleSupport(su.self, &own)
 	}
-	for _, p := range c.roll {
-		if s := c.standingOf(p); s != p.standing {
+	for _, p := range su.roll {
+		if s := su.standingOf(p); s != p.standing {
 			p.standing = s
-			c.dropCachedParts()
+			su.dropCachedParts()
 		}
 	}
 }
@@ -196,22 +198,22 @@ func (c *cluster) updateSupport() {
 // Each such round costs a packet for every peer, and every node has a change when one starts, stops or is demoted.
 // So n nodes that do so together would send n³ packets. Beyond a burst, the rounds therefore keep the distance of a large
 // cluster's heartbeats. That is as safe as the loss of a hello, because each heartbeat has the latest state.
-func (c *cluster) announceChanges() {
-	distance := heartbeatPerPeer * int64(len(c.members))
-	if c.announced == c.version || c.now < c.announceAt {
+func (su *support) announceChanges() {
+	distance := heartbeatPerPeer * int64(len(su.members))
+	if su.announced == su.version || su.now < su.announceAt {
 		return
 	}
-	c.announced = c.version
-	c.announceAt = max(c.announceAt, c.now-(announceBurst-1)*distance) + distance
+	su.announced = su.version
+	su.announceAt = max(su.announceAt, su.now-(announceBurst-1)*distance) + distance
 }
 
 // handleSupport records the Support in a peer's latest hello. While the rosters differ, as they briefly do
 // during a change, the previous one stays in force.
-func (c *cluster) handleSupport(p *peer, s *wire.Support) {
+func (su *support) handleSupport(p *peer, s *wire.Support) {
 	p.listsNoStop = s.Stopped == wire.Set{}
-	if s.Roster != c.roster {
+	if s.Roster != su.roster {
 		if p.rosterDiffersAt == 0 {
-			p.rosterDiffersAt = c.now
+			p.rosterDiffersAt = su.now
 		}
 		return
 	}
@@ -221,7 +223,7 @@ func (c *cluster) handleSupport(p *peer, s *wire.Support) {
 	}
 	p.hasSupport, p.lastSupport = true, *s
 	p.prefers, p.sawStop = p.prefers[:0], p.sawStop[:0]
-	for i, member := range c.roll {
+	for i, member := range su.roll {
 		if !s.Skips.Has(i) {
 			p.prefers = append(p.prefers, member)
 		}
@@ -229,41 +231,41 @@ func (c *cluster) handleSupport(p *peer, s *wire.Support) {
 			p.sawStop = append(p.sawStop, member)
 		}
 	}
-	c.dropCachedParts()
+	su.dropCachedParts()
 }
 
 // routeFor is route for a count with the given rule.
-func (c *cluster) routeFor(id uint64, r *count.Rule) (to *peer, substitute bool) {
-	to, substitute = c.route(id)
-	if owner := c.placementOf(id)[0]; r.Conserved && substitute && owner != nil && !c.mayReplace(owner) {
+func (su *support) routeFor(id uint64, r *count.Rule) (to *peer, substitute bool) {
+	to, substitute = su.route(id)
+	if owner := su.placementOf(id)[0]; r.Conserved && substitute && owner != nil && !su.mayReplace(owner) {
 		return owner, false
 	}
 	return to, substitute
 }
 
 // partOf returns the part of a conserved key that this node may admit, in millionths.
-func (c *cluster) partOf(id uint64, r *count.Rule) int64 {
-	if to, _ := c.routeFor(id, r); to != c.self {
+func (su *support) partOf(id uint64, r *count.Rule) int64 {
+	if to, _ := su.routeFor(id, r); to != su.self {
 		return 0
 	}
 	slot := table.SlotOf(id)
-	if c.bySlot[slot] == 0 {
-		c.bySlot[slot] = 1 + int32(c.sumParts(c.supportersOf(slot)))
+	if su.bySlot[slot] == 0 {
+		su.bySlot[slot] = 1 + int32(su.sumParts(su.supportersOf(slot)))
 	}
-	return int64(c.bySlot[slot] - 1)
+	return int64(su.bySlot[slot] - 1)
 }
 
 // supportersOf returns the members that prefer no other node to this one for a slot.
-func (c *cluster) supportersOf(slot int) (supporters []*peer) {
-	if c.state() == wire.Demoted && len(c.self.prefers) > 0 { // it still gives its part to an owner that it has lost
+func (su *support) supportersOf(slot int) (supporters []*peer) {
+	if su.state() == wire.Demoted && len(su.self.prefers) > 0 { // it still gives its part to an owner that it has lost
 		return nil
 	}
-	if !c.self.serves() { // no node serves, so each counts for itself
-		return []*peer{c.self}
+	if !su.self.serves() { // no node serves, so each counts for itself
+		return []*peer{su.self}
 	}
-	own := rankOf(slot, c.self)
+	own := rankOf(slot, su.self)
 	rival := func(p *peer) bool { return !p.standing.excused && rankOf(slot, p) > own }
-	for _, p := range c.roll {
+	for _, p := range su.roll {
 		//mutant:part-follows-route/overlap set true at 2
 		if p.standing.supports && !slices.ContainsFunc(p.prefers, rival) {
 			supporters = append(supporters, p)
@@ -273,16 +275,16 @@ func (c *cluster) supportersOf(slot int) (supporters []*peer) {
 }
 
 // sumParts returns the parts of the supporters, and of the stopped members that come with them.
-func (c *cluster) sumParts(supporters []*peer) (sum int64) {
+func (su *support) sumParts(supporters []*peer) (sum int64) {
 	for _, p := range supporters {
-		if c.givesPart(p) {
-			sum += c.parts.Of[p.name]
+		if su.givesPart(p) {
+			sum += su.parts.Of[p.name]
 		}
 	}
-	for _, p := range c.self.sawStop {
-		counted := slices.Contains(supporters, p) && c.givesPart(p)
-		if !counted && c.mayUseStopped(p, supporters) {
-			sum += c.parts.Of[p.name]
+	for _, p := range su.self.sawStop {
+		counted := slices.Contains(supporters, p) && su.givesPart(p)
+		if !counted && su.mayUseStopped(p, supporters) {
+			sum += su.parts.Of[p.name]
 		}
 	}
 	return min(sum, count.Whole)
@@ -290,37 +292,37 @@ func (c *cluster) sumParts(supporters []*peer) (sum int64) {
 
 // givesPart reports whether a supporter has a part to give.
 // A node that is stopping may use its part while it is the only one that counts.
-func (c *cluster) givesPart(p *peer) bool {
-	selfIsGuest := p == c.self && c.state() == wire.Guest // as while this node is stopping
+func (su *support) givesPart(p *peer) bool {
+	selfIsGuest := p == su.self && su.state() == wire.Guest // as while this node is stopping
 	return p.lastSupport.HasPart || selfIsGuest
 }
 
 // reachable returns the members whose parts this node's side has, if all of them reach each other.
-func (c *cluster) reachable() []*peer {
-	return slices.DeleteFunc(slices.Clone(c.roll), func(p *peer) bool { return !p.standing.supports })
+func (su *support) reachable() []*peer {
+	return slices.DeleteFunc(slices.Clone(su.roll), func(p *peer) bool { return !p.standing.supports })
 }
 
 // sidePart estimates the part that a key's owner has. Only requests whose cost goes to the owner as a debt
 // may be admitted by it.
-func (c *cluster) sidePart() int64 {
-	if c.ofSide == 0 {
-		c.ofSide = 1 + c.sumParts(c.reachable())
+func (su *support) sidePart() int64 {
+	if su.ofSide == 0 {
+		su.ofSide = 1 + su.sumParts(su.reachable())
 	}
-	return c.ofSide - 1
+	return su.ofSide - 1
 }
 
 // cannotCount reports whether no node on this side could count a key: this node has not joined a cluster,
 // or the key is conserved and the side has no part of it. A starting node first tries to meet its peers.
-func (c *cluster) cannotCount(r *count.Rule) bool {
-	if len(c.members) == 0 {
+func (su *support) cannotCount(r *count.Rule) bool {
+	if len(su.members) == 0 {
 		return true
 	}
-	return r.Conserved && c.sidePart() == 0 && c.metAll()
+	return r.Conserved && su.sidePart() == 0 && su.metAll()
 }
 
-func (c *cluster) dropCachedParts() {
-	clear(c.bySlot)
-	c.ofSide = 0
+func (su *support) dropCachedParts() {
+	clear(su.bySlot)
+	su.ofSide = 0
 }
 
 // IdleParts returns the part of the conserved limits that this node's side has, in millionths, and the members
@@ -338,16 +340,6 @@ func (c *Core) IdleParts() (part int64, idle []string) {
 	return cl.sidePart(), idle
 }
 
-// openConserved opens a conserved key, of which this node has the given part. Without a part, or without
-// room to count it, the key has no tokens, but debts are still counted.
-func (c *cluster) openConserved(k *count.Key, counts *count.Counts, id uint64, r *count.Rule, part int64) {
-	k.Open(counts, c.now, id, divide(r, part))
-	//mutant:part-follows-route/full-table set false at 2
-	if part == 0 || !k.MakeRoom() {
-		k.Close()
-	}
-}
-
 // divide returns the rule for a part of a conserved bucket.
 func divide(r *count.Rule, part int64) *count.Rule {
 	//mutant:part-follows-route set true at 1
@@ -355,4 +347,27 @@ func divide(r *count.Rule, part int64) *count.Rule {
 		return r
 	}
 	return new(r.Divided(part))
+}
+
+// openKey opens a key's count. In a minority partition, it restricts the key to that partition's
+// share of the remaining units. A conserved key is restricted to this node's part instead.
+func (su *support) openKey(k *count.Key, counts *count.Counts, id uint64, r *count.Rule) {
+	if r.Conserved {
+		su.openConserved(k, counts, id, r, su.partOf(id, r))
+		return
+	}
+	k.Open(counts, su.now, id, r)
+	if su.minority() {
+		k.Restrict(max(1, su.counted), su.expected)
+	}
+}
+
+// openConserved opens a conserved key, of which this node has the given part. Without a part, or without
+// room to count it, the key has no tokens, but debts are still counted.
+func (su *support) openConserved(k *count.Key, counts *count.Counts, id uint64, r *count.Rule, part int64) {
+	k.Open(counts, su.now, id, divide(r, part))
+	//mutant:part-follows-route/full-table set false at 2
+	if part == 0 || !k.MakeRoom() {
+		k.Close()
+	}
 }

@@ -1,12 +1,12 @@
 package replication
 
 import (
+	"cmp"
 	"math/bits"
 	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/table"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
@@ -18,6 +18,7 @@ const stableAfter = int64(time.Minute)
 // view is this node's assignment of slots to nodes. Each node computes it independently from the
 // hellos that it receives, so views may differ briefly.
 type view struct {
+	*network
 	slots      []placement
 	successors []*peer // the owner of each slot after the joins and leaves in progress
 	// stableOwners has each slot's highest-ranked node that is neither joining nor leaving, or nil. No node below
@@ -39,6 +40,13 @@ type view struct {
 	present    int // members that are live
 	counted    int // live members, excluding those that have handed over their slots to leave
 	expected   int // members, live or not, excluding those that have handed over their slots to leave
+}
+
+func newView(n *network) *view {
+	slots := cmp.Or(n.Slots, table.Slots)
+	v := &view{network: n, slots: make([]placement, slots), successors: make([]*peer, slots), stableOwners: make([]*peer, slots)}
+	v.servingNow.top = make([][2]*peer, slots)
+	return v
 }
 
 // placement lists the nodes that store a slot's counts, chosen by rendezvous hashing. [0] is the
@@ -80,13 +88,13 @@ func (p *peer) moves() bool {
 }
 
 // rank recomputes the placement of every slot from the peers' liveness and states.
-func (c *cluster) rank() {
+func (v *view) rank() {
 	var now, soon, staying, demoted []*peer
-	c.moving = nil
-	c.present = 0
-	c.counted = 0
-	c.expected = 0
-	for _, p := range c.peers {
+	v.moving = nil
+	v.present = 0
+	v.counted = 0
+	v.expected = 0
+	for _, p := range v.peers {
 		s := p.hello.State
 		if p.live && p.serves() {
 			now = append(now, p)
@@ -101,67 +109,67 @@ func (c *cluster) rank() {
 			demoted = append(demoted, p)
 		}
 		if p.moves() {
-			c.moving = append(c.moving, p)
+			v.moving = append(v.moving, p)
 		}
-		c.countMember(p)
+		v.countMember(p)
 	}
-	c.servingNow.update(now)
+	v.servingNow.update(now)
 	steady := slices.Equal(now, soon)
-	c.rankIf(!steady, &c.servingSoon, soon)
-	c.rankIf(!steady, &c.staying, staying)
+	v.rankIf(!steady, &v.servingSoon, soon)
+	v.rankIf(!steady, &v.staying, staying)
 	//mutant:demoted-still-stores set false
 	demotedStore := len(demoted) > 0
-	c.rankIf(demotedStore, &c.withDemoted, slices.Concat(staying, demoted))
+	v.rankIf(demotedStore, &v.withDemoted, slices.Concat(staying, demoted))
 	var own slotSet
-	for slot := range c.slots {
-		o := &c.slots[slot]
-		*o = placement{c.servingNow.top[slot][0], c.servingNow.top[slot][1]}
-		c.successors[slot] = o[0]
-		c.stableOwners[slot] = o[0]
+	for slot := range v.slots {
+		o := &v.slots[slot]
+		*o = placement{v.servingNow.top[slot][0], v.servingNow.top[slot][1]}
+		v.successors[slot] = o[0]
+		v.stableOwners[slot] = o[0]
 		if !steady {
-			c.placeMoves(slot)
+			v.placeMoves(slot)
 		}
 		if demotedStore {
-			c.placeDemoted(slot)
+			v.placeDemoted(slot)
 		}
-		if o[0] == c.self {
+		if o[0] == v.self {
 			own.add(slot)
 		}
 	}
-	c.listCopiedSlots()
-	if !c.viewChangedRecently() {
-		clear(c.gained[:])
+	v.listCopiedSlots()
+	if !v.viewChangedRecently() {
+		clear(v.gained[:])
 	}
-	for i := range c.gained {
-		c.gained[i] |= own[i] &^ c.ownedSlots[i].Swap(own[i])
+	for i := range v.gained {
+		v.gained[i] |= own[i] &^ v.ownedSlots[i].Swap(own[i])
 	}
-	c.serving = len(now) + countOf(c.roll, (*peer).isDemoted)
-	c.stale = false
-	c.changedAt = c.now
-	c.rankedAt = c.now
+	v.serving = len(now) + countOf(v.roll, (*peer).isDemoted)
+	v.stale = false
+	v.changedAt = v.now
+	v.rankedAt = v.now
 }
 
 // rankIf makes r the ranking of peers while it is needed, and frees it otherwise.
-func (c *cluster) rankIf(needed bool, r *ranking, peers []*peer) {
+func (v *view) rankIf(needed bool, r *ranking, peers []*peer) {
 	if !needed {
 		*r = ranking{}
 		return
 	}
 	if r.top == nil {
-		*r = c.servingNow.clone()
+		*r = v.servingNow.clone()
 	}
 	r.update(peers)
 }
 
 // placeMoves adds the nodes that a slot may have during and after the joins and leaves in progress.
-func (c *cluster) placeMoves(slot int) {
-	next := c.servingSoon.top[slot]
-	c.successors[slot] = next[0]
+func (v *view) placeMoves(slot int) {
+	next := v.servingSoon.top[slot]
+	v.successors[slot] = next[0]
 	if next[0] != nil {
-		c.stableOwners[slot] = c.staying.top[slot][0]
+		v.stableOwners[slot] = v.staying.top[slot][0]
 	}
-	o := &c.slots[slot]
-	for i, p := range [...]*peer{next[0], next[1], c.stableOwners[slot]} {
+	o := &v.slots[slot]
+	for i, p := range [...]*peer{next[0], next[1], v.stableOwners[slot]} {
 		if !o.has(p) {
 			o[2+i] = p
 		}
@@ -169,31 +177,31 @@ func (c *cluster) placeMoves(slot int) {
 }
 
 // placeDemoted adds the demoted nodes that would otherwise store a slot (rule "demoted-still-stores").
-func (c *cluster) placeDemoted(slot int) {
-	for i, p := range c.withDemoted.top[slot] {
+func (v *view) placeDemoted(slot int) {
+	for i, p := range v.withDemoted.top[slot] {
 		if p != nil && p.isDemoted() {
-			c.slots[slot][5+i] = p
+			v.slots[slot][5+i] = p
 		}
 	}
 }
 
 // listCopiedSlots records for each peer the slots whose counts this node sends to it. Only the owner sends them to
 // nodes outside the placement. Otherwise all nodes of a cluster that starts would be sent all saved counts.
-func (c *cluster) listCopiedSlots() {
-	for _, p := range c.peers {
+func (v *view) listCopiedSlots() {
+	for _, p := range v.peers {
 		p.copied = slotSet{}
 	}
-	for slot := range c.slots {
-		for _, p := range &c.slots[slot] {
+	for slot := range v.slots {
+		for _, p := range &v.slots[slot] {
 			if p != nil {
 				p.copied.add(slot)
 			}
 		}
-		if c.slots[slot][0] != c.self {
+		if v.slots[slot][0] != v.self {
 			continue
 		}
-		for _, p := range c.moving {
-			if c.mayTakeOver(p, slot) {
+		for _, p := range v.moving {
+			if v.mayTakeOver(p, slot) {
 				p.copied.add(slot)
 			}
 		}
@@ -202,58 +210,58 @@ func (c *cluster) listCopiedSlots() {
 
 // viewChangedRecently reports whether slots were reassigned so recently that other nodes may still
 // be using the earlier assignment.
-func (c *cluster) viewChangedRecently() bool { return c.now-c.rankedAt < c.heartbeat()*deadHeartbeats }
+func (v *view) viewChangedRecently() bool { return v.now-v.rankedAt < v.heartbeat()*deadHeartbeats }
 
 // inherits reports whether another node may have leased out tokens of a key that this node serves.
 // That is possible if this node stands in for an unresponsive owner, or has only recently become
 // the owner.
-func (c *cluster) inherits(id uint64) bool {
+func (v *view) inherits(id uint64) bool {
 	slot := table.SlotOf(id)
-	return c.slots[slot][0] != c.self || c.viewChangedRecently() && c.gained[slot/64]>>(slot%64)&1 != 0
+	return v.slots[slot][0] != v.self || v.viewChangedRecently() && v.gained[slot/64]>>(slot%64)&1 != 0
 }
 
 // mayOwn reports whether a joining or leaving node can own a slot before all joins and leaves have ended.
 // With three or more of them, such a node need not be in the slot's placement.
-func (c *cluster) mayOwn(p *peer, slot int) bool {
-	stable := c.stableOwners[slot]
+func (v *view) mayOwn(p *peer, slot int) bool {
+	stable := v.stableOwners[slot]
 	return p.moves() && (stable == nil || rankOf(slot, p) > rankOf(slot, stable))
 }
 
 // mayTakeOver reports whether a join or leave in progress can pass a slot from this node to a peer.
 // Several peers may qualify, because simultaneous joins and leaves end in any order.
-func (c *cluster) mayTakeOver(p *peer, slot int) bool {
-	o := &c.slots[slot]
-	if o[0] != c.self || p == c.self {
+func (v *view) mayTakeOver(p *peer, slot int) bool {
+	o := &v.slots[slot]
+	if o[0] != v.self || p == v.self {
 		return false
 	}
-	return c.state() == wire.Leaving && o.has(p) || c.mayOwn(p, slot)
+	return v.state() == wire.Leaving && o.has(p) || v.mayOwn(p, slot)
 }
 
-func (c *cluster) countMember(p *peer) {
+func (v *view) countMember(p *peer) {
 	if !p.member {
 		return
 	}
 	left := p.hasHello && p.hello.State == wire.Guest
 	if !left {
-		c.expected++
+		v.expected++
 	}
 	if p.live {
-		c.present++
+		v.present++
 	}
 	if p.live && !left {
-		c.counted++
+		v.counted++
 	}
 }
 
 // route returns the node that serves a key: its owner or, while the owner is silent, the replica as
 // a substitute. It returns nil while this node is starting and knows no owner.
-func (c *cluster) route(id uint64) (to *peer, substitute bool) {
-	o := &c.slots[table.SlotOf(id)]
+func (v *view) route(id uint64) (to *peer, substitute bool) {
+	o := &v.slots[table.SlotOf(id)]
 	switch {
-	case o[0] == nil && (c.state() == wire.Joining || !c.metAll()):
+	case o[0] == nil && (v.state() == wire.Joining || !v.metAll()):
 		return nil, false
 	case o[0] == nil:
-		return c.self, true
+		return v.self, true
 	case o[0].silent && o[1] != nil && !o[1].silent:
 		return o[1], true
 	}
@@ -262,27 +270,17 @@ func (c *cluster) route(id uint64) (to *peer, substitute bool) {
 
 // stable reports whether all members have been healthy for so long that no node other than the
 // owner can be counting a key.
-func (c *cluster) stable() bool {
-	return c.now-c.changedAt > stableAfter && c.present == len(c.members)
+func (v *view) stable() bool {
+	return v.now-v.changedAt > stableAfter && v.present == len(v.members)
 }
 
 // minority reports whether this node can reach fewer than half of the members.
-func (c *cluster) minority() bool { return 2*c.counted < c.expected }
+func (v *view) minority() bool { return 2*v.counted < v.expected }
 
-// openKey opens a key's count. In a minority partition, it restricts the key to that partition's
-// share of the remaining units. A conserved key is restricted to this node's part instead.
-func (c *cluster) openKey(k *count.Key, counts *count.Counts, id uint64, r *count.Rule) {
-	if r.Conserved {
-		c.openConserved(k, counts, id, r, c.partOf(id, r))
-		return
-	}
-	k.Open(counts, c.now, id, r)
-	if c.minority() {
-		k.Restrict(max(1, c.counted), c.expected)
-	}
+func (v *view) placementOf(id uint64) *placement { return &v.slots[table.SlotOf(id)] }
+
+func (v *view) setState(s wire.State) {
+	v.self.hello.State = s
+	v.stateAt = v.now
+	v.stale = true
 }
-
-// far reports whether the round trip to a peer is too long for a request to wait for it.
-func (c *cluster) far(p *peer) bool { return p != nil && p.link.Farther(int64(c.Wait)) }
-
-func (c *cluster) placementOf(id uint64) *placement { return &c.slots[table.SlotOf(id)] }
