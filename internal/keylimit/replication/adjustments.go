@@ -270,7 +270,7 @@ func (c *Core) ReportUsage(now int64) {
 	for _, rk := range rq.active {
 		rq.reportDebt(rk)
 	}
-	c.readOwnItems()
+	c.dispatcher.readOwnItems()
 }
 
 // UnreportedSince returns the time of the oldest report of monthly usage that no owner has

@@ -91,8 +91,7 @@ type lateRefund struct {
 
 // SetMonths makes the node archive the counts of these months, which are the last month and the
 // current one. Without months, it stops archiving. Call it before Import, and then regularly.
-func (c *Core) SetMonths(now int64, months ...Month) {
-	a := c.archive
+func (a *archive) SetMonths(now int64, months ...Month) {
 	a.now = now
 	a.flush()
 	before := slices.Clone(a.months)
@@ -108,7 +107,7 @@ func (c *Core) SetMonths(now int64, months ...Month) {
 		}
 		a.months[i].Month = m
 	}
-	if len(before) > 0 && len(months) > 0 && c.Horizon() > now {
+	if len(before) > 0 && len(months) > 0 && a.Horizon() > now {
 		a.noteMove(&before[len(before)-1])
 	}
 }
@@ -294,3 +293,9 @@ func archiveID(id uint64, month int) uint64 {
 }
 
 func flagsID(month int) uint64 { return archiveID(0, month) }
+
+// Horizon returns the latest expiry time of any persistent count, or 0 if there has been none. For a
+// monthly count, that is the expiry of its archived copy.
+func (a *archive) Horizon() int64 {
+	return a.extend(max(a.counts.Horizon(), a.strict.Horizon()))
+}

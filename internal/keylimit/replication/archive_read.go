@@ -33,8 +33,7 @@ func (a *archive) numbered(number int) *archiveMonth {
 
 // ReadMonth appends this node's shards of the given counts in a month, whether they are archived or
 // not. It reports false if the month is not one of those passed to SetMonths.
-func (c *Core) ReadMonth(now int64, month int, ids []uint64, to []MonthShard) (_ []MonthShard, flags MonthFlags, ok bool) {
-	a := c.archive
+func (a *archive) ReadMonth(now int64, month int, ids []uint64, to []MonthShard) (_ []MonthShard, flags MonthFlags, ok bool) {
 	m := a.numbered(month)
 	if m == nil {
 		return to, 0, false
@@ -42,19 +41,18 @@ func (c *Core) ReadMonth(now int64, month int, ids []uint64, to []MonthShard) (_
 	a.now = now
 	a.flush()
 	for _, id := range ids {
-		to = c.appendMonth(to, m, id, 0)
-		to = c.appendMonth(to, m, billID(id), id)
-		to = c.appendMonth(to, m, doubtID(id), id)
+		to = a.appendMonth(to, m, id, 0)
+		to = a.appendMonth(to, m, billID(id), id)
+		to = a.appendMonth(to, m, doubtID(id), id)
 	}
-	to = c.appendUndelivered(to, m, ids)
+	to = a.appendUndelivered(to, m, ids)
 	for _, l := range a.counts.Find(flagsID(month)) {
 		flags |= MonthFlags(l.Tag)
 	}
 	return to, flags, true
 }
 
-func (c *Core) appendMonth(to []MonthShard, m *archiveMonth, id, of uint64) []MonthShard {
-	a := c.archive
+func (a *archive) appendMonth(to []MonthShard, m *archiveMonth, id, of uint64) []MonthShard {
 	for _, l := range a.counts.Find(archiveID(id, m.Number)) {
 		to = append(to, MonthShard{ID: id, Of: of, Tag: l.Tag, Used: l.Used()})
 	}
@@ -70,16 +68,15 @@ func (c *Core) appendMonth(to []MonthShard, m *archiveMonth, id, of uint64) []Mo
 
 // appendUndelivered appends the refunds that are waiting for an unreachable peer. Without them, an
 // export during a failure could be too high.
-func (c *Core) appendUndelivered(to []MonthShard, m *archiveMonth, ids []uint64) []MonthShard {
-	cl := c.cluster
-	for _, p := range cl.peers {
+func (a *archive) appendUndelivered(to []MonthShard, m *archiveMonth, ids []uint64) []MonthShard {
+	for _, p := range a.peers {
 		if p.live && !p.silent {
 			continue
 		}
 		for since, items := range p.link.Fallbacks {
-			for _, a := range adjustmentsIn(items) {
-				if a.Units < 0 && slices.Contains(ids, a.ID) && c.archive.monthOf(since+int64(a.Rule.WindowLeft)) == m {
-					to = append(to, MonthShard{ID: a.ID, Tag: uint32(cl.Random()), Used: a.Units, Net: true})
+			for _, sent := range adjustmentsIn(items) {
+				if sent.Units < 0 && slices.Contains(ids, sent.ID) && a.monthOf(since+int64(sent.Rule.WindowLeft)) == m {
+					to = append(to, MonthShard{ID: sent.ID, Tag: uint32(a.Random()), Used: sent.Units, Net: true})
 				}
 			}
 		}
@@ -145,8 +142,7 @@ func (s MonthShard) supersedes(other MonthShard) bool {
 }
 
 // AddToMonth stores a new shard that ReadMonth returns for the ID, and that no limit counts.
-func (c *Core) AddToMonth(now int64, month int, id uint64, amount int64) {
-	a := c.archive
+func (a *archive) AddToMonth(now int64, month int, id uint64, amount int64) {
 	if m := a.numbered(month); m != nil {
 		a.now = now
 		tag := max(2, uint32(a.Random())<<1) // neither a bucket's tag nor a refund's

@@ -70,8 +70,7 @@ func (m *archiveMonth) setSpread(spread int64) {
 }
 
 // NoteClockSpread records the largest current offset between this node's wall clock and a peer's.
-func (c *Core) NoteClockSpread(spread time.Duration) {
-	a := c.archive
+func (a *archive) NoteClockSpread(spread time.Duration) {
 	for i := range a.months {
 		if m := &a.months[i]; a.now < m.End+min(int64(spread), maxLate) { // some clock may still be in that month
 			m.widen(int64(spread))

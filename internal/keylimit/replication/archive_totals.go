@@ -39,8 +39,8 @@ func TotalIDs(total int64) (charged, refunded uint64) {
 }
 
 // AddToTotal adds units, which may be negative, to the total of a rule's month. The rule must have one.
-func (c *Core) AddToTotal(now int64, r *count.Rule, units int64) {
-	t, end := &c.archive.totals, now+int64(r.WindowLeft)
+func (a *archive) AddToTotal(now int64, r *count.Rule, units int64) {
+	t, end := &a.totals, now+int64(r.WindowLeft)
 	for i := range t.pending {
 		if p := &t.pending[i]; p.total == r.Burst && distance(p.end, end) < maxLate {
 			p.units += units
@@ -50,16 +50,16 @@ func (c *Core) AddToTotal(now int64, r *count.Rule, units int64) {
 	t.pending = append(t.pending, pendingTotal{r.Burst, end, units})
 }
 
-func (c *Core) storeTotalsIfDue() {
-	if now := c.cluster.now; now-c.archive.totals.storedAt >= storeTotalsEvery {
-		c.StoreTotals(now)
+func (a *archive) storeTotalsIfDue() {
+	if now := a.now; now-a.totals.storedAt >= storeTotalsEvery {
+		a.StoreTotals(now)
 	}
 }
 
 // StoreTotals stores and replicates the pending changes of the totals. Those of a month that SetMonths
 // has not announced yet stay pending.
-func (c *Core) StoreTotals(now int64) {
-	a, t := c.archive, &c.archive.totals
+func (a *archive) StoreTotals(now int64) {
+	t := &a.totals
 	t.storedAt = now
 	a.now = now
 	t.pending = slices.DeleteFunc(t.pending, func(p pendingTotal) bool {

@@ -24,7 +24,7 @@ func TestAKeyKeepsNoClassStateAfterItsFlood(t *testing.T) {
 		c.TakeClass(now, &r, &class, Intent{})
 		c.TakeClass(now, &r, &class, Intent{})
 	}
-	states := &c.cluster.classStates
+	states := c.cluster.classStates
 	if len(states.byID) != keys {
 		t.Fatalf("%d of %d flooded keys have a state", len(states.byID), keys)
 	}

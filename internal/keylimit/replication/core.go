@@ -66,31 +66,23 @@ type Waiter struct {
 }
 
 // Core is the protocol state machine of one node. It combines the node's roles: owner, requester,
-// commander, replicator, proposer and voter.
+// commander, replicator, proposer and voter. Its own methods decide requests and run the timers. Those of the
+// embedded parts save and restore counts, read monthly usage, and order the calls that wait.
 type Core struct {
+	*storage
+	*archive
+	*voter
+	*waitlists
+
+	dispatcher *dispatcher
 	cluster    *cluster
 	counts     *count.Counts
 	replicator *replicator
-	archive    *archive
-	voter      *voter
 	proposer   *proposer
 	owner      *owner
 	requester  *requester
 	commander  *commander
-	waitlists  *waitlists
 
-	// Buffers for the item that is being decoded. As local variables, they would be heap-allocated
-	// or too large for the stack.
-	request     wire.TokenRequest
-	tokenReturn wire.TokenReturn
-	command     *wire.Command // nil after a role has kept it
-	result      wire.Result
-	vote        wire.Vote
-	support     wire.Support
-	reliability wire.Reliability // zero, unless a hello follows in the packet
-
-	reader   *wire.Coder
-	deferred []deferredRequest
 	leaving  bool
 	tickedAt int64
 	// stateAdvanced tells Receive that a hello had news.
@@ -99,7 +91,7 @@ type Core struct {
 
 // New returns a Core without counts, with the given membership roster.
 func New(cfg Config, now int64, members []string) *Core {
-	c := &Core{cluster: newCluster(cfg, now), reader: wire.NewReader(), tickedAt: now}
+	c := &Core{cluster: newCluster(cfg, now), tickedAt: now}
 	c.counts = count.New(cfg.MaxShards, true, cfg.Random)
 	strict := count.New(cfg.MaxShards, false, cfg.Random)
 	c.replicator = &replicator{cluster: c.cluster, counts: c.counts, rights: rights{cluster: c.cluster, counts: c.counts}}
@@ -112,6 +104,8 @@ func New(cfg Config, now int64, members []string) *Core {
 	c.owner.archive = c.archive
 	c.commander = &commander{cluster: c.cluster, requester: c.requester, owner: c.owner, attempts: map[uint64]*attempt{}, tickedAt: now, stalledAt: now - maxWait, cutOffAt: now - maxWait}
 	c.waitlists = &waitlists{cluster: c.cluster, byID: map[uint64]*waitlist{}, lanes: map[uint64]*lane{}}
+	c.storage = &storage{cluster: c.cluster, counts: c.counts, archive: c.archive, replicator: c.replicator, proposer: c.proposer}
+	c.dispatcher = &dispatcher{core: c, reader: wire.NewReader()}
 	c.proposer.missedWithin = c.commander.missedWithin
 	c.owner.outdated = c.commander.outdated
 	//mutant:copy-holds drop

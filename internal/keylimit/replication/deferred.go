@@ -16,29 +16,29 @@ type deferredRequest struct {
 }
 
 // deferRequest stores a request if its sender is not live, and reports whether it did.
-func (c *Core) deferRequest(request pendingRequest) bool {
+func (d *dispatcher) deferRequest(request pendingRequest) bool {
 	from := request.from
-	if from.live || len(c.deferred) >= maxDeferred {
+	if from.live || len(d.deferred) >= maxDeferred {
 		return false
 	}
-	c.deferred = append(c.deferred, deferredRequest{request, from.restarts})
+	d.deferred = append(d.deferred, deferredRequest{request, from.restarts})
 	return true
 }
 
 // processDeferred processes the deferred requests whose senders have become live, or that have
 // waited long enough.
-func (c *Core) processDeferred() {
-	cl := c.cluster
-	c.deferred = slices.DeleteFunc(c.deferred, func(e deferredRequest) bool {
+func (d *dispatcher) processDeferred() {
+	cl := d.core.cluster
+	d.deferred = slices.DeleteFunc(d.deferred, func(e deferredRequest) bool {
 		switch {
 		case e.restarts != e.from.restarts: // drop it: the restarted sender would mistake the response for one to its own request
 		case e.command != nil && e.from.live:
 			e.session = e.from.session
-			c.commander.handleCommand(e.pendingRequest)
+			d.core.commander.handleCommand(e.pendingRequest)
 		case e.command != nil:
 			return cl.now-e.arrived > maxWait
 		case e.from.live || cl.now-e.arrived > cl.heartbeat()*deadHeartbeats:
-			c.owner.handleRequest(e.from, &e.TokenRequest)
+			d.core.owner.handleRequest(e.from, &e.TokenRequest)
 		default:
 			return false
 		}

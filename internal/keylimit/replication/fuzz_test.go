@@ -49,8 +49,8 @@ func newPair() *pair {
 			for _, packet := range inbox[i] {
 				c.Receive(p.now, names[1-i], packet)
 				var h wire.Header
-				c.reader.Load(packet)
-				h.Code(c.reader)
+				c.dispatcher.reader.Load(packet)
+				h.Code(c.dispatcher.reader)
 				h.Code(c.cluster.head)
 				p.bodies = append(p.bodies, packet[len(c.cluster.head.Take()):])
 			}

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/subak-io/subak/internal/keylimit/count"
-	"github.com/subak-io/subak/internal/keylimit/table"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
@@ -41,8 +39,7 @@ type markerCheck struct {
 // counts at once. It returns false if this node may lack strict counts. After the call, the Core
 // must never send another packet, and the caller must save all counts from ExportStrict together
 // with the marker.
-func (c *Core) Marker(now int64) (Marker, bool) {
-	v := c.voter
+func (v *voter) Marker(now int64) (Marker, bool) {
 	v.now = now
 	//mutant:stop-marker/caught-up set false
 	if v.weight() != wire.CaughtUp && !v.marker.pending {
@@ -58,23 +55,9 @@ func (c *Core) Marker(now int64) (Marker, bool) {
 	return m, true
 }
 
-// ExportStrict appends all strict counts of one slot, including those of short periods.
-func (c *Core) ExportStrict(now int64, slot int, to []Saved) []Saved {
-	counts := c.voter.counts
-	for shards := counts.Next(slot, table.First(slot)); shards != nil; shards = counts.After(shards[0].ID) {
-		for i := range shards {
-			if l := &shards[i]; l.End() > now {
-				to = append(to, Saved{Copy: count.CopyOf(now, l), Strict: true})
-			}
-		}
-	}
-	return to
-}
-
 // UseMarker passes in the previous process's marker for verification. Call it after importing all
 // counts that were saved with the marker, and before the first Turn or Receive.
-func (c *Core) UseMarker(m Marker) {
-	v := c.voter
+func (v *voter) UseMarker(m Marker) {
 	for _, p := range v.peers {
 		//mutant:stop-marker/peers drop
 		p.markerIncarnation = m.Peers[p.name]

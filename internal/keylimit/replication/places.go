@@ -55,8 +55,7 @@ func (l *lane) waitsFor(now int64, id uint64) bool {
 }
 
 // Enqueue lists a call until Dequeue. refusedBy is as for Refused.
-func (c *Core) Enqueue(now int64, laneID uint64, wants []Want, refusedBy uint64) *Place {
-	ws := c.waitlists
+func (ws *waitlists) Enqueue(now int64, laneID uint64, wants []Want, refusedBy uint64) *Place {
 	l := ws.lanes[laneID]
 	if l == nil {
 		l = &lane{id: laneID, refusedBy: refusedBy, triedAt: now}
@@ -75,8 +74,7 @@ func (c *Core) Enqueue(now int64, laneID uint64, wants []Want, refusedBy uint64)
 }
 
 // Dequeue removes a call from the waitlists.
-func (c *Core) Dequeue(p *Place) {
-	ws := c.waitlists
+func (ws *waitlists) Dequeue(p *Place) {
 	for _, e := range p.entries {
 		e.in.own.Remove(e.element)
 	}
@@ -89,8 +87,8 @@ func (c *Core) Dequeue(p *Place) {
 
 // Refused records a queued call's refusal by the key with the given waitlist, or by another limit if
 // that is 0. Peers leave units only of that key, because the lane could not use those of the others.
-func (c *Core) Refused(now int64, p *Place, by uint64) {
-	ws, l := c.waitlists, p.lane
+func (ws *waitlists) Refused(now int64, p *Place, by uint64) {
+	l := p.lane
 	if !l.waitsFor(now, by) {
 		ws.markChanged(ws.byID[l.refusedBy])
 		ws.markChanged(ws.byID[by])
@@ -101,7 +99,7 @@ func (c *Core) Refused(now int64, p *Place, by uint64) {
 }
 
 // Admitted records the verdicts with which the keys have admitted a queued call. It keeps the slice.
-func (c *Core) Admitted(now int64, p *Place, verdicts []Verdict) {
+func (ws *waitlists) Admitted(now int64, p *Place, verdicts []Verdict) {
 	p.lane.admitted, p.lane.triedAt = verdicts, now
 	for _, e := range p.entries {
 		e.in.servedAt = now
@@ -110,7 +108,7 @@ func (c *Core) Admitted(now int64, p *Place, verdicts []Verdict) {
 
 // JustAdmitted returns the verdicts on the previous call of a lane, or nil unless that has just been
 // admitted. p may be nil.
-func (c *Core) JustAdmitted(now int64, p *Place) []Verdict {
+func (ws *waitlists) JustAdmitted(now int64, p *Place) []Verdict {
 	if p == nil || now-p.lane.triedAt > admissionValidity {
 		return nil
 	}

@@ -86,24 +86,6 @@ func (n *network) streamKey(p *peer, kind wire.Kind, shards []table.Shard, skip 
 	}
 }
 
-func (c *Core) readCopy(now int64, kind wire.Kind) {
-	var shard count.Copy
-	c.reader.Copy(&shard)
-	switch {
-	case !c.reader.OK():
-	case kind == wire.KindCopy:
-		c.owner.noteCopy(now, &shard)
-		c.counts.Merge(now, shard, false)
-	case kind == wire.KindRight:
-		c.owner.noteCopy(now, &shard)
-		c.replicator.rights.take(shard)
-	case kind == wire.KindSpentCopy:
-		c.replicator.takeSpent(shard)
-	case shard.TTL > 0 && !c.proposer.counts.Merge(now, shard, false):
-		c.voter.recordDroppedCopy(shard.TTL)
-	}
-}
-
 // newView restarts the handovers of counts after slots were reassigned. It marks each slot as
 // unsent for the peers that do not store it. Those peers receive no further changes, so they need
 // the entire slot if it is assigned to them later.

@@ -13,7 +13,7 @@ func TestTheDoubtfulUnitsOfManyProcessesAddUpInFewStrictShards(t *testing.T) {
 	rule.Strict = true
 	for range processes {
 		c.proposer.noteStrictDoubt(id, &rule, 3)
-		c.readOwnItems()
+		c.dispatcher.readOwnItems()
 		c.proposer.counts.Seal() // a new process has no right to the earlier shards
 	}
 	var units int64

@@ -22,7 +22,7 @@ const (
 // Receive processes a packet from the named node. Call Turn after one or several packets. If needsTurn
 // is false, the packet was a heartbeat that changed nothing, and the next regular Turn is early enough.
 func (c *Core) Receive(now int64, from string, packet []byte) (needsTurn bool) {
-	cl, in := c.cluster, c.reader
+	cl, in := c.cluster, c.dispatcher.reader
 	cl.now = now
 	var h wire.Header
 	in.Load(packet)
@@ -66,144 +66,11 @@ func (c *Core) Receive(now int64, from string, packet []byte) (needsTurn bool) {
 	}
 	c.stateAdvanced = false
 	if a.New {
-		c.read(p, h.Stamp)
+		c.dispatcher.read(p, h.Stamp)
 	}
 	c.requester.sendAfterRefunds()
 	isHeartbeat := wasAtRest && h.Seq == 0 && !a.Restarted
 	return !isHeartbeat || c.stateAdvanced || cl.pending
-}
-
-// read dispatches each item of the current packet to the role that handles it.
-func (c *Core) read(from *peer, sentAt int64) {
-	in, now := c.reader, c.cluster.now
-	for kind, ok := in.Next(); ok; kind, ok = in.Next() {
-		switch kind {
-		case wire.KindHello:
-			c.readHello(from, sentAt)
-		case wire.KindReliability:
-			c.reliability = wire.Reliability{}
-			c.reliability.Code(in)
-		case wire.KindSupport:
-			c.readSupport(from, sentAt)
-		case wire.KindTokenRequest, wire.KindClassRequest:
-			c.request.Expect(kind)
-			c.request.Code(in)
-			if in.OK() && (from.live || !c.deferRequest(pendingRequest{from: from, arrived: now, TokenRequest: c.request})) {
-				c.owner.handleRequest(from, &c.request)
-			}
-		case wire.KindAdjustment:
-			var a wire.Adjustment
-			a.Code(in)
-			if in.OK() {
-				c.owner.handleAdjustment(from, &a)
-			}
-		case wire.KindTokenResponse, wire.KindMonthlyResponse, wire.KindOverloadedResponse:
-			a := wire.TokenResponse{Monthly: kind == wire.KindMonthlyResponse}
-			a.Code(in)
-			if in.OK() && !c.owner.relay(&a) {
-				c.requester.handleResponse(from, &a)
-				c.commander.sendPostponed()
-			}
-		case wire.KindClassState:
-			var s wire.ClassState
-			s.Code(in)
-			if in.OK() {
-				c.requester.handleClassState(from, &s)
-			}
-		case wire.KindRefusals:
-			var r wire.Refusals
-			r.Code(in)
-			if in.OK() {
-				c.owner.handleRefusals(&r)
-			}
-		case wire.KindWaitlist:
-			var w wire.Waitlist
-			w.Code(in)
-			if in.OK() {
-				c.waitlists.handle(from, &w)
-			}
-		case wire.KindTokenReturn:
-			c.tokenReturn = wire.TokenReturn{}
-			c.tokenReturn.Code(in)
-			if in.OK() {
-				c.owner.handleReturn(from, &c.tokenReturn)
-			}
-		case wire.KindLeaseReport:
-			var h wire.LeaseReport
-			h.Code(in)
-			if in.OK() {
-				c.owner.handleLeaseReport(from, &h)
-			}
-		case wire.KindRecall:
-			var r wire.Recall
-			r.Code(in)
-			if in.OK() {
-				c.requester.handleRecall(from, r.ID)
-			}
-		case wire.KindCopy, wire.KindStrictCopy, wire.KindRight, wire.KindSpentCopy:
-			c.readCopy(now, kind)
-		case wire.KindCommand:
-			c.readCommand(from)
-		case wire.KindResult:
-			c.result.Code(in)
-			if in.OK() {
-				c.commander.handleResult(&c.result)
-			}
-		case wire.KindProposal:
-			var p wire.Proposal
-			p.Code(in)
-			if in.OK() {
-				c.voter.vote(from, &p, &c.vote)
-			}
-		case wire.KindVote:
-			c.vote.Code(in)
-			if in.OK() {
-				c.proposer.handleVote(from, &c.vote)
-			}
-		}
-	}
-	if !in.OK() {
-		c.cluster.stats.Dropped++
-		c.reliability = wire.Reliability{}
-	}
-}
-
-func (c *Core) readHello(from *peer, sentAt int64) {
-	var h wire.Hello
-	h.Code(c.reader)
-	reliability := c.reliability
-	c.reliability = wire.Reliability{}
-	// A hello is ignored only if a later hello has arrived. If any later packet had that effect, a busy node
-	// could miss a change of owners until the next heartbeat, and compete with the new owner.
-	if !c.reader.OK() || from.hasHello && sentAt < from.helloAt {
-		return
-	}
-	changed := c.cluster.handleHello(from, h, sentAt)
-	if c.cluster.handleReliability(from, &reliability) || changed {
-		c.advanceState()
-	}
-}
-
-func (c *Core) readSupport(from *peer, sentAt int64) {
-	c.support = wire.Support{}
-	c.support.Code(c.reader)
-	if c.reader.OK() && (!from.hasHello || sentAt >= from.helloAt) {
-		c.cluster.handleSupport(from, &c.support)
-	}
-}
-
-func (c *Core) readCommand(from *peer) {
-	if c.command == nil {
-		c.command = new(wire.Command)
-	}
-	c.command.Code(c.reader)
-	if !c.reader.OK() {
-		return
-	}
-	request := pendingRequest{from: from, session: from.session, arrived: c.cluster.now, command: c.command}
-	if kept := c.deferRequest(request) || c.commander.handleCommand(request); kept {
-		c.command = nil
-	}
 }
 
 // Turn runs the timers, and sends the queued items. It returns the deadline for the next call. Call
@@ -219,7 +86,7 @@ func (c *Core) Turn(now int64) (next int64) {
 		c.tick(gap)
 	}
 	c.owner.resumeCommands()
-	c.readOwnItems()
+	c.dispatcher.readOwnItems()
 	c.waitlists.sendChanged()
 	more := c.replicator.send() || len(c.owner.resumed) > 0
 	c.voter.sendTransfers(c.proposer.repeatsProposal)
@@ -245,21 +112,13 @@ func (c *Core) Turn(now int64) (next int64) {
 	return c.tickedAt + idleTick
 }
 
-func (c *Core) readOwnItems() {
-	self := c.cluster.self
-	for body := self.link.Pop(); body != nil; body = self.link.Pop() {
-		c.reader.Load(body)
-		c.read(self, c.cluster.now)
-	}
-}
-
 // Pending reports whether queued items are waiting for Turn to send them.
 func (c *Core) Pending() bool { return c.cluster.pending }
 
 func (c *Core) tick(gap int64) {
 	c.cluster.checkPeers()
 	c.advanceState()
-	c.processDeferred()
+	c.dispatcher.processDeferred()
 	c.cluster.redirectAdjustments()
 	c.requester.tick(gap)
 	c.commander.tick()
@@ -267,7 +126,7 @@ func (c *Core) tick(gap int64) {
 	c.waitlists.tick()
 	c.cluster.classStates.sweep(c.cluster.now)
 	c.proposer.tick()
-	c.storeTotalsIfDue()
+	c.archive.storeTotalsIfDue()
 	for range c.cluster.sweepsDue() {
 		slot := c.cluster.swept % table.Slots
 		c.cluster.swept++

@@ -72,14 +72,14 @@ func (p *peerWaitlist) valid(now int64) bool {
 }
 
 // PeersMayWait returns false only if Ahead would find no call for the key. It may be called concurrently.
-func (c *Core) PeersMayWait(id uint64) bool { return c.waitlists.filterOf(id).Load() > 0 }
+func (ws *waitlists) PeersMayWait(id uint64) bool { return ws.filterOf(id).Load() > 0 }
 
 func (ws *waitlists) filterOf(id uint64) *atomic.Int32 { return &ws.filter[mix(id)%maxWaitlists] }
 
 // Ahead returns the calls that other nodes have queued for a key before p, and their cost. p is nil for a
 // call that is not queued yet. The horizon is the time for which units can stay unused without a loss.
-func (c *Core) Ahead(now int64, id uint64, p *Place, horizon time.Duration) (calls, units int64) {
-	w, since := c.waitlists.byID[id], now
+func (ws *waitlists) Ahead(now int64, id uint64, p *Place, horizon time.Duration) (calls, units int64) {
+	w, since := ws.byID[id], now
 	if w == nil {
 		return 0, 0
 	}
