@@ -65,7 +65,7 @@ func (b *Biller) refusesLonger(bill *Bill, key *keyapi.Result) (longer bool) {
 func (m *Measurement) AttachKeys(keys *keycheck.Check) {
 	if m != nil && !keys.Empty() {
 		m.keys = keys
-		eachBudget(m.charges, func(i int) int64 { return m.tickets[i].Request.Cost }, keys.Estimate)
+		eachBudget(m.charges, func(i int) int64 { return m.tickets[i].Request.Cost }, keys.Meter().Estimate)
 	}
 }
 

@@ -338,7 +338,7 @@ func (m *Measurement) settleLocked(e cost.Ending) {
 		m.unbillFixed(now, m.tickets[:m.common])
 		m.unbillFixed(now, m.backendTickets)
 	}
-	eachBudget(m.charges, func(i int) int64 { return spent[i] }, m.keys.Settle)
+	eachBudget(m.charges, func(i int) int64 { return spent[i] }, m.keys.Meter().Settle)
 	if m.pricer != nil {
 		m.pricer.Settle(m.keys, m.tickets[0].Request.Name, used)
 	}

@@ -69,9 +69,9 @@ func (m *Measurement) payTurnsLocked() bool {
 	for _, one := range m.meters {
 		if used := one.call.Usage; used != m.turns && used != (llm.Usage{}) {
 			m.turns = used
-			eachBudget(m.charges, func(i int) int64 { return m.tickets[i].Request.Cost }, m.keys.Settle)
-			m.keys.Settle(policy.Priced, m.priceOf(used))
-			m.overdrawn = m.keys.Exhausted()
+			eachBudget(m.charges, func(i int) int64 { return m.tickets[i].Request.Cost }, m.keys.Meter().Settle)
+			m.keys.Meter().Settle(policy.Priced, m.priceOf(used))
+			m.overdrawn = m.keys.Meter().Exhausted()
 		}
 	}
 	return true
@@ -81,7 +81,7 @@ func (m *Measurement) payTurnsLocked() bool {
 // If this node crashes, they keep that cost and free the rest of the estimate. The timer is not among
 // m.timers, because it must outlast a failover.
 func (m *Measurement) startBookingLocked() {
-	if m.booking != nil || !m.keys.Reserves() {
+	if m.booking != nil || !m.keys.Meter().Reserves() {
 		return
 	}
 	m.bookBudgetsLocked() // the prompt's price was booked on admission
@@ -90,7 +90,7 @@ func (m *Measurement) startBookingLocked() {
 		defer m.mu.Unlock()
 		if !m.ended {
 			m.bookBudgetsLocked()
-			m.keys.Book(policy.Priced, m.priceOf(m.soFarLocked().Usage))
+			m.keys.Meter().Book(policy.Priced, m.priceOf(m.soFarLocked().Usage))
 			m.booking.Reset(keycheck.BookInterval)
 		}
 	})
@@ -109,7 +109,7 @@ func (m *Measurement) bookBudgetsLocked() {
 			return min(t.Output, paid)
 		}
 		return min(t.Input+t.Output, paid)
-	}, m.keys.Book)
+	}, m.keys.Meter().Book)
 }
 
 // soFarLocked returns the tokens that the response has shown, with the forecast of the prompt and of

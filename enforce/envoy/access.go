@@ -63,7 +63,7 @@ func (c *call) explain(e *accesslog.Entry) {
 			e.Cause = why
 		}
 	}
-	if c.keyCheck.Log(e) && e.Decision != accesslog.Refused {
+	if c.keyCheck.Outcome().Log(e) && e.Decision != accesslog.Refused {
 		e.Decision = accesslog.Refused
 		if c.decided { // the call passed, so the refusing key limit is in shadow mode
 			e.Decision = accesslog.Shadowed

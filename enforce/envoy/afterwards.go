@@ -51,7 +51,7 @@ func (s *Service) chargeReported(c *call) {
 		}
 	}
 	enforce.ChargeCompleted(c.now, c.reported, s.cfg.Shadow)
-	c.keyCheck.ChargeCompleted()
+	c.keyCheck.Meter().ChargeCompleted()
 }
 
 // domainShown is the maximum length of a domain name in a warning. The name is chosen by the

@@ -102,7 +102,7 @@ func (s *Service) evaluate(ctx context.Context, c *call) bool {
 	if c.decided {
 		c.keyCheck.Finish(ok)
 	} else if allowed && !s.cfg.Shadow {
-		key := c.keyCheck.Result()
+		key := c.keyCheck.Outcome().Result()
 		c.probeClasses(&key)
 	}
 	if afterwards && (allowed || s.cfg.Shadow) {

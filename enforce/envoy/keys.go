@@ -68,7 +68,7 @@ func (c *call) probeClasses(refusal *keyapi.Result) (longer bool) {
 // limit is more restrictive.
 func (c *call) applyKeyLimits(ok bool) {
 	for i := 0; !c.keyCheck.Empty() && i < len(c.results); i++ {
-		j, binding := &c.results[i], c.keyCheck.ResultFor(i)
+		j, binding := &c.results[i], c.keyCheck.Outcome().ResultFor(i)
 		if ok {
 			binding.Limit.Cause = cause.None // the call passes, so any refusal was overridden by shadow mode
 		}

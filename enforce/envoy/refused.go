@@ -42,7 +42,7 @@ func (s *Service) afterTreeRefusal(ctx context.Context, c *call) (waitsLonger bo
 		return false
 	}
 	longest := c.tree.longestRefusal()
-	if key := c.keyCheck.Result(); longest.OutlastedBy(&key.Limit) {
+	if key := c.keyCheck.Outcome().Result(); longest.OutlastedBy(&key.Limit) {
 		longest, waitsLonger = key, true
 	}
 	return c.probeClasses(&longest) || waitsLonger

@@ -98,7 +98,7 @@ func (c *call) explain(e *accesslog.Entry, problem *proxy.Problem) {
 			e.Cause = why.String()
 		}
 	}
-	c.keyCheck.Log(e)
+	c.keyCheck.Outcome().Log(e)
 	e.Decision, e.Detail = accesslog.Refused, c.Parsed.Problem
 	if problem != nil {
 		e.Detail = problem.Detail

@@ -107,7 +107,7 @@ func (a *admitter) decide(ctx context.Context, c *call, proxied *http.Request) (
 	// If other requests are already queued for the same limits, refuse this one provisionally so
 	// that it queues behind them. If the request has key limits, payKeys has already made that
 	// decision.
-	if c.keyCheck.Probed() || c.keyCheck == nil && a.yields(c) {
+	if c.keyCheck.Waiter().Probed() || c.keyCheck == nil && a.yields(c) {
 		a.biller.Check(&c.bill)
 		return http.StatusTooManyRequests
 	}
@@ -174,7 +174,7 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 		return http.StatusOK
 	}
 	c.keyRefused = true
-	binding := c.keyCheck.Result()
+	binding := c.keyCheck.Outcome().Result()
 	if binding.Limit.Cause == cause.BadKey {
 		a.counters.malformed.Add(1)
 		c.Parsed.Problem = binding.Problem

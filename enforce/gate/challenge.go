@@ -48,7 +48,7 @@ func (a *admitter) refuseOverloaded(c *call) (status int) {
 
 // keysChallenge reports whether key limits have refused the request, and a clearance would avoid them.
 func (c *call) keysChallenge() bool {
-	return c.visitor.mayChallenge && c.keyRefused && c.keyCheck.ClearanceHelps()
+	return c.visitor.mayChallenge && c.keyRefused && c.keyCheck.Outcome().ClearanceHelps()
 }
 
 // challenges reports whether a refused request gets the challenge.

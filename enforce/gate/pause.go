@@ -91,7 +91,7 @@ func (c *call) refusedBy(request *http.Request) (r httpserver.Refusal) {
 		r.Fill = slotFill
 	case c.verdict != http.StatusTooManyRequests:
 	case c.keyRefused:
-		r.Limit.Key, r.Fill, r.Retry = c.keyCheck.Refill(slotFill)
+		r.Limit.Key, r.Fill, r.Retry = c.keyCheck.Waiter().Refill(slotFill)
 	case !c.bill.Free():
 		charge, t := c.bill.Primary()
 		if t.Cause().Final() {

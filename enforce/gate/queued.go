@@ -70,7 +70,7 @@ func (q *queuedCall) Try(attempt keycheck.Attempt) waiting.Outcome {
 	}
 	a.proxy.Depart()
 	q.inFlight = false
-	if attempt.ForClass && q.keyCheck.ClassWait() <= time.Since(q.began) { // a flood has begun, or another limit refuses
+	if attempt.ForClass && q.keyCheck.Waiter().ClassWait() <= time.Since(q.began) { // a flood has begun, or another limit refuses
 		return waiting.Hopeless
 	}
 	return waiting.Refused

@@ -58,7 +58,7 @@ func (rs *responder) refusal(c *call) (*answer.Class, answer.Refusal) {
 // binding returns the most restrictive of the key limits and budgets that apply to a request that
 // has been admitted or refused.
 func (c *call) binding(now int64) keyapi.Result {
-	binding := c.keyCheck.Result()
+	binding := c.keyCheck.Outcome().Result()
 	if c.billHasOutcome() {
 		binding.Or(c.bill.BindingLimit(now))
 	}
@@ -97,7 +97,7 @@ func (rs *responder) explain(h http.Header, decided *call) {
 	switch bill := &decided.bill; {
 	case !rs.cfg.Debug:
 	case decided.keyRefused:
-		binding := decided.keyCheck.Result()
+		binding := decided.keyCheck.Outcome().Result()
 		h[decisionField] = []string{fmt.Sprintf("key_limit=%q, cost=%d, cause=%s", binding.Name, binding.Cost, binding.Limit.Cause)}
 	case bill.Free():
 		h[decisionField] = []string{"reason=unknown"}

@@ -210,7 +210,7 @@ func (c *call) onResponse(r *http.Request, x *proxy.Exchange, res *http.Response
 // settle makes the final charges of a forwarded request.
 func (g *Gate) settle(c *call, x *proxy.Exchange) {
 	c.measurement.End()
-	c.keyCheck.KeepEstimates() // an aborted response panics, and so never closes the check
+	c.keyCheck.Meter().KeepEstimates() // an aborted response panics, and so never closes the check
 	c.watch.End(c.measurement)
 	if c.model.On() {
 		c.model.End(x)

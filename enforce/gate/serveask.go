@@ -158,7 +158,7 @@ func (c *call) markFlood(h http.Header) {
 
 // refusalTTL returns how long the proxy may reuse this refusal for requests with the same keys.
 func (c *call) refusalTTL() time.Duration {
-	switch binding := c.keyCheck.Result(); {
+	switch binding := c.keyCheck.Outcome().Result(); {
 	case !c.mayKeep || !binding.Lasts || c.budgetWaitsLonger:
 	case binding.Limit.Cause == cause.Blocked:
 		return maxRefusalTTL

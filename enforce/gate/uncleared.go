@@ -13,7 +13,7 @@ import (
 // stands: the visitor is not challenged again, and a queued request tries both ways each time.
 func (a *admitter) payUncleared(ctx context.Context, c *call, proxied *http.Request) (paid bool) {
 	var second *keycheck.Check
-	if c.keyCheck.MayPayUncleared(&c.Parsed) && a.rules.ignoresClearance(c) {
+	if c.keyCheck.Outcome().MayPayUncleared(&c.Parsed) && a.rules.ignoresClearance(c) {
 		uncleared := *c
 		uncleared.Parsed.Clearance = 0
 		uncleared.visitor.paysUncleared = true
@@ -25,7 +25,7 @@ func (a *admitter) payUncleared(ctx context.Context, c *call, proxied *http.Requ
 		c.keyCheck = second
 		return true
 	}
-	c.keyCheck.KeepRefusal(second)
+	c.keyCheck.Waiter().KeepRefusal(second)
 	second.Close()
 	return false
 }

@@ -171,15 +171,15 @@ func (a *admitter) yields(c *call) bool {
 // refusedProvisionally reports whether a request's first attempt was refused without being counted.
 func (c *call) refusedProvisionally() bool {
 	refusedByLimits := c.verdict == http.StatusTooManyRequests && c.Problem == nil
-	return refusedByLimits && (c.wait.attempt.WillRetry() || c.keyCheck.WillWait())
+	return refusedByLimits && (c.wait.attempt.WillRetry() || c.keyCheck.Waiter().WillWait())
 }
 
 // waitAfterRefusal queues a request that was refused provisionally, or makes its final attempt if waiting cannot help.
 func (a *admitter) waitAfterRefusal(w http.ResponseWriter, r *http.Request, c *call) {
 	forClass := false
-	if c.wait.attempt.ForStatus && c.keyCheck.AwaitsStatus() {
+	if c.wait.attempt.ForStatus && c.keyCheck.Waiter().AwaitsStatus() {
 		c.wait.limit = keycheck.StatusWait
-	} else if limit := c.keyCheck.ClassWait(); limit > 0 {
+	} else if limit := c.keyCheck.Waiter().ClassWait(); limit > 0 {
 		c.wait.limit, forClass = limit, true
 	}
 	if a.refusal(c).Remaining(c.wait.limit, 0) <= 0 || c.keysChallenge() {

@@ -122,7 +122,7 @@ func (q *request) collectAnswers() {
 // keyAnswer returns the answer to one of the calls of the check.
 func (q *request) keyAnswer(number int) answer {
 	result, from := answer{amount: amount{limit: -1, remaining: -1}}, len(q.amounts)
-	q.check.EachFor(number, func(r keyapi.Result, c *keylimit.Charge) {
+	q.check.Outcome().EachFor(number, func(r keyapi.Result, c *keylimit.Charge) {
 		a := amountOf(&r)
 		if c != nil {
 			a.setCount(c)

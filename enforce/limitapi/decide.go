@@ -80,7 +80,7 @@ func (q *request) admit(ctx context.Context, attempt keycheck.Attempt) *problem 
 	q.outcome, q.keyRefused = refused, !q.check.Pay(ctx, attempt)
 	switch {
 	case q.keyRefused:
-		q.budgetsRefuseLonger = q.biller.RefusesLonger(&q.bill, nil, charging.Choice{}, new(q.check.Result()))
+		q.budgetsRefuseLonger = q.biller.RefusesLonger(&q.bill, nil, charging.Choice{}, new(q.check.Outcome().Result()))
 	case attempt.Kind == keycheck.Probe:
 		q.biller.Check(&q.bill)
 	default:

@@ -117,7 +117,7 @@ func (q *request) explain(e *accesslog.Entry) {
 	} else if c := &q.calls[0]; !q.list && (q.outcome != done || c.has(fieldCost)) {
 		e.Cost = c.cost
 	}
-	q.check.Log(e)
+	q.check.Outcome().Log(e)
 	if q.calls[0].CountsRefused {
 		e.KeyRemaining = max(0, q.answers[0].remaining)
 	}

@@ -5,16 +5,16 @@ type Attempt struct {
 	Kind AttemptKind
 	// Alone is set if no attempt has preceded a Final one.
 	Alone bool
-	// ForStatus is set if the request will wait after a refusal for which [Check.AwaitsStatus] is true, even if
+	// ForStatus is set if the request will wait after a refusal for which [Waiter.AwaitsStatus] is true, even if
 	// its Kind is Only.
 	ForStatus bool
-	// ForClass is the same for a refusal for which [Check.ClassWait] is positive.
+	// ForClass is the same for a refusal for which [Waiter.ClassWait] is positive.
 	ForClass bool
 	// Ordered is set if the request must not overtake those that wait for its keys at other nodes; see order.go.
 	Ordered bool
 	// Behind is the number of requests that are queued behind this one in its lane.
 	Behind int
-	// Place is from [Check.Enqueue], or nil if the request is not queued.
+	// Place is from [Waiter.Enqueue], or nil if the request is not queued.
 	Place *Place
 }
 
@@ -41,19 +41,3 @@ func (a Attempt) WillRetry() bool { return a.Kind != Only && a.Kind != Final }
 
 // IsRetry reports whether an earlier attempt may have been refused.
 func (a Attempt) IsRetry() bool { return a.Kind == Queued || a.Kind == Final }
-
-// Probed reports whether the latest Pay has only checked the keys.
-func (h *Check) Probed() bool { return h != nil && h.attempt.Kind == Probe }
-
-// WillWait reports whether the refusal by the latest Pay is provisional.
-func (h *Check) WillWait() bool {
-	switch {
-	case h == nil:
-		return false
-	case h.attempt.WillRetry():
-		return true
-	case h.attempt.ForStatus && h.AwaitsStatus(): // it waits for the status of its key's earlier requests
-		return true
-	}
-	return h.ClassWait() > 0
-}

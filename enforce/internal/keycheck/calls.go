@@ -36,6 +36,9 @@ type Call struct {
 // key has one part for each source in the limit's per, or one part if it has none. It is not a field
 // of Call, where it would escape to the heap together with the plan.
 func (h *Check) AddCall(c Call, key []string) error {
+	if h == nil {
+		return ErrUnknown
+	}
 	versions := h.versionsOf(&c)
 	if len(versions) == 0 {
 		return ErrUnknown
@@ -53,33 +56,30 @@ func (h *Check) AddCall(c Call, key []string) error {
 }
 
 // versionsOf returns a call's limit, followed by its old version while a change is pending.
-func (h *Check) versionsOf(c *Call) []limit {
-	if h == nil {
-		return nil
-	}
+func (ks *keySet) versionsOf(c *Call) []limit {
 	if c.Entry != nil {
-		l := h.stated
+		l := ks.stated
 		l.Entry = c.Entry
 		return []limit{l}
 	}
-	switch at := slices.IndexFunc(h.limits, func(l limit) bool { return l.Name == c.Limit }); {
+	switch at := slices.IndexFunc(ks.limits, func(l limit) bool { return l.Name == c.Limit }); {
 	case at < 0:
 		return nil
-	case h.limits[at].Outgoing != nil:
-		return h.limits[at : at+2]
+	case ks.limits[at].Outgoing != nil:
+		return ks.limits[at : at+2]
 	default:
-		return h.limits[at : at+1]
+		return ks.limits[at : at+1]
 	}
 }
 
-func (h *Check) addCall(l *limit, c *Call, key []string) (err error) {
+func (ks *keySet) addCall(l *limit, c *Call, key []string) (err error) {
 	if l.OnlyCallers() && len(key) > 1 {
 		return fmt.Errorf("%s has no per, so its key is a single string; join the %d parts", l.Name, len(key))
 	}
 	if len(key) != len(l.per) {
 		return fmt.Errorf("a key of %s is made of %s, but %d parts were given", l.Name, l.DescribeKey(), len(key))
 	}
-	it, from := item{limit: l, number: h.calls, plan: c.Plan, cost: Cost{Units: c.Cost, Varies: c.Estimate}}, len(h.text)
+	it, from := item{limit: l, number: ks.calls, plan: c.Plan, cost: Cost{Units: c.Cost, Varies: c.Estimate}}, len(ks.text)
 	if l.classes != nil { // a call has no request to match
 		it.class = l.classes.last
 	}
@@ -96,37 +96,37 @@ func (h *Check) addCall(l *limit, c *Call, key []string) (err error) {
 				return fmt.Errorf("part %d of a key of %s: %w", k+1, l.Name, err)
 			}
 		}
-		h.appendPart(&it, k, &f, part, unambiguous)
+		ks.appendPart(&it, k, &f, part, unambiguous)
 	}
-	h.identify(&it, from)
-	h.items = append(h.items, it)
+	ks.identify(&it, from)
+	ks.items = append(ks.items, it)
 	return nil
 }
 
-// EachFor is like [Check.Each] for one call. The charge is nil for a refusal that needed no count,
+// EachFor is like [Outcome.Each] for one call. The charge is nil for a refusal that needed no count,
 // such as that of a blocked key.
-func (h *Check) EachFor(call int, visit func(keyapi.Result, *keylimit.Charge)) {
-	for i := range h.items {
-		if it := &h.items[i]; !it.Shadow && it.number == call {
-			h.each(it, visit)
+func (o Outcome) EachFor(call int, visit func(keyapi.Result, *keylimit.Charge)) {
+	for i := range o.items {
+		if it := &o.items[i]; !it.Shadow && it.number == call {
+			o.each(it, visit)
 		}
 	}
 }
 
 // KeyOf returns the limit and the hashed key of a call.
-func (h *Check) KeyOf(call int) (*keylimit.Entry, keylimit.Key) {
-	it := h.firstItemOf(call)
+func (ks *keySet) KeyOf(call int) (*keylimit.Entry, keylimit.Key) {
+	it := ks.firstItemOf(call)
 	return it.Entry, it.key
 }
 
 // BlockLeft returns the time until the block of a call's key ends, or 0 if it has no end.
-func (h *Check) BlockLeft(call int) time.Duration {
-	it := h.firstItemOf(call)
+func (ks *keySet) BlockLeft(call int) time.Duration {
+	it := ks.firstItemOf(call)
 	return it.Entry.BlockLeft(it.key, it.plan)
 }
 
-func (h *Check) firstItemOf(call int) *item {
-	return &h.items[slices.IndexFunc(h.items, func(it item) bool { return it.number == call })]
+func (ks *keySet) firstItemOf(call int) *item {
+	return &ks.items[slices.IndexFunc(ks.items, func(it item) bool { return it.number == call })]
 }
 
 // ChargesOf returns the charges of a call. Call it after Pay or Charges.

@@ -38,7 +38,7 @@ func TestARequestIsAMatchInItsFirstAttemptAndARefusalInItsLast(t *testing.T) {
 		pay(t.Context(), checker, keycheck.Attempt{})
 		check, ok := pay(t.Context(), checker, attempt)
 		got := [2]int64{n.Limits().Entries[0].Recent.All.Recent(1) - 1, n.Count(keylimit.Refused)}
-		if ok || got != want || check.WillWait() != (want[1] == 0) || check.Probed() != (attempt.Kind == keycheck.Probe) {
+		if ok || got != want || check.Waiter().WillWait() != (want[1] == 0) || check.Waiter().Probed() != (attempt.Kind == keycheck.Probe) {
 			t.Errorf("%+v: got %t, and the matches and refusals %v, want %v", attempt, ok, got, want)
 		}
 	}
@@ -57,7 +57,7 @@ func TestARefusalForAMissingStatusIsProvisionalOnlyIfTheFrontendWaitsForThat(t *
 	checker, _ := checkerOf(t, func(l *policy.Limit) { l.Default, l.CountStatus = keylimittest.PerMinute(1), []int{401} })
 	pay(t.Context(), checker, keycheck.Attempt{})
 	for _, waits := range []bool{false, true} {
-		if check, ok := pay(t.Context(), checker, keycheck.Attempt{ForStatus: waits}); ok || check.WillWait() != waits {
+		if check, ok := pay(t.Context(), checker, keycheck.Attempt{ForStatus: waits}); ok || check.Waiter().WillWait() != waits {
 			t.Errorf("waits %t: got %t", waits, ok)
 		}
 	}
@@ -79,7 +79,7 @@ func TestARefusalIsBlamedOnTheClusterOnlyIfTheCallerHasWaitedForIt(t *testing.T)
 			check := keycheck.New(&members[0].Service, answer.Plain).Open()
 			check.AddRequest(requestOf("/|X-Api-Key: k"), keycheck.Tenant{})
 			if check.Pay(ctx, keycheck.Attempt{}) || members[0].Limits().Entries[0].Counts[want].Load() != 1 {
-				t.Errorf("hangs up %t: got %+v", hangsUp, check.Result())
+				t.Errorf("hangs up %t: got %+v", hangsUp, check.Outcome().Result())
 			}
 		})
 	}
@@ -196,7 +196,7 @@ func TestALimitOfAnotherProgramAppliesOnlyToCallsThatNameIt(t *testing.T) {
 	n.Set(keylimit.NewLimits([]policy.Limit{keylimittest.Limit(5)}, keylimit.Environment{Counter: n.Limits().Counter, Foreign: []string{"per-key"}}))
 	check, _ := pay(t.Context(), checker, keycheck.Attempt{})
 	if !check.Empty() || check.AddCall(keycheck.Call{Limit: "per-key"}, []string{"k"}) != nil {
-		t.Errorf("got %+v", check.Result())
+		t.Errorf("got %+v", check.Outcome().Result())
 	}
 }
 

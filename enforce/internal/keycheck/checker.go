@@ -7,9 +7,10 @@
 // does the counting.
 //
 // Keys are read in http.go, envoy.go and calls.go, and value.go rejects ambiguous values;
-// docs/reference/keys.md explains the rules. check.go pays and refunds, result.go
-// selects the limit to report to the client, and holds.go renews and settles what a request holds
-// while it runs. attempt.go, order.go and supply.go serve the requests that wait (package waiting).
+// docs/reference/keys.md explains the rules. check.go pays and refunds, and holds.go renews and settles
+// what a request holds while it runs. Three other types work on a check's charges: [Outcome] selects the
+// limit to report to the client, [Waiter] serves the requests that wait (package waiting), and [Meter]
+// corrects estimated costs.
 //
 // A Checker is safe for concurrent use, and a Check belongs to one request. While the node has
 // tokens for the key, nothing here allocates for a request whose key needs no decoding.
@@ -56,7 +57,7 @@ func (ck *Checker) OpenOn(limits *keylimit.Limits) *Check {
 		ck.last.Store(c)
 	}
 	t := checkPool.Get().(*Check)
-	t.compiled = c
+	t.compiled, t.waiter.ledger = c, &t.ledger
 	return t
 }
 
@@ -87,7 +88,7 @@ type limit struct {
 	readsClient    bool // the key includes the client's address
 	readsClearance bool // the key includes the identity of a clearance
 	definesLines   bool // see Checker.LineOf
-	sharesSite     bool // see Check.siteOf
+	sharesSite     bool // see keySet.siteOf
 	outgoing       bool // this is the old version of the preceding limit, enforced while a configuration change is pending
 }
 

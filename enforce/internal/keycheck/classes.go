@@ -70,12 +70,12 @@ func (c *classifier) ofDescriptor(d *Descriptor, all []Descriptor) int {
 }
 
 // classify sets the class of an HTTP request's key, and whether a clearance would help it.
-func (h *Check) classify(it *item, f *match.Request) {
+func (ks *keySet) classify(it *item, f *match.Request) {
 	if it.classes != nil {
 		it.class = it.classes.ofRequest(f)
-		h.cleared = f.Clearance != 0
+		ks.cleared = f.Clearance != 0
 	}
-	if h.MayChallenge && f.Clearance == 0 {
+	if ks.MayChallenge && f.Clearance == 0 {
 		f.Clearance = 1
 		it.avoidable = !it.matchesRequest(f)
 		it.clearable = it.avoidable || it.classes != nil && it.classes.ofRequest(f) < it.class
@@ -83,8 +83,8 @@ func (h *Check) classify(it *item, f *match.Request) {
 	}
 }
 
-func (h *Check) intentOf(it *item) replication.Intent {
-	a := &h.attempt
+func (w *Waiter) intentOf(it *item) replication.Intent {
+	a := &w.attempt
 	return replication.Intent{
 		Yields: it.clearable, MayQueue: a.ForClass, Queued: a.ForClass && a.Kind == Queued, Behind: uint16(min(a.Behind, math.MaxUint16)),
 	}
@@ -92,21 +92,21 @@ func (h *Check) intentOf(it *item) replication.Intent {
 
 // ClassWait returns how long a request may wait in all, if Pay has refused it only because its class
 // has no token. Otherwise it returns 0. It requires [Attempt].ForClass.
-func (h *Check) ClassWait() (wait time.Duration) {
-	if h == nil || !h.attempt.ForClass || !h.inClass {
+func (w *Waiter) ClassWait() (wait time.Duration) {
+	if w == nil || !w.attempt.ForClass || !w.inClass {
 		return 0
 	}
-	if h.unclearedWait > 0 {
-		return h.unclearedWait
+	if w.unclearedWait > 0 {
+		return w.unclearedWait
 	}
-	for i := range h.charges {
-		switch c := &h.charges[i]; {
+	for i := range w.charges {
+		switch c := &w.charges[i]; {
 		case !c.Refuses():
 		case !c.InClass() || causeOf(c) != cause.KeyLimit:
 			return 0
 		case c.Queues:
 			wait = cmp.Or(wait, pageWait)
-		case h.cleared:
+		case w.cleared:
 			wait = clearedWait
 		default:
 			return 0
@@ -116,25 +116,25 @@ func (h *Check) ClassWait() (wait time.Duration) {
 }
 
 // queuesFor returns the IDs of the classes that have refused the request, and let it queue.
-func (h *Check) queuesFor() []uint64 {
-	ids := slices.Clone(h.unclearedQueues)
-	for i := range h.charges {
-		if c := &h.charges[i]; c.Refuses() && c.Queues {
+func (w *Waiter) queuesFor() []uint64 {
+	ids := slices.Clone(w.unclearedQueues)
+	for i := range w.charges {
+		if c := &w.charges[i]; c.Refuses() && c.Queues {
 			ids = append(ids, c.ClassID())
 		}
 	}
 	return ids
 }
 
-// JoinClassQueues counts a request with a positive [Check.ClassWait] as waiting for its classes until leave is
+// JoinClassQueues counts a request with a positive [Waiter.ClassWait] as waiting for its classes until leave is
 // called. joined is false if those are flooded.
-func (h *Check) JoinClassQueues() (leave func(), joined bool) {
-	ids := h.queuesFor()
+func (w *Waiter) JoinClassQueues() (leave func(), joined bool) {
+	ids := w.queuesFor()
 	if len(ids) == 0 {
 		return func() {}, false
 	}
 	var leaves []func()
-	counter := h.Counter // h is closed before leave is called
+	counter := w.Counter // w is closed before leave is called
 	counter.With(func(core *replication.Core, now int64) {
 		for _, id := range ids {
 			leaves = append(leaves, core.JoinQueue(now, id))
@@ -150,20 +150,20 @@ func (h *Check) JoinClassQueues() (leave func(), joined bool) {
 }
 
 // Clearable reports whether some limit treats a cleared request better. It requires MayChallenge.
-func (h *Check) Clearable() bool {
-	return slices.ContainsFunc(h.items, func(it item) bool { return it.clearable && !it.Shadow })
+func (ks *keySet) Clearable() bool {
+	return slices.ContainsFunc(ks.items, func(it item) bool { return it.clearable && !it.Shadow })
 }
 
 // ClearanceHelps reports whether Pay has refused the request only because of limits that treat a
 // cleared request better. It requires MayChallenge.
-func (h *Check) ClearanceHelps() (helps bool) {
-	for i := 0; h != nil && i < len(h.items); i++ {
-		it := &h.items[i]
-		if why := h.refusalOf(it); why != cause.None && !it.Shadow {
+func (o Outcome) ClearanceHelps() (helps bool) {
+	for i := 0; o.ledger != nil && i < len(o.items); i++ {
+		it := &o.items[i]
+		if why := o.refusalOf(it); why != cause.None && !it.Shadow {
 			if !it.clearable || why != cause.KeyLimit {
 				return false
 			}
-			if !it.avoidable && h.refusedOutsideClass(it) { // a clearance would only raise the class, and all classes share this amount
+			if !it.avoidable && o.refusedOutsideClass(it) { // a clearance would only raise the class, and all classes share this amount
 				return false
 			}
 			helps = true
@@ -173,6 +173,6 @@ func (h *Check) ClearanceHelps() (helps bool) {
 }
 
 // refusedOutsideClass reports whether an amount that all classes share, such as a month's, has refused.
-func (h *Check) refusedOutsideClass(it *item) bool {
-	return slices.ContainsFunc(h.charges[it.chargeSpan.from:it.chargeSpan.to], func(c keylimit.Charge) bool { return !c.OK && !c.InClass() })
+func (o Outcome) refusedOutsideClass(it *item) bool {
+	return slices.ContainsFunc(o.charges[it.chargeSpan.from:it.chargeSpan.to], func(c keylimit.Charge) bool { return !c.OK && !c.InClass() })
 }

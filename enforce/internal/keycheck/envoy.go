@@ -27,7 +27,7 @@ type Descriptor struct {
 // AddDescriptors adds the keys of an Envoy request. For each limit, every matching descriptor that
 // has all parts of the key contributes one key. If no descriptor has all parts, the matching
 // descriptor with the most parts is used, and the missing parts are empty.
-func (h *Check) AddDescriptors(all []Descriptor) {
+func (ks *keySet) AddDescriptors(all []Descriptor) {
 	for i := range all {
 		d := &all[i]
 		d.request.Describe(d.first("method"), d.first("path"), d.host(), d.first("remote_address"))
@@ -37,8 +37,8 @@ func (h *Check) AddDescriptors(all []Descriptor) {
 			}
 		}
 	}
-	for i := h.nextLimit(0, all); i < len(h.limits); i = h.nextLimit(i+1, all) {
-		l := &h.limits[i]
+	for i := ks.nextLimit(0, all); i < len(ks.limits); i = ks.nextLimit(i+1, all) {
+		l := &ks.limits[i]
 		var best *Descriptor
 		maxParts := -1
 		for k := range all {
@@ -48,26 +48,26 @@ func (h *Check) AddDescriptors(all []Descriptor) {
 			}
 			n := d.parts(l)
 			if n == len(l.per) {
-				h.addDescriptor(l, d, all)
+				ks.addDescriptor(l, d, all)
 			}
 			if n > maxParts {
 				best, maxParts = d, n
 			}
 		}
 		if best != nil && maxParts < len(l.per) {
-			h.addDescriptor(l, best, all)
+			ks.addDescriptor(l, best, all)
 		}
 	}
 	for i := range all {
 		if d := &all[i]; d.request.Client.IsValid() {
-			h.watchForwarding(forwarding.Envoy, &d.request, d.first("x-forwarded-for"))
+			ks.watchForwarding(forwarding.Envoy, &d.request, d.first("x-forwarded-for"))
 			break
 		}
 	}
 }
 
-func (h *Check) addDescriptor(l *limit, d *Descriptor, all []Descriptor) {
-	it, from := h.itemOf(l, d.Hits), len(h.text)
+func (ks *keySet) addDescriptor(l *limit, d *Descriptor, all []Descriptor) {
+	it, from := ks.itemOf(l, d.Hits), len(ks.text)
 	if l.CostOf == "" {
 		it.cost.Done = d.Done
 	}
@@ -77,7 +77,7 @@ func (h *Check) addDescriptor(l *limit, d *Descriptor, all []Descriptor) {
 	}
 	for k := range l.per {
 		v := d.read(&l.per[k])
-		h.appendPart(&it, k, &d.request, v.text, v.ambiguity)
+		ks.appendPart(&it, k, &d.request, v.text, v.ambiguity)
 	}
 	if len(l.Plans) > 0 {
 		v := d.read(&l.planBy)
@@ -86,7 +86,7 @@ func (h *Check) addDescriptor(l *limit, d *Descriptor, all []Descriptor) {
 	if l.classes != nil {
 		it.class = l.classes.ofDescriptor(d, all)
 	}
-	h.add(it, from)
+	ks.add(it, from)
 }
 
 // first returns the value of an entry that describes the request, with or without HTTP/2's colon.

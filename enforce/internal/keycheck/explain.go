@@ -25,7 +25,7 @@ func (h *Check) Explain(f *match.Request) (all []dryrun.KeyLimit, refusal keyapi
 		}
 		all = append(all, h.explainItem(&h.items[at], f))
 	}
-	return all, h.Result()
+	return all, h.Outcome().Result()
 }
 
 func (l *limit) explainSkipped(f *match.Request) dryrun.KeyLimit {

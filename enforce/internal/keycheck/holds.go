@@ -6,7 +6,6 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/internal/keylimit"
-	"github.com/subak-io/subak/internal/queue"
 )
 
 // RenewedTTL is the HoldFor of a frontend that calls [Check.Start].
@@ -20,19 +19,6 @@ const StatusWait = 5 * time.Second
 func (h *Check) CountsStatus() bool {
 	return h != nil && slices.ContainsFunc(h.items, func(it item) bool { return len(it.CountStatus) > 0 && !it.Shadow })
 }
-
-// AwaitsStatus reports whether Pay refused the request only because earlier requests of its key have
-// no status yet.
-func (h *Check) AwaitsStatus() bool {
-	return h != nil && slices.ContainsFunc(h.charges, func(c keylimit.Charge) bool { return c.Refuses() }) &&
-		!slices.ContainsFunc(h.charges, func(c keylimit.Charge) bool { return c.Refuses() && !c.AwaitsStatus() })
-}
-
-// StatusQueue returns the queue for the requests that wait for a status at a frontend without one.
-func (h *Check) StatusQueue() *queue.Queue { return &h.statusQueue }
-
-// GiveUp counts a provisional refusal, in place of a final attempt.
-func (h *Check) GiveUp() { h.report(false) }
 
 // lastsUntilSettled reports whether a charge is a hold at a frontend that sees the response.
 func lastsUntilSettled(c *keylimit.Charge) bool { return c.IsSlot() || len(c.Entry.CountStatus) > 0 }

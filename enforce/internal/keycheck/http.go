@@ -19,37 +19,37 @@ type Tenant struct {
 
 // AddRequest adds the keys of an HTTP request. The request must be well formed (f.Problem is
 // empty).
-func (h *Check) AddRequest(f *match.Request, tenant Tenant) {
-	h.noPreflight = f.Method != http.MethodOptions
-	for i := range h.byHost.Find(f.Hostname).All {
-		l := &h.limits[i]
+func (ks *keySet) AddRequest(f *match.Request, tenant Tenant) {
+	ks.noPreflight = f.Method != http.MethodOptions
+	for i := range ks.byHost.Find(f.Hostname).All {
+		l := &ks.limits[i]
 		if !l.matchesRequest(f) {
 			continue
 		}
-		it, from := h.itemOf(l, 1), len(h.text)
+		it, from := ks.itemOf(l, 1), len(ks.text)
 		it.team = f.Team != "" && tenant == Tenant{Name: f.Team} && len(l.per) == 1 && l.per[0].From == policy.Tenant
 		for k := range l.per {
 			part, ambiguity := l.per[k].ofRequest(f, tenant)
 			if l.sharesSite && l.per[k].From == policy.Host {
-				part = h.siteOf(f)
+				part = ks.siteOf(f)
 			}
-			h.appendPart(&it, k, f, part, ambiguity)
+			ks.appendPart(&it, k, f, part, ambiguity)
 		}
 		if len(l.Plans) > 0 && f.Vouched() {
 			plan, ambiguity := l.planBy.ofRequest(f, tenant)
 			it.setPlan(plan, ambiguity)
 		}
-		if l.classes != nil || h.MayChallenge {
-			h.classify(&it, f)
+		if l.classes != nil || ks.MayChallenge {
+			ks.classify(&it, f)
 		}
-		h.add(it, from)
+		ks.add(it, from)
 	}
 }
 
 // ReadsPath reports whether the keys, plans or classes of a request for this host can depend on its path.
-func (h *Check) ReadsPath(host string) bool {
-	for i := range h.byHost.Find(host).All {
-		l := &h.limits[i]
+func (ks *keySet) ReadsPath(host string) bool {
+	for i := range ks.byHost.Find(host).All {
+		l := &ks.limits[i]
 		for k := range l.conditions {
 			if c := &l.conditions[k]; c.rule.MayMatchHost(host) && (c.readsPath(host) || l.countsByPath(host)) {
 				return true
@@ -70,19 +70,19 @@ func (l *limit) countsByPath(host string) bool {
 }
 
 // appendPart normalizes the k-th part of a key, and appends it to the check's text.
-func (h *Check) appendPart(it *item, k int, f *match.Request, part string, ambiguity ambiguity) {
+func (ks *keySet) appendPart(it *item, k int, f *match.Request, part string, ambiguity ambiguity) {
 	s := &it.per[k]
 	it.recordAmbiguity(s, ambiguity)
 	if s.From == policy.Client {
-		h.text = it.AppendClient(h.text, f.Client)
+		ks.text = it.AppendClient(ks.text, f.Client)
 	} else if s.From == policy.Clearance && f.Clearance != 0 {
-		h.text = strconv.AppendUint(h.text, f.Clearance, 16)
+		ks.text = strconv.AppendUint(ks.text, f.Clearance, 16)
 	}
 	part = s.Normalize(part)
 	if k < len(it.per)-1 {
-		h.text = policy.AppendPart(h.text, part)
+		ks.text = policy.AppendPart(ks.text, part)
 	} else {
-		h.text = append(h.text, part...)
+		ks.text = append(ks.text, part...)
 	}
 }
 

@@ -11,10 +11,10 @@ import (
 
 // Each calls visit with the result for every amount, such as 10/s, of every key of the request.
 // Call it after Pay. Limits in shadow mode are skipped.
-func (h *Check) Each(visit func(keyapi.Result)) {
-	for i := 0; h != nil && i < len(h.items); i++ {
-		if it := &h.items[i]; !it.Shadow {
-			h.each(it, func(result keyapi.Result, _ *keylimit.Charge) { visit(result) })
+func (o Outcome) Each(visit func(keyapi.Result)) {
+	for i := 0; o.ledger != nil && i < len(o.items); i++ {
+		if it := &o.items[i]; !it.Shadow {
+			o.each(it, func(result keyapi.Result, _ *keylimit.Charge) { visit(result) })
 		}
 	}
 }
@@ -37,7 +37,7 @@ func (h *Check) Inspect(ctx context.Context, tenant string, visit func(keyapi.Re
 	if len(h.charges) > 0 && !h.Counter.Inspect(ctx, h.charges) {
 		return false
 	}
-	h.Each(func(result keyapi.Result) {
+	h.Outcome().Each(func(result keyapi.Result) {
 		if result.Limit.Cause == cause.KeyLimit { // the limit is exhausted, but no request was refused
 			result.Limit.Cause = cause.None
 		}

@@ -28,5 +28,5 @@ func (h *Check) PayFor(ctx context.Context, r keyapi.Request, attempt Attempt) (
 		h.HoldFor = RenewedTTL
 	}
 	ok = h.Pay(ctx, attempt)
-	return h.Result(), ok
+	return h.Outcome().Result(), ok
 }

@@ -21,14 +21,14 @@ func (ck *Checker) LineOf(host string) string {
 }
 
 // lineOf uses the free capacity of h.text.
-func (h *Check) lineOf(host string) (line string) {
-	for i := range h.byHost.Find(host).All {
-		l := &h.limits[i]
+func (ks *keySet) lineOf(host string) (line string) {
+	for i := range ks.byHost.Find(host).All {
+		l := &ks.limits[i]
 		if !l.definesLines {
 			continue
 		}
-		h.text = slices.Grow(h.text, len(host))
-		switch _, name, listed := l.Resolve(append(h.text[len(h.text):], host...)); {
+		ks.text = slices.Grow(ks.text, len(host))
+		switch _, name, listed := l.Resolve(append(ks.text[len(ks.text):], host...)); {
 		case !listed, string(name) == policy.Unlisted, string(name) == line:
 		case line != "":
 			return ""
@@ -43,8 +43,8 @@ func (h *Check) lineOf(host string) (line string) {
 
 // siteOf returns the host part of a key in a limit with sharesSite. A clearance is valid for all hosts of
 // a line, and a client must not get another count with each of them.
-func (h *Check) siteOf(f *match.Request) string {
-	if line := h.lineOf(f.Hostname); line != "" {
+func (ks *keySet) siteOf(f *match.Request) string {
+	if line := ks.lineOf(f.Hostname); line != "" {
 		return strings.TrimPrefix(line, "*.")
 	}
 	return f.Hostname

@@ -11,9 +11,9 @@ import (
 // logAmount adds to an access log entry the amount that was reported to the client, such as
 // 100/min, and the setting that it came from. It logs the request's plan only if that is a
 // configured plan that supplied the amount, so the entry contains no client-controlled text.
-func (h *Check) logAmount(e *accesslog.Entry, result *keyapi.Result) {
-	for i := range h.items {
-		it := &h.items[i]
+func (o Outcome) logAmount(e *accesslog.Entry, result *keyapi.Result) {
+	for i := range o.items {
+		it := &o.items[i]
 		if it.Name != result.Name || it.key.ID != result.Key || it.refusal == cause.BadKey {
 			continue
 		}
@@ -29,7 +29,7 @@ func (h *Check) logAmount(e *accesslog.Entry, result *keyapi.Result) {
 			e.KeyPlan = it.PlanNamed(it.plan)
 		}
 		for k := it.chargeSpan.from; k < it.chargeSpan.to; k++ {
-			if a := h.charges[k].Amount; a.Units == result.Limit.Quota && it.Length(a) == result.Limit.Window {
+			if a := o.charges[k].Amount; a.Units == result.Limit.Quota && it.Length(a) == result.Limit.Window {
 				e.KeyAmount = a
 			}
 		}
@@ -39,9 +39,9 @@ func (h *Check) logAmount(e *accesslog.Entry, result *keyapi.Result) {
 
 // className returns the request's class in the named limit or, if that has no classes, in the first
 // limit that has some. The limit with the least remaining is often one per visitor.
-func (h *Check) className(limit string) (name string) {
-	for i := 0; h.inClass && i < len(h.items); i++ {
-		it := &h.items[i]
+func (o Outcome) className(limit string) (name string) {
+	for i := 0; o.inClass && i < len(o.items); i++ {
+		it := &o.items[i]
 		if it.classes == nil || it.outgoing {
 			continue
 		}

@@ -31,20 +31,20 @@ var laneSeed = maphash.MakeSeed() //nolint:gochecknoglobals // never changes
 
 // Enqueue makes a refused request known to the other nodes until dequeue is called. Set the result as
 // the Place of each further attempt.
-func (h *Check) Enqueue(lane queue.LaneKey) (place *Place, dequeue func()) {
+func (w *Waiter) Enqueue(lane queue.LaneKey) (place *Place, dequeue func()) {
 	var wants []replication.Want
-	for i := 0; h != nil && i < len(h.items); i++ {
-		it := &h.items[i]
-		if id := h.waitlistOf(it); id != 0 {
+	for i := 0; w != nil && i < len(w.items); i++ {
+		it := &w.items[i]
+		if id := w.waitlistOf(it); id != 0 {
 			wants = append(wants, replication.Want{ID: id, Cost: it.cost.Units, Strict: it.Strict})
 		}
 	}
 	if len(wants) == 0 {
 		return nil, func() {}
 	}
-	counter := h.Counter // h is closed before dequeue is called
+	counter := w.Counter // w is closed before dequeue is called
 	counter.With(func(core *replication.Core, now int64) {
-		place = core.Enqueue(now, maphash.Comparable(laneSeed, lane), wants, h.refusedBy())
+		place = core.Enqueue(now, maphash.Comparable(laneSeed, lane), wants, w.refusedBy())
 	})
 	return place, func() {
 		counter.With(func(core *replication.Core, _ int64) { core.Dequeue(place) })
@@ -52,18 +52,18 @@ func (h *Check) Enqueue(lane queue.LaneKey) (place *Place, dequeue func()) {
 }
 
 // waitlistOf returns the ID of the waitlist for an item's key and class, or 0 if it needs none.
-func (h *Check) waitlistOf(it *item) uint64 {
+func (w *Waiter) waitlistOf(it *item) uint64 {
 	if it.Shadow || it.chargeSpan.from == it.chargeSpan.to {
 		return 0
 	}
-	return h.charges[it.chargeSpan.from].ID ^ uint64(it.class)<<1
+	return w.charges[it.chargeSpan.from].ID ^ uint64(it.class)<<1
 }
 
 // listedCharges visits the index of each charge that has a waitlist, and that waitlist's ID.
-func (h *Check) listedCharges(visit func(int, uint64) bool) {
-	for i := range h.items {
-		it := &h.items[i]
-		id := h.waitlistOf(it)
+func (w *Waiter) listedCharges(visit func(int, uint64) bool) {
+	for i := range w.items {
+		it := &w.items[i]
+		id := w.waitlistOf(it)
 		for k := it.chargeSpan.from; id != 0 && k < it.chargeSpan.to; k++ {
 			if !visit(k, id) {
 				return
@@ -74,10 +74,10 @@ func (h *Check) listedCharges(visit func(int, uint64) bool) {
 
 // refusedBy returns the waitlist of the key that has refused the request for longest, or 0. A key whose
 // count is unreachable gives 0 too, since this node could not use what others leave.
-func (h *Check) refusedBy() (waitlist uint64) {
+func (w *Waiter) refusedBy() (waitlist uint64) {
 	var longest time.Duration
-	for k, id := range h.listedCharges {
-		switch c := &h.charges[k]; {
+	for k, id := range w.listedCharges {
+		switch c := &w.charges[k]; {
 		case c.OK:
 		case c.Cause != wire.Spent && c.Cause != wire.Held:
 			return 0
@@ -89,18 +89,18 @@ func (h *Check) refusedBy() (waitlist uint64) {
 }
 
 // recordAttempt reports the outcome of a queued request's attempt.
-func (h *Check) recordAttempt(admitted bool) {
-	if h.attempt.Place == nil {
+func (w *Waiter) recordAttempt(admitted bool) {
+	if w.attempt.Place == nil {
 		return
 	}
-	h.Counter.With(func(core *replication.Core, now int64) {
-		for i := range h.charges {
-			core.KeepLeasing(now, h.charges[i].ID)
+	w.Counter.With(func(core *replication.Core, now int64) {
+		for i := range w.charges {
+			core.KeepLeasing(now, w.charges[i].ID)
 		}
 		if admitted {
-			core.Admitted(now, h.attempt.Place, verdictsOf(h.charges))
+			core.Admitted(now, w.attempt.Place, verdictsOf(w.charges))
 		} else {
-			core.Refused(now, h.attempt.Place, h.refusedBy())
+			core.Refused(now, w.attempt.Place, w.refusedBy())
 		}
 	})
 }
@@ -115,20 +115,20 @@ func verdictsOf(charges []keylimit.Charge) []replication.Verdict {
 
 // keepsOrder reports whether the attempt must not overtake older requests at other nodes. That includes the first
 // attempt of a request that can wait for its class, or a client could take each token before it ever queues.
-func (h *Check) keepsOrder() bool { return h.attempt.Ordered || h.attempt.ForClass && h.inClass }
+func (w *Waiter) keepsOrder() bool { return w.attempt.Ordered || w.attempt.ForClass && w.inClass }
 
 // yields reports whether the request must leave its keys' units to others. If so, it sets the verdicts.
-func (h *Check) yields(ctx context.Context) (yields bool) {
-	if !h.mayHaveWaitlist() || h.isKnownToHaveRoom() {
+func (w *Waiter) yields(ctx context.Context) (yields bool) {
+	if !w.mayHaveWaitlist() || w.isKnownToHaveRoom() {
 		return false
 	}
-	states := h.readCounts(ctx)
-	h.Counter.With(func(core *replication.Core, now int64) {
-		for i := range h.charges {
-			h.charges[i].Verdict = replication.Unknown()
+	states := w.readCounts(ctx)
+	w.Counter.With(func(core *replication.Core, now int64) {
+		for i := range w.charges {
+			w.charges[i].Verdict = replication.Unknown()
 		}
-		for k, id := range h.listedCharges {
-			if c := &h.charges[k]; !h.hasRoom(core, now, id, c, &states[k]) {
+		for k, id := range w.listedCharges {
+			if c := &w.charges[k]; !w.hasRoom(core, now, id, c, &states[k]) {
 				c.Verdict = yieldingVerdict(c, states[k])
 				if states[k].OK && c.InClass() { // otherwise readCounts has recorded the refusal
 					c.Queues = c.RecordRefusal(core, now)
@@ -141,9 +141,9 @@ func (h *Check) yields(ctx context.Context) (yields bool) {
 }
 
 // mayHaveWaitlist takes no lock, so that the calls which wait for one key do not slow those of other keys.
-func (h *Check) mayHaveWaitlist() bool {
-	for _, id := range h.listedCharges {
-		if h.PeersMayWait(id) {
+func (w *Waiter) mayHaveWaitlist() bool {
+	for _, id := range w.listedCharges {
+		if w.PeersMayWait(id) {
 			return true
 		}
 	}
@@ -152,42 +152,42 @@ func (h *Check) mayHaveWaitlist() bool {
 
 // isKnownToHaveRoom saves the round trip of readCounts if no request is older, or the lane's previous
 // request has just left enough units.
-func (h *Check) isKnownToHaveRoom() bool {
+func (w *Waiter) isKnownToHaveRoom() bool {
 	known := true
-	h.Counter.With(func(core *replication.Core, now int64) {
-		states := core.JustAdmitted(now, h.attempt.Place)
-		for k, id := range h.listedCharges {
+	w.Counter.With(func(core *replication.Core, now int64) {
+		states := core.JustAdmitted(now, w.attempt.Place)
+		for k, id := range w.listedCharges {
 			state := replication.Verdict{Reset: math.MaxInt64} // the worst case: no units, and time for every peer
-			if len(states) == len(h.charges) {
+			if len(states) == len(w.charges) {
 				state = states[k]
 			}
-			known = known && h.hasRoom(core, now, id, &h.charges[k], &state)
+			known = known && w.hasRoom(core, now, id, &w.charges[k], &state)
 		}
 	})
 	return known
 }
 
 // readCounts returns the state of each charge's count at its owner.
-func (h *Check) readCounts(ctx context.Context) []replication.Verdict {
-	charges := slices.Clone(h.charges)
+func (w *Waiter) readCounts(ctx context.Context) []replication.Verdict {
+	charges := slices.Clone(w.charges)
 	if len(charges) > 1 || !charges[0].InClass() {
-		h.Counter.Inspect(ctx, charges)
+		w.Counter.Inspect(ctx, charges)
 	}
 	for i := range charges {
 		if charges[i].InClass() { // Inspect includes the units of other classes
 			charges[i].Cost = 0
-			h.DecideClasses(ctx, charges[i:i+1])
+			w.DecideClasses(ctx, charges[i:i+1])
 		}
 	}
 	return verdictsOf(charges)
 }
 
 // hasRoom reports whether a count in the given state has units for a charge beside those of all older requests.
-func (h *Check) hasRoom(core *replication.Core, now int64, waitlist uint64, c *keylimit.Charge, state *replication.Verdict) bool {
+func (w *Waiter) hasRoom(core *replication.Core, now int64, waitlist uint64, c *keylimit.Charge, state *replication.Verdict) bool {
 	if state.Remaining < 0 || c.Cost == 0 || c.Cost > c.Rule.Capacity() {
 		return true
 	}
-	calls, units := core.Ahead(now, waitlist, h.attempt.Place, horizonOf(c, state))
+	calls, units := core.Ahead(now, waitlist, w.attempt.Place, horizonOf(c, state))
 	if c.IsSlot() {
 		units = calls
 	}

@@ -5,7 +5,7 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// BookInterval is how often a model call must call [Check.Book].
+// BookInterval is how often a model call must call [Meter.Book].
 const BookInterval = keylimit.RenewInterval
 
 // reserve turns the estimates among an item's charges, which begin at the index from, into holds.
@@ -23,34 +23,6 @@ func (h *Check) reserve(it *item, from int) {
 		default:
 			c.Reserve(min(spent, c.Cost))
 			h.reserves = true
-		}
-	}
-}
-
-// Reserves reports whether the request needs calls of Book.
-func (h *Check) Reserves() bool { return h != nil && h.reserves }
-
-// Book reports the cost so far of a model call, and renews its holds, for the limits that take their
-// costs from the named budget. The cost is capped as in Estimate. Book may run concurrently with the
-// methods that only read the result.
-func (h *Check) Book(budget string, units int64) {
-	for i := range h.charges {
-		if c := &h.charges[i]; c.Entry.CostOf == budget {
-			h.Counter.Book(c, withinLimit(c, units))
-		}
-	}
-}
-
-func withinLimit(c *keylimit.Charge, units int64) int64 {
-	return min(units, c.Cost+max(c.Remaining, 0))
-}
-
-// KeepEstimates ends the holds of a model call. It charges the estimate wherever no actual cost has
-// replaced it.
-func (h *Check) KeepEstimates() {
-	for i := 0; h.Reserves() && i < len(h.charges); i++ {
-		if c := &h.charges[i]; c.Reserved() {
-			h.Correct(c, c.Cost)
 		}
 	}
 }

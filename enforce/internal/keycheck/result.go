@@ -12,23 +12,34 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/count"
 )
 
-// Result returns the limit to report to the client after Pay: the limit that refused the request,
-// or else the limit that the client will reach first. Limits in shadow mode are skipped.
-func (h *Check) Result() keyapi.Result { return h.resultOf(func(it *item) bool { return !it.Shadow }) }
+// Outcome reads the verdicts of the latest Pay, for responses and logs.
+type Outcome struct{ *ledger }
 
-// ResultFor is like Result, but considers only the keys from one call or Envoy descriptor.
-func (h *Check) ResultFor(number int) keyapi.Result {
-	return h.resultOf(func(it *item) bool { return !it.Shadow && it.number == number })
+// Outcome returns the check's outcome, which is valid until Close. That of a nil Check has no results.
+func (h *Check) Outcome() Outcome {
+	if h == nil {
+		return Outcome{}
+	}
+	return Outcome{&h.ledger}
 }
 
-func (h *Check) resultOf(counts func(*item) bool) (result keyapi.Result) {
-	for i := 0; h != nil && i < len(h.items); i++ {
-		if it := &h.items[i]; counts(it) {
-			h.each(it, func(amount keyapi.Result, c *keylimit.Charge) {
+// Result returns the limit to report to the client after Pay: the limit that refused the request,
+// or else the limit that the client will reach first. Limits in shadow mode are skipped.
+func (o Outcome) Result() keyapi.Result { return o.resultOf(func(it *item) bool { return !it.Shadow }) }
+
+// ResultFor is like Result, but considers only the keys from one call or Envoy descriptor.
+func (o Outcome) ResultFor(number int) keyapi.Result {
+	return o.resultOf(func(it *item) bool { return !it.Shadow && it.number == number })
+}
+
+func (o Outcome) resultOf(counts func(*item) bool) (result keyapi.Result) {
+	for i := 0; o.ledger != nil && i < len(o.items); i++ {
+		if it := &o.items[i]; counts(it) {
+			o.each(it, func(amount keyapi.Result, c *keylimit.Charge) {
 				// Free slots are always few, and would hide the quota by which a client paces itself.
 				// A call from AddCall gets them only if it has no other result so far.
 				isFreeSlot := it.Concurrent != 0 && !amount.Refuses() && c.IsSlot()
-				if !isFreeSlot || h.calls > 0 && result.Answers == nil {
+				if !isFreeSlot || o.calls > 0 && result.Answers == nil {
 					result.Or(amount)
 				}
 			})
@@ -38,12 +49,12 @@ func (h *Check) resultOf(counts func(*item) bool) (result keyapi.Result) {
 }
 
 // each visits the amounts of one key.
-func (h *Check) each(it *item, visit func(keyapi.Result, *keylimit.Charge)) {
+func (o Outcome) each(it *item, visit func(keyapi.Result, *keylimit.Charge)) {
 	if it.refusal != cause.None {
 		visit(it.toResult(binding.Limit{Unit: it.unit(), Window: time.Second, Cause: it.refusal}, 1), nil)
 	}
 	for k := it.chargeSpan.from; k < it.chargeSpan.to; k++ {
-		if c := &h.charges[k]; c.Remaining >= 0 {
+		if c := &o.charges[k]; c.Remaining >= 0 {
 			visit(it.toResult(it.describe(c), c.Cost), c)
 		}
 	}
@@ -84,13 +95,13 @@ func (l *limit) describe(c *keylimit.Charge) binding.Limit {
 // Log adds the most restrictive key limit to an access log entry, and reports whether that limit
 // refused the request, or would have in shadow mode. An actual refusal takes precedence over one in
 // shadow mode.
-func (h *Check) Log(e *accesslog.Entry) (refuses bool) {
-	if h.Empty() {
+func (o Outcome) Log(e *accesslog.Entry) (refuses bool) {
+	if o.ledger == nil || len(o.items) == 0 {
 		return false
 	}
-	result := h.Result()
+	result := o.Result()
 	if !result.Refuses() && e.Cause == "" {
-		if shadow := h.resultOf(func(it *item) bool { return it.Shadow }); shadow.Refuses() || result.Name == "" {
+		if shadow := o.resultOf(func(it *item) bool { return it.Shadow }); shadow.Refuses() || result.Name == "" {
 			result = shadow
 		}
 	}
@@ -98,8 +109,8 @@ func (h *Check) Log(e *accesslog.Entry) (refuses bool) {
 		e.KeyLimit = result.Name
 		e.KeyID = result.Key
 		e.KeyRemaining = result.Limit.Remaining
-		h.logAmount(e, &result)
-		e.KeyClass = h.className(result.Name)
+		o.logAmount(e, &result)
+		e.KeyClass = o.className(result.Name)
 	}
 	if result.Refuses() {
 		e.Cause, e.Detail = result.Limit.Cause.String(), result.Problem

@@ -20,10 +20,10 @@ func chargeID(c *keylimit.Charge) uint64 { return c.ClassID() + uint64(c.Rule.Li
 
 // fixedCharges returns copies of the charges that have a fixed cost and are not in shadow mode.
 // Variable costs and holds are excluded because they may turn out to be zero.
-func (h *Check) fixedCharges() (charges []keylimit.Charge) {
-	for i := 0; h != nil && i < len(h.items); i++ {
-		if it := &h.items[i]; !it.Shadow && !it.cost.Varies {
-			for _, c := range h.charges[it.chargeSpan.from:it.chargeSpan.to] {
+func (w *Waiter) fixedCharges() (charges []keylimit.Charge) {
+	for i := 0; w != nil && i < len(w.items); i++ {
+		if it := &w.items[i]; !it.Shadow && !it.cost.Varies {
+			for _, c := range w.charges[it.chargeSpan.from:it.chargeSpan.to] {
 				c.Cost = it.cost.Units // a refund has set Cost to 0
 				if !lastsUntilSettled(&c) {
 					charges = append(charges, c)
@@ -36,8 +36,8 @@ func (h *Check) fixedCharges() (charges []keylimit.Charge) {
 
 // AppendNeeds appends the units that a refused request will certainly be charged when it is
 // admitted later.
-func (h *Check) AppendNeeds(to []queue.Need) []queue.Need {
-	for _, c := range h.fixedCharges() {
+func (w *Waiter) AppendNeeds(to []queue.Need) []queue.Need {
+	for _, c := range w.fixedCharges() {
 		to = append(to, queue.Need{Limit: chargeID(&c), Units: c.Cost})
 	}
 	return to
@@ -46,10 +46,10 @@ func (h *Check) AppendNeeds(to []queue.Need) []queue.Need {
 // AppendSupplies appends, for each limit that AppendNeeds reports, an upper bound on how many units
 // become available over time. The wait queue uses it to refuse early a request that cannot be
 // admitted before its deadline. It may wait for other nodes until ctx is done.
-func (h *Check) AppendSupplies(ctx context.Context, to []queue.Supply) []queue.Supply {
-	charges := h.fixedCharges()
+func (w *Waiter) AppendSupplies(ctx context.Context, to []queue.Supply) []queue.Supply {
+	charges := w.fixedCharges()
 	if len(charges) > 0 {
-		h.Probe(ctx, charges)
+		w.Probe(ctx, charges)
 	}
 	for i := range charges {
 		if c := &charges[i]; c.Remaining >= 0 && c.Cause == wire.Spent {
@@ -91,14 +91,17 @@ const (
 
 // Outlook returns, for a refused request that has waited so long, the earliest time after which it
 // could be admitted, and the delay until its next attempt. never is set if waiting cannot help.
-func (h *Check) Outlook(waited time.Duration) (earliest, retryAfter time.Duration, never bool) {
-	switch limit := h.Result().Limit; limit.Cause {
+func (w *Waiter) Outlook(waited time.Duration) (earliest, retryAfter time.Duration, never bool) {
+	if w == nil {
+		return 0, maxPollInterval, false
+	}
+	switch limit := (Outcome{w.ledger}).Result().Limit; limit.Cause {
 	case cause.Concurrent, cause.Held:
 		return 0, holdPollInterval, false
 	case cause.KeyLimit, cause.Banned:
 		earliest = limit.Reset
 		if waited < SettleTime {
-			earliest = min(earliest, h.shortestWait())
+			earliest = min(earliest, w.shortestWait())
 		}
 		return earliest, min(limit.Reset, maxPollInterval), false
 	default:
@@ -111,16 +114,16 @@ func (h *Check) Outlook(waited time.Duration) (earliest, retryAfter time.Duratio
 const attemptRoundTrips = 3
 
 // AttemptTime returns how long an attempt may take while all nodes are healthy.
-func (h *Check) AttemptTime() (roundTrips time.Duration) {
-	h.Counter.With(func(core *replication.Core, _ int64) { roundTrips = attemptRoundTrips * core.LongestRoundTrip() })
+func (w *Waiter) AttemptTime() (roundTrips time.Duration) {
+	w.Counter.With(func(core *replication.Core, _ int64) { roundTrips = attemptRoundTrips * core.LongestRoundTrip() })
 	return roundTrips
 }
 
 // shortestWait returns the minimum retry delay among the amounts that refused the request.
-func (h *Check) shortestWait() time.Duration {
+func (w *Waiter) shortestWait() time.Duration {
 	shortest := time.Duration(math.MaxInt64)
-	for i := range h.charges {
-		if c := &h.charges[i]; c.Refuses() {
+	for i := range w.charges {
+		if c := &w.charges[i]; c.Refuses() {
 			shortest = min(shortest, c.Retry)
 		}
 	}
@@ -129,28 +132,28 @@ func (h *Check) shortestWait() time.Duration {
 
 // RefuseFor records a refusal for a queued request that cannot get its units before its deadline.
 // It does nothing and returns false if the shortfall concerns none of this check's limits.
-func (h *Check) RefuseFor(short queue.Shortfall) bool {
-	if h == nil {
+func (w *Waiter) RefuseFor(short queue.Shortfall) bool {
+	if w == nil {
 		return false
 	}
-	by := slices.IndexFunc(h.charges, func(c keylimit.Charge) bool { return chargeID(&c) == short.Limit })
+	by := slices.IndexFunc(w.charges, func(c keylimit.Charge) bool { return chargeID(&c) == short.Limit })
 	if by < 0 {
 		return false
 	}
-	for i := range h.charges {
-		h.charges[i].Verdict = replication.Unknown() // discard the verdict from before the request was queued
+	for i := range w.charges {
+		w.charges[i].Verdict = replication.Unknown() // discard the verdict from before the request was queued
 	}
-	h.charges[by].Verdict = replication.Verdict{Cause: wire.Spent, Retry: short.Wait}
-	h.report(false)
+	w.charges[by].Verdict = replication.Verdict{Cause: wire.Spent, Retry: short.Wait}
+	w.metrics().report(false)
 	return true
 }
 
 // Refill describes the amount that has refused the request for longest: its identity, the time after
 // which its capacity is lost unless it is used, and the time before which it has none. slotFill stands
 // for the time in which holds end. All are zero if no count has refused the request.
-func (h *Check) Refill(slotFill time.Duration) (id uint64, fill, retry time.Duration) {
-	for i := 0; h != nil && i < len(h.charges); i++ {
-		c := &h.charges[i]
+func (w *Waiter) Refill(slotFill time.Duration) (id uint64, fill, retry time.Duration) {
+	for i := 0; w != nil && i < len(w.charges); i++ {
+		c := &w.charges[i]
 		if !c.Refuses() || c.Retry < retry {
 			continue
 		}

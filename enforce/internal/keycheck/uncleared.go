@@ -11,17 +11,17 @@ import (
 
 // MayPayUncleared reports whether Pay has refused the cleared request f only for lack of tokens, a limit
 // for cleared requests is among the causes, and f has a lower class without its clearance.
-func (h *Check) MayPayUncleared(f *match.Request) bool {
+func (o Outcome) MayPayUncleared(f *match.Request) bool {
 	defer func(id uint64) { f.Clearance = id }(f.Clearance)
 	f.Clearance = 0
 	var avoidsRefusal, hasLowerClass bool
-	for i := range h.items {
-		switch it := &h.items[i]; {
+	for i := range o.items {
+		switch it := &o.items[i]; {
 		case it.Shadow:
-		case h.refusalOf(it) != cause.None && h.refusalOf(it) != cause.KeyLimit:
+		case o.refusalOf(it) != cause.None && o.refusalOf(it) != cause.KeyLimit:
 			return false
 		case !it.matchesRequest(f):
-			avoidsRefusal = avoidsRefusal || h.refusalOf(it) == cause.KeyLimit
+			avoidsRefusal = avoidsRefusal || o.refusalOf(it) == cause.KeyLimit
 		case it.classes != nil:
 			hasLowerClass = hasLowerClass || it.classes.ofRequest(f) > it.class
 		}
@@ -31,10 +31,10 @@ func (h *Check) MayPayUncleared(f *match.Request) bool {
 
 // KeepRefusal records the refusal of a check with Provisional set. uncleared is the refused check of the same
 // request without its clearance, or nil. The request may wait for as long as either check allows.
-func (h *Check) KeepRefusal(uncleared *Check) {
-	h.unclearedWait = uncleared.ClassWait()
-	if h.unclearedWait > 0 {
-		h.unclearedQueues = uncleared.queuesFor()
+func (w *Waiter) KeepRefusal(uncleared *Check) {
+	w.unclearedWait = uncleared.Waiter().ClassWait()
+	if w.unclearedWait > 0 {
+		w.unclearedQueues = uncleared.waiter.queuesFor()
 	}
-	h.reportFinalRefusal()
+	w.reportFinalRefusal()
 }

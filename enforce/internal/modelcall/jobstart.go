@@ -148,7 +148,7 @@ func (j *JobStart) book(id string) {
 		if budget == policy.Priced && j.unpriced {
 			units = keylimit.KeepCost // bounds the number of such jobs that a key can leave unfetched
 		}
-		if charges := j.keys.BookEstimate(j.detached(), budget, units); charges != nil {
+		if charges := j.keys.Meter().BookEstimate(j.detached(), budget, units); charges != nil {
 			j.estimate.note.Estimates = append(j.estimate.note.Estimates, jobs.Estimate{Weights: w, Charges: string(charges)})
 		}
 	}
@@ -164,7 +164,7 @@ func (j *JobStart) End(sent bool) {
 		j.keys.Waive() // an outage does not count as a request either
 	default:
 		for budget := range j.budgets {
-			j.keys.Settle(budget, 0)
+			j.keys.Meter().Settle(budget, 0)
 		}
 	}
 }

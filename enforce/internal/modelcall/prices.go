@@ -159,7 +159,7 @@ type costMeter struct {
 func (t *costMeter) Settle(keys *keycheck.Check, tenant string, u llm.Usage) {
 	c := spending.CallOf(t.list, t.price, &t.llmRequest, &u)
 	c.Team, c.Tenant = t.team, tenant
-	keys.Settle(policy.Priced, t.store.Add(time.Now(), &c))
+	keys.Meter().Settle(policy.Priced, t.store.Add(time.Now(), &c))
 }
 
 // SentTo implements [charging.Pricer].

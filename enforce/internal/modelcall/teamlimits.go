@@ -48,7 +48,7 @@ func (c *Call) AddTeamHeaders(h http.Header, r *http.Request, keys *keycheck.Che
 			tokens.Or(t)
 		}
 	}
-	keys.Each(tighten)
+	keys.Outcome().Each(tighten)
 	if bill != nil {
 		bill.EachLimit(c.Now(), tighten)
 	}

@@ -63,7 +63,7 @@ func (u *unmeasuredCall) End(sent bool) {
 		c.Team = u.team
 		micro = u.accounts.Spending.Add(time.Now(), &c)
 	}
-	u.keys.Settle(policy.Priced, micro)
+	u.keys.Meter().Settle(policy.Priced, micro)
 }
 
 func (u *unmeasuredCall) call() spending.Call {

@@ -44,6 +44,6 @@ func (r Refusal) outlook(waited time.Duration) enforce.Outlook {
 		o.Cold = r.Cold
 		return o
 	}
-	earliest, expected, never := r.Keys.Outlook(waited)
+	earliest, expected, never := r.Keys.Waiter().Outlook(waited)
 	return enforce.Outlook{OwnLimit: true, Earliest: max(earliest, r.Budgets.Earliest), Expected: expected, Never: never || r.Budgets.Never}
 }

@@ -112,7 +112,7 @@ func (w *Wait) Run(ctx context.Context) Result {
 		return r
 	}
 	if end == queue.Infeasible {
-		r.EarlyByKey = w.Request.Refusal().Keys.RefuseFor(short)
+		r.EarlyByKey = w.Request.Refusal().Keys.Waiter().RefuseFor(short)
 		r.EarlyByBudget = !r.EarlyByKey && w.Budgets.RefuseFor(short)
 	}
 	if !r.EarlyByKey && !r.EarlyByBudget && !w.NoFinalAttempt {
@@ -125,20 +125,20 @@ func (w *Wait) stayInQueue(ctx context.Context) (queue.EndReason, queue.Shortfal
 	first, entry := w.Request.Refusal(), w.Entry
 	entry.Most = cmp.Or(w.Timeout, first.Remaining(w.Max, 0)) - time.Since(w.Began)
 	if w.Max > 0 {
-		entry.Needs = w.Budgets.AppendNeeds(first.Keys.AppendNeeds(nil))
+		entry.Needs = w.Budgets.AppendNeeds(first.Keys.Waiter().AppendNeeds(nil))
 	}
-	first.Keys.ReportQueued()
+	first.Keys.Waiter().ReportQueued()
 
 	w.attempt = keycheck.Attempt{Kind: keycheck.Queued, Ordered: w.Max > 0, ForClass: w.ForClass}
 	if w.ForClass {
-		leave, joined := first.Keys.JoinClassQueues()
+		leave, joined := first.Keys.Waiter().JoinClassQueues()
 		defer leave()
 		// Without an order, a download at the key's owner would take every token. The brief waits in a
 		// flooded class are too many to announce.
 		w.attempt.Ordered = joined
 	}
 	if w.attempt.Ordered {
-		place, dequeue := first.Keys.Enqueue(entry.LaneKey)
+		place, dequeue := first.Keys.Waiter().Enqueue(entry.LaneKey)
 		defer dequeue()
 		w.attempt.Place = place
 	}
@@ -189,9 +189,9 @@ func (w *Wait) planRetry(ctx context.Context, r Refusal) queue.AttemptResult {
 	case waited < keycheck.SettleTime && !r.Keys.Empty():
 		next.RetryAfter = min(next.RetryAfter, keycheck.SettleTime-waited)
 	case r.Cold: // the node may still receive a full bucket with its first share
-		next.Supplies = r.Keys.AppendSupplies(ctx, nil)
+		next.Supplies = r.Keys.Waiter().AppendSupplies(ctx, nil)
 	default:
-		next.Supplies = w.Budgets.AppendSupplies(r.Keys.AppendSupplies(ctx, nil))
+		next.Supplies = w.Budgets.AppendSupplies(r.Keys.Waiter().AppendSupplies(ctx, nil))
 	}
 	return next
 }

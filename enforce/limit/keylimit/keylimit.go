@@ -126,7 +126,7 @@ func conclude(check *keycheck.Check, call Call, admitted bool) Decision {
 		check.Finish(true)
 		d.holds = newHolds(check.Start())
 	}
-	d.Binding = check.Result().Limit
+	d.Binding = check.Outcome().Result().Limit
 	if admitted && call.Estimate {
 		d.check = check
 	} else {
@@ -141,7 +141,7 @@ func conclude(check *keycheck.Check, call Call, admitted bool) Decision {
 func (d Decision) SetCost(cost int64) {
 	if cost >= 0 && d.check != nil {
 		entry, _ := d.check.KeyOf(0)
-		d.check.Settle(entry.CostOf, cost)
+		d.check.Meter().Settle(entry.CostOf, cost)
 	}
 }
 

@@ -16,18 +16,18 @@ type waitingCheck struct{ *keycheck.Check }
 // PayFor implements keyapi.Check.
 func (c waitingCheck) PayFor(ctx context.Context, r keyapi.Request) (keyapi.Result, bool) {
 	result, ok := c.Check.PayFor(ctx, r, keycheck.Attempt{ForStatus: true})
-	if ok || !c.WillWait() {
+	if ok || !c.Waiter().WillWait() {
 		return result, ok
 	}
 	wait := waiting.Wait{
-		Request: statusWaiter{ctx, c.Check}, Queue: c.StatusQueue(), Entry: waiting.Entry(queue.Call{}, c.Check),
+		Request: statusWaiter{ctx, c.Check}, Queue: c.Waiter().StatusQueue(), Entry: waiting.Entry(queue.Call{}, c.Check),
 		Began: time.Now(), Max: keycheck.StatusWait, NoFinalAttempt: true,
 	}
 	end := wait.Run(ctx)
 	if !end.Decided && !end.EarlyByKey {
-		c.GiveUp()
+		c.Waiter().GiveUp()
 	}
-	return c.Result(), end.Decided
+	return c.Outcome().Result(), end.Decided
 }
 
 // statusWaiter implements [waiting.Request].
@@ -40,7 +40,7 @@ func (w statusWaiter) Try(attempt keycheck.Attempt) waiting.Outcome {
 	switch {
 	case w.check.Pay(w.ctx, attempt):
 		return waiting.Decided
-	case w.check.AwaitsStatus():
+	case w.check.Waiter().AwaitsStatus():
 		return waiting.Refused
 	}
 	return waiting.Hopeless

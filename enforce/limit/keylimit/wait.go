@@ -38,7 +38,7 @@ func (l *Limits) Wait(ctx context.Context, call Call, key ...string) (Decision, 
 		attempt.Kind = keycheck.Probe
 	}
 	refused := !check.Pay(ctx, attempt)
-	if !refused && !check.Probed() {
+	if !refused && !check.Waiter().Probed() {
 		return conclude(check, call, true), nil
 	}
 	// The copy of key keeps the arguments of the calls that do not wait on the stack.
@@ -111,11 +111,11 @@ func (w *waiter) maxWait() time.Duration {
 		return noDeadline
 	}
 	left := time.Until(deadline)
-	return left - min(w.check.AttemptTime(), left/2)
+	return left - min(w.check.Waiter().AttemptTime(), left/2)
 }
 
 func (w *waiter) whyHopeless() error {
-	switch why := w.check.Result().Limit.Cause; {
+	switch why := w.check.Outcome().Result().Limit.Cause; {
 	case w.ctx.Err() != nil:
 		return w.ctx.Err()
 	case why == cause.Blocked:
@@ -128,7 +128,7 @@ func (w *waiter) whyHopeless() error {
 
 // giveUp ends the wait, and counts the latest attempt's refusal.
 func (w *waiter) giveUp(err error) {
-	w.check.GiveUp()
+	w.check.Waiter().GiveUp()
 	w.fail(err)
 }
 
