@@ -61,7 +61,7 @@ func TestRuleTransferShards_ADeployUnderLoadLosesNoCount(t *testing.T) {
 			// right to increment them, which would hide a broken handover. Shorter periods rely on
 			// the handover alone, so test those too.
 			short := perHour(100)
-			short.Period /= 2
+			short.Period = count.RecoveryTime
 			keys = append(keys, w.clients(100, short)...)
 			for _, c := range keys {
 				c.spread(60, 14*second)

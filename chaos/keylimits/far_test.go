@@ -27,8 +27,8 @@ func (w *World) clientOf(owner *Node, r count.Rule) *client {
 
 func TestRuleOptimisticFraction_ABurstAtAllNodesGetsLessThanTwiceTheLimitAndNoMoreLater(t *testing.T) {
 	t.Parallel()
-	// Every node gets a copy of a spent count of an hour or more. For a shorter one it has only its cache.
-	for _, period := range []time.Duration{time.Hour, 30 * time.Minute} {
+	// Every node gets a copy of a spent count of more than a minute. For a shorter one it has only its cache.
+	for _, period := range []time.Duration{time.Hour, time.Minute} {
 		t.Run(period.String(), func(t *testing.T) { burstTwiceAtAllNodes(t, period) })
 	}
 }
@@ -48,7 +48,7 @@ func burstTwiceAtAllNodes(t *testing.T, period time.Duration) {
 		failChecker(t, c.passed, 2*limit, "%d passed", c.passed)
 	}
 	first := c.passed
-	w.Run(time.Minute)
+	w.Run(min(time.Minute, period-5*time.Second))
 	burst()
 	if c.passed > first {
 		failChecker(t, c.passed, first, "the spent key got %d more after a pause", c.passed-first)

@@ -74,6 +74,9 @@ func (c *correction) usefulFor(age time.Duration) (d time.Duration) {
 	return d
 }
 
+// minReceiptTTL keeps the receipt of a late correction persistent, like the count that it protects.
+const minReceiptTTL = time.Hour
+
 // attempt reports whether the correction has a result.
 func (c *correction) attempt(ctx context.Context) (done bool) {
 	l := c.limits
@@ -81,7 +84,7 @@ func (c *correction) attempt(ctx context.Context) (done bool) {
 	parts := c.partsAt(age)
 	p := &parts[0]
 	if !p.Rule.Strict {
-		return l.correctByCommand(ctx, parts, c.Receipt, max(NoteTTL-age, count.PersistentPeriod))
+		return l.correctByCommand(ctx, parts, c.Receipt, max(NoteTTL-age, minReceiptTTL))
 	}
 	if p.Actual == p.Cost {
 		return true

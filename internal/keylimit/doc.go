@@ -14,7 +14,7 @@
 // replication/replicator.go copies changed counts to the replica ten times a second. The counts of
 // a strict limit are instead recorded by a majority of all members before a request is admitted
 // (replication/proposer.go and replication/voter.go). Package internal/node/keylimits also saves
-// the counts of long periods to disk.
+// the counts to disk.
 //
 // # Special cases
 //
@@ -45,7 +45,7 @@
 //   - When a node pauses, a hold can expire or be reported as not open, and a refund can be lost. Under
 //     a strict limit, a cost that is settled at two owners counts twice.
 //   - A full table can expire holds early, but keeps bans.
-//   - Holds on amounts of an hour or more survive a restart of all nodes, and a restore. Settling such
+//   - Holds survive a restart of all nodes, and a restore, whenever their counts do. Settling such
 //     a hold no longer lowers a strict count, except on a single node.
 //   - When a partition heals, the counts of a window are summed, but a token bucket keeps the higher one.
 //   - A crash of all nodes can undo a reset of a single period that was made since the last save.

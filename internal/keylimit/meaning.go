@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/policy"
@@ -55,14 +56,15 @@ func keyShape(l *policy.Limit) string {
 	return strings.Join(parts, " and ")
 }
 
-// storedWindow describes how an amount is counted, or returns "" if its counts are never stored.
+// storedWindow describes how an amount is counted, or returns "" for a period under an hour. Such counts
+// have usually ended by the time of a restore, which they must not hold up.
 func (e *Entry) storedWindow(allowed *policy.Allowed, a policy.Amount) string {
 	if a.Calendar != "" {
 		return "an amount per calendar " + string(a.Calendar)
 	}
 	var r count.Rule
 	e.rule(&r, allowed, &a)
-	if r.Period < count.PersistentPeriod {
+	if r.Period < time.Hour {
 		return ""
 	}
 	kind := "a fixed window"

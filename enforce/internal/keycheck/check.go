@@ -9,7 +9,6 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/internal/keylimit"
-	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
@@ -236,7 +235,7 @@ func (h *Check) Waive() {
 // or more. The shorter ones stay charged, so that they limit a flood at a dead backend.
 func (h *Check) Unbill() {
 	for i := 0; h != nil && i < len(h.charges); i++ {
-		if c := &h.charges[i]; c.Rule.Period >= count.PersistentPeriod && !lastsUntilSettled(c) {
+		if c := &h.charges[i]; c.Rule.Period >= time.Hour && !lastsUntilSettled(c) {
 			h.Refund(h.charges[i : i+1])
 		}
 	}

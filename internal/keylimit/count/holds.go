@@ -122,7 +122,7 @@ func (c *Counts) OpenHold(now int64, id uint64, h Hold) (t Ticket, ok bool) {
 // outlasts reports whether a record that is reused until end outlasts its saved copies. Otherwise an old
 // disk could reopen the earlier hold.
 func outlasts(end int64, l *table.Shard) bool {
-	return !l.Is(table.Persistent) || l.End() <= end+int64(time.Millisecond) // End is rounded up
+	return l.End() <= end+int64(time.Millisecond) // End is rounded up
 }
 
 func (c *Counts) findOpen(now int64, id uint64, t Ticket) *table.Shard {

@@ -85,7 +85,8 @@ func TestOnlyItsCreatorReusesARecordAndNeverBeforeItsSavedCopiesEnd(t *testing.T
 		elsewhere   bool
 		records     int
 	}{
-		"a shorter hold":             {first: time.Minute, next: time.Second, records: 1},
+		"a shorter hold":             {first: time.Minute, next: time.Second, records: 2},
+		"a longer hold":              {first: time.Second, next: time.Minute, records: 1},
 		"as long as a saved one":     {first: time.Hour, next: time.Hour, records: 1},
 		"shorter than a saved one":   {first: time.Hour, next: time.Minute, records: 2},
 		"the record of another node": {first: time.Minute, next: time.Minute, elsewhere: true, records: 2},

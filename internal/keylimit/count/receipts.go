@@ -68,7 +68,7 @@ func (c *Counts) HasReceipt(now int64, id, name uint64) bool {
 func (c *Counts) WriteReceipt(now int64, id uint64, r Receipt) {
 	record := Copy{
 		ID: receiptID(id, r.Name), Tag: uint32(id), Used: int64(id>>32)<<2 | 2,
-		TTL: r.TTL, Level: table.MaxLevel / 2, Persistent: r.TTL >= PersistentPeriod,
+		TTL: r.TTL, Level: table.MaxLevel / 2, Persistent: Persists(r.TTL),
 	}
 	if r.Units < 0 {
 		record.Used |= 1
@@ -119,9 +119,9 @@ func (c *Counts) undoDuplicate(now int64, receipt uint64) (done bool) {
 		end := l.End()
 		undone := CopyOf(now, &effects[i])
 		units := effects[i].Used() >> 1
-		rule := Rule{Limit: MaxLimit, Period: time.Second} // its period only decides whether new shards are saved
+		rule := Rule{Limit: MaxLimit, Period: time.Second} // its period only decides whether new shards are persistent
 		if l.Is(table.Persistent) {
-			rule.Period = PersistentPeriod
+			rule.Period = time.Hour
 		}
 		undone.Used |= 1
 		c.writeRecord(now, undone)

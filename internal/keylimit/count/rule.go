@@ -62,12 +62,22 @@ const (
 	MaxLimit = table.MaxUsed / 2
 	// MaxPeriod is a leap year.
 	MaxPeriod = 366 * 24 * time.Hour
-	// PersistentPeriod is the shortest period whose counts are saved to disk.
-	PersistentPeriod = time.Hour
+	// RecoveryTime is how long a cluster takes to serve again after a crash of all its nodes; see [Persists].
+	RecoveryTime = time.Minute
 
 	// maxSpan bounds every duration, so that sums of durations do not overflow.
 	maxSpan = int64(20 * MaxPeriod)
 )
+
+// Persists reports whether state with the given lifetime is persistent: saved periodically, included in
+// snapshots, and reported if it is lost. Other state would end before a crashed cluster could use it, so a
+// node saves it only when it stops.
+func Persists(lifetime time.Duration) bool { return lifetime > RecoveryTime }
+
+// Persistent reports whether the rule's counts are persistent; see [Persists].
+func (r *Rule) Persistent() bool {
+	return Persists(r.Period) || r.Kind == Bucket && Persists(r.RefillTime(r.Burst))
+}
 
 // Valid reports whether the fields are within their bounds.
 func (r *Rule) Valid() bool {

@@ -17,7 +17,7 @@ func TestAQuotaIsSpentFromFifteenSixteenthsOnAndStaysSo(t *testing.T) {
 		"a window":         {hourly(160), 150, true},
 		"a unit less":      {hourly(160), 149, false},
 		"a sliding window": {Rule{Kind: Sliding, Limit: 160, Period: time.Hour}, 160, true},
-		"a shorter period": {Rule{Limit: 160, Period: time.Hour - 1}, 160, false},
+		"a shorter period": {Rule{Limit: 160, Period: RecoveryTime}, 160, false},
 		"a bucket":         {hourlyBucket(160), 160, false},
 	} {
 		n := newNode(1)

@@ -169,7 +169,7 @@ func (k *Key) remainingIn(end int64) int64 {
 func (k *Key) open(tag uint32, end int64) (l *table.Shard) {
 	if k.shards, l = k.counts.open(k.now, k.id, tag, k.shards); l != nil {
 		l.SetEnd(end)
-		if k.rule.Period >= PersistentPeriod {
+		if k.rule.Persistent() {
 			l.Set(table.Persistent)
 		}
 		if k.rule.Monthly() && k.counts.OnMonthly != nil {

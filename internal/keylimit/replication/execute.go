@@ -210,7 +210,7 @@ func (o *owner) noteHolds(a *pendingRequest, k *count.Key, response *wire.TokenR
 func (o *owner) openHolds(m *wire.Command, states []wire.PartResult) bool {
 	// A count that survives a restart needs the hold that corrects it, and a hold is open only as a whole.
 	saved := slices.ContainsFunc(m.Parts, func(p wire.Part) bool {
-		return p.TTL > 0 && !p.Concurrent && p.Rule.Period >= count.PersistentPeriod
+		return p.TTL > 0 && !p.Concurrent && p.Rule.Persistent()
 	})
 	for i, p := range m.Parts {
 		if p.TTL == 0 {
@@ -370,7 +370,7 @@ func (o *owner) refundOnce(m *wire.Command) bool {
 // ban replaces a key's ban, and reports whether the table had space.
 func (o *owner) ban(key uint64, length time.Duration) bool {
 	o.counts.CloseHolds(o.now, key)
-	_, ok := o.counts.OpenHold(o.now, key, count.Hold{TTL: max(length, 1), Level: table.MaxLevel, Persistent: length >= count.PersistentPeriod})
+	_, ok := o.counts.OpenHold(o.now, key, count.Hold{TTL: max(length, 1), Level: table.MaxLevel, Persistent: count.Persists(length)})
 	return ok
 }
 

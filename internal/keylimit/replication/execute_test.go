@@ -192,8 +192,8 @@ func TestASpentKeyIsBannedOnceAndUntilItIsReset(t *testing.T) {
 	equal(t, "a request after the reset", take(1).OK, true)
 }
 
-func TestABlockReplacesTheBanAndIsSavedFromAnHourOn(t *testing.T) {
-	for span, saved := range map[time.Duration]int{time.Hour - time.Second: 0, time.Hour: 1} {
+func TestABlockReplacesTheBanAndIsPersistentIfItOutlastsARecovery(t *testing.T) {
+	for span, saved := range map[time.Duration]int{time.Minute: 0, time.Minute + time.Second: 1} {
 		n, k := lone(t, hourly(9))
 		block := banning(wire.Block, k.part(0))
 		block.Span = span

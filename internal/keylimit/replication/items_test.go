@@ -73,7 +73,7 @@ func (k key) returning(tokens int64, tag uint32) wire.TokenReturn {
 
 // shard returns a shard of a window that has just begun, or of the current calendar window.
 func (k key) shard(tag uint32, used int64) count.Copy {
-	return count.Copy{ID: k.ID, Tag: tag, Used: used, TTL: k.Rule.Lifetime(), Persistent: k.Rule.Period >= time.Hour}
+	return count.Copy{ID: k.ID, Tag: tag, Used: used, TTL: k.Rule.Lifetime(), Persistent: k.Rule.Persistent()}
 }
 
 func (k key) part(cost int64) wire.Part { return wire.Part{ID: k.ID, Rule: k.Rule, Cost: cost} }

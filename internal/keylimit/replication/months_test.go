@@ -94,7 +94,7 @@ func TestOnlyTheSavedCountsThatEndWithAMonthAreArchived(t *testing.T) {
 	n.request(k.beside(1, count.Rule{Limit: 9, Period: time.Minute}), 1)
 	n.request(k.beside(2, bucket(60, time.Hour)), 1)
 	n.submit(command(wire.Take, k.hold(0)))
-	n.Restore(n.now, replication.Saved{Copy: count.Copy{ID: k.beside(3, k.Rule).ID, Tag: 2, Used: 1, TTL: 12 * time.Minute}})
+	n.Restore(n.now, replication.Saved{Copy: count.Copy{ID: k.beside(3, k.Rule).ID, Tag: 2, Used: 1, TTL: 12 * time.Minute, Persistent: true}})
 	equal(t, "flags before the end", n.flags(thisMonth), 0)
 	n.disk()
 	equal(t, "used after a save just before the end", n.used(k), 1)
@@ -117,7 +117,7 @@ func TestAMonthIsArchivedFromADiskThatWasSavedBeforeItsEnd(t *testing.T) {
 		n.beginNextMonth(n.now - int64(30*time.Minute))
 		n.disk()
 		equal(t, "flags of a node that did not run at the end", n.flags(thisMonth), 0)
-		n.Import(n.now, replication.Saved{Copy: count.Copy{ID: k.ID, Tag: 2, Used: 7, TTL: offset - 30*time.Minute}})
+		n.Import(n.now, replication.Saved{Copy: count.Copy{ID: k.ID, Tag: 2, Used: 7, TTL: offset - 30*time.Minute, Persistent: true}})
 		equal(t, "billed", n.billed(thisMonth, k), billed)
 		equal(t, "archived", n.flags(thisMonth) == replication.MonthArchived, billed > 0)
 	}

@@ -214,7 +214,7 @@ func TestASpentQuotaGoesToEveryMember(t *testing.T) {
 	b, c, d, e := n.peers[0], n.peers[1], n.peers[2], n.peers[3]
 	visitor := n.connect("guest", guest)
 	n.run(untilStable + time.Minute)
-	spent, unspent, short := n.key("a", "b", hourly(16)), n.key("a", "b", hourly(16)), n.key("a", "b", count.Rule{Limit: 16, Period: 59 * time.Minute})
+	spent, unspent, short := n.key("a", "b", hourly(16)), n.key("a", "b", hourly(16)), n.key("a", "b", count.Rule{Limit: 16, Period: time.Minute})
 	e.congest(24)
 	b.send(plainCopy{ID: spent.ID, Tag: 2, Used: 1, TTL: tick})
 	n.run(tick)

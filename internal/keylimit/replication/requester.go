@@ -232,7 +232,7 @@ func (rq *requester) spareWanted(rk *remoteKey, to *peer, need, cost int64) int6
 	case rq.far(to):
 		return demand * 7 / 10
 	//mutant:no-spare-for-debts/estimates set false
-	case rk.rule.Estimated && rk.rule.Period >= count.PersistentPeriod:
+	case rk.rule.Estimated && rk.rule.Period >= time.Hour:
 	case leasable(&rk.rule, false) && demand >= hotRequests*cost && rk.worthLeasing(rq.now, cost):
 		// Lease generously: the demand figure decays, and another round trip costs more than
 		// returning unused tokens.

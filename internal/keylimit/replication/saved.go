@@ -28,16 +28,27 @@ type storage struct {
 
 // Export appends the persistent counts of one slot.
 func (s *storage) Export(now int64, slot int, to []Saved) []Saved {
+	return s.export(now, slot, to, isPersistent)
+}
+
+// ExportAll appends all counts, holds and bans of one slot, for the last save of a node that stops.
+func (s *storage) ExportAll(now int64, slot int, to []Saved) []Saved {
+	return s.export(now, slot, to, func(*table.Shard) bool { return true })
+}
+
+func (s *storage) export(now int64, slot int, to []Saved, selected func(*table.Shard) bool) []Saved {
 	s.archive.StoreTotals(now)
 	s.archive.collect(now, slot)
-	return appendSaved(appendSaved(to, now, slot, s.counts, false), now, slot, s.proposer.counts, true)
+	return s.appendSaved(s.appendSaved(to, now, slot, s.counts, selected), now, slot, s.proposer.counts, selected)
 }
+
+func isPersistent(l *table.Shard) bool { return l.Is(table.Persistent) }
 
 // ExportOwned is like Export, but skips the counts of a slot that another live node owns. Strict
 // counts are always included, because only a majority together is sure to have them all.
 func (s *storage) ExportOwned(now int64, slot int, to []Saved) []Saved {
 	if o := s.placementOfSlot(slot); o[0] != nil && o[0] != s.cluster.self && !o[0].silent {
-		return appendSaved(to, now, slot, s.proposer.counts, true)
+		return s.appendSaved(to, now, slot, s.proposer.counts, isPersistent)
 	}
 	return s.Export(now, slot, to)
 }
@@ -46,11 +57,11 @@ func (s *storage) placementOfSlot(slot int) *placement {
 	return s.cluster.placementOf(table.First(slot))
 }
 
-func appendSaved(to []Saved, now int64, slot int, counts *count.Counts, strict bool) []Saved {
+func (s *storage) appendSaved(to []Saved, now int64, slot int, counts *count.Counts, selected func(*table.Shard) bool) []Saved {
 	for shards := counts.Next(slot, table.First(slot)); shards != nil; shards = counts.After(shards[0].ID) {
 		for i := range shards {
-			if l := &shards[i]; l.Is(table.Persistent) && l.End() > now {
-				to = append(to, Saved{Copy: count.CopyOf(now, l), Strict: strict})
+			if l := &shards[i]; l.End() > now && selected(l) {
+				to = append(to, Saved{Copy: count.CopyOf(now, l), Strict: counts == s.proposer.counts})
 			}
 		}
 	}
@@ -87,13 +98,13 @@ func (s *storage) Restore(now int64, shard Saved) bool {
 	if shard.Strict && shard.TTL > 0 {
 		s.proposer.counts.SealIfAhead(shard.Copy)
 	} else if s.counts.IsMarker(shard.Copy) {
-		return true // the marker belongs to an earlier minority, and would charge a later one for all usage since
+		return true // the marker belongs to an earlier partition, and would charge a later one for all usage since
 	}
 	return s.merge(now, shard)
 }
 
 func (s *storage) merge(now int64, shard Saved) bool {
-	if shard.ID == 0 {
+	if shard.ID == 0 || shard.TTL <= 0 && !shard.Persistent { // only a persistent count can be last month's
 		return true
 	}
 	s.archive.noteSaved(now, &shard)
@@ -102,7 +113,6 @@ func (s *storage) merge(now int64, shard Saved) bool {
 		archived, keep := s.archive.archived(shard.Copy)
 		return !keep || s.counts.Merge(now, archived, false)
 	}
-	shard.Persistent = true
 	if shard.Strict {
 		s.cluster.now = now
 		return s.proposer.restore(shard.Copy)

@@ -10,11 +10,11 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-func TestASnapshotHasTheCountsOfAnHourOrMoreFromTheNodesThatServeThem(t *testing.T) {
+func TestASnapshotHasThePersistentCountsFromTheNodesThatServeThem(t *testing.T) {
 	n, b, _ := trio(t)
 	own, replicated := n.key("a", "b", hourly(9)), n.key("b", "a", hourly(9))
 	n.request(own, 1)
-	n.request(own.beside(1, count.Rule{Limit: 9, Period: 59 * time.Minute}), 1)
+	n.request(own.beside(1, count.Rule{Limit: 9, Period: time.Minute}), 1)
 	b.send(plainCopy(replicated.shard(2, 1)), strictCopy(replicated.beside(1, replicated.Rule).shard(2, 1)))
 	b.send(plainCopy{ID: own.ID, Tag: 2, Used: 1, TTL: tick, Persistent: true})
 	n.run(tick)
@@ -39,7 +39,7 @@ func TestARestoreKeepsOnlyWhatTheNodeStores(t *testing.T) {
 	}
 	equal(t, "used", [3]int64{n.used(replicated), n.used(foreign), n.used(voted)}, [3]int64{3, 0, 5})
 	equal(t, "shards", [2]int{n.Stats().Shards, n.Stats().StrictShards}, [2]int{1, 1})
-	n.Restore(n.now, replication.Saved{Copy: count.Copy{ID: voted.ID, Tag: 4, Used: 1, TTL: 2 * time.Hour}, Strict: true})
+	n.Restore(n.now, replication.Saved{Copy: count.Copy{ID: voted.ID, Tag: 4, Used: 1, TTL: 2 * time.Hour, Persistent: true}, Strict: true})
 	equal(t, "the counts are needed for", time.Duration(n.Horizon()-n.now), 2*time.Hour)
 	n.setTableSize(0)
 	equal(t, "a full table had space", n.Restore(n.now, replication.Saved{Copy: replicated.shard(6, 1)}), false)

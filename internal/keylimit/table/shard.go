@@ -17,7 +17,7 @@ type Flag uint64
 const (
 	Writable   Flag = 1 << iota // this node has the right to increment the shard
 	Dirty                       // the current amount has not been replicated yet
-	Persistent                  // the shard is saved to disk
+	Persistent                  // the shard is saved periodically, and not only when the node stops
 )
 
 const (

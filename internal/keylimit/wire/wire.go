@@ -189,7 +189,7 @@ func (r *TokenRequest) Code(c *Coder) {
 	c.flag(&r.Forwarded)
 	c.span(&r.Seen.TTL)
 	if r.Seen.TTL > 0 {
-		r.Seen.ID, r.Seen.Persistent = r.ID, r.Rule.Period >= count.PersistentPeriod
+		r.Seen.ID, r.Seen.Persistent = r.ID, r.Rule.Persistent()
 		c.tag(&r.Seen.Tag)
 		c.amount(&r.Seen.Used)
 	}

@@ -37,15 +37,17 @@ func (c countsKind) Load() (durable.Loaded, error) {
 	return durable.Loaded{Found: found, Damage: damage}, nil
 }
 
-// Save writes the counts to disk. A failure of the final save is only logged, since the peers have
-// the counts too.
+// Save writes the persistent counts to disk, and the final save all others too. A failure of the final
+// save is only logged, since the peers have the counts too.
 func (c countsKind) Save(final bool) error {
 	k := c.keys
-	if r := k.running.Load(); r != nil {
+	switch r := k.running.Load(); {
+	case r == nil:
+	case final:
+		k.saveWith(r, (*replication.Core).ExportAll)
+		k.saveStopMarker(r)
+	default:
 		k.save(r)
-		if final {
-			k.saveStopMarker(r)
-		}
 	}
 	err := k.diskFailure()
 	if err != nil && final {

@@ -95,9 +95,12 @@ func (d *disk) loadCounts(counter *keylimit.Counter) {
 	})
 }
 
-// saveCounts writes the counts of long periods to the file, holding the counter's lock for one slot
-// at a time. It writes nothing if there are only short windows and the file has no counts.
-func (d *disk) saveCounts(counter *keylimit.Counter) {
+// exporter selects the counts of one slot that a save writes.
+type exporter func(core *replication.Core, now int64, slot int, to []replication.Saved) []replication.Saved
+
+// saveCounts writes counts to the file, holding the counter's lock for one slot at a time. It writes
+// nothing if there are none, and the file has none either.
+func (d *disk) saveCounts(counter *keylimit.Counter, export exporter) {
 	if d.deps.DataDir == "" {
 		return
 	}
@@ -107,7 +110,7 @@ func (d *disk) saveCounts(counter *keylimit.Counter) {
 	slot := 0
 	next := func() bool {
 		for saved = saved[:0]; len(saved) == 0 && slot < table.Slots; slot++ {
-			counter.With(func(core *replication.Core, now int64) { saved = core.Export(now, slot, saved) })
+			counter.With(func(core *replication.Core, now int64) { saved = export(core, now, slot, saved) })
 		}
 		return len(saved) > 0
 	}

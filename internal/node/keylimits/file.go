@@ -18,7 +18,7 @@ import (
 // empty block. Numbers are little-endian, and the sizes below are in bytes.
 //
 //	block: length(4) CRC-32(4) of the rest; wall clock in ms(8); counts
-//	count: ID(8) tag(4) used(8) ms left(8) level(1) strict(1)
+//	count: ID(8) tag(4) used(8) ms left(8) level(1) kind(1)
 //
 // Corruption within a block's counts loses only that block. The clock of the final block is 1 if the
 // counts include the monthly totals. With any other value they do not.
@@ -32,6 +32,24 @@ const (
 	maxRemainingMillis = uint64(32 * count.MaxPeriod / time.Millisecond)
 )
 
+// The kinds of counts. A release that lacks a kind reads it as ordinaryCount, so all strict counts must share
+// one kind, and are persistent once they are read.
+const (
+	ordinaryCount = iota
+	strictCount
+	transientCount // an ordinary count that is not persistent
+)
+
+func kindOf(s *replication.Saved) byte {
+	switch {
+	case s.Strict:
+		return strictCount
+	case s.Persistent:
+		return ordinaryCount
+	}
+	return transientCount
+}
+
 var errDamaged = errors.New("it is damaged")
 
 // appendBlock appends a block of counts whose remaining lifetimes are relative to wall.
@@ -41,10 +59,7 @@ func appendBlock(b []byte, wall time.Time, saved []replication.Saved) []byte {
 	for _, s := range saved {
 		b = le.AppendUint32(le.AppendUint64(b, s.ID), s.Tag)
 		b = le.AppendUint64(le.AppendUint64(b, uint64(s.Used)), uint64((s.TTL+time.Millisecond-1)/time.Millisecond))
-		b = append(b, byte(s.Level), 0)
-		if s.Strict {
-			b[len(b)-1] = 1
-		}
+		b = append(b, byte(s.Level), kindOf(&s))
 	}
 	body := b[start+blockHead:]
 	le.PutUint32(b[start:], uint32(len(body)))
@@ -106,9 +121,9 @@ func appendCounts(to []replication.Saved, body []byte, wall time.Time) []replica
 	passed := uint64(max(0, wall.UnixMilli()-int64(le.Uint64(body)))) // a clock that was set back must not extend the counts
 	for b := body[clockBytes:]; len(b) > 0; b = b[countBytes:] {
 		left := int64(min(le.Uint64(b[20:]), maxRemainingMillis)) - int64(min(passed, maxRemainingMillis))
-		to = append(to, replication.Saved{Strict: b[29] == 1, Copy: count.Copy{
+		to = append(to, replication.Saved{Strict: b[29] == strictCount, Copy: count.Copy{
 			ID: le.Uint64(b), Tag: le.Uint32(b[8:]), Used: int64(le.Uint64(b[12:])),
-			TTL: time.Duration(left) * time.Millisecond, Level: int64(b[28]), Persistent: true,
+			TTL: time.Duration(left) * time.Millisecond, Level: int64(b[28]), Persistent: b[29] != transientCount,
 		}})
 	}
 	return to

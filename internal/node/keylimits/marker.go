@@ -18,7 +18,7 @@ import (
 
 // markerFile stores the clean-stop marker (see [replication.Marker]): a line of JSON, followed by
 // all strict counts in the format of the counts file. The counts file itself is not enough, since
-// it omits short periods and may be older.
+// its last save may have failed.
 const markerFile = countsFile + ".vote"
 
 type markerHeader struct {

@@ -149,10 +149,12 @@ func (k *Keys) archiveMonthsLocked(counter *keylimit.Counter) {
 	}
 }
 
-func (k *Keys) save(r *run) {
+func (k *Keys) save(r *run) { k.saveWith(r, (*replication.Core).Export) }
+
+func (k *Keys) saveWith(r *run, export exporter) {
 	k.saveSecrets()
 	k.disk.saveCorrections(r.counter)
-	k.disk.saveCounts(r.counter)
+	k.disk.saveCounts(r.counter, export)
 }
 
 // diskFailure returns the error of the last save, of the counts, the corrections or the secrets.
