@@ -265,7 +265,7 @@ func TestAChangeKeepsWhatAPartLeavesOutAndRemovesWhatAWholeFileDoes(t *testing.T
 		budgets:                             "[]",
 		"nodes: [{name: a}, {name: b}]":     "[node c: removed (was weight 1)]",
 		limit("6/s"):                        "[key limit l: limit 5/s -> 6/s]",
-		limit("5/s, strict: true"):          "[key limit l: strict no -> yes key limit l: what is now counted in another way begins again at 0]",
+		limit("5/s, strict: true"):          "[key limit l: strict no -> yes key limit l: what is now counted in another way begins again at 0, except for days and months]",
 		limit("5/s, keys: {acme: blocked}"): "[key limit l: key a…e: none -> blocked]",
 		limit("6 tokens/s"):                 "[key limit l: limit 5/s -> 6 tokens/s key limit l: unit requests -> tokens key limit l: cost_of llm]",
 		limit("5/s, concurrent: 4"):         "[key limit l: concurrent none -> 4]",

@@ -13,6 +13,7 @@ import (
 // Apply calls [change.Tracker.Apply] and publishes a gossip row if the change succeeds.
 func (c *Core) Apply(now int64, wallMillis uint64, ch Change) (Plan, error) {
 	c.endExpiredIncarnation(now)
+	ch.At = time.UnixMilli(WallOrigin + int64(wallMillis))
 	p, err := c.changes.Apply(now, ch)
 	if ch.DryRun {
 		return p, err

@@ -34,16 +34,40 @@ func (c *Counter) Reset(ctx context.Context, charges []Charge) error { return c.
 // Set is Reset, but then counts each charge's cost in a window that ends after ttl, if that is
 // positive. It is meant for fixed windows that do not follow the calendar.
 func (c *Counter) Set(ctx context.Context, charges []Charge, ttl time.Duration) error {
+	if hasStrict(charges) {
+		return ErrStrict
+	}
 	var former []*command
 	for _, ch := range charges {
 		for i := 0; ch.former != nil && i < len(ch.former.ids); i++ {
-			former = c.appendPart(former, wire.Reset, wire.Part{ID: ch.former.ids[i], Rule: ch.Rule})
+			if !ch.former.isStrict(i) {
+				former = c.appendPart(former, wire.Reset, wire.Part{ID: ch.former.ids[i], Rule: ch.Rule})
+			}
 		}
 	}
 	if _, err := c.runAll(ctx, former); err != nil {
 		return err
 	}
-	return c.adjust(ctx, wire.Reset, charges, func(m *command) { m.Span = ttl })
+	if err := c.adjust(ctx, wire.Reset, charges, func(m *command) { m.Span = ttl }); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(charges, func(ch Charge) bool { return ch.former != nil && ch.former.strict != 0 && ch.former.used > 0 }) {
+		return wasStrictError{}
+	}
+	return nil
+}
+
+// wasStrictError is an ErrStrict with another text.
+type wasStrictError struct{}
+
+func (wasStrictError) Error() string {
+	return "callers cannot reset what a key used in this day or month while its limit was strict; fix: use subak key reset"
+}
+
+func (wasStrictError) Unwrap() error { return ErrStrict }
+
+func hasStrict(charges []Charge) bool {
+	return slices.ContainsFunc(charges, func(ch Charge) bool { return ch.Rule.Strict })
 }
 
 // RefundOnce lowers each count by its charge's cost, but not below 0. Another call for the same counts
@@ -66,7 +90,7 @@ func (c *Counter) Block(ctx context.Context, charges []Charge, ttl time.Duration
 }
 
 func (c *Counter) adjust(ctx context.Context, op wire.Op, charges []Charge, prepare func(*command)) error {
-	if slices.ContainsFunc(charges, func(ch Charge) bool { return ch.Rule.Strict }) {
+	if hasStrict(charges) {
 		return ErrStrict
 	}
 	commands := c.commandsFor(op, charges, func(*Charge) bool { return true })

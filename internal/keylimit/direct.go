@@ -31,6 +31,9 @@ type directState struct {
 // failures. No period is long enough to produce them.
 const slotKind, banKind, sumKind, statusKind, failureKind = 1 << 62, 1 << 61, 1 << 60, 1 << 59, 1 << 58
 
+// strictKind is added to the result of Entry.rule for a strict count.
+const strictKind = 4
+
 // Direct reports whether the key's owner decides every request under this limit. Only then can a key
 // be banned, or blocked by [Counter.Block].
 func (e *Entry) Direct() bool {
@@ -55,7 +58,7 @@ func (e *Entry) appendDirect(to []Charge, key Key, allowed *policy.Allowed, rese
 		ch.fillIn(key.ID, min(cost, 1))
 		to = append(to, ch)
 	}
-	e.addFormerCounts(to[from:], key, allowed)
+	e.addFormerCounts(to[from:], key, allowed, reset)
 	return to
 }
 

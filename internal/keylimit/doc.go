@@ -67,6 +67,8 @@
 //   - adjust.go: resets, refunds and timed blocks by callers
 //   - outgoing.go: two versions of a limit while a configuration change is pending
 //   - former*.go: overrides, counts and bans under former secrets of the key hash
+//   - former_countings.go: the day's and the month's counts from before a change of strict or
+//     count_status
 //   - meaning.go: the settings of a limit on which its stored state depends
 //   - sums.go: plain counters for the frontend that replaces envoyproxy/ratelimit
 //   - stated.go, statements.go: limits that callers of the limit API state, and their record for operators

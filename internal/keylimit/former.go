@@ -53,10 +53,7 @@ type Former struct {
 
 	// recent caches all hashes of recently requested keys, indexed by the current hash.
 	recent [recentKeys]atomic.Pointer[hashes]
-	usage  usageCache
-	// The limit for charges that only read counts under former secrets; in shadow mode, so that a
-	// read never refuses a request.
-	reader Entry
+	reader *formerReader
 }
 
 const recentKeys = 1 << 14
@@ -68,7 +65,7 @@ func NewFormer(secrets []FormerSecret, history OverrideHistory) *Former {
 		return nil
 	}
 	f := &Former{secrets: secrets, history: history, hasCounts: slices.ContainsFunc(secrets, func(s FormerSecret) bool { return s.HasCounts })}
-	f.reader.Shadow = true
+	f.reader = newFormerReader()
 	return f
 }
 

@@ -21,9 +21,22 @@ import (
 //
 // The two steps need not be atomic, because no node increments a count under a former secret.
 
-// formerCounts identifies the counts under former secrets that correspond to one charge.
+// formerReader is what all reads of former counts share.
+type formerReader struct {
+	usage usageCache
+	entry Entry // the limit of the reads; in shadow mode, so that a read never refuses a request
+}
+
+func newFormerReader() *formerReader {
+	r := &formerReader{}
+	r.entry.Shadow = true
+	return r
+}
+
+// formerCounts identifies the counts under former secrets and countings that correspond to one charge.
 type formerCounts struct {
-	of       *Former
+	of       *formerReader
+	strict   uint64 // bit i is set if ids[i] is a strict count
 	ids      []uint64
 	idBuffer [MaxSecrets - 1]uint64 // backing array of ids
 	usage                           // as last read
@@ -34,7 +47,7 @@ type formerCounts struct {
 	banUnknown bool          // an owner did not respond
 }
 
-func (ch *Charge) openFormer(f *Former) *formerCounts {
+func (ch *Charge) openFormer(f *formerReader) *formerCounts {
 	if ch.former == nil {
 		ch.former = &formerCounts{of: f}
 		ch.former.ids = ch.former.idBuffer[:0]
@@ -42,10 +55,15 @@ func (ch *Charge) openFormer(f *Former) *formerCounts {
 	return ch.former
 }
 
-func (ch *Charge) addFormerID(f *Former, id uint64) {
+func (ch *Charge) addFormerID(f *formerReader, id uint64, strict bool) {
 	counts := ch.openFormer(f)
+	if strict {
+		counts.strict |= 1 << len(counts.ids)
+	}
 	counts.ids = append(counts.ids, id)
 }
+
+func (f *formerCounts) isStrict(i int) bool { return f.strict>>i&1 != 0 }
 
 // usage is the number of units that a key has used under former secrets of the key hash.
 type usage struct {
@@ -55,16 +73,17 @@ type usage struct {
 }
 
 // addFormerCounts attaches to each of a key's charges the IDs of the corresponding counts and bans
-// under the former secrets. The charges are those of the amounts, and then that of a slot, if any.
-func (e *Entry) addFormerCounts(charges []Charge, key Key, allowed *policy.Allowed) {
+// under the former secrets and countings. The charges are those of the amounts, and then that of a slot, if any.
+func (e *Entry) addFormerCounts(charges []Charge, key Key, allowed *policy.Allowed, reset uint64) {
+	e.addFormerCountings(charges, allowed, key.ID, reset+e.unit)
 	if key.all == nil || !e.HasFormerCounts() {
 		return
 	}
 	f := e.env.Former
 	var lastReset int64
 	for i := 0; f.history != nil && i <= len(e.former); i++ {
-		_, reset := f.history.Stamps(key.all[i])
-		lastReset = max(lastReset, reset)
+		_, resetAt := f.history.Stamps(key.all[i])
+		lastReset = max(lastReset, resetAt)
 	}
 	for i, hash := range e.FormerHashes(key) {
 		var own Override
@@ -79,13 +98,14 @@ func (e *Entry) addFormerCounts(charges []Charge, key Key, allowed *policy.Allow
 			continue
 		}
 		for k := 0; e.Direct() && k < len(charges); k++ {
-			counts := charges[k].openFormer(f)
+			counts := charges[k].openFormer(f.reader)
 			counts.banIDs = append(counts.banIDs, banIDOf(hash, own.Reset))
 		}
 		for k := range allowed.Amounts {
 			kind := e.rule(&count.Rule{}, allowed, &allowed.Amounts[k])
-			charges[k].addFormerID(f, countID(hash, scramble(kind+own.Reset+e.former[i].unit)))
+			charges[k].addFormerID(f.reader, countID(hash, scramble(kind+own.Reset+e.former[i].unit)), e.Strict)
 		}
+		e.addFormerCountings(charges, allowed, hash, own.Reset+e.former[i].unit)
 	}
 }
 
@@ -235,16 +255,17 @@ func (ch *Charge) addFormerToVerdict() {
 
 // appendReads appends a zero-cost charge for each of the charge's counts under former secrets.
 func (ch *Charge) appendReads(to []Charge) []Charge {
-	r := ch.Rule
-	r.Conserved = false // the parts that a side lacks would look used
-	if !r.Strict && !r.Sum && r.Kind != count.Bucket {
-		// Read the count as a plain sum, whose amount is exact even if the key's owner node is in a
-		// minority partition. The limit of 1 makes the key look exhausted, so that a node with a
-		// long round trip to the owner caches the response.
-		r = count.Rule{Sum: true, Limit: 1, Period: r.Period, WindowLeft: r.WindowLeft}
-	}
-	for _, id := range ch.former.ids {
-		to = append(to, Charge{Request: replication.Request{ID: id, Rule: r}, Entry: &ch.former.of.reader})
+	for i, id := range ch.former.ids {
+		r := ch.Rule
+		r.Strict = ch.former.isStrict(i)
+		r.Conserved = false // the parts that a side lacks would look used
+		if !r.Strict && !r.Sum && r.Kind != count.Bucket {
+			// Read the count as a plain sum, whose amount is exact even if the key's owner node is in a
+			// minority partition. The limit of 1 makes the key look exhausted, so that a node with a
+			// long round trip to the owner caches the response.
+			r = count.Rule{Sum: true, Limit: 1, Period: r.Period, WindowLeft: r.WindowLeft}
+		}
+		to = append(to, Charge{Request: replication.Request{ID: id, Rule: r}, Entry: &ch.former.of.entry})
 	}
 	return to
 }

@@ -99,7 +99,7 @@ func (e *Entry) PossibleCharges(key Key, reset uint64) (charges []Charge) {
 			continue
 		}
 		amounts := e.appendCharges(nil, key, allowed, reset, 0)
-		e.addFormerCounts(amounts, key, allowed)
+		e.addFormerCounts(amounts, key, allowed, reset)
 		for _, ch := range amounts {
 			if !seen[ch.ID] {
 				seen[ch.ID] = true

@@ -88,7 +88,8 @@ func (e *Entry) Hashes(key Key) []uint64 { return append([]uint64{key.ID}, e.For
 // AppendMonthIDs appends the IDs of the counts that can hold a key's monthly usage. All plans share
 // them. resets returns the [Override.Reset] values that a hash has had, including 0.
 func (e *Entry) AppendMonthIDs(to []uint64, key Key, resets func(hash uint64) []uint64) []uint64 {
-	kind := e.rule(&count.Rule{}, &e.Default, &policy.Amount{Units: 1, Calendar: calendar.Month})
+	month := &policy.Amount{Units: 1, Calendar: calendar.Month}
+	kind := e.rule(&count.Rule{}, &e.Default, month)
 	for i, hash := range e.Hashes(key) {
 		unit := e.unit
 		if i > 0 {
@@ -96,6 +97,9 @@ func (e *Entry) AppendMonthIDs(to []uint64, key Key, resets func(hash uint64) []
 		}
 		for _, reset := range resets(hash) {
 			to = append(to, countID(hash, scramble(kind+reset+unit)))
+			for _, f := range e.countings {
+				to = append(to, countID(hash, scramble(e.kindUnder(f.Counting, month)+reset+unit)))
+			}
 		}
 	}
 	return to

@@ -104,6 +104,10 @@ type Environment struct {
 	Files     []*keyfile.List // each limit takes the first that fits it
 	Wall      func() time.Time
 	Foreign   []string // see [Entry.Foreign]
+	// Countings has the former countings of all limits; see former_countings.go.
+	Countings []policy.FormerCounting
+
+	reader *formerReader // nil without former secrets and countings
 }
 
 // Entry is one configured key limit, prepared for serving requests.
@@ -134,7 +138,8 @@ type Entry struct {
 	env           Environment
 	hasher                 // for the current secret
 	former        []hasher // for the former secrets
-	defaultCharge *Charge  // precomputed if the default is a single amount with a fixed period
+	countings     []policy.FormerCounting
+	defaultCharge *Charge // precomputed if the default is a single amount with a fixed period
 	classes       []count.Class
 	keys          map[uint64]*policy.Allowed
 	plans         map[string]*policy.Allowed
@@ -156,14 +161,20 @@ type window struct {
 
 // NewLimits prepares validated limits for serving. A key keeps its counts across configuration
 // changes as long as the secret, the limit's name and unit, and the amount's period and kind are
-// unchanged.
+// unchanged. It keeps those of the day and the month under any counting in s.Countings.
 func NewLimits(limits []policy.Limit, s Environment) *Limits {
+	if s.Former != nil {
+		s.reader = s.Former.reader
+	} else if s.reader == nil && len(s.Countings) > 0 {
+		s.reader = newFormerReader()
+	}
 	l := &Limits{Counter: s.Counter, env: s}
 	for _, limit := range limits {
 		e := &Entry{Limit: limit, Counts: s.Registry.Of(limit.Name), env: s, keys: map[uint64]*policy.Allowed{}, plans: map[string]*policy.Allowed{}}
 		e.unknownPlans = s.Registry.UnknownPlans(limit.Name)
 		e.Recent = s.Registry.matchesOf(&limit)
-		e.total = totalNumber(&limit)
+		e.total = totalNumber(&limit, limit.Counting())
+		e.countings = formerCountingsOf(&limit, s.Countings)
 		e.classes = classesOf(&limit)
 		e.hasher, e.former = s.Secret.hasher(limit.Name, limit.Unit), s.Former.hashers(limit.Name, limit.Unit)
 		e.useFiles(s.Files)
@@ -274,8 +285,8 @@ func (e *Entry) AppendCharges(to []Charge, key Key, plan string, cost int64) (ch
 		return e.appendDirect(to, key, allowed, reset, cost), allowed.Blocked
 	}
 	charges = e.appendCharges(to, key, allowed, reset, cost)
-	if key.all != nil { // saves most requests a call
-		e.addFormerCounts(charges[len(to):], key, allowed)
+	if e.env.reader != nil { // saves most requests a call
+		e.addFormerCounts(charges[len(to):], key, allowed, reset)
 	}
 	return charges, allowed.Blocked
 }
@@ -335,7 +346,7 @@ func (e *Entry) rule(r *count.Rule, allowed *policy.Allowed, a *policy.Amount) (
 	kind = kind*8 + uint64(r.Kind)
 	if r.Strict {
 		*r = r.Counted()
-		kind = kind + 4
+		kind += strictKind
 	}
 	if len(e.CountStatus) > 0 {
 		kind += statusKind

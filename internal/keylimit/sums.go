@@ -110,7 +110,7 @@ func (s *Sums) NewCharge(name []byte, limit int64, period, left time.Duration) (
 	// tolerance, so use at least a minute.
 	ch.Rule = count.Rule{Sum: true, Limit: max(1, limit), Period: max(period, time.Minute), WindowLeft: left}
 	for i := range s.counted {
-		ch.addFormerID(s.former, s.counted[i].hash(name)|1)
+		ch.addFormerID(s.former.reader, s.counted[i].hash(name)|1, false)
 	}
 	return ch
 }

@@ -15,12 +15,23 @@ import (
 
 // totalNumber returns the [count.Rule.Total] of a limit. It changes whenever the IDs of the limit's counts
 // do, except with the secret. It determines IDs on disk, so the function must not change.
-func totalNumber(l *policy.Limit) int64 {
-	return 1 + int64(crc32.ChecksumIEEE(fmt.Appendf(nil, "%q %q %t %t", l.Name, l.Unit, l.Strict, len(l.CountStatus) > 0)))
+func totalNumber(l *policy.Limit, c policy.Counting) int64 {
+	return 1 + int64(crc32.ChecksumIEEE(fmt.Appendf(nil, "%q %q %t %t", l.Name, l.Unit, c.Strict, c.CountsStatus)))
 }
 
 // TotalIDs returns the IDs of the counts whose difference is the usage of all keys in a month.
-func (e *Entry) TotalIDs() (charged, refunded uint64) { return replication.TotalIDs(e.total) }
+// There is one pair for the limit's present counting, and one for each former one.
+func (e *Entry) TotalIDs() (charged, refunded []uint64) {
+	add := func(c policy.Counting) {
+		plus, minus := replication.TotalIDs(totalNumber(&e.Limit, c))
+		charged, refunded = append(charged, plus), append(refunded, minus)
+	}
+	add(e.Counting())
+	for _, f := range e.countings {
+		add(f.Counting)
+	}
+	return charged, refunded
+}
 
 func (c *Counter) addTotalLocked(r *count.Rule, units int64) {
 	if r.Total() != 0 {

@@ -172,6 +172,7 @@ func (n *Node) followKeys(t loop.Turn) {
 	if source := n.opts.source(); source.IsProgram() {
 		s.Foreign = from.doc.ForeignKeyLimits(source, n.reloader.Document().KeyLimits)
 	}
+	s.Countings = from.doc.Notes.Countings
 	s.Sums = from.sums
 	s.Stated = from.stated
 	s.Members = n.keys.Members()

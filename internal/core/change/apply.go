@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -39,6 +40,9 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	}
 	if ch.Canary != "" && dropsAllowance(c.Document(), doc) {
 		return p, ErrTrialUncounted
+	}
+	if err = policy.CheckEdits(c.Document().KeyLimits, doc.KeyLimits); err != nil {
+		return p, err
 	}
 	content, err := epoch.ContentOf(doc)
 	if err != nil {
@@ -136,6 +140,7 @@ func (c *Tracker) requested(now int64, ch *Change, dead map[string]uint64, p *Pl
 	}
 	present := c.Document().Notes
 	doc.Notes.Agreement = cmp.Or(ch.Agreement, present.Agreement)
+	doc.Notes.Countings = policy.FormerCountings(present.Countings, c.Document().KeyLimits, doc.KeyLimits, ch.At)
 	if doc.Notes.Sources == nil {
 		doc.Notes.Sources, doc.Notes.Deployed = present.Sources, present.Deployed
 	}

@@ -69,6 +69,8 @@ type Change struct {
 	AcceptDropped bool
 	// KeepServing rejects the change with a [StopsError] if a budget would admit nothing until an unreachable node is back.
 	KeepServing bool
+	// At is the wall time of the change. The core sets it.
+	At time.Time
 	// DryRun computes the plan without applying it.
 	DryRun bool
 }

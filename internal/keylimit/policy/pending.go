@@ -23,6 +23,8 @@ func WhilePending(inForce, adopted []Limit) (limits, outgoing []Limit) {
 			limits = append(limits, old)
 		case limits[i].Shadow:
 			limits[i] = old
+		case old.Counting() != limits[i].Counting() && sharedCalendar(&old, &limits[i]) != "":
+			limits[i] = old // the two versions' counts add up, so a request that paid both would count twice
 		case !reflect.DeepEqual(old, limits[i]):
 			uniteStatuses(&old, &limits[i])
 			outgoing = append(outgoing, old)

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // extension holds the fields that are excluded from the content hash. It is encoded as a second
@@ -52,6 +54,8 @@ type Notes struct {
 	Sources Sources `json:"sources,omitempty"`
 	// Agreement records the operators' file (see agreement.go). It is nil until the members have agreed on one.
 	Agreement *Agreement `json:"agreement,omitempty"`
+	// Countings has the ways in which key limits have counted before their present one.
+	Countings []policy.FormerCounting `json:"countings,omitempty"`
 	// Deployed summarizes the limits of a cluster's only program (see deployed.go).
 	Deployed map[string]uint64 `json:"deployed,omitempty"`
 }

@@ -47,7 +47,7 @@ func diffKeyLimits(old, fresh []policy.Limit) (out []Difference) {
 		default:
 			c.keyLimit(a, b)
 			if a.IsBucket() != b.IsBucket() || a.Sliding != b.Sliding || a.Strict != b.Strict || (len(a.CountStatus) > 0) != (len(b.CountStatus) > 0) {
-				c.out = append(c.out, Difference{Subject: c.subject, What: "what is now counted in another way begins again at 0"})
+				c.out = append(c.out, Difference{Subject: c.subject, What: "what is now counted in another way begins again at 0, except for days and months"})
 			}
 		}
 		out = c.out

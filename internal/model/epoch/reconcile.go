@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // Both sides of a partition may accept changes, and only one epoch can win. Its version says nothing
@@ -45,6 +47,7 @@ func Reconcile(base, lost, winner *Document) *Document {
 	out.mergeOverrides(base, lost, winner)
 	out.mergeSources(base, lost, winner)
 	out.Notes.Agreement = mergedAgreement(base.Notes.Agreement, lost.Notes.Agreement, winner.Notes.Agreement)
+	out.Notes.Countings = policy.MergeCountings(winner.Notes.Countings, lost.Notes.Countings)
 	out.Journal = winner.Journal.merged(lost.Journal)
 	pinned := out.WithMergedPins(pinnedWinner, pinnedLost)
 	out = pinned.Unpinned()

@@ -227,6 +227,9 @@ func (d *Manager) Apply(t loop.Turn, ch core.Change, span time.Duration) (api.Ch
 	if misfit, ok := errors.AsType[*epoch.PinError](err); ok {
 		err = fault.Wrap(err, "first run "+misfit.Pin.UnpinCommand())
 	}
+	if restart, ok := errors.AsType[*policy.RestartError](err); ok {
+		err = fault.Wrap(err, restart.Fix())
+	}
 	if errors.Is(err, change.ErrOlder) {
 		err = fmt.Errorf("%w, and would undo later changes (%s)", err, strings.Join(api.Abbreviate(describePlan(&plan), 5), ", "))
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core/change"
 	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -77,7 +78,10 @@ func (r *Reloader) problemOf(err error) fault.Fault {
 	}
 	misfit, pinned := errors.AsType[*epoch.PinError](err)
 	_, stops := errors.AsType[*change.StopsError](err)
+	restart, restarts := errors.AsType[*policy.RestartError](err)
 	switch {
+	case restarts:
+		return fault.New("%v. Deploy the file again after this: %s", restart, restart.Fix())
 	case stops:
 		return fault.New("%v. Deploy the file again after this: %s", err, fixStops)
 	case pinned:

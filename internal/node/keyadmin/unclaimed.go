@@ -21,8 +21,12 @@ const misspelledNote = "it has no usage, but a key that differs only in case, qu
 // counts and estimates that were lowered after their month had ended.
 func (r *monthReader) total(ctx context.Context, e *keylimit.Entry) int64 {
 	charged, refunded := e.TotalIDs()
-	sums := replication.SumMonth(r.read(ctx, []uint64{charged, refunded}))
-	return max(0, sums[charged]-sums[refunded])
+	sums := replication.SumMonth(r.read(ctx, slices.Concat(charged, refunded)))
+	var total int64
+	for i := range charged {
+		total += sums[charged[i]] - sums[refunded[i]]
+	}
+	return max(0, total)
 }
 
 // similarKeys looks up other spellings of the keys that have no usage. It returns the fingerprint of

@@ -34,14 +34,14 @@ func (mgr *Manager) ownUsed(requests []replication.Request) (used []int64, err e
 }
 
 // usedOf returns the usage for each inspected charge of one key. It falls back on the verdicts if
-// the owner cannot tell, because there are several hash secrets.
+// the owner cannot tell, because there are several hash secrets or countings.
 func (mgr *Manager) usedOf(ctx context.Context, s *subject, charges []keylimit.Charge) []int64 {
 	used, requests := make([]int64, len(charges)), make([]replication.Request, len(charges))
 	for i, c := range charges {
 		used[i] = c.Total()
 		requests[i] = c.Request
 	}
-	if len(charges) == 0 || s.entry.HasFormerCounts() || slices.ContainsFunc(charges, func(c keylimit.Charge) bool { return c.Remaining < 0 }) {
+	if len(charges) == 0 || s.entry.HasFormerCounts() || slices.ContainsFunc(charges, func(c keylimit.Charge) bool { return c.Remaining < 0 || c.HasFormerCounts() }) {
 		return used
 	}
 	var owner string

@@ -68,6 +68,8 @@ type Setting struct {
 	Limits []policy.Limit
 	// Outgoing has the former versions of the limits whose change is pending. See [InForce].
 	Outgoing []policy.Limit
+	// Countings has the ways in which the limits have counted before.
+	Countings []policy.FormerCounting
 	// Foreign names the limits of other programs. This node counts for them, but applies them to no request.
 	Foreign  []string
 	Calendar calendar.Spec
@@ -244,7 +246,7 @@ func (k *Keys) Apply(s Setting) {
 func (s *Setting) publishesSameAs(o *Setting) bool {
 	sameJoined := (s.Members == nil) == (o.Members == nil)
 	sameLimits := reflect.DeepEqual(s.Limits, o.Limits) && reflect.DeepEqual(s.Outgoing, o.Outgoing) &&
-		slices.Equal(s.Foreign, o.Foreign) && s.Calendar == o.Calendar
+		slices.Equal(s.Countings, o.Countings) && slices.Equal(s.Foreign, o.Foreign) && s.Calendar == o.Calendar
 	sameFeatures := s.Tags == o.Tags && s.Sums == o.Sums && s.Stated == o.Stated
 	sameWait := !s.Sums || s.Wait == o.Wait // Wait is published only with Sums
 	return sameJoined && sameLimits && sameFeatures && sameWait
@@ -335,7 +337,7 @@ func (k *Keys) publishLocked() {
 	default:
 		s.Counter = r.counter
 	}
-	s.Files, s.Foreign = k.files, k.setting.Foreign
+	s.Files, s.Foreign, s.Countings = k.files, k.setting.Foreign, k.setting.Countings
 	k.service.Set(keylimit.NewLimits(k.setting.Limits, s).AddOutgoing(k.setting.Outgoing))
 }
 
