@@ -152,7 +152,7 @@ type BudgetClass struct {
 	Name    string
 	Reserve string // such as 60% or 12000/s. All reserves add up to the limit
 	// Tenant limits each tenant at each node, as a part of the class's share (10%) or as a
-	// rate (50/s). "" means no limit.
+	// rate (50/s per node). "" means no limit.
 	Tenant string
 }
 

@@ -133,7 +133,7 @@ func TestAnIdleNodePaysItsDebtWhileAnotherIsFlooded(t *testing.T) {
 
 func TestATenantsBoundHoldsAlthoughEachCostIsAboveItsBucket(t *testing.T) {
 	u := flood(2000, 1)
-	withBudget(t, 1, budgetFile(", tenants: {each: 6000 tokens/min}", true)).run(5*time.Minute, u)
+	withBudget(t, 1, budgetFile(", tenants: {each: 6000 tokens/min per node}", true)).run(5*time.Minute, u)
 	if most := 30_000 + 6000 + u.inFlight(); u.used > most || u.used < 27_000 {
 		t.Errorf("used %d, want 27000 to %d", u.used, most)
 	}

@@ -205,7 +205,7 @@ func TestABlockedTenantGetsNoBytes(t *testing.T) {
 }
 
 func TestEachPacesEveryTenantOfAByteBudget(t *testing.T) {
-	for each, want := range map[string]int64{"2MB/s": 2 * mB, "10kB/s": 10 * kB, "20%": 2 * mB} {
+	for each, want := range map[string]int64{"2MB/s per node": 2 * mB, "10kB/s per node": 10 * kB, "20%": 2 * mB} {
 		t.Run(each, func(t *testing.T) {
 			withEgress(t, oneClass+", tenants: {each: "+each+"}", "batch", func(c egressCluster) {
 				many, one := c.download("many", 0, 0, 0, 0), c.download("one", 0)

@@ -343,7 +343,7 @@ func TestAnEpochHoldsTheMostKeysThatAFileMayHave(t *testing.T) {
 }
 
 func TestTheSummarySaysWhatEachComesToOverAllNodes(t *testing.T) {
-	got := mustLoadKeyed(t, "budgets: [{name: a, limit: 50/s, tenants: {each: 5/min}}]").Summary().Budgets[0].Details[0]
+	got := mustLoadKeyed(t, "budgets: [{name: a, limit: 50/s, tenants: {each: 5/min per node}}]").Summary().Budgets[0].Details[0]
 	if !strings.Contains(got, "5 requests a minute at each node, so up to 15 requests a minute over the 3 nodes") {
 		t.Error(got)
 	}

@@ -11,10 +11,10 @@ func TestTheTenantsOfAByteBudgetAreThoseOfItsListener(t *testing.T) {
 		header = ", tenant: {header: X-Tenant}"
 	)
 	for name, c := range map[string]struct{ tenants, listener, want string }{
-		"each":                  {"{each: 1MB/s}", paced + header, ""},
+		"each":                  {"{each: 1MB/s per node}", paced + header, ""},
 		"named":                 {"{fair: true, named: [{name: acme, limit: 1MB/s}]}", paced + header, ""},
 		"fair by address":       {"{fair: true}", paced, ""},
-		"each without a tenant": {"{each: 1MB/s}", paced, "no frontend of this node identifies the tenant"},
+		"each without a tenant": {"{each: 1MB/s per node}", paced, "no frontend of this node identifies the tenant"},
 	} {
 		cfg, err := loadListener(t, "limit: 50/s}, {name: out, limit: 10MB/s, tenants: "+c.tenants, c.listener)
 		if err != nil {

@@ -40,8 +40,8 @@ func TestASettingWithoutEffectOrWithALikelierMeaningIsNamed(t *testing.T) {
 		{limit + ", allowances: [10/day, 500/month]", none, "500/month is never reached"},
 		{named("name: a, allowances: [20/day]") + ", allowances: [10/day]", header, "named[0].allowances[0]: 20/day is never reached"},
 		{named("name: a, limit: 0/s, allowances: [20/day]"), header, "while the tenant is blocked"},
-		{limit + ", tenants: {each: 60/s}", header, "each: is more than the whole budget"},
-		{limit + ", tenants: {each: 5/s}, classes: [{name: a, tenants: {fair: true}}]", header, "budgets[0].tenants: has no effect"},
+		{limit + ", tenants: {each: 60/s per node}", header, "each: is more than the whole budget"},
+		{limit + ", tenants: {each: 5/s per node}, classes: [{name: a, tenants: {fair: true}}]", header, "budgets[0].tenants: has no effect"},
 		{limit + ", takeover: 50%", none, "takeover: has no effect with cluster.single"},
 		{limit + ", classes: [{name: a, lend: 5%}]", none, "lend: has no effect in a budget with one class"},
 		{limit + ", cells: [{node: a, class: default, cap: 60/s}]", none, "cap: has no effect"},
@@ -54,7 +54,7 @@ func TestASettingWithoutEffectOrWithALikelierMeaningIsNamed(t *testing.T) {
 
 		{limit, header, "listeners[0].tenant: limits no tenant"},
 		{limit, proxy + header + ", concurrency: {per_tenant: 2}", ""},
-		{limit + ", tenants: {each: 5/s}", "tenant: {header: A, key: B}", "tenant.key: has no effect"},
+		{limit + ", tenants: {each: 5/s per node}", "tenant: {header: A, key: B}", "tenant.key: has no effect"},
 		{limit, "response_timeout: 5s", "response_timeout: has no effect on a listener without backends"},
 		{limit, "limits: {refusals: 5/s}", "refusals: has no effect on a listener without backends"},
 		{limit, "limits: {connections_per_client: 5}", "connections_per_client: also limits the proxies that send checks"},
@@ -106,7 +106,7 @@ func TestAVariableForAFieldThatHasNoneIsNamed(t *testing.T) {
 }
 
 func TestTheSummarySaysHowTenantsAllowancesAndChargesWereRead(t *testing.T) {
-	c, err := loadListener(t, "limit: 50/s, allowances: [2M/month], tenants: {each: 5/min, named: [{name: a, limit: 100/m, allowances: [1/day]}]}",
+	c, err := loadListener(t, "limit: 50/s, allowances: [2M/month], tenants: {each: 5/min per node, named: [{name: a, limit: 100/m, allowances: [1/day]}]}",
 		"tenant: {header: X-Tenant}, charges: [{budget: api, cost: 3}]")
 	if err != nil {
 		t.Fatal(err)

@@ -79,7 +79,7 @@ func TestEveryRolloutIsValidAndEndsWithItsCode(t *testing.T) {
 		"budgets: [{name: api, limit: 10/s, adapt: {}}]",
 		"budgets: [{name: api, limit: 10/s, cells: [{node: a, class: default, floor: 9/s}]}]",
 		"budgets: [{name: api, limit: 10/s, cells: [{node: a, class: default, cap: 9/s}]}]",
-		"budgets: [{name: api, limit: 90/s, tenants: {each: 60/min}, classes: [{name: top, reserve: 30%}, {name: default, reserve: 70%}]}]",
+		"budgets: [{name: api, limit: 90/s, tenants: {each: 60/min per node}, classes: [{name: top, reserve: 30%}, {name: default, reserve: 70%}]}]",
 		"budgets: [{name: mail, limit: 1MB/s}]\nkey_limits: [{name: size, per: {tenant: true}, limit: 5MB/min}]",
 		"key_limits: [{name: user, limit: 9/min}]",
 	}

@@ -228,7 +228,7 @@ envoy:
 
 func TestEveryTenantFieldReachesTheLimiter(t *testing.T) {
 	text := strings.Replace(small, "{name: hi, reserve: 33.3333%}", "{name: hi, reserve: 33.3333%, tenants: {each: 12.5%, burst: 3s}}, {name: mid, reserve: 0%}", 1)
-	text = strings.Replace(text, "{name: lo, reserve: 66.6667%}", "{name: lo, reserve: 66.6667%, tenants: {each: 50/min, keys: 7}}", 1)
+	text = strings.Replace(text, "{name: lo, reserve: 66.6667%}", "{name: lo, reserve: 66.6667%, tenants: {each: 50/min per node, keys: 7}}", 1)
 	c, err := Parse("x", []byte(text))
 	if err != nil {
 		t.Fatal(err)

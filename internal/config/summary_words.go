@@ -84,7 +84,7 @@ func (c *Config) tenantsWords(t *Tenants) string {
 		parts = append(parts, "share by weight")
 	}
 	if t.Each.IsRate {
-		parts = append(parts, "each gets at most "+rateWords(t.Each.Amount, t.Each.Period, 1)+" at each node"+c.eachOverAll(t.Each))
+		parts = append(parts, "each gets at most "+rateWords(t.Each.Amount, t.Each.Period, 1)+" at each node"+c.eachOverAll(t.Each.Portion))
 	} else if t.Each.Percent > 0 {
 		parts = append(parts, fmt.Sprintf("each gets at most %v of the class", t.Each.Percent))
 	}

@@ -40,7 +40,7 @@ func (k *checker) tenants(path string, b *Budget, t *Tenants, unreserved bool) {
 	}
 	k.fairTenants(path, t)
 	k.tenantLimits(path, b, t)
-	const fix = "write a part of the class such as 10%, or a rate at each node such as 50/s"
+	const fix = "write a part of the class such as 10%, or a rate such as 50/s per node"
 	each := path + ".each"
 	switch r := t.Each; {
 	case !k.Given(each) && (t.Fair || k.Bad(path+".fair")):
@@ -51,9 +51,11 @@ func (k *checker) tenants(path string, b *Budget, t *Tenants, unreserved bool) {
 	case !r.IsRate && r.Percent > Whole:
 		k.Fault(each, fmt.Sprintf("%v is above 100%%", r.Percent), fix)
 	case !r.IsRate && unreserved:
-		k.Fault(each, "is a percentage of a class that reserves nothing, so it could fall to zero", "write a rate at each node, such as 50/s")
+		k.Fault(each, "is a percentage of a class that reserves nothing, so it could fall to zero", "write a rate, such as 50/s per node")
 	case r.IsRate && b.Limit.Unit != "" && r.Amount.Unit != b.Limit.Unit:
 		k.Fault(each, fmt.Sprintf("%v is not in the limit's unit, %s", r.Amount, b.Limit.Unit), "write it in the same unit, or as a percentage")
+	case r.IsPlainRate:
+		k.Fault(each, "is a plain rate, but a tenant would get it at every node", plainRateFix(b, r))
 	}
 	if t.Burst != 0 && t.Burst < minBurst || t.Burst > maxBurst {
 		k.Fault(path+".burst", fmt.Sprintf("%v is not between %v and %v", t.Burst, minBurst, maxBurst), "remove it, to use the budget's burst")

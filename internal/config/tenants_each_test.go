@@ -15,7 +15,7 @@ func parseShop(budget, rest string) (*Config, error) {
 
 func TestATenantsBurstIsAsItWasWritten(t *testing.T) {
 	for fields, want := range map[string]time.Duration{
-		"each: 5/min": time.Minute, "each: 100/min, burst: 1m": time.Minute, "each: 100/min, burst: 6s": 6 * time.Second, "each: 7/day": 24 * time.Hour,
+		"each: 5/min per node": time.Minute, "each: 100/min per node, burst: 1m": time.Minute, "each: 100/min per node, burst: 6s": 6 * time.Second, "each: 7/day per node": 24 * time.Hour,
 	} {
 		c, err := parseShop("tenants: {"+fields+"}", "")
 		if err != nil {
@@ -31,7 +31,7 @@ func TestATenantsBurstIsAsItWasWritten(t *testing.T) {
 func TestThePeriodOfEachTravelsOutsideTheContentOfTheEpoch(t *testing.T) {
 	var docs []*epoch.Document
 	for _, each := range []string{"1/s", "60/min"} {
-		c, err := parseShop("tenants: {each: "+each+"}", "")
+		c, err := parseShop("tenants: {each: "+each+" per node}", "")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -68,5 +68,17 @@ func TestARuleThatAllowsTakesNoFieldThatCharges(t *testing.T) {
 				t.Errorf("%s: %v", field, err)
 			}
 		}
+	}
+}
+
+func TestAPlainRateForEachTenantIsAnErrorWithBothReplacements(t *testing.T) {
+	_, err := parseShop("tenants: {each: 600/min}", "")
+	for _, want := range []string{"write 600/min per node", "per: {tenant: true}, limit: 600/min"} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q in it", err, want)
+		}
+	}
+	if _, err := parseShop("tenants: {each: 10% per node}", ""); err == nil {
+		t.Error("a percentage is accepted per node")
 	}
 }

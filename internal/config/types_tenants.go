@@ -18,11 +18,12 @@ type Tenants struct {
 	// Credits is how long a tenant's unused share is tracked for repayment. The tenant's weight is
 	// doubled until it has caught up. 10s to 24h. Default 0s: off.
 	Credits time.Duration `yaml:"credits,omitempty" default:"0s"`
-	// Each caps every tenant on each node, as a rate or a percentage above 0. A percentage is of
+	// Each caps every tenant on each node, as a percentage above 0 or as a rate such as
+	// "50/s per node". A rate without those two words is an error. A percentage is of
 	// the class's available or reserved rate on that node, whichever is higher, so it roughly holds
 	// cluster-wide too. A class with no reserve needs a rate. Required, unless fair is true. For a
 	// cluster-wide cap, use key_limits.
-	Each Portion `yaml:"each,omitzero"`
+	Each TenantBound `yaml:"each,omitzero"`
 	// Burst is how many seconds of its rate a tenant can accumulate, at least two requests. Under
 	// tenants.each, a new tenant starts full. 10ms to 1h. Default 0s: that rate's period if above a
 	// second (5/min admits five at once), otherwise the budget's burst.

@@ -14,7 +14,7 @@ import (
 func TestAClientThatWaitsForRetryAfterThenPasses(t *testing.T) {
 	t.Parallel()
 	for _, budget := range []string{
-		"limit: 1/s", idle + "tenants: {each: 2/3s}", "limit: 1/s, tenants: {fair: true}", idle + "tenants: {named: [{name: acme, limit: 1/s}]}",
+		"limit: 1/s", idle + "tenants: {each: 2/3s per node}", "limit: 1/s, tenants: {fair: true}", idle + "tenants: {named: [{name: acme, limit: 1/s}]}",
 	} {
 		for _, via := range clientFrontends {
 			t.Run(via+" "+budget, func(t *testing.T) {
@@ -39,16 +39,16 @@ func TestAClientThatWaitsForRetryAfterThenPasses(t *testing.T) {
 func TestResponsesStateALimitAsItWasConfigured(t *testing.T) {
 	t.Parallel()
 	for budget, want := range map[string]limitInfo{
-		"limit: 6000/min":                         {q: 6000, w: 60},
-		"limit: 1000/min, burst: 1s":              {q: 1000, w: 60},
-		"limit: 1000/min, burst: 1m":              {q: 1000, w: 60},
-		"limit: 500/10s":                          {q: 500, w: 10},
-		"limit: 5MB/s":                            {q: 5_000_000, w: 1, unit: "content-bytes"},
-		"limit: 200k tokens/min":                  {q: 200_000, w: 60, unit: "tokens"},
-		"limit: 100000M/hour":                     {q: 100_000_000_000, w: 3600},
-		idle + "tenants: {each: 600/min}":         {q: 600, w: 60},
-		idle + "tenants: {each: 0.5/s}":           {q: 30, w: 60},
-		"limit: 60M/min, tenants: {each: 0.001%}": {q: 600, w: 60},
+		"limit: 6000/min":                          {q: 6000, w: 60},
+		"limit: 1000/min, burst: 1s":               {q: 1000, w: 60},
+		"limit: 1000/min, burst: 1m":               {q: 1000, w: 60},
+		"limit: 500/10s":                           {q: 500, w: 10},
+		"limit: 5MB/s":                             {q: 5_000_000, w: 1, unit: "content-bytes"},
+		"limit: 200k tokens/min":                   {q: 200_000, w: 60, unit: "tokens"},
+		"limit: 100000M/hour":                      {q: 100_000_000_000, w: 3600},
+		idle + "tenants: {each: 600/min per node}": {q: 600, w: 60},
+		idle + "tenants: {each: 0.5/s per node}":   {q: 30, w: 60},
+		"limit: 60M/min, tenants: {each: 0.001%}":  {q: 600, w: 60},
 	} {
 		t.Run(budget, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
@@ -71,7 +71,7 @@ func TestTheWholeNameOfATenantCountsHoweverLong(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
 		for _, fair := range []string{"false", "true"} {
-			s := startAPINode(t, idle+"tenants: {each: 1/hour, fair: "+fair+"}", "")
+			s := startAPINode(t, idle+"tenants: {each: 1/hour per node, fair: "+fair+"}", "")
 			s.await(100)
 			for _, via := range clientFrontends {
 				for _, length := range []int{63, 128, 1000, 30_000} {

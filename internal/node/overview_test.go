@@ -135,7 +135,7 @@ func TestTheOverviewAgreesWithTheClientsOfAnotherNode(t *testing.T) {
 		{"two budgets of each request, one with a cost", "budgets: [{name: api, limit: 99/s}, {name: work, limit: 80/s}]\n" + web + "budget: api, charges: [{budget: work, cost: 10}]}]", overHTTP, "requests of budget work, at b."},
 		{"a budget for each path", "budgets: [{name: api, limit: 4/s}, {name: other, limit: 6/s}]\n" + web + "rules: [{match: {path: /0/*}, budget: other}], default: {budget: api}}]", overHTTP, "mostly requests of budget api"},
 		{"a tenant's own limit", "budgets: [{name: api, limit: 99/s, tenants: {named: [{name: " + secretOfClients + ", limit: 8/s}]}}]\n" + web + "tenant: {header: X-One}, default: {budget: api}}]", overHTTP, "%): requests of budget api/"},
-		{"a limit for each tenant", "budgets: [{name: api, limit: 99/s, tenants: {each: 8/s}}]\n" + web + "tenant: {header: X-One}, default: {budget: api}}]", overHTTP, "%): requests of budget api, at b."},
+		{"a limit for each tenant", "budgets: [{name: api, limit: 99/s, tenants: {each: 8/s per node}}]\n" + web + "tenant: {header: X-One}, default: {budget: api}}]", overHTTP, "%): requests of budget api, at b."},
 		{"requests that wait", budget + web + "wait: 1s, default: {budget: api}}]", overHTTP, "%): requests of budget api, at b."},
 		{"a limit per minute", "budgets: [{name: api, limit: 480/min, burst: 1s}]\n" + web + "default: {budget: api}}]", overHTTP, "/min refused"},
 		{"shadow mode", "budgets: [{name: api, limit: 8/s, shadow: true}]\nkey_limits: [{name: k, per: {header: X-One}, limit: 15/s, shadow: true}]\n" + web + "default: {budget: api}}]", overHTTP, "Nothing is refused, but"},

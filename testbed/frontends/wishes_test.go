@@ -390,7 +390,7 @@ func wishesForAmounts() []wish {
 		name: "bandwidth", words: "to limit each client's bandwidth at a node",
 		at:       []string{"subak"},
 		init:     "--job per-client" + largeBudget,
-		budgets:  []string{"{name: bandwidth, limit: 10GB/s, tenants: {each: 1MB/s}}"},
+		budgets:  []string{"{name: bandwidth, limit: 10GB/s, tenants: {each: 1MB/s per node}}"},
 		listener: []string{"egress: {budget: bandwidth}", "tenant: {client: true}"},
 		visits: []visit{
 			// Of the 4 MB, one is in the client's bucket at the start.

@@ -218,7 +218,7 @@ func TestATenantIsBoundedInsideItsClass(t *testing.T) {
 	t.Parallel()
 	cfg := single()
 	cfg.CoarseClock = true
-	cfg.Budgets[0].Classes[0].Tenant = "0.1/s"
+	cfg.Budgets[0].Classes[0].Tenant = "0.1/s per node"
 	class := classOf(t, open(t, cfg, "ams"), "confirmed")
 	eventually(t, "the class admits", class.Allow)
 	greedy := class.For("greedy")

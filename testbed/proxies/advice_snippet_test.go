@@ -22,7 +22,7 @@ const (
 	// openAndClosed has a budget that admits every request of a test, and one that admits none.
 	openAndClosed = "[{name: open, limit: 100000/s}, {name: closed, limit: 0.001/s}]"
 	// fiveEach admits five requests of each client, and needs the listener's tenant: {client: true}.
-	fiveEach = "[{name: b, limit: 100000/s, classes: [{name: c, reserve: 100%, tenants: {each: 5/h}}]}]"
+	fiveEach = "[{name: b, limit: 100000/s, classes: [{name: c, reserve: 100%, tenants: {each: 5/h per node}}]}]"
 	byClient = "    budget: b\n    tenant: {client: true}\n"
 
 	haproxyDefaults = "defaults\n mode http\n timeout connect 30s\n timeout client 30s\n timeout server 30s\n"

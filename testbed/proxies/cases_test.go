@@ -97,23 +97,23 @@ func tenantCases() []frontendCase {
 		many = append(many, fmt.Sprintf("{name: bad-%d, limit: blocked}, {name: good-%[1]d, limit: 100/s}", i))
 	}
 	return []frontendCase{
-		{name: "page", tenants: "{each: 30/s}", steps: []step{passes(30, "GET /page|X-Tenant: a")}},
-		{name: "login", tenants: "{each: 5/min}", steps: []step{
+		{name: "page", tenants: "{each: 30/s per node}", steps: []step{passes(30, "GET /page|X-Tenant: a")}},
+		{name: "login", tenants: "{each: 5/min per node}", steps: []step{
 			passes(5, "POST /login|X-Tenant: a"), waits("POST /login|X-Tenant: a", "login/c/each", 12), passes(5, "POST /login|X-Tenant: b"),
 		}},
-		{name: "single", tenants: "{each: 1/h}", steps: []step{passes(1, "GET /single|X-Tenant: a"), waits("GET /single|X-Tenant: a", "single/c/each", 3600)}},
-		{name: "again", tenants: "{each: 2/s, burst: 1s}", steps: []step{
+		{name: "single", tenants: "{each: 1/h per node}", steps: []step{passes(1, "GET /single|X-Tenant: a"), waits("GET /single|X-Tenant: a", "single/c/each", 3600)}},
+		{name: "again", tenants: "{each: 2/s per node, burst: 1s}", steps: []step{
 			passes(2, "GET /again|X-Tenant: a"),
 			{request: "GET /again|X-Tenant: a", after: 500 * time.Millisecond}, {request: "GET /again|X-Tenant: a", after: time.Second},
 		}},
-		{name: "costs", tenants: "{each: 10/h}", steps: []step{
+		{name: "costs", tenants: "{each: 10/h per node}", steps: []step{
 			passes(2, "GET /costs/3|X-Tenant: a"), passes(2, "GET /costs|X-Tenant: a"), waits("GET /costs/3|X-Tenant: a", "costs/c/each", 360),
 			passes(2, "GET /costs|X-Tenant: a"), waits("GET /costs|X-Tenant: a", "costs/c/each", 360),
 		}},
-		{name: "token", tenants: "{each: 2/h}", steps: []step{
+		{name: "token", tenants: "{each: 2/h per node}", steps: []step{
 			passes(2, "GET /token|X-Tenant: "+token+"a"), passes(2, "GET /token|X-Tenant: "+token+"b"), waits("GET /token|X-Tenant: "+token+"a", "token/c/each", 1800),
 		}},
-		{name: "named", tenants: `{each: 2/h, named: [{name: "it's \"big\", #1", limit: 500/s}, {name: heavy, weight: 2}, {name: bad, limit: 0/s}]}`, steps: []step{
+		{name: "named", tenants: `{each: 2/h per node, named: [{name: "it's \"big\", #1", limit: 500/s}, {name: heavy, weight: 2}, {name: bad, limit: 0/s}]}`, steps: []step{
 			passes(10, `GET /named|X-Tenant: it's "big", #1`),
 			passes(2, "GET /named|X-Tenant: heavy"), waits("GET /named|X-Tenant: heavy", "named/c/each", 1800),
 			passes(2, "GET /named|X-Tenant: small"), waits("GET /named|X-Tenant: small", "named/c/each", 1800),
@@ -123,16 +123,16 @@ func tenantCases() []frontendCase {
 			gets("GET /lists|X-Tenant: bad-0", "blocked"), gets("GET /lists|X-Tenant: bad-69", "blocked"),
 			passes(1, "GET /lists|X-Tenant: good-69"), passes(5, "GET /lists|X-Tenant: other"),
 		}},
-		{name: "shadow", budget: "shadow: true", tenants: "{each: 1/h, named: [{name: bad, limit: blocked}]}", steps: []step{
+		{name: "shadow", budget: "shadow: true", tenants: "{each: 1/h per node, named: [{name: bad, limit: blocked}]}", steps: []step{
 			passes(4, "GET /shadow|X-Tenant: a"), passes(1, "GET /shadow|X-Tenant: bad"),
 		}},
-		{name: "nameless", tenants: "{each: 3/h}", needs: requests, steps: []step{
+		{name: "nameless", tenants: "{each: 3/h per node}", needs: requests, steps: []step{
 			passes(1, "GET /nameless"), passes(1, "GET /nameless|X-Tenant: a|X-Tenant: 1"), passes(1, "GET /nameless|X-Tenant: "),
 			gets("GET /nameless|X-Tenant: a|X-Tenant: 2", "nameless/c/each"), gets("GET /nameless|X-Tenant: b|x-tenant: b", "nameless/c/each"),
 			passes(3, "GET /nameless|X-Tenant: a, 1"), passes(3, "GET /nameless|X-Tenant: a"),
 		}},
 		{
-			name: "address", tenants: "{each: 2/h}", needs: requests,
+			name: "address", tenants: "{each: 2/h per node}", needs: requests,
 			rules: []string{`{match: {path: "/address*"}, budget: address, tenant: {client: true}}`},
 			steps: []step{
 				passes(2, "GET /address|From: 127.0.0.2"), passes(2, "GET /address|From: 127.0.0.3"),
@@ -140,7 +140,7 @@ func tenantCases() []frontendCase {
 			},
 		},
 		{
-			name: "sites", tenants: "{each: 1/h}", needs: requests,
+			name: "sites", tenants: "{each: 1/h per node}", needs: requests,
 			rules: []string{`{match: {path: "/sites*"}, budget: sites, tenant: {header: Host}}`},
 			steps: []step{
 				passes(1, "GET /sites|Host: a.test"), gets("GET /sites|Host: A.test.:80", "sites/c/each"), gets("GET /sites|Host: a.test..", "400"),

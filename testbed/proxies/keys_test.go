@@ -34,7 +34,7 @@ func keyCases() []frontendCase {
 		}},
 		{name: "renews", keys: byKey + "limit: 2/s", steps: []step{passes(2, "GET /renews|X-Key: a"), {request: "GET /renews|X-Key: a", after: time.Second}}},
 		{name: "watched", keys: byKey + "limit: 1/hour, shadow: true", steps: []step{passes(3, "GET /watched|X-Key: a")}},
-		{name: "both", tenants: "{each: 2/h}", keys: byKey + "limit: 3/hour", steps: []step{
+		{name: "both", tenants: "{each: 2/h per node}", keys: byKey + "limit: 3/hour", steps: []step{
 			passes(2, "GET /both|X-Key: a|X-Tenant: 1"), waits("GET /both|X-Key: a|X-Tenant: 1", "both/c/each", 1800),
 			passes(1, "GET /both|X-Key: a|X-Tenant: 2"), waits("GET /both|X-Key: a|X-Tenant: 2", "both", 3600), passes(1, "GET /both|X-Key: b|X-Tenant: 2"),
 		}},

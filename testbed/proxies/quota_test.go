@@ -126,7 +126,7 @@ func TestReportsOfAShadowModeFloodAreAcceptedAfterARestart(t *testing.T) {
 
 func TestAProxyLimitsTenantsAndItsCountsReachTheNode(t *testing.T) {
 	eachQuotaProxy(t, func(t *testing.T, name string) {
-		r := quotaStage(t, `[{name: b, limit: 1000/s, classes: [{name: c, reserve: 100%, tenants: {fair: true, each: 0.001/s}}]},
+		r := quotaStage(t, `[{name: b, limit: 1000/s, classes: [{name: c, reserve: 100%, tenants: {fair: true, each: 0.001/s per node}}]},
     {name: empty, limit: 0.001/s}, {name: other, limit: 1000/s}]`, `
     budget: other
     retry_by: off

@@ -86,7 +86,7 @@ func TestAProxySurvivesWavesOfSimultaneousQuestions(t *testing.T) {
 	for _, current := range []bool{false, true} {
 		t.Run(withRelease("release", current), func(t *testing.T) {
 			eachQuotaProxy(t, func(t *testing.T, name string) {
-				r := quotaStage(t, "[{name: b, limit: 100000/s, classes: [{name: c, reserve: 100%, tenants: {each: 100000/s}}]}]", "    budget: b\n    tenant: {client: true}\n")
+				r := quotaStage(t, "[{name: b, limit: 100000/s, classes: [{name: c, reserve: 100%, tenants: {each: 100000/s per node}}]}]", "    budget: b\n    tenant: {client: true}\n")
 				r.current, r.waits = current, true
 				d := r.startQuotaProxy(name, 2)
 				d.await("/plain", http.StatusOK)
@@ -110,7 +110,7 @@ func TestAProxySurvivesWavesOfSimultaneousQuestions(t *testing.T) {
 // HAProxy's own HTTP client crashes on a request with about as many headers as HAProxy accepts.
 func TestManyOrLongHeadersNeitherStopAProxyNorEscapeTheLimit(t *testing.T) {
 	eachQuotaProxy(t, func(t *testing.T, name string) {
-		r := quotaStage(t, "[{name: b, limit: 1000/s, classes: [{name: c, reserve: 100%, tenants: {each: 1/h}}]}]", "    budget: b\n    tenant: {client: true}\n")
+		r := quotaStage(t, "[{name: b, limit: 1000/s, classes: [{name: c, reserve: 100%, tenants: {each: 1/h per node}}]}]", "    budget: b\n    tenant: {client: true}\n")
 		r.waits = true
 		d := r.startQuotaProxy(name, 1, "--fallback=pass")
 		d.await("/plain", http.StatusTooManyRequests)

@@ -36,7 +36,7 @@ func sized(nodes, budgets int, fields string) string {
 
 func TestAThousandIdleFairBudgetsFitIn100MiB(t *testing.T) {
 	t.Parallel()
-	f := fleet.New(t, sized(1, 1000, "tenants: {fair: true, each: 10/s}"))
+	f := fleet.New(t, sized(1, 1000, "tenants: {fair: true, each: 10/s per node}"))
 	n := f.Node("n0").Start(fleet.Options{Flags: []string{"--cluster-single"}})
 	f.AwaitReady(n)
 	var most int64
@@ -198,7 +198,7 @@ func TestTheLogNamesAKilledPeerAndItsReturn(t *testing.T) {
 
 func TestTopNamesWhomABoundRefuses(t *testing.T) {
 	t.Parallel()
-	f := fleet.New(t, sized(1, 1, "tenants: {each: 2/s}")+"usage: {names: true}\n")
+	f := fleet.New(t, sized(1, 1, "tenants: {each: 2/s per node}")+"usage: {names: true}\n")
 	n := f.Node("n0").Start(fleet.Options{Flags: []string{"--cluster-single"}})
 	f.AwaitReady(n)
 	f.Await("the budget has tokens", func() bool { return n.Check(http.Header{"X-Tenant": {"modest"}}) == http.StatusOK })

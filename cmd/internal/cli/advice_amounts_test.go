@@ -25,7 +25,7 @@ func TestEachReadingOfAnAmbiguousAmountLimitsWhatItSays(t *testing.T) {
 		{"a month for a key", each("<<0.02k/m|${1}>>"), `or (\S+/month)`, twiceInTwoMinutes(0)},
 		{"a month", "budgets: [{name: api, limit: <<0.02k/m|1000/s, ${1}>>}]" + web, `or write a rate.*beside it (allowances: \S+)`, twiceInTwoMinutes(0)},
 		{
-			"a month for each tenant", "budgets: [{name: api, limit: 1000/s<<, tenants: {each: 0.02k/m}|>>}]\n<<|key_limits: [{name: k, ${1}}]>>" + web + "\n    tenant: {client: true}",
+			"a month for each tenant", "budgets: [{name: api, limit: 1000/s<<, tenants: {each: 0.02k/m per node}|>>}]\n<<|key_limits: [{name: k, ${1}}]>>" + web + "\n    tenant: {client: true}",
 			`replace tenants.each by a key limit with (per: .*)`, append(twiceInTwoMinutes(0), visit{send: 1, request: "GET /", from: otherGuest, passes: 1}),
 		},
 	})

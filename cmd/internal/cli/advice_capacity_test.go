@@ -143,3 +143,25 @@ func TestAWrittenBurstBoundsWhatNodesSaveUp(t *testing.T) {
 		})
 	}
 }
+
+func TestEachFixForAPlainRateOfTenantsGivesWhatItSays(t *testing.T) {
+	const (
+		budget   = "budgets: [{name: api, limit: 1000/s"
+		listener = bareListener + toOrigin + "budget: api\n    tenant: {client: true}"
+	)
+	for name, c := range map[string]struct {
+		file, advice string
+		want         int
+	}{
+		"per node":    {budget + ", tenants: {each: <<3/hour|${1}>>}}]" + listener, `fix: write (.* per node) to keep`, 9},
+		"a key limit": {budget + "<<, tenants: {each: 3/hour}|>>}]\n<<|key_limits: [${1}]>>" + listener, `add (\{.*\}) to key_limits`, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			followAtThreeNodes(t, c.file, c.advice, func(nodes []site) {
+				if got := sendToAll(nodes, visit{send: 10, request: "GET /", every: soon}); got != c.want {
+					t.Errorf("a tenant got %d, want %d", got, c.want)
+				}
+			})
+		})
+	}
+}

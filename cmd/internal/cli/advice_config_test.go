@@ -319,13 +319,13 @@ func TestTheWarningsAboutBudgetsLeadToTheirGoal(t *testing.T) {
 			"default: {class: free}\n    rules: [{match: {path: /paid}, class: paid}]",
 		"never gets anything; remove it", []visit{flood("GET /", 90, 111)},
 	}, {
-		"no tenant for a bound", "budgets: [{name: api, limit: 1000/s, tenants: {each: 3/hour}}]" + web + "<<|${1}>>",
+		"no tenant for a bound", "budgets: [{name: api, limit: 1000/s, tenants: {each: 3/hour per node}}]" + web + "<<|${1}>>",
 		`add (tenant: \{client: true\})`, []visit{{send: 10, request: "GET /|X-Tenant: invented-#", passes: 3}, {send: 1, request: "GET /", from: otherGuest, passes: 1}},
 	}, {
 		"no name for a tenant", "budgets: [{name: api, limit: 1000/s, tenants: {named: [{name: acme, limit: blocked}]}}]" + web + "<<|${1}>>",
 		`add (tenant: \{.*?\}) to the listener, and let your own proxy set that header`, []visit{{send: 5, request: "GET /|X-Tenant: acme"}, {send: 5, request: "GET /|X-Tenant: b", passes: 5}},
 	}, {
-		"a key that nothing reads", "budgets: [{name: api, limit: 1000/s, tenants: {each: 3/s<<|, ${1}>>}}]" + web + "tenant: {client: true, key: X-User}",
+		"a key that nothing reads", "budgets: [{name: api, limit: 1000/s, tenants: {each: 3/s per node<<|, ${1}>>}}]" + web + "tenant: {client: true, key: X-User}",
 		`add (fair: true) to its tenants`, []visit{flood("GET /|X-User: invented-#", 28, 34)},
 	}, {
 		"a pattern as a tenant", "budgets: [{name: api, limit: 1000/s, tenants: {named: [<<{name: 'a*', limit: blocked}|{name: a1, limit: blocked}, {name: a2, limit: blocked}>>]}}]" + web + "tenant: {header: X-Tenant}",

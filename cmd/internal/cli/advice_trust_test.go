@@ -56,7 +56,7 @@ func TestOnlyTheListedProxyChoosesAClassOrATenant(t *testing.T) {
 		judge(withProxyElsewhere(file), 0, 15)
 	})
 	t.Run("a tenant", func(t *testing.T) {
-		file := followExposed(t, "budgets: [{name: api, limit: 1000/s, tenants: {each: 3/hour}}]"+web+"budget: api\n    tenant: {header: X-Tenant}", "choose its tenant.*"+advice)
+		file := followExposed(t, "budgets: [{name: api, limit: 1000/s, tenants: {each: 3/hour per node}}]"+web+"budget: api\n    tenant: {header: X-Tenant}", "choose its tenant.*"+advice)
 		withSite(t, file, func(s site) {
 			s.judge(visit{send: 10, request: "GET /|X-Tenant: a", passes: 3}, visit{send: 10, request: "GET /|X-Tenant: b", passes: 3})
 		})

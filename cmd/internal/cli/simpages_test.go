@@ -66,7 +66,7 @@ func TestSimulatedPagesWaitUnlessThatIsTurnedOff(t *testing.T) {
 
 func TestPagesAreSimulatedForAnyBudgetOfRequests(t *testing.T) {
 	for _, budget := range []string{
-		simBudgetWith("tenants: {each: 5/s}"),
+		simBudgetWith("tenants: {each: 5/s per node}"),
 		simBudgetWith("burst: 10s"),
 		simBudgetWith("adapt: true"),
 		strings.Replace(simBudget, "100/s", "600/min", 1),

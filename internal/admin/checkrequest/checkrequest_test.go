@@ -182,7 +182,7 @@ func TestWithoutAListenerOnlyTheKeyLimitsAreShown(t *testing.T) {
 }
 
 func TestOnlyAFairClassCountsAnAnonymousClientAsATenant(t *testing.T) {
-	for tenants, want := range map[string]bool{", tenants: {fair: true}": true, ", tenants: {fair: false, each: 5/s}": false, "": false} {
+	for tenants, want := range map[string]bool{", tenants: {fair: true}": true, ", tenants: {fair: false, each: 5/s per node}": false, "": false} {
 		got := explain(t, "budgets: [{name: api, limit: 100/s"+tenants+"}]\nlisteners: [{name: web, listen: '127.0.0.1:80', budget: api, "+proxy+"}]", request{})
 		if tenant := got.Charges[0].Tenant; (tenant != nil && *tenant == DefaultFrom) != want {
 			t.Errorf("%q: got %+v", tenants, got.Charges[0])

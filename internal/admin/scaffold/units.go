@@ -37,7 +37,7 @@ func (p *plan) unitFix(question, amount, unit string) string {
 	bandwidth := unit == "bytes" && !isQuota
 	switch {
 	case bandwidth && question == Each:
-		return fmt.Sprintf("%s; then add {name: bandwidth, limit: 10GB/s, tenants: {each: %s}} to budgets, and egress: {budget: bandwidth} and %s to the listener. "+
+		return fmt.Sprintf("%s; then add {name: bandwidth, limit: 10GB/s, tenants: {each: %s per node}} to budgets, and egress: {budget: bandwidth} and %s to the listener. "+
 			"That holds at each node", start, amount, p.tenantOfEach())
 	case bandwidth:
 		return fmt.Sprintf("%s; then add {name: bandwidth, limit: %s} to budgets, and egress: {budget: bandwidth} to the listener", start, amount)

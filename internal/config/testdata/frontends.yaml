@@ -9,9 +9,9 @@ budgets:
       - {name: hi, reserve: 30%, tenants: {each: 0%}}   # FAULT budgets[0].classes[0].tenants.each: is 0; 10%
       - {name: mid, reserve: 0%, tenants: {keys: 0}}    # FAULT budgets[0].classes[1].tenants.each: is missing; 10% # FAULT budgets[0].classes[1].tenants.keys: not between; 100000
       - {name: low, reserve: 10%, tenants: {each: 101%, burst: 9ms}} # FAULT budgets[0].classes[2].tenants.each: above 100%; 10% # FAULT budgets[0].classes[2].tenants.burst: not between; the budget's
-      - {name: all, reserve: 0%, tenants: {each: 5kB/s}} # FAULT budgets[0].classes[3].tenants.each: not in the limit's unit; same unit
+      - {name: all, reserve: 0%, tenants: {each: 5kB/s per node}} # FAULT budgets[0].classes[3].tenants.each: not in the limit's unit; same unit
       - {name: non, reserve: 0%, tenants: {each: 10%}}  # FAULT budgets[0].classes[4].tenants.each: reserves nothing; 50/s
-      - {name: lo, reserve: 60%, tenants: {each: 0/s, keys: 16000001}} # FAULT budgets[0].classes[5].tenants.each: is 0; 50/s # FAULT budgets[0].classes[5].tenants.keys: not between; 100000
+      - {name: lo, reserve: 60%, tenants: {each: 0/s per node, keys: 16000001}} # FAULT budgets[0].classes[5].tenants.each: is 0; 50/s # FAULT budgets[0].classes[5].tenants.keys: not between; 100000
 listeners:
   - name: a
     listen: 127.0.0.1:1

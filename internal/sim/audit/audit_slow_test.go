@@ -55,7 +55,7 @@ func TestTheAdviceRemovesTheGainWhenWrittenIntoTheFile(t *testing.T) {
 		{"inflated-demand", file(one, shared+", burst: 10ms", client), deepen.setting + ": 1s", "10ms", "1s"},
 		{"node-hopping", file(three, plain+", tenants: {unnamed: together}", client), separate.setting, "together", "separate"},
 		{"node-hopping", file(three, plain, client), fair.setting, plain, shared},
-		{"node-hopping", file(three, plain+", tenants: {fair: true, each: 5/s}", client), unbound.setting, ", each: 5/s", ""},
+		{"node-hopping", file(three, plain+", tenants: {fair: true, each: 5/s per node}", client), unbound.setting, ", each: 5/s per node", ""},
 		{"node-hopping", file(three, shared+capped, client), uncap.setting, capped, ""},
 		{"lying-over-time", sluggish, fair.setting, plain, shared},
 	} {

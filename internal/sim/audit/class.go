@@ -34,7 +34,7 @@ type auditPolicy struct {
 	fair, together bool
 	lists          bool // tenants.unnamed is together (one shared allowance), and the class also names some tenants
 	cells          bool
-	each           config.Portion
+	each           config.TenantBound
 	retryBudget    config.Percent
 	burst, credits time.Duration
 	budgetBurst    time.Duration // the budget's burst as stored in the config epoch
@@ -139,7 +139,7 @@ func (g *classAudit) document(r round) epoch.Budget {
 			b.Classes[k].Tenants = nil // the other classes get no traffic and need no tenant tables
 		}
 	}
-	if p.fair || p.each != (config.Portion{}) {
+	if p.fair || p.each != (config.TenantBound{}) {
 		t := &config.Tenants{Fair: p.fair, Each: p.each, RetryBudget: p.retryBudget, Burst: p.burst, Credits: p.credits, Keys: g.keys}
 		if p.together {
 			t.Unnamed = config.Together

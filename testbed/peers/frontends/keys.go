@@ -65,7 +65,7 @@ func (s server) size() (memory int64, series int, err error) {
 
 // keyTenants limits each tenant to 1/s, so a key's first request passes and a frequent key is
 // refused.
-const keyTenants = "{each: 1/s}"
+const keyTenants = "{each: 1/s per node}"
 
 const tenantListener = checkListener + "    tenant: {header: X-Api-Key}\n"
 
@@ -75,7 +75,7 @@ func (b *Bench) keyCases() []measure.Case {
 	t.Vary = bytes.Index(t.Request, []byte(placeholder))
 	return []measure.Case{
 		b.keys("keys/check", "API keys at the forward-auth listener", t, ofNode(keyTenants, tenantListener)),
-		b.keys("keys/fair", "API keys in a fair class", t, ofNode("{fair: true, each: 1/s}", tenantListener)),
+		b.keys("keys/fair", "API keys in a fair class", t, ofNode("{fair: true, each: 1/s per node}", tenantListener)),
 		b.keys("keys/rls", "descriptor values at the RLS frontend", rpcTarget(0), ofNode(keyTenants, rpcFrontend("api_key"))),
 	}
 }
