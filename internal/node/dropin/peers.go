@@ -77,8 +77,10 @@ type PeerWatch struct {
 	find  peerFinder
 	found atomic.Pointer[[]netip.AddrPort]
 	split atomic.Pointer[fault.Fault] // the reason for a detected split, or nil
-	began time.Time
-	ready atomic.Bool // the startup search for peers has ended; see unreadyReason
+	// unfound is the reason why the replica has not found its peers since its start, or nil.
+	unfound atomic.Pointer[fault.Fault]
+	began   time.Time
+	ready   atomic.Bool // the startup search for peers has ended; see unreadyReason
 }
 
 // newPeerWatch returns a watch, which is idle until run is called.
@@ -100,10 +102,20 @@ func (w *PeerWatch) unreadyReason(members int) string {
 
 // splitReason returns why the replicas may be counting separately, or zero.
 func (w *PeerWatch) splitReason() fault.Fault {
-	if why := w.split.Load(); why != nil {
+	why := w.split.Load()
+	if why == nil && w.hasGivenUp() { // run may be waiting for a lookup
+		why = w.unfound.Load()
+	}
+	if why != nil {
 		return why.WithPrefix("the replicas may count apart, and then each allows the whole limit: ")
 	}
 	return fault.Fault{}
+}
+
+// hasGivenUp reports whether the startup search has ended without a peer. The replica then gets traffic, and
+// allows the whole limit, so no further grace period applies.
+func (w *PeerWatch) hasGivenUp() bool {
+	return !w.ready.Load() && w.unfound.Load() != nil && time.Since(w.began) >= maxStartupWait
 }
 
 // lookup is the resolver for gossip's seeds. It ignores the name, and returns the most recently
@@ -150,6 +162,14 @@ func (w *PeerWatch) run(ctx context.Context, log *slog.Logger, view func() clust
 		trouble := diagnoseSplit(found, err, s)
 		if lost := unconnected(found, s); w.outOfService != nil && len(lost) > 0 && len(without(lost, connected)) == 0 {
 			wait = lostGrace
+		}
+		if trouble == nil || len(s.Connected) > 0 {
+			w.unfound.Store(nil)
+		} else if first || w.unfound.Load() != nil {
+			w.unfound.Store(new(fault.Of(trouble)))
+		}
+		if w.hasGivenUp() {
+			wait = 0
 		}
 		switch now := time.Now(); {
 		case ctx.Err() != nil:

@@ -78,6 +78,48 @@ func TestAReplicaThatStartsIsUnreadyForAWhileIfOthersMayHaveCounts(t *testing.T)
 	}
 }
 
+func TestAReplicaThatGivesUpItsSearchRaisesTheAlarmAsItBecomesReady(t *testing.T) {
+	both := at("10.0.0.1", "10.0.0.2")
+	for name, find := range map[string]peerFinder{
+		"DNS fails": func(context.Context) ([]netip.AddrPort, error) { return nil, errors.New("no such host") },
+		"DNS hangs": func(ctx context.Context) ([]netip.AddrPort, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		},
+		"a peer does not respond": func(context.Context) ([]netip.AddrPort, error) { return both, nil },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newPeerWatch(find)
+			go w.run(t.Context(), slog.New(slog.DiscardHandler), func() clusterView { return clusterView{Self: both[0], Live: 1} })
+			for i := range 30 {
+				synctest.Wait()
+				if ready, alarm := w.unreadyReason(1) == "", !w.splitReason().IsZero(); ready != alarm {
+					t.Fatalf("%s: after %d s, ready: %v, alarm: %v", name, i, ready, alarm)
+				}
+				time.Sleep(time.Second)
+			}
+		})
+	}
+}
+
+func TestAReplicaThatStartsLaterGetsItsGracePeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all, began := at("10.0.0.1", "10.0.0.2", "10.0.0.3"), time.Now()
+		w := newPeerWatch(func(context.Context) ([]netip.AddrPort, error) {
+			if time.Since(began) < time.Minute {
+				return all[:2], nil
+			}
+			return all, nil
+		})
+		w.outOfService = func(context.Context, []netip.Addr) []netip.Addr { return []netip.Addr{all[1].Addr()} }
+		go w.run(t.Context(), slog.New(slog.DiscardHandler), func() clusterView { return clusterView{Self: all[0], Live: 1} })
+		time.Sleep(time.Minute + missingGrace - time.Second)
+		if why := w.splitReason(); !why.IsZero() {
+			t.Errorf("the alarm is %q", why)
+		}
+	})
+}
+
 type lines struct{ atomic.Int64 }
 
 func (l *lines) Write(line []byte) (int, error) { l.Add(1); return len(line), nil }
@@ -104,8 +146,8 @@ func TestAPersistentSplitIsLoggedEveryMinute(t *testing.T) {
 					t.Errorf("%v: apart %q after %d lines, want %v after %d", row.err, w.splitReason().String(), log.Load(), apart, lines)
 				}
 			}
-			after(11*time.Second, row.atOnce == 1, row.atOnce)
-			after(10*time.Second, true, 1)
+			after(maxStartupWait-time.Second, row.atOnce == 1, row.atOnce)
+			after(2*time.Second, true, 1)
 			after(time.Minute, true, 2)
 			healed.Store(true)
 			after(discoveryInterval, false, 3)
@@ -123,7 +165,7 @@ func TestAReplicaThatIsKnownToBeOutOfServiceRaisesNoAlarm(t *testing.T) {
 	}{
 		{"it was terminating before this one started", 0, 0, never},
 		{"its machine is lost", time.Minute, time.Minute + 55*time.Second, never},
-		{"it is ready, and was never connected", 0, never, missingGrace},
+		{"it is ready, and was never connected", 0, never, maxStartupWait},
 		{"it is ready, and cut off", time.Minute, never, time.Minute + lostGrace},
 	} {
 		synctest.Test(t, func(t *testing.T) {
