@@ -57,12 +57,22 @@ func withDistantEdge(t *testing.T, rate int64, cfg gate.Config, test func(*testi
 
 // load sends requests to one gate over a number of connections, and returns how many were served.
 func (e *distantEdge) load(g *gate.Gate, requests, connections int, cleared bool) int {
+	return e.loadAccepting(g, "*/*", requests, connections, cleared)
+}
+
+// navigate sends requests that can be challenged to one gate, all at once, and returns how many were served.
+func (e *distantEdge) navigate(g *gate.Gate, requests int) int {
+	return e.loadAccepting(g, "text/html", requests, requests, false)
+}
+
+func (e *distantEdge) loadAccepting(g *gate.Gate, accept string, requests, connections int, cleared bool) int {
 	var sent, served atomic.Int64
 	var running sync.WaitGroup
 	for range connections {
 		running.Go(func() {
 			for sent.Add(1) <= int64(requests) {
 				r, w := httptest.NewRequest(http.MethodGet, "http://a.example/", nil), httptest.NewRecorder()
+				r.Header.Set("Accept", accept)
 				if cleared {
 					v := clearance.Visitor{Host: r.Host, Client: netip.MustParseAddrPort(r.RemoteAddr).Addr()}
 					r.AddCookie(e.keys.Grant(v, clearance.Clearance{ID: 1, Issued: time.Now().Unix()}, time.Hour, false))
@@ -111,6 +121,37 @@ func TestAPageIsAlsoDelayedInANodesFirstSecond(t *testing.T) {
 		e.queues[0].SetCold(true)
 		if served := e.load(e.gates[0], 20, 20, false); served != 20 {
 			t.Errorf("%d of 20 requests passed", served)
+		}
+	})
+}
+
+func TestANavigationWaitsInTheShortQueueInsteadOfBeingChallenged(t *testing.T) {
+	withDistantEdge(t, 5, gate.Config{}, func(t *testing.T, e *distantEdge) {
+		for i, g := range e.gates {
+			if served := e.navigate(g, 16); served != 16 {
+				t.Errorf("node %d served %d of 16 navigations", i, served)
+			}
+			time.Sleep(5 * time.Second)
+		}
+	})
+}
+
+// A distant owner's response refuses all of them at the same moment, when the queue is still empty.
+func TestNavigationsBeyondTheShortQueueAreChallengedAndFloodNoClass(t *testing.T) {
+	withDistantEdge(t, 5, gate.Config{}, func(t *testing.T, e *distantEdge) {
+		for i, g := range e.gates {
+			var crawler sync.WaitGroup
+			crawler.Go(func() {
+				if served := e.navigate(g, 300); served > 16+5 {
+					t.Errorf("node %d served %d navigations", i, served)
+				}
+			})
+			time.Sleep(time.Second)
+			if served := e.load(g, 20, 20, false); served != 20 {
+				t.Errorf("node %d served %d of a page's 20 requests", i, served)
+			}
+			crawler.Wait()
+			time.Sleep(5 * time.Second)
 		}
 	})
 }

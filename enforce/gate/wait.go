@@ -182,7 +182,8 @@ func (a *admitter) waitAfterRefusal(w http.ResponseWriter, r *http.Request, c *c
 	} else if limit := c.keyCheck.Waiter().ClassWait(); limit > 0 {
 		c.wait.limit, forClass = limit, true
 	}
-	if a.refusal(c).Remaining(c.wait.limit, 0) <= 0 || c.keysChallenge() {
+	challengesAtOnce := !forClass && c.keysChallenge() // a page may wait in its class's short queue
+	if a.refusal(c).Remaining(c.wait.limit, 0) <= 0 || challengesAtOnce {
 		a.admitOnce(r, c, keycheck.Attempt{Kind: keycheck.Final})
 		return
 	}

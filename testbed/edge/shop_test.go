@@ -28,10 +28,6 @@ const (
 	shopperName = "Ada"
 	// shopperPatience is how long a shopper waits for one step.
 	shopperPatience = 20 * time.Second
-	// purchaseRequests counts the first page with its pictures, the four later steps, and a crawler at each node.
-	purchaseRequests = 1 + shopPictures + 4 + 3
-	// calmInterval lets purchases use 80 % of the cap. Without it, the browser exceeds the cap on an idle machine.
-	calmInterval = purchaseRequests * time.Second / (shopCap * 80 / 100)
 )
 
 // shopper is a browser that begins without cookies. It never reloads a page.
@@ -175,14 +171,12 @@ func TestShoppersFinishTheCheckout(t *testing.T) {
 		})
 	}
 	phase("in calm", func(v *shopper, _ int) {
-		next := time.Now().Add(calmInterval)
 		v.enterWithAllPictures()
 		do(v.steps())
 		s.crawl(v.t, false)
 		if v.cleared || browserValue[string](v.t, v.tab, "document.cookie") != "" {
 			v.t.Error("a shopper was challenged")
 		}
-		must(v.t, rig.Sleep(v.t.Context(), time.Until(next)))
 	})
 	phase("arrived before the flood", func(v *shopper, i int) {
 		s.awaitCalm()

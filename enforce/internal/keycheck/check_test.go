@@ -212,3 +212,29 @@ func TestARequestIsOneMatchWhileTwoVersionsOfItsLimitAreEnforced(t *testing.T) {
 		t.Errorf("got %d matches, with the old version %v", e.Recent.All.Recent(1), e.Outgoing)
 	}
 }
+
+// An owner's response can refuse many requests before the first of them has entered the queue.
+func TestPagesThatAllFoundAPlaceInTheShortQueueFloodNoClass(t *testing.T) {
+	checker, _ := checkerOf(t, func(l *policy.Limit) {
+		l.Default = keylimittest.PerMinute(2)
+		l.Classes = []policy.Class{{Name: "cleared", Reserve: policy.Whole / 2, Matches: []policy.Match{{Cleared: new(true)}}}, {Name: "other", Reserve: policy.Whole / 2}}
+	})
+	var pages []*keycheck.Check
+	for range 200 {
+		page := checker.Open()
+		page.MayChallenge = true
+		page.AddRequest(requestOf("/|X-Api-Key: k"), keycheck.Tenant{})
+		if !page.Pay(t.Context(), keycheck.Attempt{ForClass: true}) {
+			pages = append(pages, page)
+		}
+	}
+	places := 0
+	for _, page := range pages {
+		if _, joined := page.Waiter().JoinClassQueues(); joined {
+			places++
+		}
+	}
+	if picture, _ := pay(t.Context(), checker, keycheck.Attempt{ForClass: true}); places != 16 || picture.Waiter().ClassWait() == 0 {
+		t.Errorf("%d pages took a place, and a picture may wait for %v", places, picture.Waiter().ClassWait())
+	}
+}

@@ -127,7 +127,7 @@ func (w *Waiter) queuesFor() []uint64 {
 }
 
 // JoinClassQueues counts a request with a positive [Waiter.ClassWait] as waiting for its classes until leave is
-// called. joined is false if those are flooded.
+// called. joined is false if those are flooded, or if a page has lost its place to others.
 func (w *Waiter) JoinClassQueues() (leave func(), joined bool) {
 	ids := w.queuesFor()
 	if len(ids) == 0 {
@@ -136,6 +136,9 @@ func (w *Waiter) JoinClassQueues() (leave func(), joined bool) {
 	var leaves []func()
 	counter := w.Counter // w is closed before leave is called
 	counter.With(func(core *replication.Core, now int64) {
+		if w.hasLostItsPlace(core, now) {
+			return
+		}
 		for _, id := range ids {
 			leaves = append(leaves, core.JoinQueue(now, id))
 		}
@@ -146,7 +149,21 @@ func (w *Waiter) JoinClassQueues() (leave func(), joined bool) {
 				leave()
 			}
 		})
-	}, true
+	}, len(leaves) > 0
+}
+
+// hasLostItsPlace reports whether the short queue has filled since a request that can be challenged was refused.
+// Counting that request beyond the short queue could flood its class (rule "class-challenge-is-free").
+func (w *Waiter) hasLostItsPlace(core *replication.Core, now int64) bool {
+	for i := range w.items {
+		it := &w.items[i]
+		for k := it.chargeSpan.from; it.clearable && k < it.chargeSpan.to; k++ {
+			if c := &w.charges[k]; c.Refuses() && c.Queues && !c.RecordRefusal(core, now) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Clearable reports whether some limit treats a cleared request better. It requires MayChallenge.
