@@ -57,7 +57,7 @@ run() {
         timed | fetching | mixed) simulate --adversary "$campaign" "$@" ;;
         takeover) simulate --takeover "$@" ;;
         takeover-timed) simulate --adversary timed --takeover --faults 12 "$@" ;;
-        keys) SUBAK_TIER=full test_key_limits -run NoFault -seeds "$seeds" "$@" ;;
+        keys) SUBAK_TIER=full test_key_limits -run 'NoFault|NoDistance' -seeds "$seeds" "$@" ;;
         conserved) test_key_limits -run NoNetwork -conserved-seeds "$seeds" "$@" ;;
         nodes) test_whole_nodes "$@" ;;
         sick) test_whole_nodes -test.run SickNodeIsNoWorse "$@" ;;

@@ -131,6 +131,7 @@ func TestRuleClassCredit_AFullLinkOfTheOwnerAddsUnderASecond(t *testing.T) {
 	var slowest time.Duration
 	for pages := 0; pages < 40; {
 		if d := w.capped(100); d.owner() == full {
+			d.req.Rule = unconserved(d.req.Rule)
 			slowest = max(slowest, d.loadWaves(w.Nodes[pages%4]))
 			pages++
 		} else {

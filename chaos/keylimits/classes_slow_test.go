@@ -59,7 +59,7 @@ func TestClassesGetTheirReservesAndBorrowByPriority(t *testing.T) {
 	}
 }
 
-func TestClassesOutlastTheOwnersCrashAndAPartitionAtMostDoublesTheCap(t *testing.T) {
+func TestUnconservedClassesOutlastTheOwnersCrashAndAPartitionAtMostDoublesTheCap(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		fault func(w *World, owner *Node)
@@ -68,12 +68,13 @@ func TestClassesOutlastTheOwnersCrashAndAPartitionAtMostDoublesTheCap(t *testing
 		"crash":  {func(_ *World, owner *Node) { owner.Kill() }, 105},
 		"deploy": {func(_ *World, owner *Node) { owner.Stop(false) }, 100},
 		"pause":  {func(_ *World, owner *Node) { owner.Pause(3 * second) }, 110},
-		"4 to 2": {func(w *World, _ *Node) { w.cut(func(a, b int) bool { return a < 4 != (b < 4) }) }, 145},
+		"4 to 2": {func(w *World, _ *Node) { w.cut(func(a, b int) bool { return a < 4 != (b < 4) }) }, 210},
 		"3 to 3": {func(w *World, _ *Node) { w.cut(func(a, b int) bool { return a < 3 != (b < 3) }) }, 210},
 	} {
 		const length = 20
 		w := lan(6)
 		d := w.domain(60, 40)
+		d.req.Rule.Unconserved = true
 		owner := w.Nodes[slices.IndexFunc(w.Nodes, func(n *Node) bool { return n.Core.OwnerOf(d.req.ID) == n.Name })]
 		others := slices.DeleteFunc(slices.Clone(w.Nodes), func(n *Node) bool { return n == owner })
 		d.flood(others, uncleared, 300, (length+2)*second)

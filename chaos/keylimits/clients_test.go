@@ -19,6 +19,12 @@ func strictly(r count.Rule) count.Rule {
 	return r
 }
 
+// unconserved returns a rule under which a dead node's part is not missing, so that a test can see every unit that is lost.
+func unconserved(r count.Rule) count.Rule {
+	r.Unconserved = true
+	return r
+}
+
 func running(n int) *World {
 	w := NewWorld(1, n)
 	w.startAll()

@@ -129,7 +129,7 @@ func (r *conservedRun) parts() replication.Parts {
 // addKey floods the first key at every node, and the others at some. The last has no classes.
 func (r *conservedRun) addKey(index int) {
 	rate := []int64{5, 10, 20}[r.Rand.IntN(3)]
-	rule := count.Rule{Kind: count.Bucket, Conserved: true, Limit: rate, Burst: rate * int64(r.fill/time.Second), Period: time.Second}
+	rule := count.Rule{Kind: count.Bucket, Limit: rate, Burst: rate * int64(r.fill/time.Second), Period: time.Second}
 	k := &floodedKey{Request: replication.Request{ID: r.NewID(), Rule: rule, Cost: 1}, at: r.Nodes, pulses: index == 2}
 	if index < 3 {
 		k.classes = count.Classes([]int64{600_000, 400_000})

@@ -23,16 +23,10 @@ func conserving(weights ...int64) *World {
 	return w
 }
 
-func (w *World) conserved(rate int64) *domain {
-	d := w.capped(rate)
-	d.req.Rule.Conserved = true
-	return d
-}
-
 // floodedAt floods domains of 10/s with twice their cap at each of the nodes.
 func (w *World) floodedAt(nodes []*Node, length time.Duration) (all []*domain) {
 	for range conservedDomains {
-		all = append(all, w.conserved(10))
+		all = append(all, w.capped(10))
 		all[len(all)-1].flood(nodes, uncleared, 20, length)
 	}
 	return all
@@ -87,24 +81,6 @@ func TestRulePartFollowsRoute_ASideGetsItsWeight(t *testing.T) {
 	alone := w.floodedAt(w.Nodes[:1], 30*second)
 	w.Run(settleFor)
 	w.wantPercent(t, alone, 20*second, 59, 61)
-}
-
-func TestRulePartFollowsRoute_AFullTableRefillsNoBucket(t *testing.T) {
-	w := NewWorld(1, 1)
-	w.Slots, w.Tuning.MaxShards = 64, 32
-	n := w.Nodes[0]
-	n.SetParts(replication.Parts{Of: replication.Apportion([]string{n.Name}, []int64{1})})
-	w.startAll()
-	var all []*domain
-	for range 100 {
-		all = append(all, w.conserved(10))
-		all[len(all)-1].flood(w.Nodes, uncleared, 30, 15*second)
-	}
-	w.Run(settleFor)
-	w.wantPercent(t, all, 10*second, 0, 110)
-	if !slices.ContainsFunc(all, func(d *domain) bool { return len(d.times) >= 100 }) {
-		t.Error("the domains that have room must be served")
-	}
 }
 
 func TestClearedVisitorsKeepTheirReserveOnEachSide(t *testing.T) {
@@ -223,20 +199,6 @@ func TestASmallSideLeavesNoDebtToTheHealedCluster(t *testing.T) {
 	w.wantPercent(t, all, 10*second, 95, 110)
 }
 
-func TestANodeNearTheOwnerAsksAboutEveryRequestOfAConservedKey(t *testing.T) {
-	w := conserving(1, 1)
-	hot := w.conserved(10_000).req
-	for range 500 {
-		for _, n := range w.Nodes {
-			n.Request(hot, func(replication.Verdict, bool) {})
-		}
-		w.Run(2 * time.Millisecond)
-	}
-	if a, b := w.Nodes[0].Core.Stats(), w.Nodes[1].Core.Stats(); a.Waited+b.Waited != 500 {
-		t.Errorf("%d of 500 requests have waited for the owner", a.Waited+b.Waited)
-	}
-}
-
 // A distant node admits a calm key's first requests on debt, which a cut can keep from ever being repaid.
 func TestAfterRepeatedCutsASideWithoutTheOwnerFirstRefuses(t *testing.T) {
 	w := conserving(1, 1, 1, 1)
@@ -253,7 +215,7 @@ func TestAfterRepeatedCutsASideWithoutTheOwnerFirstRefuses(t *testing.T) {
 	cut = true
 	var all []*domain
 	for range conservedDomains {
-		d := w.conserved(10)
+		d := w.capped(10)
 		d.flood([]*Node{w.Nodes[3-d.owner().Index]}, cleared, 20, second)
 		all = append(all, d)
 	}

@@ -72,7 +72,7 @@ func TestRuleWriteOff_ACrashCostsABusyKeyNothingAndGivesItOneTickAtMost(t *testi
 	t.Parallel()
 	for _, rule := range []count.Rule{perMinute(lent), {Kind: count.Sliding, Limit: lent, Period: 20 * second}} {
 		for _, crash := range []time.Duration{730 * time.Millisecond, 1390 * time.Millisecond} {
-			w, keys := busyKeys(rule, crash)
+			w, keys := busyKeys(unconserved(rule), crash)
 			w.Run(crash)
 			at := w.Now
 			w.Nodes[1].Kill()
@@ -88,13 +88,15 @@ const tick = 150 * time.Millisecond
 
 // borrowers returns keys for which node 1 has borrowed many tokens from node 0, and has just spent
 // some of them.
-func borrowers() (*World, []*client) {
+func borrowers() (*World, []*client) { return borrowersUnder(perMinute(lent)) }
+
+func borrowersUnder(rule count.Rule) (*World, []*client) {
 	w := NewWorld(1, 3)
 	w.Slots = 64
 	w.startAll()
 	keys := make([]*client, 5)
 	for i := range keys {
-		keys[i] = w.clientOf(w.Nodes[0], perMinute(lent))
+		keys[i] = w.clientOf(w.Nodes[0], rule)
 	}
 	for _, c := range keys {
 		c.callTwice(w.Nodes[1])
@@ -123,7 +125,7 @@ func TestRuleReportUnspent_WhatACrashedNodeHadSpentStaysSpent(t *testing.T) {
 	t.Parallel()
 	for _, restart := range []bool{false, true} {
 		for _, idle := range []time.Duration{0, 100 * time.Millisecond, 6 * second} {
-			w, keys := borrowers()
+			w, keys := borrowersUnder(unconserved(perMinute(lent)))
 			w.Run(tick)
 			w.Nodes[1].Kill()
 			if restart {
@@ -163,7 +165,7 @@ func TestRuleRecallFirst_TheNextOwnerFindsTheTokensOfOneThatCrashed(t *testing.T
 func TestRuleReturnAgain_TokensInFlightToAnOwnerThatCrashesAreNotLost(t *testing.T) {
 	t.Parallel()
 	for crash := 800 * time.Millisecond; crash < 1600*time.Millisecond; crash += 70 * time.Millisecond {
-		w, keys := borrowers()
+		w, keys := borrowersUnder(unconserved(perMinute(lent)))
 		w.Run(crash) // the borrowed tokens are returned during this time
 		w.Nodes[0].Kill()
 		w.Run(3 * second)

@@ -54,7 +54,7 @@ func (w *World) interrupt(node int) {
 func (w *World) sendCalm(nodes []*Node, length time.Duration) (harmed int) {
 	var all []*domain
 	for range conservedDomains {
-		all = append(all, w.conserved(10))
+		all = append(all, w.capped(10))
 	}
 	const every = second / conservedDomains
 	for i := range int(length / every) {
@@ -173,7 +173,7 @@ func TestRuleDemotedStillStores_ItHasTheCountsWhenTheLastOwnerFails(t *testing.T
 		t.Run(name, func(t *testing.T) {
 			w := conserving(1, 1, 1)
 			w.Delay = func(_, _ *Node) time.Duration { return 4 * time.Millisecond }
-			many := w.clients(20_000, perHour(10)) // their handover takes many round trips
+			many := w.clients(20_000, unconserved(perHour(10))) // their handover takes many round trips
 			keys := many[:100]
 			for batch := range slices.Chunk(many, 1000) {
 				for _, c := range batch {
@@ -216,7 +216,7 @@ func TestADemotedNodeTakesTheCountsOfTheLastOwner(t *testing.T) {
 	for _, dead := range []int{0, 1} {
 		w := conserving(1, 1, 1, 1, 1)
 		w.interrupt(4)
-		keys := []*client{w.client(perHour(10)), w.client(perHour(10)), w.client(perHour(10))}
+		keys := w.clients(3, unconserved(perHour(10)))
 		callEach(w, keys, 0, 6)
 		for _, n := range w.Nodes[:dead] {
 			n.Kill()

@@ -137,7 +137,7 @@ func TestRuleOwnShard_TheSidesOfAPartitionAddUp(t *testing.T) {
 func TestABusyKeyOfASmallLimitLosesNothingWithANodeThatCrashes(t *testing.T) {
 	t.Parallel()
 	w := running(3)
-	keys := w.clients(100, perMinute(100))
+	keys := w.clients(100, unconserved(perMinute(100)))
 	for _, c := range keys {
 		c.spread(100, time.Duration(1+w.Rand.IntN(5))*second)
 	}

@@ -60,7 +60,7 @@ func TestRuleLastSeen_AnUnreachableOwnerBringsNoEndedWindowBack(t *testing.T) {
 	const period = 12 * second
 	w := apart(3)
 	owner := w.Nodes[0]
-	c := w.clientOf(owner, count.Rule{Limit: 100, Period: period})
+	c := w.clientOf(owner, unconserved(count.Rule{Limit: 100, Period: period}))
 	steady := func(requests int, over time.Duration) {
 		for range requests {
 			c.call(w.Nodes[1])

@@ -85,6 +85,7 @@ func (h *holder) ordinary() *client {
 
 func TestRuleCopyHolds_ACrashOfTheOwnerNeitherAddsNorLeaksSlots(t *testing.T) {
 	h := fourSlots(t)
+	h.part.Rule = unconserved(h.part.Rule)
 	n := h.others[0]
 	held := h.take(n, 4, 4)
 	h.do(n, commandOn(wire.Renew, held[1], 2*time.Minute))

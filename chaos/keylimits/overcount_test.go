@@ -12,7 +12,7 @@ import (
 // used returns the key's usage as node n reports it.
 func (c *client) used(n *Node) int {
 	look := client{w: c.w, req: c.req}
-	look.req.Cost = 0
+	look.req.Cost, look.req.Rule = 0, unconserved(c.req.Rule)
 	look.call(n)
 	c.w.Run(10 * time.Millisecond)
 	return int(c.req.Rule.Limit - look.last.Remaining)

@@ -61,6 +61,9 @@ func RunRetention(seed uint64) RetentionOutcome {
 		least, most := k.amount, k.amount
 		if r.cutOff != nil {
 			least, most = 0, max(most, control.keys[i].admitted)
+			if k.kind == "bucket" && control.BesideDemoted > 0 {
+				continue // in the control, a demotion may have given the node a count that it otherwise does not store
+			}
 		}
 		if k.admitted < least || k.admitted > most {
 			r.Err = fmt.Errorf("seed %d, %d nodes: a %s admitted %d, want %d\n\t%s", seed, len(r.Nodes), k.kind, k.admitted, most, strings.Join(r.faults, "\n\t"))
@@ -95,7 +98,7 @@ func simulateRetention(seed uint64, isControl bool) *retentionRun {
 		r.noteLoss(last, "is cut off")
 		r.cutOff = last
 	} else {
-		r.restoreMajority()
+		r.startStopped()
 	}
 	r.Run(copiedWithin)
 	r.call(last, retainedAmount+1)
@@ -106,6 +109,7 @@ func simulateRetention(seed uint64, isControl bool) *retentionRun {
 func (r *retentionRun) addKeys() {
 	for kind, name := range [count.Kinds]string{count.Window: "window", count.Sliding: "sliding window", count.Bucket: "bucket"} {
 		rule := count.Rule{Kind: count.Kind(kind), Limit: retainedAmount, Burst: retainedAmount, Period: neverEnds}
+		rule.Unconserved = rule.Kind == count.Bucket // a side's tokens weigh more in the whole bucket, which would hide a loss
 		request := replication.Request{ID: r.NewID(), Rule: rule, Cost: 1}
 		r.keys = append(r.keys, &retainedKey{kind: name, amount: retainedAmount, call: func(n *Node, admit func()) {
 			n.Request(request, func(v replication.Verdict, _ bool) {
@@ -199,10 +203,10 @@ func (r *retentionRun) start(n *Node) {
 	r.call(n, 1)
 }
 
-// restoreMajority starts nodes until more than half run, since a minority admits only its fraction of an amount.
-func (r *retentionRun) restoreMajority() {
+// startStopped starts the nodes that are down, whose parts would be missing. They have no disks, and so bring no counts.
+func (r *retentionRun) startStopped() {
 	for _, n := range r.Nodes {
-		if n.Core == nil && 2*len(r.running()) <= len(r.Nodes) {
+		if n.Core == nil {
 			r.start(n)
 		}
 	}

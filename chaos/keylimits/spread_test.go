@@ -57,7 +57,7 @@ func TestRuleSpreadSpent_NodesThatWereAwayLearnOfSpentQuotas(t *testing.T) {
 	t.Parallel()
 	w := smallWorld(5)
 	w.kill(w.Nodes[:2]...)
-	keys := w.spendKeys(perMonth(5))
+	keys := w.spendKeys(unconserved(perMonth(5)))
 	w.start(w.Nodes[:2]...)
 	w.Run(time.Minute)
 	w.expectOnBothSides(t, keys, 0, 0)
@@ -65,7 +65,7 @@ func TestRuleSpreadSpent_NodesThatWereAwayLearnOfSpentQuotas(t *testing.T) {
 
 func TestRuleSpreadSpent_RefundsReachEveryCopy(t *testing.T) {
 	t.Parallel()
-	w, keys := fiveWithSpentKeys(monthlyRulesOf(5)["calendar"])
+	w, keys := fiveWithSpentKeys(unconserved(monthlyRulesOf(5)["calendar"]))
 	for _, c := range keys {
 		refund := c.req
 		refund.Cost = -2
@@ -75,7 +75,7 @@ func TestRuleSpreadSpent_RefundsReachEveryCopy(t *testing.T) {
 		w.Nodes[0].Correct(refund, c.last.Tag)
 	}
 	w.Run(second)
-	w.expectOnBothSides(t, keys, 1, 3)
+	w.expectOnBothSides(t, keys, 3, 3)
 }
 
 func monthlyRulesOf(limit int64) map[string]count.Rule {
@@ -89,13 +89,13 @@ func monthlyRulesOf(limit int64) map[string]count.Rule {
 
 func TestRuleSpreadSpent_AResetReachesEveryCopy(t *testing.T) {
 	t.Parallel()
-	w, keys := fiveWithSpentKeys(perMonth(5))
+	w, keys := fiveWithSpentKeys(unconserved(perMonth(5)))
 	for _, c := range keys {
 		reset := commandOn(wire.Reset, wire.Part{ID: c.req.ID, Rule: c.req.Rule}, 0)
 		w.Nodes[0].Submit(reset, func(*wire.Result) {})
 	}
 	w.Run(second)
-	w.expectOnBothSides(t, keys, 2, 5)
+	w.expectOnBothSides(t, keys, 5, 5)
 }
 
 func TestRuleSpreadSpent_CopiesAreBilledOnce(t *testing.T) {

@@ -16,10 +16,11 @@ func (e edgeCluster) offer(machine, domains int, length time.Duration) int {
 	const perSecond = 20
 	var passed atomic.Int64
 	var all sync.WaitGroup
+	end := time.Now().Add(length) // the pages that are still queued then use later tokens
 	for range perSecond * int(length.Seconds()) {
 		for domain := range domains {
 			all.Go(func() {
-				if status, _ := e.get(e.t.Context(), machine, domain, navigation()); status == http.StatusOK {
+				if status, _ := e.get(e.t.Context(), machine, domain, navigation()); status == http.StatusOK && time.Now().Before(end) {
 					passed.Add(1)
 				}
 			})

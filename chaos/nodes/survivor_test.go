@@ -27,6 +27,7 @@ type survivors struct {
 	machines []int
 	resumed  history.Set // the nodes whose pause has ended
 	budget   bool
+	fenced   bool // a fenced node serves only limits that are not conserved
 	users    int
 }
 
@@ -52,6 +53,7 @@ func TestKeyLimitsStayAvailableAtTheNodesThatSurvive(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := &survivors{fleet: &fleet{virtual: newVirtual(t, plan, root, nodeLog())}, budget: tc.budgets != ""}
 				defer s.close()
+				s.fenced = tc.nodes == 3 && strings.HasPrefix(tc.roster, "nodes: auto") && tc.roster != autoRegroup
 				s.start(tc.roster + tc.budgets)
 				for machine := range tc.nodes {
 					switch {
@@ -81,13 +83,15 @@ func (s *survivors) start(sections string) {
 	if strings.Contains(sections, "without_majority") {
 		state = ""
 	}
+	if !s.fenced { // the limits that callers state are always conserved
+		sections += "limit_api: {listen: \"$LIMIT_API\"}\n"
+	}
 	for machine := range s.plan.Nodes {
 		s.Start(machine, fmt.Sprintf(`cluster: {name: shop%s}
 gossip: {profile: lan}
-key_limits: [{name: user, limit: 100/h, per: {header: X-User}}]
-limit_api: {listen: "$LIMIT_API"}
+key_limits: [{name: user, limit: 100/h, per: {header: X-User}, conserved: %t}]
 listeners: [{name: web, listen: "$LISTENER", backends: [{url: %q}], on_unknown: allow}]
-%s`, state, s.ServeBackend(provider{}), sections))
+%s`, state, !s.fenced, s.ServeBackend(provider{}), sections))
 	}
 	for machine := range s.plan.Nodes {
 		awaitWithin(s.t, settleMax, "all nodes are ready", func() bool { return statusAt(s.virtual, machine).Ready })
@@ -130,6 +134,9 @@ func (s *survivors) fault(machine int) string {
 		}
 		return "the node is not ready: " + reason
 	}
+	if s.fenced {
+		return ""
+	}
 	if r := (apiCluster{virtual: s.virtual}).call(machine, "limit", fmt.Sprintf(`{"name": "user", "key": %q}`, user)); !r.Allowed {
 		return fmt.Sprintf("the limit API refuses a new user: %+v", r)
 	}
@@ -162,7 +169,7 @@ func TestASurvivorThatRegroupsKeepsItsCountsAndBlamesNoUserForItsBudget(t *testi
 		wrap, err := httplimit.New(httplimit.Config{Class: class})
 		s.check(err)
 		admitted, refusals := 0, 0
-		for range 200 {
+		for range 300 { // the user gets only this node's part until it has regrouped
 			time.Sleep(100 * time.Millisecond)
 			if s.throughMiddleware("ann", 1).Code == http.StatusOK {
 				admitted++

@@ -123,6 +123,9 @@ func sentence(b *enforce.Binding) string {
 // keySentence returns the message template for a refusal by a key limit. %k stands for the key
 // limit's name, and %l for its amount.
 func keySentence(b *enforce.Binding) string {
+	if b.Reduced {
+		return "some nodes are unreachable, and this client has used the reachable nodes' part of its %l in key limit %k"
+	}
 	switch b.Cause {
 	case cause.Blocked:
 		return "this client is blocked in key limit %k"
@@ -131,7 +134,7 @@ func keySentence(b *enforce.Binding) string {
 	case cause.NoMajority:
 		return "key limit %k cannot be counted now: this node is starting, or got no answer from a majority of the nodes"
 	case cause.NoOwner:
-		return "key limit %k cannot be counted now: the node that counts this key did not answer"
+		return "key limit %k cannot be counted now: the node that counts this key did not answer, or too few nodes are reachable"
 	case cause.TableFull:
 		return "key limit %k has no room for a new key or hold"
 	case cause.Concurrent:

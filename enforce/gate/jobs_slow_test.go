@@ -81,7 +81,8 @@ func TestAJobIsBilledOnceAtItsStatedUsage(t *testing.T) {
 func TestAJobIsBilledOnceIfAnyNodeCrashes(t *testing.T) {
 	for i := range 6 {
 		synctest.Test(t, func(t *testing.T) {
-			c, crashes := newJobCluster(t, jobOptions{}), i%3
+			// The usage is read from what remains, which would lack the dead node's part of a conserved limit.
+			c, crashes := newJobCluster(t, jobOptions{unconserved: true}), i%3
 			c.send(crashes, startBackground(jobResponse("queued", 0)), 200)
 			if i < 3 {
 				c.send(crashes, pollBackground("completed", 900), 200)

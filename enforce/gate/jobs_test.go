@@ -40,6 +40,7 @@ type jobCluster struct {
 
 type jobOptions struct {
 	strict, noLimits bool
+	unconserved      bool
 	rules            []gate.Rule
 	configure        func(*gate.Config)
 }
@@ -59,7 +60,7 @@ func newJobCluster(t *testing.T, o jobOptions) *jobCluster {
 	c := &jobCluster{t: t, members: keylimittest.Three(t, time.Millisecond), bill: spending.New(spending.Config{Node: "a", Random: rand.Uint64})}
 	limit := func(unit, costOf string) policy.Limit {
 		return policy.Limit{
-			Name: unit, Unit: unit, CostOf: costOf, Strict: o.strict, Per: []policy.Source{{From: policy.Tenant}},
+			Name: unit, Unit: unit, CostOf: costOf, Strict: o.strict, Unconserved: o.unconserved, Per: []policy.Source{{From: policy.Tenant}},
 			Default: policy.Allowed{Amounts: []policy.Amount{{Units: 10_000_000, Calendar: calendar.Month}}},
 		}
 	}

@@ -152,7 +152,9 @@ func TestWorkersThatCannotUseTheirTurnBlockNoOthers(t *testing.T) {
 	for _, reason := range []string{"crash", "hang-up", "empty budget"} {
 		for node := range 3 {
 			synctest.Test(t, func(t *testing.T) {
-				w, other := newWorkers(t, nearby, tenASecond()["bucket"]), (node+1)%3
+				limit := tenASecond()["bucket"]
+				limit.Unconserved = reason == "crash" // or the dead node's part would be missing
+				w, other := newWorkers(t, nearby, limit), (node+1)%3
 				ctx, hangUp := context.WithCancel(t.Context())
 				defer hangUp()
 				w.start(t.Context(), other, 10, waitCall)

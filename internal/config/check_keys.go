@@ -34,10 +34,8 @@ type keyChecker struct{ *checker }
 func (k keyChecker) limits() {
 	limits, keys := k.c.KeyLimits, 0
 	for i := range limits {
-		keys += len(limits[i].Keys)
-		if limits[i].policy().IPv6Prefix != 0 {
-			keys++ // the config epoch stores the IPv6 prefix as one more key
-		}
+		p := limits[i].policy()
+		keys += len(limits[i].Keys) + p.StoredKeys() - len(p.Keys) // the config epoch stores some settings as keys
 	}
 	switch {
 	case len(limits) > policy.MaxLimits:
@@ -80,7 +78,7 @@ func (k keyChecker) limit(path string, l *KeyLimit) {
 		k.cost(path, &p)
 		k.holds(path, &p)
 		k.withClasses(path, &p)
-		k.conserved(path+".conserved", &p)
+		k.conserved(path+".conserved", l)
 	}
 	if l.CostOf != "" && p.CostOf == policy.Priced {
 		k.Fault(path+".cost_of", "names a budget, but dollars come from prices", "remove it")
@@ -261,13 +259,9 @@ func (k keyChecker) kind(path string, p *policy.Limit) {
 	}
 }
 
-func (k keyChecker) conserved(path string, p *policy.Limit) {
-	switch {
-	case !p.Conserved:
-	case p.Strict:
+func (k keyChecker) conserved(path string, l *KeyLimit) {
+	if l.saysConserved(true) && l.Strict {
 		k.Fault(path, "cannot be combined with strict, which already holds in a partition", "remove one of the two")
-	case !p.IsBucket():
-		k.Fault(path, "covers a token bucket, but this limit counts in windows", "add burst or classes, or use strict: true for a window")
 	}
 }
 

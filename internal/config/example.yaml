@@ -317,8 +317,8 @@ key_limits:
     window: fixed
     # true never exceeds the limit, and refuses without a majority of nodes. Default false.
     strict: false
-    # true keeps the token bucket's rate in a partition, and leaves a dead node's part unused. Default false.
-    conserved: false
+    # false lets each side of a partition admit all that a key has left, and so uses a dead node's part. Default true.
+    conserved: true
     # true counts and reports, but refuses nothing. Default false.
     shadow: false
     # A budget whose request costs also count against the key. Default none: a request counts 1.

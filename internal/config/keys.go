@@ -54,10 +54,12 @@ func budgetsIn(unit string, budgets []epoch.Budget) (names []string) {
 func (l *KeyLimit) policy() policy.Limit {
 	p := policy.Limit{
 		Name: l.Name, Per: l.Per.parts(), Default: l.Limit.allowed(), Unit: l.unit(),
-		Burst: l.Burst, Sliding: l.Window == Sliding, Strict: l.Strict, Conserved: l.Conserved, Shadow: l.Shadow, CostOf: l.CostOf,
+		Burst: l.Burst, Sliding: l.Window == Sliding, Strict: l.Strict, Shadow: l.Shadow, CostOf: l.CostOf,
 		Concurrent: l.Concurrent, CountStatus: slices.Compact(slices.Sorted(slices.Values(l.CountStatus))), Ban: l.Ban,
 		Classes: l.classes(),
 	}
+	p.Unconserved = l.saysConserved(false) && !l.Strict
+	p.Conserved = l.saysConserved(true) && p.IsBucket()
 	p.SetMatches(l.Match.policy())
 	for _, s := range l.Per {
 		// Encode the default prefix length as 0, so that writing it explicitly does not change the
@@ -157,3 +159,6 @@ func (c *Config) keyLimitsToPrint() []KeyLimit {
 	}
 	return limits
 }
+
+// saysConserved reports whether the file gives conserved that value.
+func (l *KeyLimit) saysConserved(value bool) bool { return l.Conserved != nil && *l.Conserved == value }

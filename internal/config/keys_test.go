@@ -112,7 +112,6 @@ func TestAMistakeInAKeyLimitIsOneErrorWithItsLineAndCause(t *testing.T) {
 		{"limit: 5/s, match: {path: /a}", "", "per: is missing, so match has no effect"},
 		{"limit: 5/s, plans: {header: P, limits: {pro: 9/s}}", "", "per: is missing"},
 		{"concurrent: 4, strict: true", "", "strict: cannot be combined"},
-		{"limit: 5/s, conserved: true", "", "conserved: covers a token bucket"},
 		{"limit: 5/s, burst: 5, conserved: true, strict: true", "", "conserved: cannot be combined with strict"},
 		{"concurrent: 0", "", "concurrent: 0 is not between"},
 		{"concurrent: 4, ban: 1m", "", "concurrent starts no ban"},

@@ -41,7 +41,7 @@ func (d *linter) keyLimits() {
 			d.warnf(path+".strict", "does not hold with membership.without_majority: regroup. Nodes that have lost the majority go on without the others' counts, "+
 				"so a key can get all of %s on each side of a partition; choose refuse, or witness in Kubernetes", p.Name)
 		}
-		if p.Conserved && !p.Shadow && d.c.Membership.WithoutMajority == Regroup {
+		if d.c.KeyLimits[i].saysConserved(true) && !p.Shadow && d.c.Membership.WithoutMajority == Regroup {
 			d.warnf(path+".conserved", "does not hold with membership.without_majority: regroup. Nodes that have lost the majority form a cluster of their own, "+
 				"so a key can get all of %s on each side of a partition; choose refuse, or witness in Kubernetes", p.Name)
 		}

@@ -117,7 +117,7 @@ func countingWords(l *policy.Limit) (lines []string) {
 	add(len(l.CountStatus) > 0, "a request counts only if its status is "+l.DescribeStatuses()+", or unknown")
 	add(l.Ban > 0, fmt.Sprintf("a key that exceeds an amount is banned for %v", l.Ban))
 	add(l.Strict, "strict: never exceeded, and refused without a majority of the nodes")
-	add(l.Conserved, "conserved: the bucket's rate holds in a partition, and a dead node's part of it is unused")
+	add(l.Unconserved, "not conserved: each side of a partition may admit all that a key has left")
 	add(l.Shadow, "shadow: counted, but nothing is refused")
 	return lines
 }

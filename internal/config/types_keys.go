@@ -52,9 +52,9 @@ type KeyLimit struct {
 	// majority of nodes, and is refused without one. In a partition, without_majority: regroup
 	// voids the guarantee. Default false.
 	Strict bool `yaml:"strict" default:"false"`
-	// Conserved keeps the rate of the token bucket (burst or classes) in a partition, where each side gets
-	// its nodes' part. A dead node's part is unused. Default false: both sides may admit the whole rate.
-	Conserved bool `yaml:"conserved" default:"false"`
+	// Conserved divides what a key has left among the sides of a partition, so a dead node's part is
+	// unused. With false, each side may admit all of it. Default true.
+	Conserved *bool `yaml:"conserved,omitempty"`
 	// Shadow counts refusals but admits every request. Default false.
 	Shadow bool `yaml:"shadow" default:"false"`
 	// CostOf names a budget; a request's cost there also counts against its key. Default 1 per

@@ -5,6 +5,7 @@ import (
 
 	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
 // LongestFill returns the longest time in which the bucket of a conserved limit fills, or 0 if no limit is
@@ -12,12 +13,12 @@ import (
 func LongestFill(limits []policy.Limit) (longest time.Duration) {
 	for i := range limits {
 		e := &Entry{Limit: limits[i]}
-		if !e.Conserved {
+		if !e.IsConserved() {
 			continue
 		}
-		longest = max(longest, time.Second) // of a limit with classes, whose amounts may all be in its file
+		longest = max(longest, time.Second) // of a window, or of a limit with classes whose amounts are all in its file
 		for _, allowed := range e.All() {
-			if a := shortest(&allowed); a.Period > 0 {
+			if a := shortest(&allowed); a.Period > 0 && e.IsBucket() {
 				var r count.Rule
 				e.rule(&r, &allowed, &a)
 				longest = max(longest, r.Lifetime())
@@ -25,4 +26,15 @@ func LongestFill(limits []policy.Limit) (longest time.Duration) {
 		}
 	}
 	return longest
+}
+
+// LacksParts reports whether a refused charge might have passed with the parts of the members that are unreachable.
+func (ch *Charge) LacksParts() bool {
+	if counter := ch.Entry.env.Counter; counter == nil || !counter.divided.Load() || !ch.Rule.Conserved() {
+		return false
+	}
+	if ch.IsSlot() {
+		return ch.Cause == wire.Held
+	}
+	return ch.Cause == wire.Spent && (ch.Rule.Kind == count.Bucket || ch.Retry <= count.SideRetry)
 }

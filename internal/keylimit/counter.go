@@ -31,6 +31,7 @@ type Counter struct {
 	waits, commands   sync.Pool
 
 	turnedAt, backlogUntil atomic.Int64 // see late.go
+	divided                atomic.Bool  // see [replication.Core.Divided]
 
 	mu      sync.Mutex // guards the fields below
 	core    *replication.Core
@@ -115,6 +116,7 @@ func (c *Counter) Turn() (now, next int64) {
 	now = c.nowLocked()
 	c.noteTurn(now)
 	next = c.core.Turn(now)
+	c.divided.Store(c.core.Divided())
 	c.sending, c.out = c.out, outbox{c.sending.bytes[:0], c.sending.packets[:0]}
 	c.mu.Unlock()
 	start := 0

@@ -54,7 +54,7 @@ func (e *Entry) appendDirect(to []Charge, key Key, allowed *policy.Allowed, rese
 	if e.Concurrent > 0 && !allowed.Blocked {
 		state.slot, state.ttl = true, DefaultHoldTTL
 		ch := Charge{Entry: e, Amount: policy.Amount{Units: e.Concurrent}, direct: new(state)}
-		ch.ID, ch.Rule = scramble(slotKind), count.Rule{Limit: e.Concurrent, Period: time.Second} // the period is not used
+		ch.ID, ch.Rule = scramble(slotKind), count.Rule{Unconserved: e.Unconserved, Limit: e.Concurrent, Period: time.Second} // the period is not used
 		ch.fillIn(key.ID, min(cost, 1))
 		to = append(to, ch)
 	}

@@ -27,7 +27,7 @@ func (c *Counter) formerBanCommands(op wire.Op, charges []Charge) (commands []*c
 				// An owner reports a ban in the verdicts on the parts. This part names a count that never
 				// exists, so only a ban refuses it.
 				m := c.newCommand(op, id)
-				m.Parts = append(m.Parts, wire.Part{ID: id, Rule: count.Rule{Limit: 1, Period: time.Second}})
+				m.Parts = append(m.Parts, wire.Part{ID: id, Rule: count.Rule{Unconserved: true, Limit: 1, Period: time.Second}})
 				commands = append(commands, m)
 			}
 		}

@@ -258,10 +258,10 @@ func (ch *Charge) appendReads(to []Charge) []Charge {
 	for i, id := range ch.former.ids {
 		r := ch.Rule
 		r.Strict = ch.former.isStrict(i)
-		r.Conserved = false // the parts that a side lacks would look used
+		r.Unconserved = true // the parts that a side lacks would look used
 		if !r.Strict && !r.Sum && r.Kind != count.Bucket {
-			// Read the count as a plain sum, whose amount is exact even if the key's owner node is in a
-			// minority partition. The limit of 1 makes the key look exhausted, so that a node with a
+			// Read the count as a plain sum, whose amount is exact even if the key's owner lacks some
+			// members' parts. The limit of 1 makes the key look exhausted, so that a node with a
 			// long round trip to the owner caches the response.
 			r = count.Rule{Sum: true, Limit: 1, Period: r.Period, WindowLeft: r.WindowLeft}
 		}

@@ -40,7 +40,7 @@ func TestNoSlotLeaksWhenCallersHangUp(t *testing.T) {
 		}
 		wg.Wait()
 		time.Sleep(10 * time.Millisecond)
-		c.parallel(30, 4, 0)
+		c.parallel(30, 4, time.Hour) // a shorter hold could not reuse their records
 		var gaveUp int64
 		for _, m := range c.members {
 			gaveUp += m.Stats().TimedOut

@@ -67,7 +67,7 @@ func noteHeader(data []byte) int64 {
 }
 
 func notePart(key uint64, index int, cost, limit int64) wire.Part {
-	return wire.Part{ID: countID(key, scramble(uint64(index))), Cost: cost, Rule: count.Rule{Limit: limit, Period: NoteTTL}}
+	return wire.Part{ID: countID(key, scramble(uint64(index))), Cost: cost, Rule: count.Rule{Unconserved: true, Limit: limit, Period: NoteTTL}}
 }
 
 // WriteNote stores a note, which must not be empty. Notes are rejected once the table is half full, so

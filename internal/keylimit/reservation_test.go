@@ -84,7 +84,11 @@ func TestACrashLeavesWhatWasBookedOrAllOfAStrictEstimate(t *testing.T) {
 			time.Sleep(delivery)
 			c.members[node].Kill()
 			time.Sleep(count.ReservationTTL + time.Second)
-			c.wantFree(node+1, 1900-kept, wire.Spent)
+			left := 1900 - kept
+			if !strict {
+				left -= left / 3 // the dead node's part
+			}
+			c.wantFree(node+1, left, wire.Spent)
 		})
 	}
 }

@@ -342,7 +342,7 @@ func (e *Entry) rule(r *count.Rule, allowed *policy.Allowed, a *policy.Amount) (
 	case e.Sliding:
 		r.Kind = count.Sliding
 	}
-	r.Conserved = e.Conserved && r.Kind == count.Bucket
+	r.Unconserved = e.Unconserved
 	kind = kind*8 + uint64(r.Kind)
 	if r.Strict {
 		*r = r.Counted()

@@ -72,7 +72,7 @@ func TestUpgradeAndRollbackKeepCountsAndBlocksAfterAnIncident(t *testing.T) {
 		k := ams.Status().Keys
 		return k != nil && k.Minority && k.State == "serving"
 	})
-	expectAdmitted(t, f, "plain", "customer", 20, 10) // a minority admits a third of the remaining limit
+	expectAdmitted(t, f, "plain", "customer", 20, 0) // a node that starts without a majority has no part
 	f.Stop(patience, ams)
 	for _, name := range []string{"manifest.json", "keys/counts.vote", "keys/secrets/state.json"} {
 		_, err := os.Stat(filepath.Join(ams.DataDir, name))
@@ -83,7 +83,7 @@ func TestUpgradeAndRollbackKeepCountsAndBlocksAfterAnIncident(t *testing.T) {
 	f.Start(fleet.Options{Disk: true, Binary: old.binary}, "ams", "fra", "sin")
 	g.awaitServing()
 	expectAdmitted(t, f, "plain", "thief", 3, 0)
-	expectAdmitted(t, f, "plain", "customer", 40, 20)
+	expectAdmitted(t, f, "plain", "customer", 40, 30)
 	expectAdmitted(t, f, "strict", "customer", 20, 20)
 	if log := ams.Log()[logged:]; strings.Contains(log, "damaged") {
 		t.Errorf("the release logged:\n%s", log)

@@ -30,6 +30,8 @@ type Limit struct {
 	Reset time.Duration
 	// Renews says that Reset is the end of a day or month.
 	Renews bool
+	// Reduced says that a key has used only the part of its limit that the reachable nodes have.
+	Reduced bool
 	// Cause is why the request was refused; the zero value if it was not.
 	Cause cause.Cause
 }

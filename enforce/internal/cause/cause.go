@@ -39,7 +39,7 @@ const (
 	Concurrent // the key has as many requests in progress as its limit allows
 	Held       // the rest of the key's limit is held by requests in progress, which may still free it
 	Banned     // the key has exceeded a limit with a ban, or a program has blocked it for a time
-	NoOwner    // the request needs a hold, and the node that owns the key did not respond
+	NoOwner    // the node that owns the key did not respond, or the reachable nodes have no part of the key's amount
 
 	Count = iota // the number of causes
 )
@@ -113,6 +113,6 @@ func (c Cause) Words() string {
 		Concurrent:        "the key had too many requests in progress",
 		Held:              "requests in progress held the rest of the key's limit",
 		Banned:            "the key was banned",
-		NoOwner:           "the node that owns the key did not respond",
+		NoOwner:           "the node that owns the key did not respond, or too few nodes were reachable",
 	}[c]
 }

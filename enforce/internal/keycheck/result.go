@@ -79,11 +79,12 @@ func (l *limit) describe(c *keylimit.Charge) binding.Limit {
 	switch {
 	case !c.OK:
 		b.Remaining, b.Reset = 0, c.Retry
-		// Renews means that the day's or month's quota is used up. A minority partition also
+		// Renews means that the day's or month's quota is used up. A side of a partition also
 		// refuses requests while quota remains, but with a short retry delay, so exclude that case.
 		byCalendarQuota := b.Name != "" && b.Cause == cause.KeyLimit
-		retriesBeforeReset := c.Retry <= count.MinorityRetry && c.Retry < c.Reset
+		retriesBeforeReset := c.Retry <= count.SideRetry && c.Retry < c.Reset
 		b.Renews = byCalendarQuota && !retriesBeforeReset
+		b.Reduced = c.LacksParts()
 	case c.Rule.Kind == count.Bucket:
 		b = b.With(c.Remaining, c.Reset)
 	default: // expiry times are rounded up, so a new one-minute window would otherwise show as 61 s

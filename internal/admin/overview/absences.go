@@ -97,7 +97,7 @@ func (a *absences) addIdleParts(s *api.Status) {
 	if idle == nil {
 		return
 	}
-	cost := fmt.Sprintf("%s of each key's rate under %s%s is out of reach",
+	cost := fmt.Sprintf("%s of what each key has left under %s%s is out of reach",
 		percentWords(idle.Part), byCount(len(idle.Limits), "key limit ", "the key limits "), listWords(idle.Limits))
 	if !slices.ContainsFunc(idle.Nodes, func(node string) bool { return !a.nodes[node] }) {
 		a.problems[0].Words += " Also, " + cost + "."

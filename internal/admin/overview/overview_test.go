@@ -181,10 +181,10 @@ func TestJudge(t *testing.T) {
 			in.idlePart("n5")
 			in.refuse(2, keyCell("fp:1", "shop.example", 20))
 		}, []string{
-			"bad n5 is unreachable", "", "missing|n5 is unreachable, so 20 % of each key's rate under key limit per-key is out of reach.|Start n5, or check the network: " +
+			"bad n5 is unreachable", "", "missing|n5 is unreachable, so 20 % of what each key has left under key limit per-key is out of reach.|Start n5, or check the network: " +
 				"a node that is only cut off still serves its own part, and must not be forgotten. If permanently gone:|subak forget n5", "of which 20 % is out of reach",
 		}},
-		{"and of a budget", func(in *Input) { in.kill(); in.idlePart("n5") }, []string{"bad", "", "budget api is out of reach. Also, 20 % of each key's rate"}},
+		{"and of a budget", func(in *Input) { in.kill(); in.idlePart("n5") }, []string{"bad", "", "budget api is out of reach. Also, 20 % of what each key has left"}},
 		{"a node without UDP", func(in *Input) { in.idlePart("n5") }, []string{"bad n5 gossips but shares no key counts", "", "Open UDP"}},
 		{"many keys", func(in *Input) {
 			for i := range 20 {

@@ -82,7 +82,7 @@ func readAlarms(s *Scrape, add Add) {
 		kinds = append(kinds, api.AlarmCapacity, api.AlarmWeights)
 	}
 	if s.Keys != nil {
-		kinds = append(kinds, api.AlarmKeyTable, api.AlarmKeyMinority, api.AlarmKeyStrict, api.AlarmKeyDisk, api.AlarmKeyEntry, api.AlarmKeysFile, api.AlarmApart)
+		kinds = append(kinds, api.AlarmKeyTable, api.AlarmKeyMinority, api.AlarmKeyDeadline, api.AlarmKeyStrict, api.AlarmKeyDisk, api.AlarmKeyEntry, api.AlarmKeysFile, api.AlarmApart)
 	}
 	for _, k := range kinds {
 		add(bit(slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.Kind == k })), string(k))

@@ -88,8 +88,5 @@ func (c *Class) Floor(k *Key, overloaded bool) int64 {
 	if overloaded {
 		leaves = c.LeavesInOverload
 	}
-	if k.restricted() {
-		size = k.rule.Fraction(k.some, k.all).Burst
-	}
 	return min(wide.MulDiv(size, leaves, Whole, MaxLimit), size-1)
 }

@@ -41,6 +41,4 @@ func TestAClassLeavesItsFloorButCanAlwaysTakeOneToken(t *testing.T) {
 	k := open(newNode(1).Counts, second, r)
 	equal(t, "the highest cost", c.Capacity(&r), 70)
 	equal(t, "the floors", [2]int64{c.Floor(k, false), c.Floor(k, true)}, [2]int64{30, 99})
-	k.Restrict(2, 5)
-	equal(t, "the floor in a minority", c.Floor(k, false), 12)
 }

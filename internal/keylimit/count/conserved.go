@@ -14,13 +14,13 @@ import (
 // a bucket that is half full stays half full when the part changes. So nothing is converted when the
 // network changes, and copies still merge to the later time, which never creates a token.
 //
-// A small part would hold less than one token. It holds minDividedBurst instead, and so takes longer to fill
-// than the whole bucket. Stored in the usual way, that time would close the key for the whole cluster once the
+// A small part would hold less than one token. For a bucket that fills quickly, the rate matters and not the
+// burst, so such a part holds MinDividedBurst instead, and takes longer to fill than the whole bucket. Stored in the usual way, that time would close the key for the whole cluster once the
 // network has healed. So the key's shard never goes beyond empty. The rest is in a second shard, whose ID
 // depends on the part, and which a node with another part does not read.
 
-// minDividedBurst leaves a token for the highest class beside a flood of a lower one.
-const minDividedBurst = 2
+// MinDividedBurst leaves a token for the highest class beside a flood of a lower one.
+const MinDividedBurst = 2
 
 // division says which part of a conserved bucket a Rule describes.
 type division struct {
@@ -28,10 +28,10 @@ type division struct {
 	fillMs int32 // the time in which the whole bucket fills
 }
 
-// Divided returns the rule for a part of a conserved bucket, in millionths above 0.
-func (r Rule) Divided(part int64) Rule {
+// Divided returns the rule for a part of a conserved bucket, in millionths above 0, that holds the given burst.
+func (r Rule) Divided(part, burst int64) Rule {
 	r.division = division{int32(part), int32(min(r.timeFor(r.Burst)/int64(time.Millisecond)+1, math.MaxInt32))}
-	r.Burst = max(min(r.Burst, minDividedBurst), wide.MulDiv(r.Burst, part, Whole, MaxLimit))
+	r.Burst = burst
 	r.Period = time.Duration(wide.MulDiv(int64(r.Period), Whole, part, maxSpan) + 1)
 	return r
 }
@@ -45,7 +45,7 @@ func (k *Key) overflowID() uint64 { return k.id ^ uint64(k.rule.part)<<8 }
 
 // overflowAt returns when a divided bucket is full according to its second shard, or 0.
 func (k *Key) overflowAt() int64 {
-	if l := withTag(k.counts.Find(k.overflowID()), bucketTag); l != nil {
+	if l := withTag(k.counts.Find(k.overflowID()), BucketTag); l != nil {
 		return fullAt(l)
 	}
 	return 0
@@ -66,33 +66,15 @@ func (k *Key) setDivided(at int64) bool {
 
 func (k *Key) setBucket(id uint64, at int64) bool {
 	shards := k.counts.Find(id)
-	l := withTag(shards, bucketTag)
+	l := withTag(shards, BucketTag)
 	if l == nil {
-		if _, l = k.counts.open(k.now, id, bucketTag, shards); l == nil {
+		if _, l = k.counts.open(k.now, id, BucketTag, shards); l == nil {
 			return false
 		}
 	}
 	setFullAt(l, at)
 	l.SetLevel(table.MaxLevel)
 	k.counts.touch(l)
-	return true
-}
-
-// MakeRoom makes sure that a later Take can count a token bucket. It reports false if the table is full.
-func (k *Key) MakeRoom() bool {
-	if !k.counts.Full() || k.Started() {
-		return true
-	}
-	l := withTag(k.shards, bucketTag)
-	if l == nil {
-		if l = k.open(bucketTag, k.now); l == nil {
-			return false
-		}
-	}
-	// The bucket is full, but its shard must not look expired, or the next insertion would evict it.
-	l.SetEnd(k.now + int64(time.Millisecond))
-	l.SetUsed(l.End() - k.now)
-	l.SetLevel(table.MaxLevel)
 	return true
 }
 

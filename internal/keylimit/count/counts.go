@@ -6,10 +6,10 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
-// bucketTag is the tag of the single counter shard that stores a token bucket. That shard expires
+// BucketTag is the tag of the single counter shard that stores a token bucket. That shard expires
 // when the bucket is full again. Expiry times are rounded up to a millisecond, so the shard's
 // amount field stores the rounding difference, in nanoseconds.
-const bucketTag = 0
+const BucketTag = 0
 
 // refundBit marks the tag of a refund shard, which counts the units that were refunded from another
 // counter shard. The two tags differ only in this bit. Refunds cannot simply be subtracted, because
@@ -58,13 +58,14 @@ type Counts struct {
 
 	random func() uint64
 	dirty  []uint64                 // IDs that have a dirty shard
-	marked [table.Slots / 64]uint64 // bitmap of the slots that may have minority markers; see minority.go
+	marked [table.Slots / 64]uint64 // bitmap of the slots that may have markers; see side.go
 	// horizon is the latest expiry time of any persistent shard that the table has held.
 	horizon int64
 	sealed  bool // Seal has been called
 	// hasRecords is set once the table has had a record (see holds.go). Until then none is looked up.
 	hasRecords bool
 	duplicates []duplicate // see receipts.go
+	evictions  []eviction  // by slot; nil until the first
 
 	// OnLateRefund, if set, is called with each refund to a calendar window that has ended. It must
 	// not use the counts.
@@ -76,7 +77,9 @@ type Counts struct {
 
 // New returns empty counts; see [table.New].
 func New(capacity int, evicts bool, random func() uint64) *Counts {
-	return &Counts{Table: table.New(capacity, evicts), Replicate: func(Copy) {}, random: random}
+	c := &Counts{Table: table.New(capacity, evicts), Replicate: func(Copy) {}, random: random}
+	c.OnEvict = c.noteEviction
+	return c
 }
 
 // Merge merges a copy from another node or from disk, and reports whether the table had space for
@@ -217,7 +220,7 @@ func withTag(shards []table.Shard, tag uint32) *table.Shard {
 	return nil
 }
 
-func isBucket(tag uint32) bool { return tag == bucketTag || tag == bucketMarkerTag }
+func isBucket(tag uint32) bool { return tag == BucketTag || tag == bucketMarkerTag }
 
 func fullAt(l *table.Shard) int64 { return l.End() - l.Used() }
 

@@ -3,9 +3,9 @@ package count
 import "github.com/subak-io/subak/internal/keylimit/table"
 
 // TakeFast combines [Key.Open] and [Key.Take] for the common case: a fixed window with a single
-// shard that this node may increment, and with at least n units left. It returns that shard. In any
+// shard that this node may increment, and that stays within most units. It returns that shard. In any
 // other case it takes nothing, and returns nil.
-func (c *Counts) TakeFast(now int64, id uint64, r *Rule, n int64) *table.Shard {
+func (c *Counts) TakeFast(now int64, id uint64, r *Rule, n, most int64) *table.Shard {
 	if r.Kind != Window {
 		return nil
 	}
@@ -15,7 +15,7 @@ func (c *Counts) TakeFast(now int64, id uint64, r *Rule, n int64) *table.Shard {
 	}
 	l := &shards[0]
 	used, end := l.Used()+n, l.End()
-	if !l.Is(table.Writable) || IsRefund(l) || end <= now || used > r.Capacity() {
+	if !l.Is(table.Writable) || IsRefund(l) || assumesEviction(l.Tag) || end <= now || used > most {
 		return nil
 	}
 	if r.WindowLeft > 0 && !r.near(end, now+int64(r.WindowLeft)) { // the shard belongs to another calendar window
@@ -24,7 +24,7 @@ func (c *Counts) TakeFast(now int64, id uint64, r *Rule, n int64) *table.Shard {
 	l.SetUsed(used)
 	var level int64
 	if parts := used * (table.MaxLevel + 1); parts >= r.Limit { // avoids the division for most keys
-		level = parts / r.Limit
+		level = LevelOf(used, r.Limit)
 	}
 	setLevel(now, l, level)
 	c.touch(l)

@@ -22,7 +22,7 @@ func TestFastPathCountsLikeTheSlowPath(t *testing.T) {
 			n := rapid.Int64Range(1, r.Capacity()).Draw(t, "cost")
 			k := open(long, now, r)
 			got, _ := k.Take(n, TakeOptions{})
-			if l := quick.TakeFast(now, 1, &r, n); l == nil {
+			if l := quick.TakeFast(now, 1, &r, n, r.Capacity()); l == nil {
 				open(quick, now, r).Take(n, TakeOptions{})
 			} else {
 				taken++

@@ -23,13 +23,20 @@ type Key struct {
 	first  int64 // the earliest expiry of a counted shard, or 0
 	last   int64 // the latest expiry of a counted shard
 
-	unrestricted int64 // Remaining without the effect of Restrict
+	unrestricted int64 // what the shards alone leave
 	withheld     int64 // see Withhold
-	some, all    int   // the fraction some/all that was passed to Restrict, or 0
+	assumed      int64 // see AssumeEvicted
+	assumedFull  int64 // see AssumeFullAt
+	restricted   bool  // Restrict has set the next two fields
+	side         Side
+	mostLeft     int64
 }
 
 // ID returns the ID of the count that k was opened for.
 func (k *Key) ID() uint64 { return k.id }
+
+// Rule returns the rule that k was opened with.
+func (k *Key) Rule() *Rule { return k.rule }
 
 // Open initializes k with the current state of the key id under the rule r.
 func (k *Key) Open(c *Counts, now int64, id uint64, r *Rule) {
@@ -40,8 +47,9 @@ func (k *Key) Open(c *Counts, now int64, id uint64, r *Rule) {
 	k.shards = c.Find(id)
 	k.ended = now
 	k.withheld = 0
-	k.some = 0
-	k.all = 0
+	k.assumed = 0
+	k.assumedFull = 0
+	k.restricted = false
 	//mutant:window-by-calendar set false
 	if r.WindowLeft > 0 {
 		k.ended = r.endedBy(now)
@@ -67,10 +75,18 @@ func (r *Rule) endedBy(now int64) int64 {
 func (k *Key) add() {
 	k.sum()
 	k.unrestricted = k.Remaining
-	if k.restricted() {
-		k.restrict()
+	k.Remaining -= k.assumed
+	if k.restricted {
+		allowed, spent := k.sideUsage()
+		k.Remaining = min(k.Remaining, allowed-spent)
 	}
 	k.Remaining -= k.withheld
+}
+
+// AssumeFullAt treats a token bucket as not full before the given time, until the next Open.
+func (k *Key) AssumeFullAt(at int64) {
+	k.assumedFull = at
+	k.add()
 }
 
 // Withhold subtracts n units from Remaining without counting them, until the next Open.
@@ -82,9 +98,9 @@ func (k *Key) sum() {
 	k.first = 0
 	k.last = 0
 	if k.rule.Kind == Bucket {
-		var at int64
-		if l := withTag(k.shards, bucketTag); l != nil {
-			at = fullAt(l)
+		at := k.assumedFull
+		if l := withTag(k.shards, BucketTag); l != nil {
+			at = max(at, fullAt(l))
 		}
 		if k.rule.IsDivided() {
 			at = max(at, k.overflowAt())
@@ -132,7 +148,7 @@ func (k *Key) refunded(l, refund *table.Shard) int64 {
 // Started reports whether the key has a window in progress, or a bucket that is not full.
 func (k *Key) Started() bool { return k.first != 0 }
 
-// Unrestricted returns what Remaining would be without Restrict.
+// Unrestricted returns the units that the count alone leaves, whatever is withheld or assumed.
 func (k *Key) Unrestricted() int64 { return k.unrestricted }
 
 // Reset returns the time until a fixed window ends. For the other kinds, it returns the time until
@@ -144,19 +160,23 @@ func (k *Key) Reset() time.Duration {
 	return time.Duration(max(0, k.last-k.now))
 }
 
-// WaitFor returns the time until n units are available, assuming no further usage. If only Restrict
-// withholds the units, the result is at most MinorityRetry.
+// WaitFor returns the time until n units are available, assuming no further usage. If the count has the units,
+// but this node may not use them, the result is at most SideRetry.
 func (k *Key) WaitFor(n int64) time.Duration {
 	if n = min(n, k.rule.Capacity()); n <= k.Remaining {
 		return 0
 	}
-	if k.restricted() {
-		return max(k.untilRenewed(n), k.minorityWait(n))
+	wait := k.untilRenewed(n)
+	isClosed := k.rule.Kind == Bucket && k.withheld > 0 // see Close
+	switch {
+	case isClosed:
+		return SideRetry
+	case !k.restricted && k.assumed == 0:
+		return wait
+	case k.first != 0:
+		return max(wait, min(SideRetry, time.Duration(k.first-k.now)))
 	}
-	if k.rule.Conserved && k.withheld > 0 { // see Close
-		return MinorityRetry
-	}
-	return k.untilRenewed(n)
+	return SideRetry
 }
 
 func (k *Key) untilRenewed(n int64) time.Duration {

@@ -40,7 +40,7 @@ func (c *Counts) lowering(now int64, bucket uint64) *table.Shard {
 // recordLowering records a reset or a refund. before is the bucket's shard as it was.
 func (c *Counts) recordLowering(now int64, before table.Shard) {
 	record := Copy{ID: loweringID(before.ID), Tag: loweringTag, Used: 1, TTL: time.Duration(fullAt(&before) - now), Persistent: true}
-	if before.Tag != bucketTag || !before.Is(table.Persistent) || record.TTL <= 0 || record.ID == 0 {
+	if before.Tag != BucketTag || !before.Is(table.Persistent) || record.TTL <= 0 || record.ID == 0 {
 		return
 	}
 	if l := withTag(c.Find(record.ID), loweringTag); l != nil {
@@ -62,7 +62,7 @@ func (w Lowerings) Add(shard Copy) {
 // LoweredSince reports whether a shard from a snapshot is a token bucket that has been reset or
 // refunded since the snapshot, which has the given records.
 func (c *Counts) LoweredSince(now int64, shard Copy, known Lowerings) bool {
-	if isRecord(shard.ID) || shard.Tag != bucketTag {
+	if isRecord(shard.ID) || shard.Tag != BucketTag {
 		return false
 	}
 	l := c.lowering(now, shard.ID)

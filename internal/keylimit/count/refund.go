@@ -5,7 +5,7 @@ import "github.com/subak-io/subak/internal/keylimit/table"
 // AnyShard is passed to Refund if the counter shard that was charged is unknown, because the units
 // were spent first and counted later. Such a refund may be credited to a later window than the one
 // that was charged, so strict limits ignore it.
-const AnyShard = bucketTag
+const AnyShard = BucketTag
 
 // Refund returns n unused units that were counted in the shard with the given tag. It does nothing
 // if that shard has expired.
@@ -19,14 +19,13 @@ func (k *Key) Refund(tag uint32, n int64) {
 	case l == nil || l.End() <= k.now || tag&refundBit != 0:
 		k.refundLate(tag, n)
 		return
-	case tag == bucketTag && k.rule.IsDivided():
+	case tag == BucketTag && k.rule.IsDivided():
 		k.setDivided(max(k.now, k.last-k.rule.timeFor(n)))
-	case tag == bucketTag:
+	case tag == BucketTag:
 		before := *l
 		setFullAt(l, max(k.now, fullAt(l)-k.rule.timeFor(n)))
 		k.counts.recordLowering(k.now, before)
 		k.shards = k.counts.Find(k.id) // the record may have moved them
-		k.chargeMinority(-n)
 	case k.refundsAcrossShards():
 		k.refundInOwnShard(l.End(), min(n, k.rule.Capacity()-k.unrestricted))
 	default:

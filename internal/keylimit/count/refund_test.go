@@ -65,13 +65,6 @@ func TestARefundFillsABucketUpToItsBurst(t *testing.T) {
 		n.take(second, r, 1)
 		equal(t, "used", n.used(second, r), want+1)
 	}
-
-	n, r := newNode(1), hourlyBucket(100)
-	k := open(n.Counts, second, r)
-	k.Restrict(1, 4)
-	k.Take(10, TakeOptions{})
-	k.Refund(AnyShard, 4)
-	equal(t, "the tokens of a minority", k.Remaining, 19)
 }
 
 func TestMonthlyRefundsAtTwoNodesAddUp(t *testing.T) {

@@ -41,7 +41,7 @@ func (c *Counts) Reset(now int64, id uint64) {
 	}
 }
 
-// removeReset deletes the shard that a tombstone names, with its refunds and its minority marker.
+// removeReset deletes the shard that a tombstone names, with its refunds and its marker.
 func (c *Counts) removeReset(record Copy) {
 	for _, tag := range [...]uint32{record.Tag, record.Tag | refundBit, record.Tag ^ markerFlip} {
 		//mutant:reset-stays/delete drop

@@ -9,7 +9,7 @@ import (
 func TestAResetDeletesEveryCopyOfACountInAnyOrder(t *testing.T) {
 	r, owner := hourly(100), newNode(1)
 	k := open(owner.Counts, second, r)
-	k.Restrict(1, 3)
+	restrict(k, 1, 3)
 	got, _ := k.Take(10, TakeOptions{})
 	k.Refund(got.Tag, 1)
 	owner.merge(second, lasting(time.Millisecond, shard(2, 1)))

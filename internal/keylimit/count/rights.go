@@ -109,7 +109,7 @@ func (k *Key) reuseThreshold(t TakeOptions) int {
 // accumulate.
 func GiveUpRights(now int64, shards []table.Shard, keepOne bool, visit func(Copy)) {
 	owned := func(l *table.Shard) bool {
-		return l.Is(table.Writable) && l.Is(table.Persistent) && !IsRefund(l) && l.Tag != bucketTag && l.End() > now
+		return l.Is(table.Writable) && l.Is(table.Persistent) && !IsRefund(l) && l.Tag != BucketTag && l.End() > now
 	}
 	for i := range shards {
 		l := &shards[i]

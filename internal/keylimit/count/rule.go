@@ -8,8 +8,9 @@
 // reconnect.
 //
 // rule.go defines limits, key.go reads a key's state, take.go charges it, refund.go refunds it, and counts.go
-// merges copies. rights.go decides which node may increment a shard, and minority.go restricts a
-// minority partition to its share. conserved.go divides a bucket among the sides of a partition. spent.go marks spent quotas. class.go divides a bucket among classes. holds.go stores holds and bans, reset.go deletes counts,
+// merges copies. rights.go decides which node may increment a shard, and side.go divides a
+// window among the sides of a partition, as conserved.go does a bucket. spent.go marks counts that have passed half, and evicted.go allows for evictions.
+// class.go divides a bucket among classes. holds.go stores holds and bans, reset.go deletes counts,
 // lowering.go keeps snapshots from undoing that for token buckets, and receipts.go makes a correction
 // count once. Package replication decides what is sent where.
 //
@@ -45,8 +46,8 @@ type Rule struct {
 	// Estimated is set if costs are corrected afterwards. Only the requesting node uses it, so it
 	// is not sent.
 	Estimated bool
-	// Conserved is set for a Bucket whose rate must hold in a partition; see conserved.go.
-	Conserved bool
+	// Unconserved lets each side of a partition use all that the key has left; see [Rule.Conserved].
+	Unconserved bool
 
 	Limit      int64         // units in a period, 1 to MaxLimit
 	Burst      int64         // of a Bucket, 1 to MaxLimit; a Window uses the field for Total
@@ -94,6 +95,37 @@ func (r *Rule) Valid() bool {
 		return false
 	}
 	return true
+}
+
+// Conserved reports whether the sides of a partition divide what the key has left. A strict limit needs a
+// majority instead, and a sum refuses nothing.
+func (r *Rule) Conserved() bool { return !r.Unconserved && !r.Strict && !r.Sum }
+
+// IsConservedBucket reports whether the rule is a token bucket whose rate holds in a partition.
+func (r *Rule) IsConservedBucket() bool { return r.Kind == Bucket && !r.Unconserved }
+
+// briefSpan is the time to renew the whole amount below which a limit is brief.
+const briefSpan = 10 * time.Second
+
+// IsBrief reports whether the whole amount renews within seconds. Such a limit is about a rate, which a
+// debt keeps, and keys pass half of it too often for all nodes to be told.
+func (r *Rule) IsBrief() bool {
+	if r.Kind == Bucket {
+		return r.Lifetime() < briefSpan
+	}
+	return r.Period < briefSpan
+}
+
+// OldestUse returns an upper bound on the age of a unit that still counts against the limit, ignoring debts.
+func (r *Rule) OldestUse() time.Duration {
+	const longestDay, longestMonth = 25 * time.Hour, (31*24 + 1) * time.Hour
+	switch {
+	case r.isMonth():
+		return longestMonth - r.WindowLeft
+	case r.WindowLeft > 0:
+		return max(r.Period, longestDay) - r.WindowLeft
+	}
+	return r.Lifetime()
 }
 
 // Counted returns the rule that is actually used to count r. A strict token bucket becomes a

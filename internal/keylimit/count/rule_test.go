@@ -66,7 +66,6 @@ func TestASumCountsBeyondItsLimit(t *testing.T) {
 	}{{5, 5, false}, {1, 4, true}, {20, -16, true}} {
 		n.take(second, r, tt.units)
 		k := open(n.Counts, second, r)
-		k.Restrict(1, 3)
 		equal(t, "headroom", r.Headroom(k.Remaining), tt.headroom)
 		equal(t, "half spent", r.HalfSpent(k.Remaining), tt.halfSpent)
 	}

@@ -59,7 +59,7 @@ func TestANodeGivesUpItsRightsToSavedWindowsButMayKeepOneInEach(t *testing.T) {
 		n.merge(second, shard(12, 1))
 		for _, c := range []Copy{
 			shard(2, 1), lasting(time.Hour+time.Minute, shard(4, 1)), lasting(30*time.Minute, shard(6, 1)),
-			shard(3, 1), shard(bucketTag, 0), {ID: 1, Tag: 10, TTL: time.Hour}, lasting(time.Second, shard(8, 1)),
+			shard(3, 1), shard(BucketTag, 0), {ID: 1, Tag: 10, TTL: time.Hour}, lasting(time.Second, shard(8, 1)),
 		} {
 			n.TakeRight(second, c)
 		}
@@ -96,7 +96,7 @@ func TestAHigherCopyEndsTheRightToItsShard(t *testing.T) {
 		n, r := newNode(1), hourly(99)
 		tag := n.take(second, r, 5).Tag
 		n.merge(second, shard(tag, used))
-		equal(t, "the fast path increments it", n.TakeFast(second, 1, &r, 1) != nil, keeps)
+		equal(t, "the fast path increments it", n.TakeFast(second, 1, &r, 1, r.Capacity()) != nil, keeps)
 		equal(t, "the slow path does", n.take(second, r, 1).Tag == tag, keeps)
 	}
 }
@@ -104,19 +104,19 @@ func TestAHigherCopyEndsTheRightToItsShard(t *testing.T) {
 func TestTheFastPathLeavesAllOtherCasesToTheSlowPath(t *testing.T) {
 	n, r := newNode(1), monthly(99)
 	n.take(second, r, 1)
-	equal(t, "taken in the common case", n.TakeFast(second, 1, &r, 1) != nil, true)
+	equal(t, "taken in the common case", n.TakeFast(second, 1, &r, 1, r.Capacity()) != nil, true)
 	r.WindowLeft = 2 * time.Hour
-	equal(t, "taken in another calendar window", n.TakeFast(second, 1, &r, 1) != nil, false)
+	equal(t, "taken in another calendar window", n.TakeFast(second, 1, &r, 1, r.Capacity()) != nil, false)
 	r.WindowLeft = time.Hour
 	n.merge(second, shard(2, 1))
-	equal(t, "taken beside another shard", n.TakeFast(second, 1, &r, 1) != nil, false)
+	equal(t, "taken beside another shard", n.TakeFast(second, 1, &r, 1, r.Capacity()) != nil, false)
 }
 
 func TestMarkersAreRecognizedAndDeletedWithoutTheRefundsBesideThem(t *testing.T) {
-	for _, r := range []Rule{hourly(99), hourlyBucket(99)} {
+	for _, r := range []Rule{hourly(99), {Kind: Sliding, Limit: 99, Period: time.Hour}} {
 		n := newNode(1)
 		k := open(n.Counts, second, r)
-		k.Restrict(1, 3)
+		restrict(k, 1, 3)
 		got, _ := k.Take(9, TakeOptions{})
 		k.Refund(got.Tag, 2)
 		equal(t, "markers", len(slices.DeleteFunc(n.shards(second), func(c Copy) bool { return !n.IsMarker(c) })), 1)
@@ -128,39 +128,27 @@ func TestMarkersAreRecognizedAndDeletedWithoutTheRefundsBesideThem(t *testing.T)
 	}
 }
 
-func TestAMinorityRetriesWhenItsWindowEndsIfThatIsSooner(t *testing.T) {
+func TestASideRetriesWhenItsWindowEndsIfThatIsSooner(t *testing.T) {
 	n, r := newNode(1), Rule{Limit: 9, Period: 300 * time.Millisecond}
 	k := open(n.Counts, second, r)
-	k.Restrict(1, 3)
-	equal(t, "for more than its fraction of a new window", k.WaitFor(4), MinorityRetry)
+	restrict(k, 1, 3)
+	equal(t, "for more than its fraction of a new window", k.WaitFor(4), SideRetry)
 	k.Take(3, TakeOptions{})
 	equal(t, "after using its fraction", k.WaitFor(1), r.Period)
 	k = open(n.Counts, second+int64(r.Period), r)
-	k.Restrict(1, 3)
+	restrict(k, 1, 3)
 	equal(t, "its fraction of the next window", k.Remaining, 3)
-
-	k = open(newNode(1).Counts, second, Rule{Kind: Bucket, Limit: 90, Burst: 9, Period: time.Second})
-	k.Restrict(1, 3)
-	k.Take(3, TakeOptions{})
-	equal(t, "for two tokens, and for more than its bucket holds", fmt.Sprint(k.WaitFor(2).Round(time.Millisecond), k.WaitFor(4)), "67ms 1s")
 }
 
-func TestAMinoritysUsageOfAnEndedWindowDoesNotCountInTheNext(t *testing.T) {
+func TestASidesUsageOfAnEndedWindowDoesNotCountInTheNext(t *testing.T) {
 	n := newNode(1)
 	for _, tt := range []struct {
 		now  int64
 		left time.Duration
 	}{{second, 5 * time.Minute}, {2 * second, day}} { // the second time, the shard is a delayed copy of yesterday's
 		k := open(n.Counts, tt.now, Rule{Limit: 90, Period: day, WindowLeft: tt.left})
-		k.Restrict(1, 3)
+		restrict(k, 1, 3)
 		equal(t, "remaining", k.Remaining, 30)
 		k.Take(30, TakeOptions{})
 	}
-}
-
-func TestAMinorityWithLessThanOneTokenWaitsForItsBucketToFill(t *testing.T) {
-	k := open(newNode(1).Counts, second, Rule{Kind: Bucket, Limit: 10, Burst: 1, Period: time.Second})
-	k.Restrict(1, 3)
-	k.Take(1, TakeOptions{})
-	equal(t, "the wait", k.WaitFor(1), 300*time.Millisecond)
 }

@@ -8,16 +8,16 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
-func TestAQuotaIsSpentFromFifteenSixteenthsOnAndStaysSo(t *testing.T) {
+func TestAWindowIsMarkedFromHalfOnAndStaysSo(t *testing.T) {
 	for name, tt := range map[string]struct {
 		rule  Rule
 		units int64
 		spent bool
 	}{
-		"a window":         {hourly(160), 150, true},
-		"a unit less":      {hourly(160), 149, false},
+		"a window":         {hourly(160), 80, true},
+		"a unit less":      {hourly(160), 79, false},
+		"seven eighths":    {hourly(160), 140, true},
 		"a sliding window": {Rule{Kind: Sliding, Limit: 160, Period: time.Hour}, 160, true},
-		"a shorter period": {Rule{Limit: 160, Period: RecoveryTime}, 160, false},
 		"a bucket":         {hourlyBucket(160), 160, false},
 	} {
 		n := newNode(1)

@@ -49,26 +49,29 @@ func (k *Key) Take(n int64, t TakeOptions) (got Taken, ok bool) {
 		got, ok = k.takeWindow(n, t)
 	}
 	k.add()
-	level, rest := int64(table.MaxLevel), k.rule.Headroom(k.Remaining)
-	// Scale the remainder back up, so that a key that has used up this partition's fraction counts
-	// as exhausted, and is not evicted.
-	if k.restricted() {
-		rest = min(k.unrestricted, max(0, rest)*int64(k.all)/int64(k.some))
-	}
-	capacity := k.rule.Headroom(k.rule.Capacity())
-	if rest > 0 && !k.rule.Conserved { // an eviction would refill the bucket
-		level = (capacity - rest) * (table.MaxLevel + 1) / capacity
-	}
+	level := k.level()
 	for i := range k.shards {
 		setLevel(k.now, &k.shards[i], level)
 	}
 	return got, ok
 }
 
+// level returns how much of its limit the key has used. A key that has used up this side's part counts as
+// exhausted, so that it is not evicted.
+func (k *Key) level() int64 {
+	capacity := k.rule.Headroom(k.rule.Capacity())
+	level := LevelOf(capacity-k.rule.Headroom(k.unrestricted-k.withheld), capacity)
+	if k.restricted {
+		allowed, spent := k.sideUsage()
+		level = max(level, LevelOf(spent, max(allowed, 1)))
+	}
+	return level
+}
+
 func (k *Key) takeBucket(n int64) (Taken, bool) {
-	l := withTag(k.shards, bucketTag)
+	l := withTag(k.shards, BucketTag)
 	if l == nil {
-		if l = k.open(bucketTag, k.now); l == nil {
+		if l = k.open(BucketTag, k.now); l == nil {
 			return Taken{}, false
 		}
 	}
@@ -78,7 +81,6 @@ func (k *Key) takeBucket(n int64) (Taken, bool) {
 	}
 	setFullAt(l, at)
 	k.counts.touch(l)
-	k.chargeMinority(n)
 	return Taken{Until: k.now + maxSpan}, true
 }
 
@@ -109,6 +111,9 @@ func (k *Key) takeWindow(n int64, t TakeOptions) (Taken, bool) {
 		return k.takeIn(end, n, t)
 	}
 	fits := min(n, max(0, k.unrestricted))
+	if k.restricted && k.rule.IsBrief() { // or a side would exceed its part by its optimistic admissions in every window
+		fits = min(n, max(0, k.Remaining+k.withheld))
+	}
 	got, ok := k.takeIn(end, fits, t)
 	//mutant:carry-debt set 0
 	windows := debtWindows
@@ -150,7 +155,12 @@ func (k *Key) shardIn(end int64, t TakeOptions) *table.Shard {
 // shards with one tag, and lose the smaller.
 func (k *Key) unusedTag() uint32 {
 	tag := k.counts.newTag()
-	for tag == bucketTag || withTag(k.shards, tag) != nil || withTag(k.shards, tag|refundBit) != nil {
+	if k.assumed > 0 {
+		tag |= evictedBits
+	} else if assumesEviction(tag) {
+		tag &^= 1 << 30
+	}
+	for tag == BucketTag || withTag(k.shards, tag) != nil || withTag(k.shards, tag|refundBit) != nil {
 		tag += 2
 	}
 	return tag
@@ -183,7 +193,7 @@ func (k *Key) open(tag uint32, end int64) (l *table.Shard) {
 
 func (k *Key) spend(l *table.Shard, n, until int64) Taken {
 	got := k.raise(l, n, until)
-	if k.restricted() {
+	if k.restricted {
 		k.mark(l.Tag, got.Net-n, l.End())
 	}
 	return got

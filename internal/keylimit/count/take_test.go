@@ -120,7 +120,7 @@ func TestAKeysLevelIsTheFractionThatItHasUsedOfWhatItMayUse(t *testing.T) {
 		n := newNode(1)
 		k := open(n.Counts, second, hourly(160))
 		if tt.all > 0 {
-			k.Restrict(tt.some, tt.all)
+			restrict(k, tt.some, tt.all)
 		}
 		k.Take(tt.units, TakeOptions{})
 		replica := newNode(2)
@@ -206,7 +206,7 @@ func TestAKeyKeepsItsPlaceInAFullTableFromOneWindowToTheNext(t *testing.T) {
 	n, r := newNode(1), hourly(9)
 	n.SetCapacity(1)
 	for now := second; now < 3*hour; now += hour {
-		equal(t, "the fast path counts in an ended window", n.TakeFast(now, 1, &r, 1) != nil, false)
+		equal(t, "the fast path counts in an ended window", n.TakeFast(now, 1, &r, 1, r.Capacity()) != nil, false)
 		n.take(now, r, 2)
 		equal(t, "used", n.used(now, r), 2)
 	}

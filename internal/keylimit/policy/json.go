@@ -16,6 +16,22 @@ import (
 // request, because no key begins with a space.
 const ipv6PrefixKey = " ipv6_prefix="
 
+// unconservedKey is such an entry for Unconserved. A field would keep a rollback from opening the epoch, although
+// "conserved: false" is valid in its file.
+const unconservedKey = " conserved=false"
+
+// reservedKeys returns the entries of Keys that encode other settings.
+func (l *Limit) reservedKeys() map[string]Allowed {
+	keys := map[string]Allowed{}
+	if l.IPv6Prefix != 0 {
+		keys[ipv6PrefixKey+strconv.Itoa(l.IPv6Prefix)] = Allowed{Blocked: true}
+	}
+	if l.Unconserved {
+		keys[unconservedKey] = Allowed{Blocked: true}
+	}
+	return keys
+}
+
 // storedLimit is Limit without its JSON methods.
 type storedLimit Limit
 
@@ -53,8 +69,7 @@ func (l *Limit) Extended() bool {
 
 // MarshalJSON encodes the limit as it is stored in a config epoch.
 func (l Limit) MarshalJSON() ([]byte, error) {
-	if l.IPv6Prefix != 0 {
-		keys := map[string]Allowed{ipv6PrefixKey + strconv.Itoa(l.IPv6Prefix): {Blocked: true}}
+	if keys := l.reservedKeys(); len(keys) > 0 {
 		maps.Copy(keys, l.Keys)
 		l.Keys = keys
 	}
@@ -73,6 +88,8 @@ func (l *Limit) UnmarshalJSON(data []byte) error {
 	if err := l.unmarshalAnyForm(data); err != nil {
 		return err
 	}
+	_, l.Unconserved = l.Keys[unconservedKey]
+	delete(l.Keys, unconservedKey)
 	for key := range l.Keys {
 		if text, ok := strings.CutPrefix(key, ipv6PrefixKey); ok {
 			bits, err := strconv.Atoi(text)
@@ -105,9 +122,4 @@ func (l *Limit) unmarshalAnyForm(data []byte) error {
 }
 
 // StoredKeys returns how many entries of this limit count towards MaxKeys.
-func (l *Limit) StoredKeys() int {
-	if l.IPv6Prefix != 0 {
-		return len(l.Keys) + 1
-	}
-	return len(l.Keys)
-}
+func (l *Limit) StoredKeys() int { return len(l.Keys) + len(l.reservedKeys()) }

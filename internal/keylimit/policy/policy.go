@@ -39,8 +39,11 @@ type Limit struct {
 	Sliding bool  `json:"sliding,omitempty"`
 	Strict  bool  `json:"strict,omitempty"`
 	Shadow  bool  `json:"shadow,omitempty"` // count and report, but refuse nothing
-	// Conserved divides the token bucket among the sides of a partition.
+	// Conserved records that a token bucket's configuration says "conserved: true". That is the default, so it has no
+	// effect here. It is stored for a reader whose default differs.
 	Conserved bool `json:"conserved,omitempty"`
+	// Unconserved lets each side of a partition use all that a key has left. See json.go.
+	Unconserved bool `json:"-"`
 
 	// Classes divide the amount with the shortest period, which is then a token bucket.
 	Classes []Class `json:"classes,omitempty"`
@@ -72,6 +75,9 @@ func (l *Limit) SetMatches(all []Match) {
 		l.Match, l.OrMatch = all[0], append(l.OrMatch, all[1:]...)
 	}
 }
+
+// IsConserved reports whether the sides of a partition divide what a key has left.
+func (l *Limit) IsConserved() bool { return !l.Unconserved && !l.Strict }
 
 // OnlyCallers reports whether the limit reads no key from requests, so that it applies only to
 // programs that name it.

@@ -135,7 +135,7 @@ func (ad *adjuster) enqueueWithFallback(to *peer, fallbacks ...*wire.Adjustment)
 
 // monthlyRule returns a rule that is good for adjusting a count of the month with so much time left.
 func monthlyRule(left time.Duration) count.Rule {
-	return count.Rule{Limit: count.MaxLimit, Period: 30 * 24 * time.Hour, WindowLeft: max(1, left)}
+	return count.Rule{Unconserved: true, Limit: count.MaxLimit, Period: 30 * 24 * time.Hour, WindowLeft: max(1, left)}
 }
 
 func refundOf(in *wire.TokenResponse) *wire.Adjustment {

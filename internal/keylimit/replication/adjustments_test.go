@@ -49,7 +49,7 @@ func TestAMonthlyLeaseThatEndsWithoutAnAdjustmentChangesNoCount(t *testing.T) {
 		"it was never used":   func(b *peer, k key, number uint64) { b.send(wire.LeaseReport{ID: k.ID, Number: number}) },
 		"its lessee has died": func(b *peer, _ key, _ uint64) { b.die() },
 	}, func(t *testing.T, end func(*peer, key, uint64)) {
-		n, b, _, k, lease := lent(t, monthly)
+		n, b, _, k, lease := lent(t, func(n int64) count.Rule { return unconserved(monthly(n)) })
 		n.request(k, 200)
 		end(b, k, lease.Number)
 		is(t, "a request for all that is left", n.request(k, 400), admitted)

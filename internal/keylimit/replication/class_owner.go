@@ -26,10 +26,10 @@ type credit struct {
 
 // classView is what one class of a key may take.
 type classView struct {
-	id    uint64 // of the key's bucket
-	rule  *count.Rule
-	class *count.Class
-	part  int64 // of a conserved key
+	id     uint64 // of the key's bucket
+	rule   *count.Rule
+	class  *count.Class
+	closed bool // this side has no part of the key
 
 	available  int64
 	reserved   int64         // the whole tokens in the class's reserve bucket
@@ -40,25 +40,18 @@ type classView struct {
 
 // openIn opens the key's bucket or the class's reserve bucket.
 func (o *owner) openIn(v *classView, k *count.Key, id uint64, r *count.Rule) {
-	if r.Conserved {
-		o.openConserved(k, o.counts, id, r, v.part)
-	} else {
-		o.open(k, id, r)
+	k.Open(o.counts, o.now, id, r)
+	if v.closed {
+		k.Close()
 	}
 }
 
 func (o *owner) viewClass(id uint64, r *count.Rule, class *count.Class, cost int64) classView {
-	var part int64
-	if r.Conserved {
-		part = o.partOf(id, r)
+	hasTokens := true
+	if r.Conserved() { // before the reserve is derived, which must hold a token too
+		r, hasTokens = divide(r, o.sideOf(id, r), true)
 	}
-	return o.viewPart(id, r, class, cost, part)
-}
-
-// viewPart is viewClass for a given part of a conserved key.
-func (o *owner) viewPart(id uint64, r *count.Rule, class *count.Class, cost, part int64) classView {
-	r = divide(r, part) // before the reserve is derived, which must hold a token too
-	v := classView{id: id, rule: r, class: class, part: part, overloaded: o.overloaded(class.Toggle(id))}
+	v := classView{id: id, rule: r, class: class, closed: !hasTokens, overloaded: o.overloaded(class.Toggle(id))}
 	var k, reserve count.Key
 	o.openIn(&v, &k, id, r)
 	//mutant:class-leaves-reserve set 0*#
@@ -89,7 +82,7 @@ func (o *owner) chargeClass(v *classView, n int64, substitute bool) {
 	}
 	var k count.Key
 	o.openIn(v, &k, v.id, v.rule)
-	o.charge(&k, n, substitute, 0)
+	o.count(&k, n, substitute, 0)
 	excess := max(0, n-v.available)
 	if excess > 0 || k.Remaining < 0 {
 		o.markOverdrawn(v.id, k.Reset())
@@ -97,7 +90,7 @@ func (o *owner) chargeClass(v *classView, n int64, substitute bool) {
 	if reserved := min(n, v.reserved+excess); reserved > 0 && v.class.Reserve > 0 {
 		rule, perToken := v.class.ReserveRule(*v.rule)
 		o.openIn(v, &k, v.class.Toggle(v.id), &rule)
-		o.charge(&k, min(reserved, count.MaxLimit/perToken)*perToken, substitute, 0)
+		o.count(&k, min(reserved, count.MaxLimit/perToken)*perToken, substitute, 0)
 	}
 }
 
@@ -147,11 +140,7 @@ func (o *owner) grantClass(a *pendingRequest) {
 	if n < a.Need {
 		o.markOverloaded(a.ID, 0)
 	}
-	part := before.part
-	if a.Rule.Conserved && a.Forwarded && a.OnlyCredit() { // the replica has no part, and the debt goes to the owner
-		part = o.sidePart()
-	}
-	after := o.viewPart(id, &a.Rule, &a.Class, max(before.available-n+1, minimum), part)
+	after := o.viewClass(id, &a.Rule, &a.Class, max(before.available-n+1, minimum))
 	o.sendStateBeforeResponse(a, &after)
 	o.respond(a, &wire.TokenResponse{
 		Tokens: n, Remaining: after.available, ValidFor: time.Duration(requestTimeout),

@@ -149,9 +149,9 @@ func (t *classStates) markOverdrawn(id uint64, untilFull time.Duration) {
 func (t *classStates) recordRefusal(id uint64, intent Intent) (queues bool) {
 	//mutant:class-challenge-is-free set false
 	if intent.Yields { // it may take a place in the short queue, which counts towards no state of the class
-		s := c.classStates.byID[id]
+		s := t.byID[id]
 		hasPlace := intent.Queued || s == nil || s.waiting < shortQueue
-		return intent.MayQueue && hasPlace && !c.challenges(id, intent)
+		return intent.MayQueue && hasPlace && !t.challenges(id, intent)
 	}
 	s := t.open(id, maxClassStates)
 	switch {

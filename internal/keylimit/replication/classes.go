@@ -66,7 +66,7 @@ func (c *Core) RefuseClass(now int64, r *Request, class *count.Class, intent Int
 	if r.Cost > class.Capacity(&r.Rule) {
 		return Verdict{Cause: wire.TooLarge}, true
 	}
-	if c.cluster.cannotCount(&r.Rule) {
+	if c.cluster.cannotCountClass(&r.Rule) {
 		return Verdict{Cause: wire.Unreachable, Retry: time.Second}, true
 	}
 	id := class.Toggle(r.ID)

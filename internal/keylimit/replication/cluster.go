@@ -15,13 +15,17 @@ type cluster struct {
 	*demotion
 	*classStates
 	*adjuster
+	*closures
+	*sides
 	sessions uint64
 }
 
 func newCluster(cfg Config, now int64) *cluster {
 	c := &cluster{network: newNetwork(cfg, now)}
 	c.view = newView(c.network)
-	c.support = &support{stops: stops{view: c.view}, bySlot: make([]int32, len(c.slots))}
+	c.support = &support{stops: stops{view: c.view}, bySlot: make([][2]cachedSide, len(c.slots))}
+	c.closures = newClosures(c.network)
+	c.sides = newSides(c.support, c.closures)
 	c.demotion = &demotion{support: c.support}
 	c.classStates = &classStates{view: c.view, byID: map[uint64]*classState{}}
 	c.adjuster = &adjuster{view: c.view, fallbacks: wire.NewWriter()}
@@ -38,15 +42,18 @@ func (c *cluster) setMembers(names []string) (changed bool) {
 		p.reliability.Late = wire.Set{} // it refers to the previous roster
 	}
 	c.roll = c.roll[:0]
-	c.dropCachedParts()
 	for _, name := range names {
 		if p := c.peerNamed(name); p != nil {
 			p.member = true
 			c.roll = append(c.roll, p)
 		}
 	}
+	if c.roster != 0 {
+		c.rosterChangedAt = c.now
+	}
 	c.members = names
 	c.roster = hashOf(names...)
+	c.assignParts()
 	c.stale = true
 	return true
 }
@@ -57,12 +64,13 @@ func (c *cluster) sendHello(p *peer, h wire.Hello) {
 	if c.hasGivenUpOn(p) {
 		return
 	}
-	unchanged := h == p.sentHello && p.sentVersion >= c.support.announced
+	unchanged := h == p.sentHello && p.own == p.sentOwn && p.sentVersion >= c.support.announced
 	hasNews := p.live && !unchanged // a live peer is sent a change at once
-	if !hasNews && c.now < p.helloDue {
+	if !hasNews && c.now < p.helloDue && !c.polls(p) {
 		return
 	}
-	p.sentHello, p.helloDue = h, c.now+c.heartbeat()
+	p.sentHello, p.sentOwn = h, p.own
+	c.scheduleHello(p, hasNews || !p.live || p.demote)
 	if p.live { // any other peer may drop the packet, and is sent the Support again as soon as it is live
 		p.sentVersion = c.version
 	}
@@ -70,6 +78,9 @@ func (c *cluster) sendHello(p *peer, h wire.Hello) {
 	announcement.Code(c.begin(wire.KindLeaseReport))
 	c.stated.Code(c.begin(wire.KindSupport))
 	c.writeReliability(p)
+	if p.hasProtocol && p.own != (wire.Session{}) {
+		p.own.Code(c.begin(wire.KindSession))
+	}
 	h.Code(c.begin(wire.KindHello))
 	c.emit(p, p.link.Header(c.now, 0), c.items.Take())
 }
@@ -79,6 +90,7 @@ func (c *cluster) sendHello(p *peer, h wire.Hello) {
 func (c *cluster) handleHello(p *peer, h wire.Hello, sentAt int64) bool {
 	c.checkLate(p)
 	p.helloAt, p.helloArrivedAt = sentAt, c.now
+	c.repeatIfMissed(p)
 	changed, known := !p.hasHello || h != p.hello, p.hasHello
 	c.stale = c.stale || h.State != p.hello.State
 	if !known || h.Roster != p.hello.Roster {
@@ -103,8 +115,12 @@ func (c *cluster) handleRestart(p *peer) {
 	c.setLive(p, false)
 	p.link.MoveFallbacks(c.self.link)
 	p.restarts++
-	c.restored = slices.DeleteFunc(c.restored, func(name string) bool { return name == p.name })
-	p.supporter = supporter{standing: p.standing}
+	c.keepStopUntilMet(p)
+	if p.hasHello {
+		c.dropHolder(p)
+	}
+	p.supporter = supporter{part: p.part, standing: p.standing, unmerged: p.unmerged, unlistedAt: p.unlistedAt}
+	p.hasProtocol = false
 	p.reliability, p.demote = wire.Reliability{}, false
 	p.hello = wire.Hello{}
 	p.hasHello = false
@@ -118,7 +134,8 @@ func (c *cluster) setLive(p *peer, live bool) {
 	p.live = live
 	p.silent = false
 	p.session = c.sessions
-	p.handover, p.transfer = handover{}, transfer{}
+	p.handover, p.transfer, p.exchange = handover{}, transfer{}, exchange{}
+	p.liveSince = c.now
 	if live {
 		p.link.Resume(c.now)
 	} else {

@@ -126,6 +126,16 @@ func (cm *commander) owns(id uint64) bool {
 	return to == cm.self
 }
 
+// routeOf is routeFor for a command, which all goes to one node.
+func (cm *commander) routeOf(m *wire.Command) (to *peer, substitute bool) {
+	for i := range m.Parts {
+		if p := &m.Parts[i]; m.Op == wire.Take && p.Rule.IsConservedBucket() {
+			return cm.routeFor(m.Key, &p.Rule)
+		}
+	}
+	return cm.route(m.Key)
+}
+
 func (call *Call) finish(result *wire.Result) {
 	call.finished, call.attempt = true, nil
 	if result == nil {
@@ -138,7 +148,7 @@ func (call *Call) finish(result *wire.Result) {
 
 // send starts an attempt, unless the key has no owner yet or the link to it is congested.
 func (cm *commander) send(call *Call, forwarded bool) {
-	to, substitute := cm.route(call.Key)
+	to, substitute := cm.routeOf(&call.Command)
 	if p := call.prefer; p != nil && p.live && !p.silent {
 		to, substitute = p, true
 	} else if p != nil && cm.now-call.since < maxWait/2 {
@@ -175,6 +185,8 @@ func (cm *commander) send(call *Call, forwarded bool) {
 // whether it has kept the command.
 func (cm *commander) handleCommand(request pendingRequest) (kept bool) {
 	command := request.command
+	misdirected := cm.knowsBetterOwner(request.from, command.Key) || command.Op == wire.Take && cm.leavesToOwner(command.Key)
+	command.Forwarded = command.Forwarded && !misdirected
 	if to, _ := cm.route(command.Key); (to == cm.self || command.Forwarded) && !cm.awaitsCopies(command) {
 		return cm.owner.handleCommand(request)
 	}
@@ -255,7 +267,10 @@ func (cm *commander) handleResult(result *wire.Result) {
 	delete(cm.attempts, result.Number)
 	if a.call.attempt == a {
 		a.call.finish(result)
-	} else if result.OK {
+		return
+	}
+	cm.requester.noteLateResult(a.call, result)
+	if result.OK {
 		//mutant:late-grant drop
 		cm.undo(a, result)
 	}
@@ -307,7 +322,7 @@ func (cm *commander) abandon(call *Call) {
 }
 
 // giveUp ends a call without the owner's result. A request that needs no hold is then counted in this
-// node's own table, because wrongly refusing a key is the worse error. A hold is never opened in that
+// node's own table, if it fits this node's part; see timeouts.go. A hold is never opened in that
 // way, since every impatient caller could then exceed a concurrency limit. A reservation is, because
 // it only makes the count more exact.
 func (cm *commander) giveUp(call *Call) {
@@ -318,7 +333,12 @@ func (cm *commander) giveUp(call *Call) {
 	var result *wire.Result
 	if call.Op == wire.Take && !call.relayed && !call.hasFallback {
 		cm.stats.TimedOut++
-		if !slices.ContainsFunc(call.Parts, func(p wire.Part) bool { return p.TTL > 0 }) {
+		cm.noteDeadline(call.Key, call.since)
+		needsHold := slices.ContainsFunc(call.Parts, func(p wire.Part) bool { return p.TTL > 0 })
+		if !needsHold {
+			result = cm.requester.refusalAfterTimeout(call)
+		}
+		if !needsHold && result == nil {
 			call.Forwarded, call.Span = true, 0 // the local count is too uncertain to ban a key
 			result = cm.owner.execute(&call.Command)
 			for _, p := range call.Parts {
@@ -351,7 +371,7 @@ func (cm *commander) tick() {
 		case call.attempt == nil:
 			cm.send(call, call.relayed)
 		case !call.relayed:
-			if to, _ := cm.route(call.Key); cm.requester.shouldRetry(&call.attempt.inflightRequest, call.Key, to) {
+			if to, _ := cm.routeOf(&call.Command); cm.requester.shouldRetry(&call.attempt.inflightRequest, call.Key, to) {
 				cm.abandon(call)
 				cm.send(call, true)
 			}

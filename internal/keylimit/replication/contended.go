@@ -80,17 +80,37 @@ func (rq *requester) contended(rk *remoteKey, owner *peer, cost int64) bool {
 	if cost == 0 || !rq.far(owner) {
 		return false
 	}
-	hasRoom := c.calls < maxContendedCalls && rq.contendedCalls < maxCalls/8 && owner.link.Backlog() < backlogBusy
 	// retryAt is late by the delay of the owner's response, and the request needs as long again.
-	return hasRoom && !rk.refuses(rq.now+owner.link.Distance(), cost)
+	return rq.hasRoomForCommand(rk, owner) && !rk.refuses(rq.now+owner.link.Distance(), cost)
 }
 
-// waitContended implements Wait for a contended key, and reports whether the key is one.
+func (rq *requester) hasRoomForCommand(rk *remoteKey, owner *peer) bool {
+	keyHasRoom := rk.contention == nil || rk.contention.calls < maxContendedCalls
+	return keyHasRoom && rq.contendedCalls < maxCalls/8 && owner.link.Backlog() < backlogBusy
+}
+
+// wouldWaitTwice reports whether a request that the local reserve cannot pay would wait for the token request in
+// flight, and then for its own. As a command, it waits for one round trip.
+func (rq *requester) wouldWaitTwice(rk *remoteKey, owner *peer, cost int64) bool {
+	if cost == 0 || rk.request.to == nil || !rq.far(owner) || !usesReserve(&rk.rule, owner) {
+		return false
+	}
+	keepsLeasing := rk.contention != nil && rq.now < rk.contention.leasingUntil
+	return !keepsLeasing && !owner.silent && rq.hasRoomForCommand(rk, owner)
+}
+
+// waitContended implements Wait by a command, and reports whether the request needs one.
 func (c *Core) waitContended(r *Request, w *Waiter) bool {
 	rq := c.requester
 	rk := rq.keys[r.ID]
-	if owner, _ := rq.route(r.ID); rk == nil || !rq.contended(rk, owner, r.Cost) {
+	if rk == nil {
 		return false
+	}
+	if owner, _ := rq.route(r.ID); !rq.contended(rk, owner, r.Cost) && !rq.wouldWaitTwice(rk, owner, r.Cost) {
+		return false
+	}
+	if rk.contention == nil {
+		rk.contention = &contention{}
 	}
 	rq.stats.Waited++
 	rq.contendedCalls++
@@ -128,7 +148,7 @@ func (rq *requester) finishContended(rk *remoteKey, w *Waiter, result *wire.Resu
 		w.Done(rk.refuse(now, state.Cause))
 		return
 	}
-	if rk.goesUnused(now, state) {
+	if rk.contention.refusals >= contendedAfter && rk.goesUnused(now, state) {
 		rk.keepLeasing(now)
 	}
 	w.Done(Verdict{OK: true, Tag: state.Tag, Remaining: state.Remaining, Reset: state.Reset})

@@ -30,7 +30,7 @@ type Tuning struct {
 	// table of this size.
 	MaxShards int
 	// Wait is the longest round trip to an owner that a request waits for. With a more distant
-	// ("far") owner, requests are admitted optimistically, unless the limit is strict.
+	// ("far") owner, requests are admitted from a local reserve or optimistically, unless the limit is strict.
 	Wait time.Duration
 }
 
@@ -78,6 +78,7 @@ type Core struct {
 	cluster    *cluster
 	counts     *count.Counts
 	replicator *replicator
+	lister     *lister
 	proposer   *proposer
 	owner      *owner
 	requester  *requester
@@ -100,7 +101,8 @@ func New(cfg Config, now int64, members []string) *Core {
 	c.voter = &voter{cluster: c.cluster, counts: strict}
 	c.proposer = &proposer{cluster: c.cluster, voter: c.voter, counts: strict, ordinary: c.counts, keys: map[uint64]*strictKey{}, quorumAt: now}
 	c.requester = &requester{cluster: c.cluster, counts: c.counts, proposer: c.proposer, archive: c.archive, keys: map[uint64]*remoteKey{}, balanceCache: newBalanceCache(len(c.cluster.slots))}
-	c.owner = newOwner(c.cluster, c.replicator, c.proposer, c.requester)
+	c.lister = &lister{cluster: c.cluster, counts: c.counts}
+	c.owner = newOwner(c.cluster, c.replicator, c.proposer, c.requester, c.lister)
 	c.owner.archive = c.archive
 	c.commander = &commander{cluster: c.cluster, requester: c.requester, owner: c.owner, attempts: map[uint64]*attempt{}, tickedAt: now, stalledAt: now - maxWait, cutOffAt: now - maxWait}
 	c.waitlists = &waitlists{cluster: c.cluster, byID: map[uint64]*waitlist{}, lanes: map[uint64]*lane{}}
@@ -130,6 +132,7 @@ func (c *Core) Tune(t Tuning) {
 	c.cluster.Tuning = t
 	c.counts.SetCapacity(t.MaxShards)
 	c.proposer.counts.SetCapacity(t.MaxShards)
+	c.cluster.closures.keys.SetCapacity(t.MaxShards / closuresDivisor)
 }
 
 // Take admits or refuses a request if that is possible without waiting for another node. Otherwise

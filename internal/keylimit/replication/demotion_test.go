@@ -114,7 +114,7 @@ func TestABusyLinkToADemotedPeerPostponesNoCopies(t *testing.T) {
 
 // Otherwise the fractions of all requesters could add up to more than the key has left.
 func TestADemotedPeerCountsInTheFractionThatADistantNodeAdmitsAtOnce(t *testing.T) {
-	n := quintet(t, far)
+	n := quintet(t, far, withoutProtocol)
 	n.peer("d").become(wire.Demoted)
 	n.peer("e").become(wire.Demoted)
 	equal(t, "admitted of 100", n.burst(n.key("b", "", hourly(100))), 20)

@@ -18,8 +18,10 @@ type dispatcher struct {
 	command     *wire.Command // nil after a role has kept it
 	result      wire.Result
 	vote        wire.Vote
+	closed      wire.Closed
 	support     wire.Support
 	reliability wire.Reliability // zero, unless a hello follows in the packet
+	session     wire.Session     // likewise
 }
 
 // read dispatches each item of the current packet to the role that handles it.
@@ -32,6 +34,20 @@ func (d *dispatcher) read(from *peer, sentAt int64) {
 		case wire.KindReliability:
 			d.reliability = wire.Reliability{}
 			d.reliability.Code(in)
+		case wire.KindSession:
+			d.session.Code(in)
+		case wire.KindClosure:
+			var m wire.Closure
+			m.Code(in)
+			if in.OK() {
+				d.core.requester.handleClosure(from, &m)
+			}
+		case wire.KindClosed:
+			d.closed = wire.Closed{}
+			d.closed.Code(in)
+			if in.OK() {
+				d.core.owner.handleClosed(from, &d.closed)
+			}
 		case wire.KindSupport:
 			d.readSupport(from, sentAt)
 		case wire.KindTokenRequest, wire.KindClassRequest:
@@ -78,11 +94,7 @@ func (d *dispatcher) read(from *peer, sentAt int64) {
 				d.core.owner.handleReturn(from, &d.tokenReturn)
 			}
 		case wire.KindLeaseReport:
-			var h wire.LeaseReport
-			h.Code(in)
-			if in.OK() {
-				d.core.owner.handleLeaseReport(from, &h)
-			}
+			d.readLeaseReport(from)
 		case wire.KindRecall:
 			var r wire.Recall
 			r.Code(in)
@@ -113,21 +125,36 @@ func (d *dispatcher) read(from *peer, sentAt int64) {
 	}
 	if !in.OK() {
 		d.core.cluster.stats.Dropped++
-		d.reliability = wire.Reliability{}
+		d.reliability, d.session = wire.Reliability{}, wire.Session{}
+	}
+}
+
+func (d *dispatcher) readLeaseReport(from *peer) {
+	var h wire.LeaseReport
+	h.Code(d.reader)
+	if !d.reader.OK() {
+		return
+	}
+	if number, isAnnouncement := h.Protocol(); isAnnouncement {
+		from.hasProtocol = number > 0
+	} else {
+		d.core.owner.handleLeaseReport(from, &h)
 	}
 }
 
 func (d *dispatcher) readHello(from *peer, sentAt int64) {
 	var h wire.Hello
 	h.Code(d.reader)
-	reliability := d.reliability
-	d.reliability = wire.Reliability{}
+	reliability, session := d.reliability, d.session
+	d.reliability, d.session = wire.Reliability{}, wire.Session{}
 	// A hello is ignored only if a later hello has arrived. If any later packet had that effect, a busy node
 	// could miss a change of owners until the next heartbeat, and compete with the new owner.
 	if !d.reader.OK() || from.hasHello && sentAt < from.helloAt {
 		return
 	}
 	changed := d.core.cluster.handleHello(from, h, sentAt)
+	changed = changed || session.HandedOver && from.unmerged
+	from.stated = session
 	if d.core.cluster.handleReliability(from, &reliability) || changed {
 		d.core.advanceState()
 	}

@@ -15,8 +15,8 @@
 // Any other node is a requester for the key: it requests tokens from the owner (requester.go,
 // remotekey.go, owner.go). For a busy key it also leases extra tokens, and admits later requests
 // from them locally (leases.go, returns.go). If the round trip to the owner exceeds Tuning.Wait,
-// the owner is "far". The requester then does not wait, but admits requests optimistically, and
-// reports their cost as a debt.
+// the owner is "far". The requester then admits requests from its local reserve without waiting, and
+// reports their cost as a debt (reserves.go). A brief limit has no reserves, and is admitted optimistically.
 //
 // There is no consensus on ownership, so two nodes may briefly both act as the owner. That is
 // tolerable because a count is a set of grow-only shards (see package count). The invariants are:
@@ -28,11 +28,11 @@
 //     creates any.
 //   - An owner recalls leased tokens before it refuses a request, so that a key below its limit is
 //     not refused.
-//   - Between two responses, a requester optimistically admits at most 1/N of the key's remaining
+//   - An owner grants no unit that another node may admit from its reserve.
+//   - Between two responses, a requester optimistically admits at most 1/N of a brief limit's remaining
 //     units with N serving nodes (1/4 if it is the only lessee and N is larger), but at least one
 //     request.
-//   - A partition with fewer than half of the members uses only its fraction of a key's remaining
-//     units.
+//   - Each side of a partition uses only its members' part of a key's remaining units (sides.go).
 //
 // # Example of ownership
 //
@@ -92,17 +92,19 @@
 //
 // # Other files
 //
-//   - core.go, turn.go: the API, packet dispatch, timers and the node's lifecycle
-//   - cluster.go, link.go: heartbeats, failure detection and reliable delivery
+//   - core.go, turn.go, dispatch.go: the API, timers, the node's lifecycle, and the decoding of packets
+//   - cluster.go, network.go, peer.go, heartbeats.go, link.go: peers, failure detection and reliable delivery
 //   - lateness.go, demotion.go: keeping a node that keeps failing from owning slots
-//   - support.go, stops.go: the part of a conserved limit that a node may admit
+//   - support.go, parts.go, stops.go: the part of a conserved limit that a node may admit
+//   - closures.go, closure_lists.go: telling every member which keys have passed half
+//   - timeouts.go: requests whose owner has not responded in time
 //   - classes.go, class_owner.go, class_states.go: token buckets that classes share
 //   - waitlists.go, places.go: the order of calls that wait for one key at several nodes
 //   - contended.go: a flooded key with a far owner
 //   - forward.go: token requests that reach a node other than the owner
 //   - fastpath.go, probe.go: the common request, and checks that take no tokens
 //   - flood.go, deferred.go: floods of new keys, and requests from peers that are not live yet
-//   - spread.go: copying spent quotas to every node
+//   - spread.go: copying long windows that have passed half to every node
 //   - adjustments.go, strict_bill.go: keeping monthly counts exact, for invoices
 //   - strict_refresh.go: reading a strict count from the voters after a pause or a partition
 //   - outdated.go, strict_refunds.go: what must wait for copies after a pause or a partition

@@ -36,6 +36,8 @@ func (o *owner) handleCommand(request pendingRequest) (kept bool) {
 	}
 	if p := o.needsRecall(request.command); p != nil {
 		request.ID, request.Rule = p.ID, p.Rule
+		request.Need = o.needOf(p)
+		request.Minimum = request.Need
 		o.recall(request)
 		return true
 	}
@@ -53,18 +55,29 @@ func (o *owner) resumeCommands() {
 	}
 }
 
-// needsRecall returns a part that does not fit while other nodes may hold leased tokens, or nil.
+// needsRecall returns a part that does not fit while other nodes may hold leased tokens or reserves, or nil.
 func (o *owner) needsRecall(m *wire.Command) *wire.Part {
 	for i := range m.Parts {
-		if p := &m.Parts[i]; m.Op == wire.Take && counted(p) && o.leasedOut(p.ID, &p.Rule, nil) {
-			var k count.Key
-			o.open(&k, p.ID, &p.Rule)
-			if k.Remaining-o.counts.Margins(o.now, p.ID) < p.Cost+p.Reservation.Margin {
-				return p
-			}
+		p := &m.Parts[i]
+		if m.Op != wire.Take || !counted(p) {
+			continue
+		}
+		if len(o.reserves.holders) == 0 && !o.leasedOut(p.ID, &p.Rule, nil) {
+			continue
+		}
+		var k count.Key
+		o.open(&k, p.ID, &p.Rule)
+		need := o.needOf(p)
+		if o.mayRecover(&k, &p.Rule, need, need) {
+			return p
 		}
 	}
 	return nil
+}
+
+// needOf returns the units that a count must have for a part to fit beside the open reservations.
+func (o *owner) needOf(p *wire.Part) int64 {
+	return o.counts.Margins(o.now, p.ID) + p.Cost + p.Reservation.Margin
 }
 
 // counted reports whether commands charge a part's cost to its count.
@@ -143,29 +156,34 @@ func (o *owner) decide(m *wire.Command) *wire.Result {
 }
 
 // check returns whether a part fits. exhausted is set if it would not fit even if all holds were
-// freed and this node were in no minority partition.
+// freed and, unless [sides.bansAtItsPart], this node had all parts.
 func (o *owner) check(p *wire.Part) (state wire.PartResult, exhausted bool) {
+	if p.Cost > 0 && o.cannotCount(&p.Rule) {
+		return wire.PartResult{Cause: wire.Unreachable, Retry: count.SideRetry}, false
+	}
 	if p.Concurrent {
-		rule := p.Rule
-		if o.minority() {
-			rule = rule.Fraction(max(1, o.counted), o.expected)
+		slots := p.Rule.Limit
+		if p.Rule.Conserved() {
+			slots = o.sideOf(p.ID, &p.Rule).Of(slots)
 		}
-		if free := rule.Limit - o.counts.Held(o.now, p.ID).Holds; free > 0 {
+		if free := slots - o.counts.Held(o.now, p.ID).Holds; free > 0 {
 			return wire.PartResult{OK: true, Remaining: free}, false
 		}
 		return wire.PartResult{Cause: wire.Held, Retry: HeldRetry}, false
 	}
 	var k count.Key
 	o.openPart(&k, p)
-	free := k.Remaining
-	if p.Cost > 0 { // a mere look shows what has been spent
-		free -= o.counts.Margins(o.now, p.ID)
-	}
+	need, free := max(p.Cost+p.Reservation.Margin, 1), k.Remaining
 	state.Remaining = max(0, free)
+	if p.Cost > 0 { // a mere look shows what has been spent
+		margins := o.counts.Margins(o.now, p.ID)
+		state.Remaining = max(0, free-margins)
+		free = o.reserves.grantable(&k, &p.Rule, margins+need) - margins
+	}
 	if !p.Rule.Sum || k.Started() {
 		state.Reset = k.Reset()
 	}
-	switch need := max(p.Cost+p.Reservation.Margin, 1); {
+	switch {
 	case need > p.Rule.Capacity():
 		state.Cause = wire.TooLarge
 	case need <= free:
@@ -174,7 +192,7 @@ func (o *owner) check(p *wire.Part) (state wire.PartResult, exhausted bool) {
 		state.Cause, state.Retry = wire.Held, HeldRetry
 	default:
 		state.Retry = max(k.WaitFor(need), time.Millisecond)
-		exhausted = !o.fitsWithoutHolds(p.ID, k.Unrestricted(), need)
+		exhausted = !o.fitsWithoutHolds(p.ID, k.Unrestricted(), need) || p.Rule.Conserved() && o.bansAtItsPart(p.ID, &p.Rule)
 	}
 	return state, exhausted
 }
@@ -241,7 +259,7 @@ func (o *owner) chargeParts(m *wire.Command, states []wire.PartResult) {
 		case counted(p) && p.Cost > 0:
 			var k count.Key
 			o.open(&k, p.ID, &p.Rule)
-			state.Tag = o.charge(&k, p.Cost, m.Forwarded, 0).Tag
+			state.Tag = o.charge(&k, &p.Rule, p.Cost, m.Forwarded, 0).Tag
 			free := k.Remaining
 			if p.Reserves() { // Remaining also caps the estimate of a job, which outlasts the margins
 				free -= o.counts.Margins(o.now, p.ID) + p.Reservation.Margin
@@ -301,7 +319,7 @@ func (o *owner) correctOnce(m *wire.Command, p *wire.Part, units int64) (first b
 	var k count.Key
 	o.open(&k, p.ID, &p.Rule)
 	if units > 0 {
-		got := o.charge(&k, units, m.Forwarded, 0)
+		got := o.charge(&k, &p.Rule, units, m.Forwarded, 0)
 		r.Tag, r.Units = got.Tag, got.Used-got.From
 	} else {
 		r.Tag, r.Units = k.RefundAndName(p.Tag, -units)
@@ -344,7 +362,7 @@ func (o *owner) reset(m *wire.Command) {
 			var k count.Key
 			p.Rule.Period, p.Rule.WindowLeft = min(m.Span, count.MaxPeriod), 0
 			o.open(&k, p.ID, &p.Rule)
-			o.charge(&k, p.Cost, m.Forwarded, 0)
+			o.charge(&k, &p.Rule, p.Cost, m.Forwarded, 0)
 			o.replicator.copyNow(p.ID)
 		}
 	}

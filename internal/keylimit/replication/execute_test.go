@@ -213,6 +213,17 @@ func TestAMinorityBansNoKeyThatHasOnlyUsedItsFraction(t *testing.T) {
 	equal(t, "the cause", n.submit(banning(wire.Take, k.part(1))).Parts[0].Cause, wire.Spent)
 }
 
+func TestOneDeadNodeDoesNotEndBans(t *testing.T) {
+	n, _, c := trio(t)
+	k := n.key("a", "b", hourly(9))
+	c.die()
+	n.run(5 * time.Second)
+	for range 6 {
+		equal(t, "within the side's part", n.submit(banning(wire.Take, k.part(1))).OK, true)
+	}
+	equal(t, "the cause", n.submit(banning(wire.Take, k.part(1))).Parts[0].Cause, wire.Banned)
+}
+
 func TestAResetCanStartAWindowWithAGivenCountAndLength(t *testing.T) {
 	n, k := lone(t, hourly(100))
 	held := k.beside(1, hourly(1))

@@ -50,11 +50,22 @@ func (c *Core) Ranking(slot int) (names []string) {
 
 // FillLink queues full packets without effect for a peer, until so many are unacknowledged.
 func (c *Core) FillLink(name string, packets int) {
+	for link := c.cluster.byName[name].link; link.Backlog() < packets; {
+		link.Add(c.ignoredItems())
+	}
+}
+
+// FillLinkWithBulk uses up the part of a link's send window that bulk items may fill.
+func (c *Core) FillLinkWithBulk(name string) {
+	for link := c.cluster.byName[name].link; link.HasBulkCapacity(); {
+		link.AddBulk(c.ignoredItems())
+	}
+}
+
+// ignoredItems returns a packet's worth of items that have no effect.
+func (c *Core) ignoredItems() []byte {
 	report := wire.LeaseReport{Number: math.MaxUint64, ID: 1}
 	report.Code(c.cluster.begin(wire.KindLeaseReport))
 	item := c.cluster.items.Take()
-	full := bytes.Repeat(item, MaxLinkBody/len(item))
-	for link := c.cluster.byName[name].link; link.Backlog() < packets; {
-		link.Add(full)
-	}
+	return bytes.Repeat(item, MaxLinkBody/len(item))
 }

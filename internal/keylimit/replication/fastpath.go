@@ -6,6 +6,7 @@ import (
 	"unsafe"
 
 	"github.com/subak-io/subak/internal/base/prefetch"
+	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
@@ -83,14 +84,18 @@ func (c *Core) TakeFast(now int64, r *Request, v *Verdict) bool {
 }
 
 func (c *Core) takeFastAtOwner(now int64, r *Request, v *Verdict) bool {
-	if c.cluster.minority() { // only a fraction of the key's units may be used
+	if c.cluster.divided() && r.Rule.Conserved() { // only a part of the key's units may be used
 		return false
 	}
 	// The leased tokens of a month are not in its count, so the shard alone would overstate what remains.
 	if leases := c.owner.leases; r.Rule.WindowLeft > 0 && len(leases) > 0 && leases[r.ID] != nil {
 		return false
 	}
-	l := c.counts.TakeFast(now, r.ID, &r.Rule, r.Cost)
+	most := r.Rule.Capacity()
+	if len(c.cluster.roll) > 1 && r.Rule.Kind == count.Window && isClosable(&r.Rule) { // the second half needs a closure
+		most -= halfOf(&r.Rule) + 1
+	}
+	l := c.counts.TakeFast(now, r.ID, &r.Rule, r.Cost, most)
 	if l == nil {
 		return false
 	}

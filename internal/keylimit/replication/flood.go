@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
@@ -50,23 +51,35 @@ func (rq *requester) flooded(id uint64, owner *peer) bool {
 // takeInFlood decides a request for a new key without contacting the key's owner, during a flood of
 // new keys. It counts the key in this node's own table, from which the count is later replicated to
 // the owner. With N serving nodes, the key may use 1/N of its limit in this way. A key that needs
-// more is evidently in real use, so it gets a regular token request unless the cache is completely
+// more, or has a closure, is evidently in real use, so it gets a regular token request unless the cache is completely
 // full.
 func (c *Core) takeInFlood(r *Request) (v Verdict, decided bool) {
 	if r.Rule.Strict {
 		return Verdict{Cause: wire.Unreachable, Retry: time.Second}, true
 	}
-	if r.Rule.Conserved { // this node has no part of the key
-		return Verdict{Cause: wire.Unreachable, Retry: time.Second}, len(c.requester.keys) >= maxRemoteKeysHard
+	full := len(c.requester.keys) >= maxRemoteKeysHard
+	if c.cluster.closureOf(r.ID) != nil {
+		return Verdict{Retry: time.Second}, full
 	}
-	part := Request{r.ID, r.Rule.Fraction(1, max(1, c.cluster.serving)), r.Cost}
-	v, decided = c.owner.take(&part, true)
-	if full := len(c.requester.keys) >= maxRemoteKeysHard; full && !decided {
-		return Verdict{Retry: time.Second}, true
-	} else if !full && !v.OK {
-		return v, false
+	v = c.owner.takeFraction(r)
+	return v, v.OK || full
+}
+
+// takeFraction decides a request from this node's own table, as if the key had 1/N of its limit.
+func (o *owner) takeFraction(r *Request) (v Verdict) {
+	var k count.Key
+	k.Open(o.counts, o.now, r.ID, new(r.Rule.Fraction(1, max(1, o.serving))))
+	if need := max(r.Cost, 1); need > k.Remaining {
+		v.Retry = max(k.WaitFor(need), time.Millisecond)
+	} else {
+		v.OK = true
+		if r.Cost > 0 {
+			v.Tag = o.count(&k, r.Cost, true, 0).Tag
+		}
 	}
-	return v, true
+	v.Remaining, v.Reset = max(0, k.Remaining), k.Reset()
+	o.stats.AtOwner++
+	return v
 }
 
 // endTransient evicts an idle remoteKey that was created while the cache was full. A key that has

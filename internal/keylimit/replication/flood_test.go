@@ -31,7 +31,9 @@ func TestBehindACongestedLinkANewKeyGetsAFractionOfItsLimitLocally(t *testing.T)
 
 	is(t, "a request beyond the fraction", n.request(fresh, 5), waiting)
 	is(t, "a key that was in use", n.request(known, 1), waiting)
-	is(t, "a conserved key", n.request(n.key("b", "c", conserved(bucket(30, time.Second))), 1), waiting)
+	closed := n.key("b", "c", hourly(30))
+	b.send(wire.Closure{ID: closed.ID, For: time.Hour, PastHalf: true})
+	is(t, "a key that is past half", n.request(closed, 1), waiting)
 	n.correct(n.key("b", "c", strict(hourly(30))), 2, ownersTag)
 	equal(t, "cached keys, with that of a strict debt", n.Stats().RemoteKeys, 4)
 
@@ -42,7 +44,7 @@ func TestBehindACongestedLinkANewKeyGetsAFractionOfItsLimitLocally(t *testing.T)
 
 func TestAFloodOfNewKeysLeavesTheCacheBoundedAndSpentKeysInIt(t *testing.T) {
 	const cached = 1 << 16
-	n, b, _ := trio(t, far)
+	n, b, _ := trio(t, far, withoutProtocol)
 	n.divideEvenly()
 	slot := table.First(table.SlotOf(n.key("b", "c", count.Rule{}).ID))
 	newKey := func(rule count.Rule) key { return key{slot | n.random.Uint64()/table.Slots | 1, rule} }
@@ -71,7 +73,7 @@ func TestAFloodOfNewKeysLeavesTheCacheBoundedAndSpentKeysInIt(t *testing.T) {
 	local = newKey(hourly(90))
 	is(t, "a request within the fraction", n.request(local, 30), admitted)
 	is(t, "a request beyond the fraction", n.request(local, 1), refused)
-	equal(t, "a conserved key", n.request(newKey(conserved(bucket(30, time.Second))), 1).Verdict, replication.Unanswered())
+	is(t, "a new bucket", n.request(newKey(bucket(30, time.Second)), 1), admitted)
 	equal(t, "cached keys at the most", n.Stats().RemoteKeys, 2*cached)
 }
 

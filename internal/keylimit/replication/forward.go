@@ -15,8 +15,9 @@ type relayed struct {
 }
 
 // nextHop returns the node to which a token request must be forwarded, or nil if this node serves it. Only
-// the node that has its part can grant tokens of a conserved key, so such a request is forwarded again. It then
-// goes to a node of higher rank, and so cannot travel in a circle.
+// the node that has its part can grant tokens of a conserved bucket, so such a request is forwarded again. So is any other
+// whose sender has lost the owner, and does not merely miss a response. It then goes to a node of higher rank, and so
+// cannot travel in a circle.
 //
 // A demoted node often misses a healthy owner's responses, and then turns to the replica. If the replica served
 // those requests, it would compete with the owner, and a strict key would wait for the demoted node's vote.
@@ -26,10 +27,28 @@ func (o *owner) nextHop(from *peer, a *wire.TokenRequest) *peer {
 	case to == o.self:
 	case !a.Forwarded || misjudgesOwner:
 		return to
-	case a.Rule.Conserved && !a.OnlyCredit() && o.self.serves():
+	case a.Rule.IsConservedBucket() && !a.OnlyCredit() && o.self.serves(), a.Rule.Conserved() && o.knowsBetterOwner(from, a.ID):
+		return o.placementOf(a.ID)[0]
+	case a.Rule.Conserved() && a.Need > 0 && o.leavesToOwner(a.ID):
 		return o.placementOf(a.ID)[0]
 	}
 	return nil
+}
+
+// knowsBetterOwner reports whether a key's owner has sent this node a packet since a peer began to skip it.
+func (v *view) knowsBetterOwner(from *peer, id uint64) bool {
+	owner := v.placementOf(id)[0]
+	if owner == nil || owner == v.self || owner.silent || !v.self.serves() {
+		return false
+	}
+	return from.hasSupport && !slices.Contains(from.prefers, owner) && owner.link.ReceivedSince(from.supportedAt)
+}
+
+// leavesToOwner reports whether this node stores no count of a key whose owner responds. If it granted units, it
+// would use the part of its side a second time.
+func (v *view) leavesToOwner(id uint64) bool {
+	nodes := v.placementOf(id)
+	return v.self.serves() && !nodes.has(v.self) && nodes[0] != nil && !nodes[0].silent
 }
 
 // forward passes a token request on to the owner, for a requester that has an outdated view or

@@ -35,7 +35,7 @@ func newPair() *pair {
 		for i, c := range p.cores {
 			r := Request{ID: mix(step%4+1) | 1, Cost: 1, Rule: count.Rule{Strict: step%4 == 0, Limit: 12, Period: time.Hour}}
 			if step%4 == 2 {
-				r.Rule.Kind, r.Rule.Burst, r.Rule.Conserved = count.Bucket, 12, true
+				r.Rule.Kind, r.Rule.Burst, r.Rule.Unconserved = count.Bucket, 12, true
 			}
 			if _, decided := c.Take(p.now, &r); !decided {
 				c.Wait(p.now, &r, &Waiter{Done: func(Verdict) {}})

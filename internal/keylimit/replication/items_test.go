@@ -44,8 +44,8 @@ func sliding(r count.Rule) count.Rule {
 	return r
 }
 
-func conserved(r count.Rule) count.Rule {
-	r.Conserved = true
+func unconserved(r count.Rule) count.Rule {
+	r.Unconserved = true
 	return r
 }
 
@@ -117,6 +117,12 @@ func encode(item any) []byte {
 		item.Code(out.Begin(wire.KindAdjustment))
 	case wire.LeaseReport:
 		item.Code(out.Begin(wire.KindLeaseReport))
+	case wire.Session:
+		item.Code(out.Begin(wire.KindSession))
+	case wire.Closure:
+		item.Code(out.Begin(wire.KindClosure))
+	case wire.Closed:
+		item.Code(out.Begin(wire.KindClosed))
 	case wire.Recall:
 		item.Code(out.Begin(wire.KindRecall))
 	case wire.Command:
@@ -168,6 +174,12 @@ func decode(kind wire.Kind, in *wire.Coder) any {
 		return read(in, wire.Adjustment{})
 	case wire.KindLeaseReport:
 		return read(in, wire.LeaseReport{})
+	case wire.KindSession:
+		return read(in, wire.Session{})
+	case wire.KindClosure:
+		return read(in, wire.Closure{})
+	case wire.KindClosed:
+		return read(in, wire.Closed{})
 	case wire.KindRecall:
 		return read(in, wire.Recall{})
 	case wire.KindCommand:

@@ -46,7 +46,7 @@ func (l *lateness) add(now int64) {
 // isLate reports whether a request that needed the peer would now have to wait. One lost heartbeat does not count,
 // since every network loses some.
 func (n *network) isLate(p *peer) bool {
-	missesHeartbeats := n.now-p.helloArrivedAt > 2*n.heartbeat()+silenceTimeout
+	missesHeartbeats := n.now-p.helloArrivedAt > n.restInterval()+n.heartbeat()+silenceTimeout
 	return p.silent || missesHeartbeats || p.link.LatestRTT() > lateRoundTrip
 }
 

@@ -97,6 +97,9 @@ func (o *owner) spare(a *pendingRequest, rest int64) int64 {
 	if a.from == o.self || l == nil && len(o.leases) >= maxLeases {
 		return 0
 	}
+	if l != nil && len(l.waiting) > 0 { // the recall has been sent, so these tokens would be written off at its deadline
+		return 0
+	}
 	return min(a.Spare, rest/parts)
 }
 
@@ -142,11 +145,42 @@ func (o *owner) unspent(id uint64, tag uint32) (tokens int64) {
 	return tokens
 }
 
+// keepRoomForLeases stops a bucket from refilling the room of its leased tokens (rule "lease-takes-room"). The key could
+// otherwise spend those and a full bucket at once.
+func (o *owner) keepRoomForLeases(k *count.Key, r *count.Rule) {
+	if len(o.leases) == 0 || r.IsBrief() {
+		return
+	}
+	//mutant:lease-takes-room set 0*#
+	leased := o.unspent(k.ID(), count.BucketTag)
+	if wait := r.RefillTime(leased); wait > k.Reset() {
+		k.AssumeFullAt(o.now + int64(wait))
+		o.count(k, 0, false, 0)
+	}
+}
+
+// updateBucket must be called before a lease of a bucket shrinks, since the bucket has had no room for those tokens until now.
+func (o *owner) updateBucket(l *lease) {
+	if l.rule.Kind == count.Bucket {
+		var k count.Key
+		o.open(&k, l.id, &l.rule)
+	}
+}
+
+// noteReturn makes room in a bucket for the tokens that a lessee is returning.
+func (o *owner) noteReturn(l *lease, from *peer) {
+	if i := indexOf(l.lessees, from); i >= 0 && l.rule.Kind == count.Bucket {
+		o.updateBucket(l)
+		l.lessees[i].tokens = 0
+	}
+}
+
 func (o *owner) handleLeaseReport(from *peer, in *wire.LeaseReport) {
 	l := o.leases[in.ID]
 	if l == nil {
 		return
 	}
+	o.updateBucket(l)
 	meant := func(d lessee) bool { return d.is(from, in.Number) }
 	switch i := slices.IndexFunc(l.lessees, meant); {
 	case i >= 0 && l.lessees[i].uncounted: // its tokens were never used, or reported to another node
@@ -175,16 +209,23 @@ func (o *owner) release(l *lease, p *peer) {
 		_, counts := k.Copy(l.absent[i].tag)
 		//mutant:write-off/undo set false
 		if counts && !l.absent[i].restarted() {
-			o.charge(&k, l.absent[i].tokens, false, 0)
+			o.charge(&k, &l.rule, l.absent[i].tokens, false, 0)
 		}
 		l.absent = slices.Delete(l.absent, i, i+1)
 	}
 }
 
-// writeOff refunds to the key the leased tokens that an unreachable node last reported as unspent.
+// writeOff refunds to the key the leased tokens that an unreachable node last reported as unspent. A conserved key does not
+// regain those of a node that may be on another side, where they are spent or refunded. A bucket, whose excess is not
+// repaid, does not even before the failure is certain.
 func (o *owner) writeOff(l *lease, d lessee) {
 	//mutant:write-off set true
 	if d.tokens == 0 || d.uncounted {
+		return
+	}
+	mayBeApart := l.rule.IsConservedBucket() || l.rule.Conserved() && !d.live
+	//mutant:write-off/side set false at 1
+	if mayBeApart && !d.restarted() {
 		return
 	}
 	o.correct(&Request{ID: l.id, Rule: l.rule, Cost: -d.tokens}, d.tag, false)
@@ -238,7 +279,7 @@ func (o *owner) assumeAllAreLessees(l *lease) {
 }
 
 // resume responds to the token requests that were waiting for a recall, once no node holds leased
-// tokens of the key.
+// tokens of the key. Those that need an open reserve go on waiting.
 func (o *owner) resume(l *lease) {
 	if len(l.lessees) > 0 {
 		return
@@ -246,14 +287,18 @@ func (o *owner) resume(l *lease) {
 	requests := l.waiting
 	l.waiting = nil
 	for i := range requests {
-		if requests[i].command != nil {
-			o.resumed = append(o.resumed, requests[i])
-			continue
-		}
 		var k count.Key
-		requests[i].Spare = 0
-		o.open(&k, l.id, &requests[i].Rule)
-		o.grant(&k, &requests[i])
+		r := &requests[i]
+		o.open(&k, l.id, &r.Rule)
+		switch {
+		case o.reserves.isClosing(l.id) && o.reserves.mustWait(&k, &r.Rule, max(r.Minimum, 1), r.Need):
+			l.waiting = append(l.waiting, *r)
+		case r.command != nil:
+			o.resumed = append(o.resumed, *r)
+		default:
+			r.Spare = 0
+			o.grant(&k, r)
+		}
 	}
 }
 

@@ -25,7 +25,7 @@ func TestALeaseIsAFractionOfWhatIsLeft(t *testing.T) {
 	equal(t, "the count that the replica has at once", one[plainCopy](b).Used, 101)
 	equal(t, "used", n.used(k), 1)
 
-	n, b, c := trio(t, far)
+	n, b, c := trio(t, far, withoutProtocol)
 	k = n.key("a", "b", hourly(601))
 	first := b.ask(k.needing(1, 1000))
 	equal(t, "for the only far node, half", first.Tokens, 1+300)
@@ -93,7 +93,7 @@ func TestTheUnspentTokensOfAFailedLesseeAreWrittenOff(t *testing.T) {
 		"restarted":          {fail: (*peer).restart},
 		"ignores the recall": {fail: func(*peer) {}, wait: 150 * time.Millisecond},
 	}, func(t *testing.T, s scenario) {
-		n, b, _, k, lease := lent(t, hourly)
+		n, b, _, k, lease := lent(t, func(n int64) count.Rule { return unconserved(hourly(n)) })
 		b.send(wire.LeaseReport{ID: k.ID, Number: lease.Number, Tokens: 60})
 		s.fail(b)
 		o := n.request(k, 550)
@@ -125,7 +125,7 @@ func TestWrittenOffTokensCountAgainIfTheLesseeWasOnlyPaused(t *testing.T) {
 			b.ask(k.needing(1, 0))
 		}, 1},
 	}, func(t *testing.T, s scenario) {
-		n, b, _, k, lease := lent(t, hourly)
+		n, b, _, k, lease := lent(t, func(n int64) count.Rule { return unconserved(hourly(n)) })
 		b.die()
 		n.run(time.Second)
 		b.reconnect()
@@ -225,7 +225,7 @@ func TestAnOwnerChecksAKeyAndOpensItsSlotsWithoutARecall(t *testing.T) {
 }
 
 func TestTheLeaseOfADeadNodeIsWrittenOffOnlyOnceItHasExpired(t *testing.T) {
-	n, b, _, k, _ := lent(t, hourly)
+	n, b, _, k, _ := lent(t, func(n int64) count.Rule { return unconserved(hourly(n)) })
 	b.die()
 	equal(t, "remaining while it may still spend them", n.request(k, 0).Remaining, 500)
 	n.run(time.Second)

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/replication"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
@@ -293,10 +292,10 @@ func TestAMalformedPacketIsCountedAndHasNoEffect(t *testing.T) {
 		},
 		"support": func(n *node, b *peer, _, _ key) (any, func() bool) {
 			n.divideEvenly()
-			return wire.Support{Roster: b.hello.Roster}, func() bool {
-				part, _ := n.IdleParts()
-				return part < count.Whole
-			}
+			c := n.peer("c")
+			c.become(wire.Guest)
+			c.die()
+			return wire.Support{Roster: b.hello.Roster, HasPart: true, Stopped: members(2)}, func() bool { return !n.Divided() }
 		},
 		"token request": func(_ *node, b *peer, own, _ key) (any, func() bool) {
 			return own.needing(1, 0), func() bool { return has[wire.TokenResponse](b) }

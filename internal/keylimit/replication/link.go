@@ -114,6 +114,14 @@ func (l *Link) AddWithFallback(now int64, item, fallback []byte) {
 	p.fallback = append(p.fallback, fallback...)
 }
 
+// KeepTogether makes the next two small items share a packet, so that the peer processes them in their order.
+func (l *Link) KeepTogether() {
+	const room = 256
+	if last := len(l.queue) - 1; last >= 0 && max(len(l.queue[last].body), len(l.queue[last].fallback)) > MaxLinkBody-room {
+		l.queue = append(l.queue, packet{body: l.buffer(), bulkBefore: l.bulk})
+	}
+}
+
 func (l *Link) add(item []byte, fallbackSize int) *packet {
 	last := len(l.queue) - 1
 	if last < 0 || len(l.queue[last].body)+len(item) > MaxLinkBody || len(l.queue[last].fallback)+fallbackSize > MaxLinkBody {
@@ -216,9 +224,6 @@ func (l *Link) AckSoon() { l.ackDue = 0 }
 
 // Backlog returns the number of packets that have not been acknowledged.
 func (l *Link) Backlog() int { return len(l.queue) + len(l.flight) }
-
-// HasSpareCapacity reports whether optional data can be added without delaying other items.
-func (l *Link) HasSpareCapacity() bool { return l.nextSeq-l.floor()+uint64(len(l.queue)) < bulkWindow }
 
 // HasBulkCapacity reports whether bulk items fill less than their share of the send window. Other
 // items do not count, or steady traffic on a long link would keep a transfer from ever ending.

@@ -207,7 +207,7 @@ func TestALinkMeasuresTheShortestRecentRoundTripAndASmoothedOne(t *testing.T) {
 
 func TestAFarPeerCountsAsNearForTheFirstThreeSeconds(t *testing.T) {
 	n := newNode(t, "a", "b")
-	n.connect("b", far)
+	n.connect("b", far, withoutProtocol)
 	n.run(2900 * time.Millisecond)
 	is(t, "an early request", n.request(n.key("b", "a", hourly(9)), 1), waiting)
 	n.run(time.Second)

@@ -39,15 +39,15 @@ type markerCheck struct {
 // counts at once. It returns false if this node may lack strict counts. After the call, the Core
 // must never send another packet, and the caller must save all counts from ExportStrict together
 // with the marker.
-func (v *voter) Marker(now int64) (Marker, bool) {
-	v.now = now
+func (vt *voter) Marker(now int64) (Marker, bool) {
+	vt.now = now
 	//mutant:stop-marker/caught-up set false
-	if v.weight() != wire.CaughtUp && !v.marker.pending {
+	if vt.weight() != wire.CaughtUp && !vt.marker.pending {
 		return Marker{}, false
 	}
-	incarnations := append(slices.Clone(v.marker.incarnations), v.Incarnation)
-	m := Marker{Roster: v.roster, Incarnations: incarnations[max(0, len(incarnations)-maxMarkerIncarnations):], Peers: map[string]uint64{}}
-	for _, p := range v.peers {
+	incarnations := append(slices.Clone(vt.marker.incarnations), vt.Incarnation)
+	m := Marker{Roster: vt.roster, Incarnations: incarnations[max(0, len(incarnations)-maxMarkerIncarnations):], Peers: map[string]uint64{}}
+	for _, p := range vt.peers {
 		if incarnation := cmp.Or(p.link.PeerIncarnation(), p.markerIncarnation); p.member && incarnation != 0 {
 			m.Peers[p.name] = incarnation
 		}
@@ -57,14 +57,14 @@ func (v *voter) Marker(now int64) (Marker, bool) {
 
 // UseMarker passes in the previous process's marker for verification. Call it after importing all
 // counts that were saved with the marker, and before the first Turn or Receive.
-func (v *voter) UseMarker(m Marker) {
-	for _, p := range v.peers {
+func (vt *voter) UseMarker(m Marker) {
+	for _, p := range vt.peers {
 		//mutant:stop-marker/peers drop
 		p.markerIncarnation = m.Peers[p.name]
 	}
 	//mutant:stop-marker set false
-	if m.Roster == v.roster && !v.caughtUp {
-		v.marker = markerCheck{pending: true, incarnations: m.Incarnations}
+	if m.Roster == vt.roster && !vt.caughtUp {
+		vt.marker = markerCheck{pending: true, incarnations: m.Incarnations}
 	}
 }
 

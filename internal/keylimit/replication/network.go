@@ -34,16 +34,18 @@ const (
 type network struct {
 	Config
 	now, began int64
-	self       *peer
-	peers      []*peer // includes this node
-	byName     map[string]*peer
-	members    []string // sorted
-	roll       []*peer  // the members, in the same order
-	roster     uint64   // the hash of members
-	stateAt    int64
-	leaving    bool
-	numbers    uint64 // the last sequence number given to a token request or a voting round
-	swept      int
+	// rosterChangedAt is 0 while the node has its first roster.
+	rosterChangedAt int64
+	self            *peer
+	peers           []*peer // includes this node
+	byName          map[string]*peer
+	members         []string // sorted
+	roll            []*peer  // the members, in the same order
+	roster          uint64   // the hash of members
+	stateAt         int64
+	leaving         bool
+	numbers         uint64 // the last sequence number given to a token request or a voting round
+	swept           int
 
 	items, head *wire.Coder
 	packet      []byte
@@ -122,6 +124,12 @@ func (n *network) hasGivenUpOn(p *peer) bool {
 // passed.
 func (n *network) metAll() bool {
 	return n.now-n.began > n.heartbeat()*deadHeartbeats || !slices.ContainsFunc(n.peers, func(p *peer) bool { return p.member && !p.live })
+}
+
+// knowsItsSide reports whether the peers have had the time to state their parts, after a start or a change of the roster.
+func (n *network) knowsItsSide() bool {
+	justChanged := n.rosterChangedAt != 0 && n.now-n.rosterChangedAt < n.heartbeat()*deadHeartbeats
+	return n.metAll() && !justChanged
 }
 
 // awaitsHandover reports whether a join or leave waits for the handover to or from a peer. A demoted peer must not delay

@@ -10,7 +10,7 @@ import (
 )
 
 func TestAFarNodeAdmitsItsFractionUntilTheOwnerResponds(t *testing.T) {
-	n, b, _ := trio(t, far)
+	n, b, _ := trio(t, far, withoutProtocol)
 	k := n.key("b", "c", hourly(90))
 	equal(t, "of a new key", n.burst(k), 30)
 	equal(t, "the first debt", b.respond(grant(0, 89)).Debt, 1)
@@ -23,7 +23,7 @@ func TestAFarNodeAdmitsItsFractionUntilTheOwnerResponds(t *testing.T) {
 }
 
 func TestAFarNodeAdmitsNoRequestAheadOfOneThatWaits(t *testing.T) {
-	n, _, _ := trio(t, far)
+	n, _, _ := trio(t, far, withoutProtocol)
 	k := n.key("b", "c", hourly(90))
 	equal(t, "the verdict on a debt", n.request(k, 1).Verdict, replication.Verdict{OK: true, Tag: count.AnyShard, Remaining: 89, Reset: time.Hour})
 	is(t, "a request above the fraction", n.request(k, 40), waiting)
@@ -32,7 +32,7 @@ func TestAFarNodeAdmitsNoRequestAheadOfOneThatWaits(t *testing.T) {
 }
 
 func TestAFarNodeStartsFromItsOwnCopyOfTheCount(t *testing.T) {
-	n, b, _ := trio(t, far)
+	n, b, _ := trio(t, far, withoutProtocol)
 	k := n.key("b", "a", hourly(90))
 	b.send(plainCopy(k.shard(ownersTag, 60)))
 	equal(t, "admitted", n.burst(k), 10)
@@ -49,7 +49,7 @@ func TestTheOnlyLesseeOfAKeyMayAdmitAQuarter(t *testing.T) {
 		"a small lease":         {tokens: 20, want: 20 + 100/5},
 		"others hold some, too": {tokens: 50, leased: true, want: 50 + 100/5},
 	}, func(t *testing.T, s scenario) {
-		n := quintet(t, far)
+		n := quintet(t, far, withoutProtocol)
 		k, response := n.key("b", "c", hourly(1000)), grant(s.tokens, 100)
 		response.Leased = s.leased
 		n.request(k, 1)
@@ -59,7 +59,7 @@ func TestTheOnlyLesseeOfAKeyMayAdmitAQuarter(t *testing.T) {
 }
 
 func TestLeasedTokensPayTheDebtThatHasGrownMeanwhile(t *testing.T) {
-	n, b, _ := trio(t, far)
+	n, b, _ := trio(t, far, withoutProtocol)
 	k := n.key("b", "c", hourly(30))
 	n.request(k, 2)
 	n.request(k, 4)
@@ -69,7 +69,7 @@ func TestLeasedTokensPayTheDebtThatHasGrownMeanwhile(t *testing.T) {
 }
 
 func TestAFarNodeKeepsRefusingASpentKeyAndRechecksInTheBackground(t *testing.T) {
-	n, b, _ := trio(t, far)
+	n, b, _ := trio(t, far, withoutProtocol)
 	k := n.key("b", "c", hourly(90))
 	n.request(k, 1)
 	b.respond(grant(0, 0))
@@ -92,7 +92,7 @@ func TestAnIdleKeyLeavesTheCacheUnlessAFarNodeWouldAdmitTooMuchOfIt(t *testing.T
 		"far":             {farRoundTrip, 0, 60, 15 * time.Second},
 		"far, half spent": {farRoundTrip, 0, 10, time.Minute},
 	}, func(t *testing.T, s scenario) {
-		n, b, _ := trio(t, func(p *peer) { p.roundTrip = s.roundTrip })
+		n, b, _ := trio(t, withoutProtocol, func(p *peer) { p.roundTrip = s.roundTrip })
 		n.request(n.key("b", "c", hourly(100)), 1)
 		b.respond(grant(s.need, s.remaining))
 		n.run(s.stays - heartbeat)
@@ -103,7 +103,7 @@ func TestAnIdleKeyLeavesTheCacheUnlessAFarNodeWouldAdmitTooMuchOfIt(t *testing.T
 }
 
 func TestARefundOfUnreportedUnitsMakesThemAvailableAgain(t *testing.T) {
-	n, _, _ := trio(t, far)
+	n, _, _ := trio(t, far, withoutProtocol)
 	k := n.key("b", "c", hourly(90))
 	n.burst(k)
 	n.correct(k, -10, count.AnyShard)
@@ -112,7 +112,7 @@ func TestARefundOfUnreportedUnitsMakesThemAvailableAgain(t *testing.T) {
 }
 
 func TestAFarNodeKeepsTheOwnersCountUntilTheKeyHasRenewed(t *testing.T) {
-	n, b, _ := trio(t, far)
+	n, b, _ := trio(t, far, withoutProtocol)
 	k, response := n.key("b", "c", bucket(90, time.Hour)), grant(0, 9)
 	response.Retry = time.Second
 	n.request(k, 1)
@@ -122,7 +122,7 @@ func TestAFarNodeKeepsTheOwnersCountUntilTheKeyHasRenewed(t *testing.T) {
 }
 
 func TestExpiredTokensAreNotReportedAsRemaining(t *testing.T) {
-	n, b, _ := trio(t, far)
+	n, b, _ := trio(t, far, withoutProtocol)
 	k, response := n.key("b", "c", hourly(1000)), grant(100, 50)
 	response.ValidFor = time.Second
 	n.request(k, 1)
@@ -132,7 +132,7 @@ func TestExpiredTokensAreNotReportedAsRemaining(t *testing.T) {
 }
 
 func TestAFarNodeLeasesNothingOfASum(t *testing.T) {
-	n, b, _ := trio(t, far)
+	n, b, _ := trio(t, far, withoutProtocol)
 	n.request(n.key("b", "c", sum(hourly(1000))), 100)
 	equal(t, "spare tokens", one[wire.TokenRequest](b).Spare, 0)
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// markerSlots is the number of slots that one tick clears of the markers which a minority partition
-// left behind (see count/minority.go).
+// markerSlots is the number of slots that one tick clears of the markers which a partition has
+// left behind (see count/side.go).
 const markerSlots = 128
 
 // owner is this node's role for the keys of its slots: it counts them, and responds to token
@@ -20,6 +20,7 @@ type owner struct {
 	proposer   *proposer
 	archive    *archive
 	requester  *requester
+	reserves   *reserves
 
 	leases     map[uint64]*lease
 	leaseQueue ring[*lease]
@@ -46,8 +47,9 @@ type pendingRequest struct {
 	command *wire.Command // if set, the token request only names the count whose tokens are being recalled
 }
 
-func newOwner(c *cluster, replicator *replicator, r *proposer, rq *requester) *owner {
-	return &owner{cluster: c, counts: replicator.counts, replicator: replicator, proposer: r, requester: rq, leases: map[uint64]*lease{}, relays: map[uint64]relayed{}}
+func newOwner(c *cluster, replicator *replicator, r *proposer, rq *requester, li *lister) *owner {
+	rs := &reserves{cluster: c, lister: li, closing: map[uint64]*closing{}}
+	return &owner{cluster: c, reserves: rs, counts: replicator.counts, replicator: replicator, proposer: r, requester: rq, leases: map[uint64]*lease{}, relays: map[uint64]relayed{}}
 }
 
 func (o *owner) open(k *count.Key, id uint64, r *count.Rule) {
@@ -55,13 +57,22 @@ func (o *owner) open(k *count.Key, id uint64, r *count.Rule) {
 	if r.Monthly() {
 		//mutant:bill-spent/withhold drop
 		k.Withhold(o.uncounted(id))
+	} else if r.Kind == count.Bucket {
+		o.keepRoomForLeases(k, r)
 	}
 }
 
-// charge counts n units for a key. It may increment a counter shard that another node created only
+// charge counts n units for a key that was opened with the rule r, and closes its reserves at half.
+func (o *owner) charge(k *count.Key, r *count.Rule, n int64, substitute bool, validFor time.Duration) count.Taken {
+	got := o.count(k, n, substitute, validFor)
+	o.reserves.afterCharge(k, r)
+	return got
+}
+
+// count adds n units to a key. It may increment a counter shard that another node created only
 // if no other node can be counting the key. If the table is full, the units go uncounted, and the
 // request is still admitted.
-func (o *owner) charge(k *count.Key, n int64, substitute bool, validFor time.Duration) count.Taken {
+func (o *owner) count(k *count.Key, n int64, substitute bool, validFor time.Duration) count.Taken {
 	got, ok := k.Take(n, count.TakeOptions{Exclusive: !substitute && o.stable(), ValidFor: validFor})
 	if !ok {
 		o.stats.Uncounted++
@@ -72,12 +83,16 @@ func (o *owner) charge(k *count.Key, n int64, substitute bool, validFor time.Dur
 }
 
 // take decides a local request for a key that this node owns. It leaves the request undecided if
-// leased tokens must be recalled first.
+// leased tokens must be recalled, or reserves closed, first.
 func (o *owner) take(r *Request, substitute bool) (v Verdict, decided bool) {
 	var k count.Key
 	o.open(&k, r.ID, &r.Rule)
-	if need := max(r.Cost, 1); need > k.Remaining {
-		if r.Cost > 0 && o.leasedOut(r.ID, &r.Rule, nil) {
+	free := k.Remaining
+	if r.Cost > 0 {
+		free = o.reserves.grantable(&k, &r.Rule, r.Cost)
+	}
+	if need := max(r.Cost, 1); need > free {
+		if r.Cost > 0 && o.mayRecover(&k, &r.Rule, need, need) {
 			return v, false
 		}
 		v.Retry = max(k.WaitFor(need), time.Millisecond)
@@ -87,7 +102,7 @@ func (o *owner) take(r *Request, substitute bool) (v Verdict, decided bool) {
 	} else {
 		v.OK = true
 		if r.Cost > 0 {
-			v.Tag = o.charge(&k, r.Cost, substitute, 0).Tag
+			v.Tag = o.charge(&k, &r.Rule, r.Cost, substitute, 0).Tag
 		}
 	}
 	v.Remaining, v.Reset = max(0, k.Remaining), k.Reset()
@@ -95,11 +110,17 @@ func (o *owner) take(r *Request, substitute bool) (v Verdict, decided bool) {
 	return v, true
 }
 
+// mayRecover reports whether a request for need units, or at least some of them, must wait for leased tokens or for
+// reserves. Those must be back before a refusal, or a key below its limit could be refused.
+func (o *owner) mayRecover(k *count.Key, r *count.Rule, least, need int64) bool {
+	return o.reserves.mustWait(k, r, least, need) || k.Remaining < need && o.leasedOut(k.ID(), r, nil)
+}
+
 func (o *owner) correct(r *Request, tag uint32, substitute bool) {
 	var k count.Key
 	o.open(&k, r.ID, &r.Rule)
 	if r.Cost > 0 {
-		o.charge(&k, r.Cost, substitute, 0)
+		o.charge(&k, &r.Rule, r.Cost, substitute, 0)
 	} else if r.Cost < 0 {
 		k.Refund(tag, -r.Cost)
 	}
@@ -126,17 +147,17 @@ func (o *owner) handleRequest(from *peer, a *wire.TokenRequest) {
 	}
 	l := o.leases[a.ID]
 	if l != nil {
+		o.updateBucket(l)
 		o.release(l, from) // a node requests tokens only after it has spent or returned its lease
 	}
 	var k count.Key
 	o.open(&k, a.ID, &a.Rule)
 	if a.Debt > 0 {
-		o.charge(&k, a.Debt, a.Forwarded, 0)
+		o.charge(&k, &a.Rule, a.Debt, a.Forwarded, 0)
 	}
 	if a.Need > 0 {
 		recallInProgress := l != nil && len(l.waiting) > 0
-		// Leased tokens must be back before a refusal, or a key below its limit could be refused.
-		if recallInProgress || k.Remaining < a.Need && o.leasedOut(a.ID, &a.Rule, nil) {
+		if o.mayRecover(&k, &a.Rule, max(a.Minimum, 1), a.Need) || recallInProgress {
 			o.recall(request)
 			return
 		}
@@ -148,9 +169,10 @@ func (o *owner) handleRequest(from *peer, a *wire.TokenRequest) {
 // tokens, but never creates any.
 func (o *owner) grant(k *count.Key, a *pendingRequest) {
 	var n, spare int64
-	if k.Remaining >= max(a.Minimum, 1) {
-		n = min(a.Need, k.Remaining)
-		spare = o.spare(a, k.Remaining-n)
+	free := o.reserves.grantable(k, &a.Rule, max(a.Need, 1))
+	if free >= max(a.Minimum, 1) {
+		n = min(a.Need, free)
+		spare = o.spare(a, free-n)
 	}
 	counted, monthly := n+spare, adjustable(&a.Rule)
 	if monthly {
@@ -159,7 +181,7 @@ func (o *owner) grant(k *count.Key, a *pendingRequest) {
 	}
 	var got count.Taken
 	if n+spare > 0 {
-		got = o.charge(k, counted, a.Forwarded, a.ValidFor)
+		got = o.charge(k, &a.Rule, counted, a.Forwarded, a.ValidFor)
 	}
 	if spare > 0 {
 		o.recordLease(a, spare, got.Tag, monthly)
@@ -172,6 +194,9 @@ func (o *owner) grant(k *count.Key, a *pendingRequest) {
 	response.Leased = o.leasedOut(a.ID, &a.Rule, a.from)
 	//mutant:held-not-spent/cache drop
 	o.noteHolds(a, k, &response)
+	if n == 0 && a.Need > 0 && k.Remaining >= max(a.Minimum, 1) { // a holder has not confirmed, and may at any time
+		response.Cause, response.Retry = wire.Held, 0
+	}
 	o.respond(a, &response)
 }
 
@@ -184,6 +209,10 @@ func responseFor(a *pendingRequest, k *count.Key, tokens int64, got count.Taken)
 }
 
 func (o *owner) handleReturn(from *peer, b *wire.TokenReturn) {
+	l := o.leases[b.ID]
+	if l != nil && b.All {
+		o.noteReturn(l, from)
+	}
 	switch to, _ := o.route(b.ID); {
 	case b.Tokens == 0:
 	case to != nil && to != o.self && !b.Forwarded:
@@ -201,20 +230,21 @@ func (o *owner) handleReturn(from *peer, b *wire.TokenReturn) {
 		o.replicator.copyNow(b.ID)
 		from.helloDue = 0
 	}
-	if l := o.leases[b.ID]; l != nil && b.All {
+	if l != nil && b.All {
 		o.release(l, from)
 		o.resume(l)
 	}
 }
 
 func (o *owner) tick() {
+	o.reserves.tick()
 	o.checkLeases()
 	o.resumeRefunds()
 	// After a partition has healed and both sides have exchanged their counts, delete the markers
-	// that tracked the minority's usage. A minority in a later partition then gets its fraction of
-	// the units that remain at that time.
-	//mutant:minority-fraction/ends set false at 1
-	if !o.minority() && !o.viewChangedRecently() && o.replicator.done() {
+	// that tracked their usage. A side in a later partition then gets its part of the units that
+	// remain at that time.
+	//mutant:side-gets-its-part/ends set false at 1
+	if !o.divided() && !o.viewChangedRecently() && o.replicator.done() {
 		o.counts.DeleteMarkers(markerSlots)
 	}
 	o.watchRelays()

@@ -115,7 +115,7 @@ func TestAnOwnerReusesAnotherNodesShardOnlyIfNobodyElseCanBeCounting(t *testing.
 	})
 }
 
-func TestAMinorityAdmitsItsFractionOfWhatWasLeft(t *testing.T) {
+func TestASideAdmitsItsPartOfWhatWasLeft(t *testing.T) {
 	n := quintet(t)
 	k, seats := n.key("a", "b", hourly(110)), n.key("a", "b", hourly(10)).hold(1)
 	seats.Concurrent = true
@@ -129,25 +129,14 @@ func TestAMinorityAdmitsItsFractionOfWhatWasLeft(t *testing.T) {
 	equal(t, "the retry delay", n.request(k, 1).Retry, time.Second)
 	equal(t, "the other seats", n.submit(command(wire.Take, seats)).Parts[0].Remaining, 3)
 
-	n.peer("c").reconnect()
-	n.run(2 * time.Second)
-	n.peer("c").die()
-	equal(t, "admitted in a later partition", n.burst(k), 24)
-}
-
-func TestMembersThatHaveLeftDoNotMakeTheRestAMinority(t *testing.T) {
-	n, b, c := trio(t)
-	b.become(wire.Guest)
-	b.die()
-	c.die()
-	equal(t, "one of the two that remain", n.Stats().Minority, false)
-
-	n = quintet(t)
-	n.peer("b").become(wire.Guest)
+	for _, name := range []string{"c", "d", "e"} {
+		n.peer(name).reconnect()
+	}
+	n.run(4 * time.Second)
 	for _, name := range []string{"c", "d", "e"} {
 		n.peer(name).die()
 	}
-	equal(t, "one of the four that remain", n.Stats().Minority, true)
+	equal(t, "admitted in a later partition", n.burst(k), 24)
 }
 
 func TestARequestForAnotherNodesKeyIsForwardedOnceAndWithoutALease(t *testing.T) {

@@ -23,13 +23,19 @@ type peer struct {
 	session  uint64 // changes whenever items sent to the peer may have been lost
 	restarts int    // incremented whenever the peer restarts
 
+	hasProtocol bool // it has announced a protocol number, and so reads sessions and closures
+
 	sentHello wire.Hello // the last hello sent to the peer
 	helloDue  int64
+	// When the last hello was sent to the peer, and when the last one that it must not miss was.
+	helloSentAt, newsSentAt int64
+
+	exchange
 
 	copied   slotSet  // the slots whose counts this node sends to the peer
 	handover handover // the progress of sending this peer the counts of its slots
 	transfer transfer // the progress of sending this peer the counts of strict limits
-	// spreadUntil is the value of cluster.swept up to which sweeps send this peer the spent quotas.
+	// spreadUntil is the value of cluster.swept up to which sweeps send this peer the counts that have passed half.
 	spreadUntil int
 
 	rosterAt          int64  // when the peer's current incarnation first announced its current roster
@@ -39,6 +45,16 @@ type peer struct {
 
 	supporter
 	suspect
+}
+
+// exchange is what this node and a peer have delivered to each other in the present session.
+type exchange struct {
+	stated       wire.Session // by the peer's latest hello
+	own, sentOwn wire.Session // for the peer, and as it was last sent
+
+	holdsReserves  bool // this node withholds the peer's local reserves
+	list           closureList
+	missedClosures bool
 }
 
 // responds reports whether the peer is live, and acknowledges packets in time.
@@ -52,6 +68,10 @@ func needsResend(sentTo *peer, session uint64, routedTo *peer) bool {
 
 // takesBulk reports whether a bulk transfer to the peer may continue now.
 func (p *peer) takesBulk() bool { return p.link.HasBulkCapacity() && !p.congested() }
+
+// takesOptional reports whether the link has room for bulk items that can also be sent later. Steady requests do not
+// count, or a long link would never have any.
+func (p *peer) takesOptional() bool { return p.link.HasBulkCapacity() && !p.busy() }
 
 // accepts reports whether items for the peer, which may be nil, are queued rather than dropped.
 func (p *peer) accepts() bool { return p != nil && p.live && p.link.Backlog() < backlogMax }

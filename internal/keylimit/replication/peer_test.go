@@ -27,9 +27,11 @@ type peer struct {
 	name string
 	link *replication.Link
 
-	hello       wire.Hello
-	support     wire.Support
-	reliability wire.Reliability
+	hello        wire.Hello
+	support      wire.Support
+	reliability  wire.Reliability
+	session      wire.Session
+	announcement wire.LeaseReport
 	// roundTrip is what the node measures. The peer backdates its echoes by it, and delays no packet.
 	roundTrip time.Duration
 
@@ -38,6 +40,7 @@ type peer struct {
 
 	heard        wire.Hello
 	heardSupport wire.Support
+	heardSession wire.Session // the last one that was not zero
 	// heardReliability came with the last hello, and nextReliability waits for its hello.
 	heardReliability, nextReliability wire.Reliability
 	inbox                             []any
@@ -55,9 +58,12 @@ type (
 
 func far(p *peer) { p.roundTrip = farRoundTrip }
 
+// withoutProtocol makes a peer one that grants no reserves and reads no closures, so that a far node admits its keys optimistically.
+func withoutProtocol(p *peer) { p.announcement.Number, p.session = 0, wire.Session{} }
+
 // connect adds a peer that serves, has handed its counts over, and has caught up under the node's roster.
 func (n *node) connect(name string, options ...func(*peer)) *peer {
-	p := &peer{n: n, name: name, support: wire.Support{HasPart: true}}
+	p := &peer{n: n, name: name, support: wire.Support{HasPart: true}, session: wire.Session{HandedOver: true}, announcement: wire.Announcement()}
 	p.hello = wire.Hello{
 		State: wire.Serving, HandedOver: true,
 		Weight: wire.CaughtUp, WasCaughtUp: true, TransferDone: true, TransferWeight: wire.CaughtUp,
@@ -108,7 +114,10 @@ func (p *peer) become(state wire.State) {
 }
 
 func (p *peer) beat() {
-	body := append(encode(wire.Announcement()), encode(p.support)...)
+	body := append(encode(p.announcement), encode(p.support)...)
+	if p.session != (wire.Session{}) {
+		body = append(body, encode(p.session)...)
+	}
 	if p.reliability != (wire.Reliability{}) {
 		body = append(body, encode(p.reliability)...)
 	}
@@ -176,6 +185,8 @@ func (p *peer) store(item any) {
 		p.heardReliability, p.nextReliability = p.nextReliability, wire.Reliability{}
 	case wire.Reliability:
 		p.nextReliability = item
+	case wire.Session:
+		p.heardSession = item
 	case wire.Support:
 		p.heardSupport = item
 	case wire.LeaseReport:
@@ -278,6 +289,13 @@ func (p *peer) die() {
 func (p *peer) congest(packets int) {
 	p.withholdsAcks = true
 	p.n.FillLink(p.name, packets)
+	p.n.flush()
+}
+
+// congestWithBulk withholds the acknowledgements of as many bulk items as the link may have in flight.
+func (p *peer) congestWithBulk() {
+	p.withholdsAcks = true
+	p.n.FillLinkWithBulk(p.name)
 	p.n.flush()
 }
 

@@ -84,7 +84,7 @@ func (m moves) before(t *testing.T) (n *node, keys []key) {
 		}
 	}
 	for slot := range testSlots {
-		k := key{table.First(slot) | 1, hourly(99)}
+		k := key{table.First(slot) | 1, unconserved(hourly(99))}
 		keys = append(keys, k)
 		if owner := n.OwnerOf(k.ID); owner == "a" {
 			n.request(k, 1)

@@ -81,6 +81,7 @@ type remoteKey struct {
 
 	soleUntil   int64 // until this time, this node assumes that it alone holds leased tokens of the key
 	debt        int64 // units spent without tokens, and not yet reported to the owner
+	fromReserve int64 // the units of the local reserve that no token request has reported yet
 	respondedAt int64
 	retryAt     int64
 	source      *peer  // the node that granted the tokens
@@ -98,6 +99,7 @@ type remoteKey struct {
 	askReplicaAt        int64 // the earliest time for asking the replica for credit again
 
 	admittedOptimistically bool // a client request was admitted without tokens since the last token request
+	recalled               bool // a recall may have overtaken the response to the token request in flight
 	awaitsRefund           bool // see requester.awaitRefund
 
 	overlapUntil int64 // leasing is enabled until this time, because two client requests waited for the owner at once
@@ -133,9 +135,11 @@ func (rk *remoteKey) advanceCalendar(now int64) {
 type inflightRequest struct {
 	to              *peer // nil if there is none
 	session, number uint64
+	mark            uint64 // the Link.Mark after the request
 	sent            int64
 	need, debt      int64
 	repeatedDebt    int64         // the part of debt that the request before this one has also reported
+	fromReserve     int64         // the units of the local reserve that its response may refill
 	validFor        time.Duration // how long granted tokens must stay usable; carried over to the next request
 }
 
@@ -223,8 +227,7 @@ func (rk *remoteKey) floods(now int64) bool {
 // of the owner, it spends at most 1/parts of the key's remaining units, but always allows one
 // request that fits.
 func (rk *remoteKey) spendOptimistically(cost int64, parts int) bool {
-	//mutant:optimistic-fraction set false at 2
-	if max(cost, 1) > rk.remaining-rk.optimistic || rk.optimistic > 0 && rk.optimistic+cost > rk.remaining/int64(parts) {
+	if !rk.fitsPart(cost, parts) {
 		return false
 	}
 	rk.optimistic += cost
@@ -232,9 +235,16 @@ func (rk *remoteKey) spendOptimistically(cost int64, parts int) bool {
 	return true
 }
 
+func (rk *remoteKey) fitsPart(cost int64, parts int) bool {
+	//mutant:optimistic-fraction set true at 1
+	withinPart := rk.optimistic == 0 || rk.optimistic+cost <= rk.remaining/int64(parts)
+	return withinPart && max(cost, 1) <= rk.remaining-rk.optimistic
+}
+
 // cancelDebt takes up to n units off the debt that is not reported yet, and returns how many.
 func (rk *remoteKey) cancelDebt(n int64) (cancelled int64) {
 	cancelled = min(n, rk.debt)
 	rk.debt, rk.optimistic = rk.debt-cancelled, max(0, rk.optimistic-cancelled)
+	rk.fromReserve = max(0, rk.fromReserve-cancelled)
 	return cancelled
 }

@@ -117,6 +117,7 @@ func (r *replicator) send() (more bool) {
 		if p.live && p != r.self {
 			r.handOver(p)
 			r.catchUp(p)
+			p.own.HandedOver = p.own.HandedOver || r.handedOver(p)
 		}
 	}
 	return more

@@ -215,10 +215,10 @@ func TestASpentQuotaGoesToEveryMember(t *testing.T) {
 	visitor := n.connect("guest", guest)
 	n.run(untilStable + time.Minute)
 	spent, unspent, short := n.key("a", "b", hourly(16)), n.key("a", "b", hourly(16)), n.key("a", "b", count.Rule{Limit: 16, Period: time.Minute})
-	e.congest(24)
+	e.congestWithBulk()
 	b.send(plainCopy{ID: spent.ID, Tag: 2, Used: 1, TTL: tick})
 	n.run(tick)
-	n.request(unspent, 14)
+	n.request(unspent, 7)
 	n.request(short, 16)
 	n.request(spent, 15)
 	n.run(heartbeat)
@@ -234,7 +234,7 @@ func TestASpentQuotaGoesToEveryMember(t *testing.T) {
 
 	foreign := n.key("b", "c", hourly(16))
 	request := foreign.needing(16, 0)
-	request.Forwarded = true
+	request.Forwarded, request.Rule.Unconserved = true, true
 	e.ask(request)
 	n.run(heartbeat)
 	none[spentCopy](e)
@@ -249,7 +249,7 @@ func TestOnlyTheOwnerRepeatsSpentQuotasAfterAChangeOfOwners(t *testing.T) {
 		b.send(plainCopy(shard))
 	}
 	c.restart()
-	c.congest(24)
+	c.congestWithBulk()
 	n.run(time.Minute)
 	c.drain()
 	none[spentCopy](c)

@@ -52,6 +52,8 @@ type requester struct {
 	returning []pendingReturn
 	awaited   []pendingReturn // see awaitRefund
 
+	confirmations []pendingConfirmation
+
 	contendedCalls int // the commands in flight for contended keys
 }
 
@@ -90,7 +92,7 @@ func (rq *requester) take(r *Request, owner *peer) (v Verdict, decided bool) {
 		rq.stats.FromRefusal++
 		rq.markActive(rk)
 		return rk.admitOnDebt(now), true
-	case far && len(rk.waiters) == 0 && rq.mayOwe(&rk.rule) && rq.refreshEstimate(rk).spendOptimistically(r.Cost, rq.optimisticDivisor(rk)):
+	case far && rq.spendAhead(rk, owner, r.Cost):
 		rq.stats.Optimistic++
 		rk.admittedOptimistically = true
 		rq.sendRequest(rk)
@@ -142,11 +144,7 @@ func (rq *requester) remoteKeyFor(rk *remoteKey, r *Request) *remoteKey {
 func (rq *requester) refreshEstimate(rk *remoteKey) *remoteKey {
 	if rq.now >= max(rk.resetAt, rk.retryAt) {
 		var k count.Key
-		if rk.rule.Conserved {
-			rq.openConserved(&k, rq.counts, rk.countID(), &rk.rule, rq.sidePart())
-		} else {
-			rq.openKey(&k, rq.counts, rk.countID(), &rk.rule)
-		}
+		rq.openKey(&k, rq.counts, rk.countID(), &rk.rule)
 		if rk.class != nil {
 			k.Withhold(rk.class.Floor(&k, rq.overloaded(rk.id)))
 		}
@@ -191,6 +189,9 @@ func (rq *requester) sendRequest(rk *remoteKey) {
 		return
 	}
 	rq.returnTokens(rk)
+	if rk.fromReserve > 0 { // the response must show the debt
+		to.link.KeepTogether()
+	}
 	rq.reportDebt(rk)
 	// Mark a retry as forwarded, so that its receiver serves it. That node may not have noticed the
 	// owner's failure yet, and would otherwise forward the retry to the failed owner.
@@ -209,11 +210,17 @@ func (rq *requester) sendRequest(rk *remoteKey) {
 	if repeated {
 		repeatedDebt = min(rk.resentDebt, request.Debt)
 	}
-	rk.request, rk.debt = inflightRequest{to, to.session, request.Number, rq.now, request.Need, request.Debt, repeatedDebt, rk.request.validFor}, 0
+	fromReserve := rk.request.fromReserve + rk.fromReserve // the first is that of a request which had no response
+	rk.request = inflightRequest{
+		to: to, session: to.session, number: request.Number, sent: rq.now, validFor: rk.request.validFor,
+		need: request.Need, debt: request.Debt, repeatedDebt: repeatedDebt, fromReserve: fromReserve,
+	}
+	rk.debt, rk.fromReserve = 0, 0
 	if rk.class != nil {
 		rq.describeClass(rk, &request, to)
 	}
 	rq.sendTokenRequest(to, request)
+	rk.request.mark = to.link.Mark()
 }
 
 // spareWanted returns the number of tokens to lease on top of what the waiting client requests
@@ -225,10 +232,10 @@ func (rq *requester) sendRequest(rk *remoteKey) {
 // admitted in this way can exceed the limit by almost its entire cost.
 func (rq *requester) spareWanted(rk *remoteKey, to *peer, need, cost int64) int64 {
 	switch demand := rk.demand / demandUnit; {
-	case rk.rule.Conserved: // the tokens of a lost node would be written off, and granted again
 	case rk.rule.Strict || rk.rule.Sum || rk.class != nil || rq.leaving || rk.transient || rk.refuses(rq.now, 1):
 	//mutant:no-spare-for-debts set false
 	case need == 0 && !rk.admittedOptimistically:
+	case rq.far(to) && rk.rule.Kind == count.Bucket && usesReserve(&rk.rule, to): // the bucket's copies could not follow a return
 	case rq.far(to):
 		return demand * 7 / 10
 	//mutant:no-spare-for-debts/estimates set false
@@ -278,6 +285,7 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 		rk.soleUntil = min(usable, now+leaseDuration(&rk.rule, true))
 	}
 	neededByQueue := rk.class != nil && slices.ContainsFunc(rk.waiters, func(w *Waiter) bool { return w.intent.Behind > 0 })
+	rq.refillReserve(rk, in)
 	rk.request.to, rk.request.debt = nil, 0
 	rk.remaining = in.Remaining
 	rk.optimistic = rk.debt
@@ -311,11 +319,12 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 	// Leftover tokens go back if the key is nearly exhausted, if they belong to a class (which never leases),
 	// or if a monthly count includes them, since that must show only what was spent.
 	countedInMonth := rk.uncounted && rk.reported == 0 // uncounted marks a monthly limit; without a lease, all its tokens were counted
-	returnsLeftovers := short || rk.class != nil || countedInMonth
+	returnsLeftovers := short || rk.class != nil || countedInMonth || rk.recalled
+	rk.recalled = false
 	if now >= rk.until || returnsLeftovers && !neededByQueue {
 		rq.returnTokens(rk)
 	}
-	if len(rk.waiters) > 0 || rk.debt > 0 && !rk.floods(now) {
+	if len(rk.waiters) > 0 || rk.owes() && !rk.floods(now) {
 		rq.sendRequest(rk)
 	}
 }
@@ -362,52 +371,7 @@ func (rq *requester) serve(rk *remoteKey, cause wire.Cause) {
 	rk.tokens = rk.tokens - paid
 	rk.debt = rk.debt - paid
 	rk.optimistic = rk.optimistic - paid
-}
-
-func (rq *requester) timeout(id uint64, w *Waiter) {
-	if rk := rq.removeWaiter(id, w); rk != nil {
-		rq.decideLocally(rk, w)
-	}
-}
-
-// removeWaiter returns the key for which w was waiting, or nil if w is already decided.
-func (rq *requester) removeWaiter(id uint64, w *Waiter) *remoteKey {
-	rk := rq.keys[id]
-	if rk == nil {
-		return nil
-	}
-	i := slices.Index(rk.waiters, w)
-	if i < 0 {
-		return nil
-	}
-	rk.waiters = slices.Delete(rk.waiters, i, i+1)
-	return rk
-}
-
-// decideLocally decides a client request without the owner's response. It admits the request if the
-// local estimate allows, because wrongly refusing a key is the worse error. A strict limit always
-// refuses.
-func (rq *requester) decideLocally(rk *remoteKey, w *Waiter) {
-	if w.probe {
-		w.Done(rk.probeVerdict(rq.now, w.cost))
-		return
-	}
-	rq.stats.TimedOut++
-	if w.abandoned {
-		w.Done(Unanswered())
-		return
-	}
-	switch {
-	case rk.rule.Strict || !rq.mayOwe(&rk.rule):
-		w.Done(rk.refuse(rq.now, wire.Unreachable))
-	case rk.class != nil:
-		w.Done(rq.decideClassLocally(rk, w.cost))
-	case rq.refreshEstimate(rk).spendOptimistically(w.cost, 1):
-		w.Done(rk.admitOnDebt(rq.now))
-		rq.reportDebt(rk)
-	default:
-		w.Done(rk.refuse(rq.now, wire.Spent))
-	}
+	rk.fromReserve = max(0, rk.fromReserve-paid)
 }
 
 // correct changes the cost of an admitted request. current is set if the request is known to have
@@ -450,6 +414,7 @@ func (rq *requester) correct(r *Request, tag uint32, current bool) {
 func (rq *requester) tick(gap int64) {
 	rq.watchReturns()
 	rq.sendAfterRefunds()
+	rq.sendConfirmations()
 	rq.reportLeases()
 	rq.active = slices.DeleteFunc(rq.active, func(rk *remoteKey) bool {
 		rq.watch(rk)
@@ -571,7 +536,10 @@ func (rq *requester) confirmPath(p *peer, since int64) bool {
 	return false
 }
 
-func (rk *remoteKey) busy() bool { return rk.request.to != nil || len(rk.waiters) > 0 || rk.debt > 0 }
+func (rk *remoteKey) busy() bool { return rk.request.to != nil || len(rk.waiters) > 0 || rk.owes() }
+
+// owes reports whether the next token request has units to report.
+func (rk *remoteKey) owes() bool { return rk.debt > 0 || rk.fromReserve > 0 }
 
 // drained reports whether this node has no open token requests, debts or leased tokens.
 func (rq *requester) drained() bool {

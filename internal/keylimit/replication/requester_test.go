@@ -141,7 +141,7 @@ func TestOnlyBusyKeysOfOrdinaryLimitsLeaseTokensFromANearOwner(t *testing.T) {
 		"estimates of an hour":           {rule: estimated(hourly(1000)), requests: 8, overlap: true},
 		"a strict limit":                 {rule: strict(perSecond(2000)), requests: 8},
 		"a sum":                          {rule: sum(perSecond(2000)), requests: 8},
-		"a conserved limit":              {rule: conserved(bucket(2000, time.Second)), requests: 8},
+		"a bucket":                       {rule: bucket(2000, time.Second), requests: 8, ok: true},
 		"the node is about to shut down": {rule: perSecond(2000), requests: 8, leaving: true},
 	}, func(t *testing.T, s scenario) {
 		n, b, _ := trio(t)
@@ -222,6 +222,7 @@ func TestStatisticsCountEachRequestByHowItWasDecided(t *testing.T) {
 	n, b, c := trio(t, func(p *peer) {
 		if p.name == "c" {
 			far(p)
+			p.session.GrantsReserves = true
 		}
 	})
 	own, near := n.key("a", "b", hourly(100)), n.key("b", "c", hourly(100))

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/internal/keylimit/count"
-	"github.com/subak-io/subak/internal/keylimit/table"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
@@ -28,7 +27,7 @@ func (o *owner) openReservations(m *wire.Command, states []wire.PartResult) {
 
 // levelOf returns the table.Shard.Level of a key that has so many free units.
 func levelOf(r *count.Rule, free int64) int64 {
-	return min((r.Capacity()-max(free, 0))*(table.MaxLevel+1)/r.Capacity(), table.MaxLevel)
+	return count.LevelOf(r.Capacity()-free, r.Capacity())
 }
 
 // awaitsDebt reports whether a command must wait until this node has sent a cost that it owes to one

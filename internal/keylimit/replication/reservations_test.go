@@ -90,7 +90,7 @@ func TestAFullTableEvictsTheHoldsOfAKeyOnlyIfItHasUsedLittle(t *testing.T) {
 		n.submit(command(wire.Take, k.hold(cost)))
 		n.setTableSize(2)
 		for i := range uint64(20) {
-			n.request(k.beside(1+i, k.Rule), 10)
+			n.request(k.beside(1+i, k.Rule), 9)
 		}
 		equal(t, "shards of the key that were evicted", n.Stats().Evicted, evicted)
 	}

@@ -73,7 +73,12 @@ func (rq *requester) returnTokensTo(rk *remoteKey, to *peer, substitute bool) {
 	}
 	if rk.tokens > 0 {
 		rk.remaining += rk.tokens
-		to = rq.sendReturn(to, &wire.TokenReturn{ID: rk.countID(), Tokens: rk.tokens, Rule: rk.rule, Tag: rk.tag, All: true, Forwarded: substitute})
+		b := &wire.TokenReturn{ID: rk.countID(), Tokens: rk.tokens, Rule: rk.rule, Tag: rk.tag, All: true, Forwarded: substitute}
+		if rk.rule.Conserved() && !rk.source.live { // several nodes may be failing, and each could pass the tokens on to their source
+			to = rq.sendReturnOnce(to, b)
+		} else {
+			to = rq.sendReturn(to, b)
+		}
 	}
 	if rk.reported > 0 && (rk.tokens == 0 || to != rk.source) {
 		rq.sendLeaseReport(rk.source, &wire.LeaseReport{Number: rk.leaseNumber, ID: rk.id})
@@ -196,6 +201,9 @@ func (rq *requester) handleRecall(from *peer, id uint64) {
 		}
 	}
 	rk := rq.keys[id]
+	if rk != nil && rk.request.to == from {
+		rk.recalled = true
+	}
 	if rk != nil && rk.uncounted { // the node that recalls must have the spent tokens before it decides
 		rq.reportSpent(rk, from, true)
 	}
@@ -213,11 +221,13 @@ func (rk *remoteKey) mayReturnTo(p *peer, nodes *placement) bool {
 }
 
 // newView returns the tokens that previous owners leased to this node, since a new owner has no
-// record of those leases.
+// record of those leases. It also returns those that are in no count, because another side may now be dividing them.
 func (rq *requester) newView() {
 	for _, rk := range rq.cached.items[rq.cached.head:] {
 		if owner, _ := rq.route(rk.id); rk.tokens > 0 && owner != nil && owner != rk.source {
 			rq.returnTokensTo(rk, owner, false)
+		} else if rk.tokens > 0 && rk.uncounted && rq.present < len(rq.members) {
+			rq.returnTokens(rk)
 		}
 	}
 }

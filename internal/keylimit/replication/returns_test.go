@@ -235,7 +235,7 @@ func TestACorrectionDoesNotUseALeaseThatHasExpired(t *testing.T) {
 }
 
 func TestADebtAloneLeasesNothingFromAFarOwner(t *testing.T) {
-	n, b, _ := trio(t, far)
+	n, b, _ := trio(t, far, withoutProtocol)
 	k := n.key("b", "c", hourly(2000))
 	n.request(k, 100)
 	b.respond(grant(0, 1000))

@@ -54,9 +54,13 @@ func TestASnapshotFromAMinorityDoesNotChargeALaterMinorityForTheUseSince(t *test
 	}
 	equal(t, "admitted by two of five", n.burst(k), 40)
 	snapshot := n.disk()
-	n.peer("c").reconnect()
-	n.run(2 * time.Second)
-	n.peer("c").die()
+	for _, name := range []string{"c", "d", "e"} {
+		n.peer(name).reconnect()
+	}
+	n.run(4 * time.Second)
+	for _, name := range []string{"c", "d", "e"} {
+		n.peer(name).die()
+	}
 	for _, s := range snapshot {
 		n.Restore(n.now, s)
 	}

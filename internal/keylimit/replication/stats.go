@@ -1,6 +1,11 @@
 package replication
 
-import "github.com/subak-io/subak/internal/keylimit/wire"
+import (
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/wire"
+)
 
 // Stats holds a node's cumulative counters and current gauges.
 type Stats struct {
@@ -9,6 +14,9 @@ type Stats struct {
 	AtOwner, FromTokens, FromRefusal, Optimistic, Waited int64
 	// Requests that waited, and were decided without the owner's response.
 	TimedOut int64
+	// Impatient counts those of them that had less time than the round trip to their owner. Deadline and RoundTrip are of the latest.
+	Impatient           int64
+	Deadline, RoundTrip time.Duration
 
 	Sent, Received, Dropped int64 // packets; Dropped ones were malformed
 	Recalls, Rounds         int64
@@ -17,10 +25,10 @@ type Stats struct {
 	Uncounted               int64 // new keys that did not fit in the table; strict ones were refused
 
 	Shards, StrictShards, RemoteKeys int
-	Bytes                            int // memory of both tables
+	Bytes                            int // memory of the tables
 	State                            wire.State
 	Members, Live                    int
-	Minority                         bool // this node is in a minority partition, and enforces only its fraction of each limit
+	Minority                         bool // this node's side has less than half of the conserved limits
 	StrictServes                     bool // a quorum for strict counts is available
 	CaughtUp                         bool // this node has all the earlier counts that it needs to vote on strict limits
 }
@@ -33,11 +41,11 @@ func (c *Core) Stats() Stats {
 	s.Shards = c.counts.Len()
 	s.StrictShards = strict.Len()
 	s.RemoteKeys = len(c.requester.keys)
-	s.Bytes = c.counts.Bytes() + strict.Bytes()
+	s.Bytes = c.counts.Bytes() + strict.Bytes() + cl.closures.keys.Bytes()
 	s.State = cl.state()
 	s.Members = len(cl.members)
 	s.Live = cl.present
-	s.Minority = cl.minority()
+	s.Minority = 2*cl.ownSide().Part < count.Whole
 	s.StrictServes = c.proposer.quorumAvailable(nil)
 	s.CaughtUp = c.voter.caughtUp
 	return s

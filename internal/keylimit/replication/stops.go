@@ -13,6 +13,9 @@ import (
 // again, it claims its part once it and the members that no longer list it as stopped are a majority of all members.
 // Every group of witnesses has one of them. For example, of two members the remaining one is enough as a witness.
 //
+// The members learn of a stop or a start at slightly different times. So that a deploy leaves no part unused meanwhile,
+// a majority needs no witnesses while it is in contact with the member, or for a moment after the first has seen it return.
+//
 // Both facts outlast a restart in a [PartRecord] (rule "stops-are-saved"). A missing record only leaves parts unused,
 // but an outdated one could have a part used twice. So a node announces the end of a fact only after the record has lost it:
 //
@@ -42,9 +45,11 @@ func (r PartRecord) with(other PartRecord) PartRecord {
 type stops struct {
 	*view
 	claimed bool // this process has claimed its part
+	// quickRestart is set if the previous process ran a moment ago, and has left its state on the disk.
+	quickRestart bool
 	// keptPart is set if no member can know of a stop of this node, in this process or an earlier one.
 	keptPart bool
-	// restored has the stops that the previous process knew of, except for the members that this one has met.
+	// restored has the stops that the previous process knew of, and those of members that are restarting. A hello overrides them.
 	restored []string
 	// mayBeSaved has every fact that the disk may have: those of the last record that was saved, and of later attempts.
 	mayBeSaved  PartRecord
@@ -57,6 +62,7 @@ type stops struct {
 func (c *Core) UsePartRecord(r PartRecord, quick bool) {
 	cl := c.cluster
 	cl.keptPart, cl.claimed = r.HasPart, r.HasPart && quick
+	cl.quickRestart = quick
 	cl.restored = slices.Clone(r.Stopped)
 	cl.wanted, cl.mayBeSaved = r, r
 }
@@ -91,6 +97,16 @@ func (st *stops) knowsStop(p *peer) bool {
 	return slices.Contains(st.restored, p.name)
 }
 
+// keepStopUntilMet must be called when a peer has restarted, before its last hello is discarded. The new process cannot
+// have its part before it sends a hello.
+func (st *stops) keepStopUntilMet(p *peer) {
+	stopped := st.knowsStop(p)
+	st.restored = slices.DeleteFunc(st.restored, func(name string) bool { return name == p.name })
+	if stopped {
+		st.restored = append(st.restored, p.name)
+	}
+}
+
 // listsAsStopped reports whether this node's hellos name a member as stopped.
 func (st *stops) listsAsStopped(p *peer) bool {
 	stopped := st.knowsStop(p)
@@ -113,8 +129,8 @@ func (st *stops) updateClaim(newCluster bool) {
 		knowsOfStart := p.listsNoStop || p.hasSupport && !slices.Contains(p.sawStop, st.self)
 		return p == st.self || p.live && knowsOfStart
 	})
-	// Without a stop there are no witnesses, and half of the members show that the node has not been removed.
-	hasMetEnough := met >= st.majority() || st.keptPart && 2*met >= len(st.members)
+	// Half would not do even if the disk says that the node has its part, because that may be an image from before a stop.
+	hasMetEnough := met >= st.majority()
 	//mutant:stopped-part-needs-majority/claim set true at 2
 	claims := st.claimed || newCluster || hasMetEnough
 	st.claimed = claims && st.state() != wire.Guest
@@ -157,7 +173,7 @@ func (st *stops) updatePartRecord(conserves bool) {
 func (st *stops) mayUseStopped(stopped *peer, supporters []*peer) bool {
 	witnesses := 0
 	for _, p := range supporters {
-		if p != stopped && slices.Contains(p.sawStop, stopped) {
+		if p != stopped && (stopped.standing.inTransit || slices.Contains(p.sawStop, stopped)) {
 			witnesses++
 		}
 	}

@@ -25,7 +25,7 @@ func TestHowManyPeersAStartingMemberOfFourMustMeetToClaimItsPart(t *testing.T) {
 	}{
 		"in a new cluster":              {newCluster: true},
 		"a moment after a crash":        {hadPart: true, quick: true},
-		"long after a crash":            {hadPart: true, peers: 1},
+		"long after a crash":            {hadPart: true, peers: 2},
 		"a moment after a stop":         {quick: true, peers: 2},
 		"long after a stop, or no disk": {peers: 2},
 	} {
@@ -33,10 +33,10 @@ func TestHowManyPeersAStartingMemberOfFourMustMeetToClaimItsPart(t *testing.T) {
 			n := newNode(t, "a", "b", "c", "d")
 			n.UsePartRecord(replication.PartRecord{HasPart: c.hadPart}, c.quick)
 			n.SetParts(n.now, replication.Parts{Of: replication.Apportion(n.members, []int64{1, 1, 1, 1}), NewCluster: c.newCluster})
-			k := key{1, conserved(bucket(1000, 1000*time.Hour))}
+			k := key{1, bucket(1000, 1000*time.Hour)}
 			is(t, "a request while the node tries to meet its peers", n.request(k, 1), waiting)
 			n.run(2 * time.Second)
-			equal(t, "has a part alone", n.part(k) > 0, c.peers == 0)
+			equal(t, "has a part alone", n.sidePart() > 0, c.peers == 0)
 			for i, name := range []string{"b", "c"} {
 				p := n.connect(name)
 				n.run(time.Second)
@@ -46,7 +46,7 @@ func TestHowManyPeersAStartingMemberOfFourMustMeetToClaimItsPart(t *testing.T) {
 				p.die()
 			}
 			n.run(3 * time.Second)
-			equal(t, "keeps it alone", n.part(k), 250)
+			equal(t, "keeps it alone", n.sidePart(), 250)
 		})
 	}
 }
@@ -130,6 +130,7 @@ func TestARemovedNodeSavesNoPart(t *testing.T) {
 
 func TestNothingIsSavedWithoutConservedLimits(t *testing.T) {
 	n, b, _ := trio(t)
+	n.SetParts(n.now, replication.Parts{})
 	b.become(wire.Guest)
 	_, differs := n.PartRecordToSave()
 	equal(t, "a save is needed", differs, false)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/subak-io/subak/internal/base/wide"
 	"github.com/subak-io/subak/internal/keylimit/count"
-	"github.com/subak-io/subak/internal/keylimit/table"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
@@ -27,10 +26,12 @@ import (
 //
 //   - When a node loses a peer, it does not wait for the other members to notice. It uses the parts that
 //     they gave that peer at once, and so may use them twice, for the time that they need to notice.
-//   - That excess must not recur (rule "repeated-loss-waits"). If the peer has been lost before within
+//   - For a token bucket, whose counts do not add up, that excess must not recur (rule "repeated-loss-waits"). If the peer has been lost before within
 //     quietFor, no node takes its place early or admits on debt. Members keep giving it their parts until it has noticed the
 //     loss and the parts have been idle for long enough to fill their buckets twice. One filling pays for the
 //     tokens that the next node starts with, and one for those that the peer starts with when it returns.
+//   - A member that returns may have admitted requests by itself. Its part counts again once its counts have
+//     arrived (rule "part-follows-counts").
 //   - A member that has stopped gracefully gives its part to the node that has the support of a majority
 //     which knows of that stop; see stops.go.
 
@@ -46,7 +47,7 @@ type Parts struct {
 	// tables whose higher entries add up to more than count.Whole. Without any entry, this node refuses all
 	// requests under conserved limits.
 	Of map[string]int64
-	// LongestFill is the longest time in which the bucket of a conserved limit fills.
+	// LongestFill is the longest time in which the bucket of a conserved limit fills. It is above 0 if any limit is conserved.
 	LongestFill time.Duration
 	// NewCluster is set if no member can have stopped before this process started.
 	NewCluster bool
@@ -79,16 +80,21 @@ type support struct {
 	announceAt int64
 	// repeatedAt is when this node last lost a peer that had not been quiet, or 0.
 	repeatedAt int64
-	// These cache partOf and sidePart. They hold the part plus one, or 0.
-	bySlot []int32
-	ofSide int64
+	// hasParts is set by SetParts. Until then, the members have equal parts.
+	hasParts bool
+	// These cache sideOf, for windows and for token buckets, and ownSide.
+	bySlot [][2]cachedSide
+	ofSide cachedSide
 }
 
 // supporter is what a node knows of one peer's part.
 type supporter struct {
+	part int64 // in millionths
+
 	// The peer's latest Support, if hasSupport.
 	hasSupport       bool
 	lastSupport      wire.Support
+	supportedAt      int64 // when it arrived
 	prefers, sawStop []*peer
 	listsNoStop      bool  // in its latest Support, whatever the roster
 	rosterDiffersAt  int64 // since when its items have been for another roster, or 0
@@ -97,22 +103,38 @@ type supporter struct {
 	lapsedAt, returnedAt int64 // when it last responded again after it was silent or dead, and after it was dead
 	lostAt               int64 // when it was last declared dead
 
+	liveSince  int64
+	unlistedAt int64 // when some member last stopped listing it as stopped
+	unmerged   bool  // it may have counts that have not reached this node
+
 	standing standing
 }
 
-// standing has all that partOf needs of a peer and that changes with time.
+// standing has all that sideOf needs of a peer and that changes with time.
 type standing struct {
-	supports bool // it is live, and its Support is usable
-	stopped  bool
-	excused  bool // it does not count keys, although other members may still prefer it
+	supports  bool // it is live, and its Support is usable
+	stopped   bool
+	inTransit bool // it has stopped, and the members may not agree on that for a moment
+	excused   bool // it does not count keys, although other members may still prefer it
+	held      bool // it is lost, and members prefer it only under "repeated-loss-waits"
 }
 
 // SetParts sets the division of conserved limits.
 func (c *Core) SetParts(now int64, p Parts) {
 	c.cluster.now = now
-	c.cluster.parts = p
-	c.cluster.dropCachedParts()
+	c.cluster.parts, c.cluster.hasParts = p, true
+	c.cluster.assignParts()
 	c.cluster.updateSupport()
+}
+
+func (su *support) assignParts() {
+	if !su.hasParts {
+		su.parts = Parts{Of: Apportion(su.members, slices.Repeat([]int64{1}, len(su.members))), LongestFill: time.Second}
+	}
+	for _, p := range su.peers {
+		p.part = su.parts.Of[p.name]
+	}
+	su.dropCachedParts()
 }
 
 // deadAfter is the longest time after the last contact at which both ends of a link have declared it dead.
@@ -136,10 +158,10 @@ func (su *support) noteLoss(p *peer) {
 // mayOwe reports whether this node may admit requests under a rule without tokens. A side's debt ends when
 // the parts change, so a network that keeps changing must not allow any.
 func (su *support) mayOwe(r *count.Rule) bool {
-	return !r.Conserved || quietSince(su.repeatedAt, su.now)
+	return !r.IsConservedBucket() || quietSince(su.repeatedAt, su.now)
 }
 
-// mayReplace reports whether a replica may count the conserved keys of an owner that is silent.
+// mayReplace reports whether a replica may count the conserved buckets of an owner that is silent.
 func (su *support) mayReplace(owner *peer) bool { return quietSince(owner.lapsedAt, su.now) }
 
 // holdsPartFor reports whether this node still gives its part to a peer that it has lost.
@@ -154,10 +176,14 @@ func (su *support) standingOf(p *peer) standing {
 	// A node that keeps stalling declares its peers dead late, but they give their parts to other nodes in time.
 	//mutant:part-follows-route/stall set true at 2
 	inContact := p == su.self || p.link.ContactSince(su.now-su.deadAfter(p))
-	s.supports = p.live && inContact && !s.stopped && current && p.hasSupport
+	s.supports = p.live && inContact && !s.stopped && current && p.hasSupport && !p.unmerged
+	justUnlisted := p.unlistedAt != 0 && su.now-p.unlistedAt < su.heartbeat()*deadHeartbeats
+	stillStopping := p.live && inContact
+	s.inTransit = su.knowsStop(p) && (stillStopping || justUnlisted)
 	switch {
 	case !p.live:
 		s.excused = inContact && (s.stopped || quietSince(p.returnedAt, p.lostAt))
+		s.held = inContact || su.holdsPartFor(p)
 	case p.serves():
 		s.excused = inContact && p.silent && su.mayReplace(p)
 	default:
@@ -171,6 +197,7 @@ func (su *support) standingOf(p *peer) standing {
 func (su *support) updateSupport() {
 	su.updateClaim(su.parts.NewCluster)
 	su.updatePartRecord(su.parts.LongestFill > 0)
+	su.updateUnmerged()
 	own := wire.Support{Roster: su.roster, HasPart: su.claimed}
 	for i, p := range su.roll {
 		if !(p.live && p.serves() || su.holdsPartFor(p)) {
@@ -192,6 +219,30 @@ func (su *support) updateSupport() {
 		}
 	}
 }
+
+// updateUnmerged notes which members have yet to send what they have counted without this node. Those that return
+// together wait for each other, because one of them may have used the parts of all.
+func (su *support) updateUnmerged() {
+	var lost, returning int
+	for _, p := range su.roll {
+		//mutant:part-follows-counts set false at 1
+		if !p.live && !su.knowsStop(p) && su.state() != wire.Joining { // a joining node waits for all handovers
+			p.unmerged = true
+			lost++
+		}
+		if p.unmerged && p.responds() && !p.hasHandedOver() && !p.isDemoted() {
+			returning++
+		}
+	}
+	for _, p := range su.roll {
+		othersHadTime := lost == 0 || su.now-p.liveSince > 2*su.heartbeat()
+		if p.live && p.hasHandedOver() && returning == 0 && othersHadTime {
+			p.unmerged = false
+		}
+	}
+}
+
+func (p *peer) hasHandedOver() bool { return p.stated.HandedOver || !p.hasProtocol }
 
 // announceChanges makes a hello due for every peer if this node's Support or its report of late links has changed.
 //
@@ -221,7 +272,12 @@ func (su *support) handleSupport(p *peer, s *wire.Support) {
 	if p.hasSupport && *s == p.lastSupport {
 		return
 	}
-	p.hasSupport, p.lastSupport = true, *s
+	for _, stopped := range p.sawStop {
+		if i := slices.Index(su.roll, stopped); !s.Stopped.Has(i) {
+			stopped.unlistedAt = su.now
+		}
+	}
+	p.hasSupport, p.lastSupport, p.supportedAt = true, *s, su.now
 	p.prefers, p.sawStop = p.prefers[:0], p.sawStop[:0]
 	for i, member := range su.roll {
 		if !s.Skips.Has(i) {
@@ -237,137 +293,8 @@ func (su *support) handleSupport(p *peer, s *wire.Support) {
 // routeFor is route for a count with the given rule.
 func (su *support) routeFor(id uint64, r *count.Rule) (to *peer, substitute bool) {
 	to, substitute = su.route(id)
-	if owner := su.placementOf(id)[0]; r.Conserved && substitute && owner != nil && !su.mayReplace(owner) {
+	if owner := su.placementOf(id)[0]; r.IsConservedBucket() && substitute && owner != nil && !su.mayReplace(owner) {
 		return owner, false
 	}
 	return to, substitute
-}
-
-// partOf returns the part of a conserved key that this node may admit, in millionths.
-func (su *support) partOf(id uint64, r *count.Rule) int64 {
-	if to, _ := su.routeFor(id, r); to != su.self {
-		return 0
-	}
-	slot := table.SlotOf(id)
-	if su.bySlot[slot] == 0 {
-		su.bySlot[slot] = 1 + int32(su.sumParts(su.supportersOf(slot)))
-	}
-	return int64(su.bySlot[slot] - 1)
-}
-
-// supportersOf returns the members that prefer no other node to this one for a slot.
-func (su *support) supportersOf(slot int) (supporters []*peer) {
-	if su.state() == wire.Demoted && len(su.self.prefers) > 0 { // it still gives its part to an owner that it has lost
-		return nil
-	}
-	if !su.self.serves() { // no node serves, so each counts for itself
-		return []*peer{su.self}
-	}
-	own := rankOf(slot, su.self)
-	rival := func(p *peer) bool { return !p.standing.excused && rankOf(slot, p) > own }
-	for _, p := range su.roll {
-		//mutant:part-follows-route/overlap set true at 2
-		if p.standing.supports && !slices.ContainsFunc(p.prefers, rival) {
-			supporters = append(supporters, p)
-		}
-	}
-	return supporters
-}
-
-// sumParts returns the parts of the supporters, and of the stopped members that come with them.
-func (su *support) sumParts(supporters []*peer) (sum int64) {
-	for _, p := range supporters {
-		if su.givesPart(p) {
-			sum += su.parts.Of[p.name]
-		}
-	}
-	for _, p := range su.self.sawStop {
-		counted := slices.Contains(supporters, p) && su.givesPart(p)
-		if !counted && su.mayUseStopped(p, supporters) {
-			sum += su.parts.Of[p.name]
-		}
-	}
-	return min(sum, count.Whole)
-}
-
-// givesPart reports whether a supporter has a part to give.
-// A node that is stopping may use its part while it is the only one that counts.
-func (su *support) givesPart(p *peer) bool {
-	selfIsGuest := p == su.self && su.state() == wire.Guest // as while this node is stopping
-	return p.lastSupport.HasPart || selfIsGuest
-}
-
-// reachable returns the members whose parts this node's side has, if all of them reach each other.
-func (su *support) reachable() []*peer {
-	return slices.DeleteFunc(slices.Clone(su.roll), func(p *peer) bool { return !p.standing.supports })
-}
-
-// sidePart estimates the part that a key's owner has. Only requests whose cost goes to the owner as a debt
-// may be admitted by it.
-func (su *support) sidePart() int64 {
-	if su.ofSide == 0 {
-		su.ofSide = 1 + su.sumParts(su.reachable())
-	}
-	return su.ofSide - 1
-}
-
-// cannotCount reports whether no node on this side could count a key: this node has not joined a cluster,
-// or the key is conserved and the side has no part of it. A starting node first tries to meet its peers.
-func (su *support) cannotCount(r *count.Rule) bool {
-	if len(su.members) == 0 {
-		return true
-	}
-	return r.Conserved && su.sidePart() == 0 && su.metAll()
-}
-
-func (su *support) dropCachedParts() {
-	clear(su.bySlot)
-	su.ofSide = 0
-}
-
-// IdleParts returns the part of the conserved limits that this node's side has, in millionths, and the members
-// whose parts it lacks.
-func (c *Core) IdleParts() (part int64, idle []string) {
-	cl := c.cluster
-	side := cl.reachable()
-	for _, p := range cl.roll {
-		given := p.standing.supports && cl.givesPart(p)
-		inherited := slices.Contains(cl.self.sawStop, p) && cl.mayUseStopped(p, side)
-		if !given && !inherited {
-			idle = append(idle, p.name)
-		}
-	}
-	return cl.sidePart(), idle
-}
-
-// divide returns the rule for a part of a conserved bucket.
-func divide(r *count.Rule, part int64) *count.Rule {
-	//mutant:part-follows-route set true at 1
-	if part == count.Whole || part == 0 || r.IsDivided() {
-		return r
-	}
-	return new(r.Divided(part))
-}
-
-// openKey opens a key's count. In a minority partition, it restricts the key to that partition's
-// share of the remaining units. A conserved key is restricted to this node's part instead.
-func (su *support) openKey(k *count.Key, counts *count.Counts, id uint64, r *count.Rule) {
-	if r.Conserved {
-		su.openConserved(k, counts, id, r, su.partOf(id, r))
-		return
-	}
-	k.Open(counts, su.now, id, r)
-	if su.minority() {
-		k.Restrict(max(1, su.counted), su.expected)
-	}
-}
-
-// openConserved opens a conserved key, of which this node has the given part. Without a part, or without
-// room to count it, the key has no tokens, but debts are still counted.
-func (su *support) openConserved(k *count.Key, counts *count.Counts, id uint64, r *count.Rule, part int64) {
-	k.Open(counts, su.now, id, divide(r, part))
-	//mutant:part-follows-route/full-table set false at 2
-	if part == 0 || !k.MakeRoom() {
-		k.Close()
-	}
 }

@@ -18,13 +18,19 @@ func (n *node) divideEvenly() {
 // conservedKey returns a key whose bucket holds 1,000 tokens, and gains none during a test. Its
 // burst is therefore the part that the node has, in thousandths.
 func (n *node) conservedKey(owner, replica string) key {
-	return n.key(owner, replica, conserved(bucket(1000, 1000*time.Hour)))
+	return n.key(owner, replica, bucket(1000, 1000*time.Hour))
 }
 
 // part returns the thousandths of a conserved limit that the node admits for the key's slot.
 func (n *node) part(k key) int64 {
 	v, _ := n.Inspect(n.now, k.beside(1+n.random.Uint64N(1<<20), k.Rule).costing(0))
 	return v.Remaining
+}
+
+// sidePart returns the thousandths of the conserved limits that the node's side has.
+func (n *node) sidePart() int64 {
+	part, _ := n.IdleParts()
+	return part / 1000
 }
 
 // weighted returns a cluster in which a, b and c have 10, 30 and 60 % of the conserved limits.
@@ -53,7 +59,7 @@ func TestANodeHasThePartsOfTheMembersThatPreferIt(t *testing.T) {
 	equal(t, "in a healthy cluster", n.part(own), 1000)
 	b.support.HasPart = false
 	b.announce()
-	equal(t, "while a member claims no part", n.part(own), 700)
+	equal(t, "while a member of the majority claims no part", n.part(own), 1000)
 	b.support.HasPart = true
 
 	c.die()
@@ -81,10 +87,6 @@ func TestANodeWithoutAPartOfAKeyGrantsNoTokens(t *testing.T) {
 	got := b.ask(k.needing(1, 0))
 	equal(t, "tokens", got.Tokens, 0)
 	equal(t, "the retry delay", got.Retry, time.Second)
-
-	n, _, _ = weighted(t)
-	n.setTableSize(0)
-	is(t, "a request that the table has no room to count", n.request(n.conservedKey("a", "b"), 1), refused)
 }
 
 func TestAMembersSupportOutlastsAChangeOfTheRosterOnlyBriefly(t *testing.T) {
@@ -118,12 +120,13 @@ func TestAStoppedMembersPartNeedsAMajorityThatKnowsOfTheStop(t *testing.T) {
 	k := n.conservedKey("a", "b")
 	c.become(wire.Guest)
 	equal(t, "the stops that the node reports", b.heardSupport.Stopped, members(2))
+	equal(t, "while it is still in contact", n.part(k), 1000)
+	c.die()
 	equal(t, "while only this node knows", n.part(k), 400)
 	_, idle := n.IdleParts()
 	equal(t, "idle members", fmt.Sprint(idle), "[c]")
 	b.support.Stopped = members(2)
 	b.announce()
-	c.die()
 	equal(t, "once a majority knows", n.part(k), 1000)
 	_, idle = n.IdleParts()
 	equal(t, "idle members then", len(idle), 0)
@@ -131,13 +134,12 @@ func TestAStoppedMembersPartNeedsAMajorityThatKnowsOfTheStop(t *testing.T) {
 
 func TestAStoppingNodeUsesItsPartOnlyWhileNoOtherNodeServes(t *testing.T) {
 	n, b, c := weighted(t)
-	k := n.conservedKey("a", "b")
 	n.Leave()
 	n.run(heartbeat)
 	equal(t, "claims its part", b.heardSupport.HasPart, false)
 	b.die()
 	c.die()
-	equal(t, "its part alone", n.part(k), 100)
+	equal(t, "its part alone", n.sidePart(), 100)
 }
 
 func TestOnlyTheFirstSilenceOfAMinuteMovesAConservedKeyToItsReplica(t *testing.T) {
@@ -156,7 +158,7 @@ func TestOnlyTheFirstSilenceOfAMinuteMovesAConservedKeyToItsReplica(t *testing.T
 
 func TestAfterARepeatedLossThePartsStayIdleAndNoDebtIsAdmitted(t *testing.T) {
 	for quiet, repeated := range map[time.Duration]bool{50 * time.Second: true, untilStable: false} {
-		n, b, c := weighted(t, far)
+		n, b, c := weighted(t, far, withoutProtocol)
 		inherited, remote := n.conservedKey("b", "a"), n.conservedKey("c", "a")
 		b.die()
 		b.reconnect()
@@ -181,7 +183,7 @@ func TestAfterARepeatedLossThePartsStayIdleAndNoDebtIsAdmitted(t *testing.T) {
 }
 
 func TestAFarNodeAdmitsItsFractionOfItsSidesPart(t *testing.T) {
-	n, _, c := weighted(t, far)
+	n, _, c := weighted(t, far, withoutProtocol)
 	c.die()
 	equal(t, "admitted", n.burst(n.conservedKey("b", "a")), 400/2)
 }
@@ -216,12 +218,14 @@ func TestThePartsOfAnOwnerThatHasLeftMoveAtOnce(t *testing.T) {
 	equal(t, "the members that the node skips", c.heardSupport.Skips, members(2))
 }
 
-func TestAMemberThatClaimsNoPartIsIdle(t *testing.T) {
-	n, b, _ := weighted(t)
-	b.support.HasPart = false
-	b.announce()
+func TestAMemberThatClaimsNoPartIsIdleInAMinority(t *testing.T) {
+	n := quintet(t)
+	n.peer("b").support.HasPart = false
+	for _, name := range []string{"c", "d", "e"} {
+		n.peer(name).die()
+	}
 	_, idle := n.IdleParts()
-	equal(t, "idle members", fmt.Sprint(idle), "[b]")
+	equal(t, "idle members", fmt.Sprint(idle), "[b c d e]")
 }
 
 func TestADelayedHeartbeatDoesNotBringBackAnEarlierSupport(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 func spend(t *testing.T, w *keynet.World, n *keynet.Node) (requests []replication.Request) {
 	t.Helper()
 	for len(requests) < 200 {
-		r := replication.Request{ID: w.NewID(), Cost: 1, Rule: sliding(count.Rule{Limit: 1, Period: time.Minute})}
+		r := replication.Request{ID: w.NewID(), Cost: 1, Rule: unconserved(sliding(count.Rule{Limit: 1, Period: time.Minute}))}
 		if n.Core.OwnerOf(r.ID) == n.Name {
 			requests = append(requests, r)
 		}

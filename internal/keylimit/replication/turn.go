@@ -69,6 +69,7 @@ func (c *Core) Receive(now int64, from string, packet []byte) (needsTurn bool) {
 		c.dispatcher.read(p, h.Stamp)
 	}
 	c.requester.sendAfterRefunds()
+	c.requester.sendConfirmations()
 	isHeartbeat := wasAtRest && h.Seq == 0 && !a.Restarted
 	return !isHeartbeat || c.stateAdvanced || cl.pending
 }
@@ -89,6 +90,7 @@ func (c *Core) Turn(now int64) (next int64) {
 	c.dispatcher.readOwnItems()
 	c.waitlists.sendChanged()
 	more := c.replicator.send() || len(c.owner.resumed) > 0
+	more = c.lister.send() || more
 	c.voter.sendTransfers(c.proposer.repeatsProposal)
 	cl.pending = false
 	cl.announceChanges()
@@ -118,6 +120,7 @@ func (c *Core) Pending() bool { return c.cluster.pending }
 func (c *Core) tick(gap int64) {
 	c.cluster.checkPeers()
 	c.advanceState()
+	c.cluster.settle()
 	c.dispatcher.processDeferred()
 	c.cluster.redirectAdjustments()
 	c.requester.tick(gap)
@@ -133,6 +136,10 @@ func (c *Core) tick(gap int64) {
 		c.archive.collect(c.cluster.now, slot)
 		c.replicator.sweep(slot)
 		c.proposer.counts.Sweep(c.cluster.now, slot)
+		c.cluster.closures.keys.Sweep(c.cluster.now, slot)
+		if slot == 0 {
+			c.lister.relist()
+		}
 	}
 }
 
@@ -146,6 +153,8 @@ func (c *Core) advanceState() {
 		cl.updateDemotions()
 		if cl.stale {
 			cl.rank()
+			cl.dropCachedParts()
+			cl.noteLostSlots()
 			c.replicator.newView()
 			c.requester.newView()
 		}

@@ -38,8 +38,6 @@ type view struct {
 	changedAt  int64
 	serving    int // nodes that take requests: those that own slots, and the demoted ones
 	present    int // members that are live
-	counted    int // live members, excluding those that have handed over their slots to leave
-	expected   int // members, live or not, excluding those that have handed over their slots to leave
 }
 
 func newView(n *network) *view {
@@ -92,8 +90,6 @@ func (v *view) rank() {
 	var now, soon, staying, demoted []*peer
 	v.moving = nil
 	v.present = 0
-	v.counted = 0
-	v.expected = 0
 	for _, p := range v.peers {
 		s := p.hello.State
 		if p.live && p.serves() {
@@ -111,7 +107,9 @@ func (v *view) rank() {
 		if p.moves() {
 			v.moving = append(v.moving, p)
 		}
-		v.countMember(p)
+		if p.live && p.member {
+			v.present++
+		}
 	}
 	v.servingNow.update(now)
 	steady := slices.Equal(now, soon)
@@ -237,28 +235,12 @@ func (v *view) mayTakeOver(p *peer, slot int) bool {
 	return v.state() == wire.Leaving && o.has(p) || v.mayOwn(p, slot)
 }
 
-func (v *view) countMember(p *peer) {
-	if !p.member {
-		return
-	}
-	left := p.hasHello && p.hello.State == wire.Guest
-	if !left {
-		v.expected++
-	}
-	if p.live {
-		v.present++
-	}
-	if p.live && !left {
-		v.counted++
-	}
-}
-
 // route returns the node that serves a key: its owner or, while the owner is silent, the replica as
 // a substitute. It returns nil while this node is starting and knows no owner.
 func (v *view) route(id uint64) (to *peer, substitute bool) {
 	o := &v.slots[table.SlotOf(id)]
 	switch {
-	case o[0] == nil && (v.state() == wire.Joining || !v.metAll()):
+	case o[0] == nil && (v.state() == wire.Joining || !v.knowsItsSide()):
 		return nil, false
 	case o[0] == nil:
 		return v.self, true
@@ -273,9 +255,6 @@ func (v *view) route(id uint64) (to *peer, substitute bool) {
 func (v *view) stable() bool {
 	return v.now-v.changedAt > stableAfter && v.present == len(v.members)
 }
-
-// minority reports whether this node can reach fewer than half of the members.
-func (v *view) minority() bool { return 2*v.counted < v.expected }
 
 func (v *view) placementOf(id uint64) *placement { return &v.slots[table.SlotOf(id)] }
 

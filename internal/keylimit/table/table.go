@@ -30,9 +30,9 @@ const (
 	tail = 8
 	// sampled is the number of shards that a full table examines to choose one for eviction.
 	sampled = 16
-	// protectedLevel is the [Shard.Level] of a key that has used half of its limit. A shard at or
+	// HalfLevel is the [Shard.Level] of a key that has used half of its limit. A shard at or
 	// above this level is never evicted.
-	protectedLevel = (MaxLevel + 1) / 2
+	HalfLevel = (MaxLevel + 1) / 2
 )
 
 // SlotOf returns the slot of an ID.
@@ -55,6 +55,8 @@ type Table struct {
 	// OnDiscard, if set, is called with each persistent shard that is freed because it has expired
 	// or because the table is full. It must not use the table.
 	OnDiscard func(now int64, l Shard)
+	// OnEvict, if set, is called with each shard that is evicted before it expires. It must not use the table.
+	OnEvict func(now int64, l *Shard)
 }
 
 // array is the header of one slot's array. It is read for every request, so it is kept small enough
@@ -305,10 +307,13 @@ func (t *Table) evictOne(now int64, id uint64) bool {
 		}
 	}
 	//mutant:keep-spent set false at 3
-	if !t.evicts || victim == nil || victim.Level() >= protectedLevel {
+	if !t.evicts || victim == nil || victim.Level() >= HalfLevel {
 		return false
 	}
 	t.Discarding(now, victim)
+	if t.OnEvict != nil {
+		t.OnEvict(now, victim)
+	}
 	t.Remove(victim.ID, victim.Tag)
 	t.evicted++
 	return true

@@ -136,16 +136,29 @@ func (c *Coder) rule(r *count.Rule) {
 	c.flag(&r.Sum)
 	c.amount(&r.Limit)
 	c.amount(&r.Burst)
-	c.span(&r.Period)
-	// A bucket has no window, so this field is free for another use.
+	// A period is a whole number of microseconds unless the rule is strict, so its lowest bit is free for another use.
+	period := r.Period
+	if !r.Strict {
+		period = max(period&^1, 2)
+		if r.Unconserved {
+			period = min(period|1, count.MaxPeriod-1) // a reader that ignores the bit refuses a longer period
+		}
+	}
+	c.span(&period)
+	// A bucket has no window. Its field repeats whether it is conserved, for a reader that ignores that bit.
 	left := r.WindowLeft
-	if r.Conserved {
+	if r.IsConservedBucket() {
 		left = 1
 	}
 	c.span(&left)
-	r.Conserved, r.WindowLeft = r.Kind == count.Bucket && left > 0, left
-	if r.Conserved {
-		r.WindowLeft = 0
+	if !c.writes {
+		r.Period, r.WindowLeft, r.Unconserved = period, left, false
+		if !r.Strict {
+			r.Period, r.Unconserved = period&^1, period&1 != 0
+		}
+		if r.Kind == count.Bucket {
+			r.WindowLeft = 0
+		}
 	}
 	if !r.Valid() {
 		c.fail()

@@ -70,12 +70,16 @@ const (
 	KindExpiring
 	KindClassRequest       // a TokenRequest with a Class
 	KindOverloadedResponse // read like KindTokenResponse, and not sent
-	KindSpentCopy          // a shard of a spent quota
+	KindSpentCopy          // a shard of a count that has passed half
 	KindClassState
 	KindRefusals
 	KindWaitlist
 	KindSupport
 	KindReliability
+	// These three go only to a peer that has announced a protocol number.
+	KindSession
+	KindClosure
+	KindClosed
 	kinds
 )
 
@@ -329,7 +333,12 @@ func (h *LeaseReport) Code(c *Coder) {
 const announcementID = 2
 
 // Announcement returns the item that precedes each hello. It is a report on a lease that does not exist.
-func Announcement() LeaseReport { return LeaseReport{ID: announcementID, Tokens: protocol.KeyFeatures} }
+func Announcement() LeaseReport {
+	return LeaseReport{Number: protocol.Number, ID: announcementID, Tokens: protocol.KeyFeatures}
+}
+
+// Protocol returns the sender's protocol number, and whether the item is an announcement.
+func (h *LeaseReport) Protocol() (number uint64, ok bool) { return h.Number, h.ID == announcementID }
 
 // IsOutdated reports whether a packet begins with an announcement that lacks a feature. This node would misread its sender.
 func IsOutdated(packet []byte) bool {

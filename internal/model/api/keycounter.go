@@ -5,7 +5,8 @@ import "github.com/subak-io/subak/internal/keylimit/policy"
 // The alarms of key limits.
 const (
 	AlarmKeyTable    AlarmKind = "key-table"    // the table of counts is full
-	AlarmKeyMinority AlarmKind = "key-minority" // this node reaches fewer than half of the members, and reduces the limits
+	AlarmKeyMinority AlarmKind = "key-minority" // this node and its live peers have less than half of each limit
+	AlarmKeyDeadline AlarmKind = "key-deadline" // callers wait for less than the round trip to the keys' owners
 	AlarmKeyStrict   AlarmKind = "key-strict"   // no majority confirms the counts of strict limits
 	AlarmKeyEntry    AlarmKind = "key-entry"    // a key limit's keys setting names a team that does not exist
 	AlarmKeyDisk     AlarmKind = "key-disk"     // the counts or the overrides cannot be saved
@@ -26,8 +27,7 @@ type KeyCounter struct {
 	// Live is how many of the Members respond, including this node.
 	Live    int `json:"live"`
 	Members int `json:"members"`
-	// Minority is true if this node reaches only a minority, and scales the limits down to the live
-	// fraction of members.
+	// Minority is true if this node and its live peers have less than half of each conserved limit.
 	Minority bool `json:"minority"`
 	// StrictServes is true if a majority is available to confirm the counts of strict limits.
 	StrictServes bool `json:"strict_serves"`
@@ -61,7 +61,7 @@ type Lapses struct {
 // IdleParts describes the part of each conserved limit that a node and its live peers cannot use.
 type IdleParts struct {
 	Limits []string `json:"limits"`
-	// Part is a fraction of each key's rate, up to 1.
+	// Part is a fraction of what each key had left, up to 1.
 	Part  float64  `json:"part"`
 	Nodes []string `json:"nodes"` // the members that it belongs to
 	// Remedy returns the part if those nodes are permanently gone.

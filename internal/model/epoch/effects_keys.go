@@ -30,7 +30,7 @@ func (e *effects) keyLimit(a, b *policy.Limit) {
 	e.note("ban", a.Ban != b.Ban, b.Ban > a.Ban)
 	e.note("sliding", a.Sliding != b.Sliding, b.Sliding)
 	e.note("strict", a.Strict != b.Strict, b.Strict)
-	e.note("conserved", a.Conserved != b.Conserved, b.Conserved)
+	e.note("conserved", a.Unconserved != b.Unconserved, !b.Unconserved)
 	e.note("shadow", a.Shadow != b.Shadow, !b.Shadow)
 	e.other("others", otherSettings(*a), otherSettings(*b))
 }
@@ -39,6 +39,7 @@ func (e *effects) keyLimit(a, b *policy.Limit) {
 func otherSettings(l policy.Limit) string {
 	l.Default, l.Plans, l.Keys, l.Match, l.OrMatch, l.Per, l.IPv4Prefix, l.IPv6Prefix = policy.Allowed{}, nil, nil, policy.Match{}, nil, nil, 0, 0
 	l.Burst, l.Concurrent, l.CountStatus, l.Ban, l.Sliding, l.Strict, l.Conserved, l.Shadow = 0, 0, nil, 0, false, false, false, false
+	l.Unconserved = false
 	plain, _ := json.Marshal(l) // cannot fail for this type; it makes an empty list equal to none
 	return string(plain)
 }

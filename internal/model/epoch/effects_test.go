@@ -27,7 +27,7 @@ func limitsWithEverything() *Document {
 		KeyLimits: []policy.Limit{{
 			Name: "per-key", Match: policy.Match{Methods: []string{"GET", "POST"}, Path: "/api/*"}, Per: []policy.Source{{From: policy.Client}},
 			Default: allowing(40, time.Minute), Plans: map[string]policy.Allowed{"pro": allowing(400, time.Minute)},
-			Burst: 10, Concurrent: 5, CountStatus: []int{401, 403}, Ban: time.Minute,
+			Burst: 10, Concurrent: 5, CountStatus: []int{401, 403}, Ban: time.Minute, Unconserved: true,
 		}},
 	}
 }
@@ -203,7 +203,7 @@ func TestOtherChangesOfAKeyLimitCanRefuseMore(t *testing.T) {
 		"a blocked key":                     func(l *policy.Limit) { l.Keys = map[string]policy.Allowed{"10.0.0.1": {Blocked: true}} },
 		"a window instead of a bucket":      func(l *policy.Limit) { l.Burst = 0 },
 		"strict":                            func(l *policy.Limit) { l.Strict = true },
-		"conserved":                         func(l *policy.Limit) { l.Conserved = true },
+		"conserved":                         func(l *policy.Limit) { l.Unconserved = false },
 		"another path":                      func(l *policy.Limit) { l.Match.Path = "/login" },
 		"another key":                       func(l *policy.Limit) { l.Per = []policy.Source{{From: policy.Host}} },
 		"a setting without a rule":          func(l *policy.Limit) { l.CostOf = "api" },

@@ -68,7 +68,7 @@ func (c *comparison) keyLimit(a, b *policy.Limit) {
 	c.note("classes", cmp.Or(a.DescribeClasses(), "none"), cmp.Or(b.DescribeClasses(), "none"))
 	c.note("sliding window", yes(a.Sliding), yes(b.Sliding))
 	c.note("strict", yes(a.Strict), yes(b.Strict))
-	c.note("conserved", yes(a.Conserved), yes(b.Conserved))
+	c.note("conserved", conservedWords(a), conservedWords(b))
 	c.note("shadow", yes(a.Shadow), yes(b.Shadow))
 	c.note("plans by", a.PlanBy.String(), b.PlanBy.String())
 	table := func(before, after map[string]policy.Allowed, what func(name string) string) {
@@ -108,4 +108,14 @@ func burstWords(l *policy.Limit) string {
 		return money.FormatDollars(l.Burst)
 	}
 	return strconv.FormatInt(l.Burst, 10)
+}
+
+func conservedWords(l *policy.Limit) string {
+	switch {
+	case l.Unconserved:
+		return "no"
+	case l.Conserved:
+		return "yes"
+	}
+	return "by default"
 }

@@ -22,6 +22,7 @@ func TestTheStatusNamesTheNodesWhosePartIsIdle(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.conserve()
 		a, b, _ := w.startAll()
+		time.Sleep(5 * time.Second) // until the nodes know that they have all counts
 		a.cut.Store(true)
 		if idle := b.idleAfter(3 * time.Second); idle != nil {
 			t.Errorf("a short break is reported: %+v", idle)

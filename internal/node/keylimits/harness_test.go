@@ -30,6 +30,7 @@ type world struct {
 	limits  []policy.Limit
 	shards  int
 	lineage uint64
+	delay   time.Duration // of each packet
 	log     lockedBuffer
 	packets atomic.Int64
 
@@ -162,7 +163,7 @@ func (n *node) SendExpress(peer string, packet []byte) bool {
 	to, kept := n.w.nodes[peer], slices.Clone(packet)
 	n.w.mu.Unlock()
 	if to != nil && !to.cut.Load() && !n.cut.Load() {
-		time.AfterFunc(time.Millisecond, func() { to.receive(n.deps.Name, kept) })
+		time.AfterFunc(max(time.Millisecond, n.w.delay), func() { to.receive(n.deps.Name, kept) })
 	}
 	return true
 }

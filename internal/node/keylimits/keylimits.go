@@ -163,6 +163,7 @@ type Keys struct {
 	gossipKeys func() [][]byte // nil until FollowGossipKeys
 	published  []secretUse     // the snapshot of secrets that requests use; copy-on-write
 	neededAt   int64           // when this node or another member was last known to have key limits
+	meetsUntil int64           // until then, a node that serves may still be meeting its peers, with a new counter or lineage
 	served     bool            // set once the node has been ready, and never cleared
 	leaving    bool
 	closed     bool
@@ -226,6 +227,9 @@ func (k *Keys) Apply(s Setting) {
 		if !slices.Equal(s.Members, before.Members) {
 			r.scheduleBroadcast() // a new member needs the hash secret in order to use the counts that it receives
 		}
+		if s.Lineage != before.Lineage && k.served {
+			k.meetsUntil = k.deps.Now() + int64(timeToMeet)
+		}
 		r.counter.With(func(core *replication.Core, now int64) {
 			core.Tune(s.Tuning)
 			r.followRosterLocked(core, now, &s)
@@ -233,6 +237,9 @@ func (k *Keys) Apply(s Setting) {
 		})
 		k.archiveMonthsLocked(r.counter)
 	case s.needsCounter():
+		if k.served {
+			k.meetsUntil = k.deps.Now() + int64(timeToMeet)
+		}
 		k.startLocked()
 	}
 	k.publishTagKeysLocked()
@@ -266,7 +273,7 @@ func (k *Keys) CanCount() bool {
 }
 
 // ServesAlone reports whether the node has been ready, has key limits that it enforces without a
-// majority, and none that a fenced node refuses.
+// majority, and has a part of those that are conserved.
 //
 // Such a node stays ready while it regroups, and also while it is fenced if the cluster has no
 // budgets. With budgets, a fenced node is not ready and its limit API responds with 503, but its
@@ -277,12 +284,11 @@ func (k *Keys) ServesAlone() bool {
 	if !k.served || !k.canCountLocked() {
 		return false
 	}
-	if k.setting.conserved() != nil { // a fenced node refuses all their requests
+	if k.lacksPartLocked() { // as at a fenced node, which refuses all requests under conserved limits
 		return false
 	}
-	hasCallersLimits := k.setting.Stated || k.setting.Sums // of the limit API or of a frontend
 	enforcedWithoutMajority := func(l policy.Limit) bool { return !l.Strict && !l.Shadow }
-	return hasCallersLimits || slices.ContainsFunc(k.setting.Limits, enforcedWithoutMajority)
+	return k.setting.Sums || k.setting.Stated || slices.ContainsFunc(k.setting.Limits, enforcedWithoutMajority)
 }
 
 // Suspend makes the key limits refuse requests, as on a node that has not joined a cluster, while

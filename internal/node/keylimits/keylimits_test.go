@@ -37,7 +37,7 @@ func TestNothingRunsBeforeTheFirstLimitsOrLongAfterTheLast(t *testing.T) {
 		a, _, _ := w.startAll()
 		silent("before the first limits")
 		follow(hourly(false))
-		if a.Unready() != "" {
+		if a.Unready() != "" || a.Keys.Unready() != "" {
 			t.Error("new limits take a node that serves out of the balancer")
 		}
 		time.Sleep(time.Second)
@@ -160,7 +160,8 @@ func TestAProposalYieldsToASecretOfAnyAge(t *testing.T) {
 
 func TestANodeThatIsCutOffRaisesAlarmsUntilItIsBack(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.limits = hourly(true)
+		w.limits = append(hourly(true), hourly(false)...)
+		w.limits[1].Name = "default"
 		a, b, _ := w.startAll()
 		a.cut.Store(true)
 		if got := a.alarmsAfter(3 * time.Second); got != nil {
@@ -192,7 +193,7 @@ func TestAFullTableRaisesAnAlarmUntilItIsLarger(t *testing.T) {
 		w.shards = 1000
 		a.Apply(w.setting())
 		flood("y")
-		if s, _ := a.Status(); a.alarmsAfter(time.Duration(tableAlarmDuration)) != nil || s.Counts != 400 || s.Most != 1000 {
+		if s, _ := a.Status(); a.alarmsAfter(time.Duration(eventAlarmDuration)) != nil || s.Counts != 400 || s.Most != 1000 {
 			t.Errorf("after the table has grown: %+v", s)
 		}
 	})

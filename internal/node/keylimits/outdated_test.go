@@ -37,20 +37,27 @@ func TestAKeyGetsItsAmountOnlyOnceWhileANodeRefusesAMember(t *testing.T) {
 				each()
 			}
 		}
+		time.Sleep(5 * time.Second)
 		turns(true, 3*time.Second, func() {})
 		keys := []string{"k1", "k2", "k3", "k4", "k5", "k6"}
 		for _, key := range keys {
 			a.expect("at the node that refuses", key, 0)
-			b.expect("at the others", key, perHour)
+			b.expect("at the others", key, perHour*2/3)
 		}
 		if a.CanCount() || a.Keys.Unready() == "" {
 			t.Error("the node is ready")
 		}
+		got := map[string]int{}
 		turns(false, 5*time.Second, func() {
 			for _, key := range keys {
-				a.expect("after the upgrade", key, 0)
+				got[key] += a.send(key, perHour)
 			}
 		})
+		for _, key := range keys {
+			if got[key] != perHour/3 {
+				t.Errorf("after the upgrade, a admits %d of %s, want the remaining %d", got[key], key, perHour/3)
+			}
+		}
 		a.expect("a new key", "k7", perHour)
 	})
 }

@@ -59,6 +59,7 @@ func TestEveryCountAndBanSurvivesAGracefulRestartOfAllNodes(t *testing.T) {
 			inWorld(t, func(w *world) {
 				w.limits, w.members = c.limits, members
 				restart := w.onDisks()
+				time.Sleep(time.Second) // a limit of a second is not exact while its keys move to the nodes that join
 				keys := []string{"k", "l", "m", "n"}
 				for _, key := range keys {
 					w.nodes["a"].expect(name, key, 5)

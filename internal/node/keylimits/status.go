@@ -20,9 +20,9 @@ const (
 	// alarmAfter is how long members must be missing before an alarm is raised. It is longer than
 	// the interruption that a startup or a membership change causes.
 	alarmAfter = int64(5 * time.Second)
-	// tableAlarmDuration is how long the key-table alarm stays active after a full table last
-	// evicted or dropped a count.
-	tableAlarmDuration = int64(5 * time.Minute)
+	// eventAlarmDuration is how long the key-table alarm stays active after a full table last
+	// evicted or dropped a count, and the key-deadline alarm after the last short deadline.
+	eventAlarmDuration = int64(5 * time.Minute)
 )
 
 // alarmState tracks when the alarm conditions occurred. Times are readings of Deps.Now, and 0 means
@@ -31,6 +31,7 @@ type alarmState struct {
 	minoritySince, strictSince int64
 	idleSince                  int64 // of some part of the conserved limits
 	lost, lostAt               int64 // the number of counts evicted or dropped, and when that number last rose
+	impatient, impatientAt     int64 // likewise for the requests whose deadline was too short
 	most                       int   // the table's size at the last check
 }
 
@@ -81,7 +82,7 @@ func (k *Keys) report() *report {
 		if i := slices.IndexFunc(k.setting.Outgoing, func(o policy.Limit) bool { return o.Name == l.Name && l.Default.Raises(o.Default) }); i >= 0 {
 			l = k.setting.Outgoing[i]
 		}
-		c := api.KeyLimitCount{Name: l.Name, Default: l.Default.Format(l.Unit), Strict: l.Strict, Conserved: l.Conserved, Shadow: l.Shadow, Requests: byResult(k.registry.Of(l.Name))}
+		c := api.KeyLimitCount{Name: l.Name, Default: l.Default.Format(l.Unit), Strict: l.Strict, Conserved: l.IsConserved(), Shadow: l.Shadow, Requests: byResult(k.registry.Of(l.Name))}
 		c.Classes = api.KeyClassesOf(&l)
 		for i := range c.Classes {
 			c.Classes[i].Requests = byResult(k.registry.OfClass(l.Name, c.Classes[i].Name))
@@ -130,7 +131,7 @@ func (k *Keys) Status() (*api.KeyCounter, []api.Alarm) {
 		return nil, nil
 	}
 	r.Conserved = k.idleParts()
-	return &r.KeyCounter, k.alarms(&r.KeyCounter)
+	return &r.KeyCounter, append(k.alarms(&r.KeyCounter), k.deadlineAlarm(&r.stats)...)
 }
 
 func (k *Keys) alarms(c *api.KeyCounter) (list []api.Alarm) {
@@ -151,12 +152,12 @@ func (k *Keys) alarms(c *api.KeyCounter) (list []api.Alarm) {
 		t.lostAt = 0
 	}
 	t.most = c.Most
-	if t.lostAt != 0 && now-t.lostAt < tableAlarmDuration {
+	if t.lostAt != 0 && now-t.lostAt < eventAlarmDuration {
 		raise(api.AlarmKeyTable, "raise node.key_table and reload, or stop the client that invents keys",
 			"the table of keys is full at %d counts: %d counts of keys that had used little were given up, and %d new ones found no room, "+
 				"which only a strict limit refuses", c.Most, c.Evicted, c.Uncounted)
 	}
-	if persists(&t.minoritySince, now, serves && c.Minority) {
+	if persists(&t.minoritySince, now, serves && c.Minority && k.setting.conserved() != nil) {
 		raise(api.AlarmKeyMinority, repair, "only %d of %d nodes answer here, so each key gets only that fraction of what it had left", c.Live, c.Members)
 	}
 	switch {
@@ -177,6 +178,22 @@ func (k *Keys) alarms(c *api.KeyCounter) (list []api.Alarm) {
 		disk = append(disk, k.admin.DiskProblem())
 	}
 	return append(list, api.AlarmOf(api.AlarmKeyDisk, disk...)...)
+}
+
+func (k *Keys) deadlineAlarm(s *replication.Stats) []api.Alarm {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	now, t := k.deps.Now(), &k.alarmState
+	if s.Impatient != t.impatient {
+		t.impatient, t.impatientAt = s.Impatient, now
+	}
+	if t.impatientAt == 0 || now-t.impatientAt >= eventAlarmDuration {
+		return nil
+	}
+	const fix = "raise the timeout of the proxy's checks or of Envoy's calls to four times that round trip"
+	what := fmt.Sprintf("callers leave %v for a decision, and the round trip to a key's owner is %v, so this node decides alone and a key can exceed its amount",
+		s.Deadline.Round(time.Millisecond), s.RoundTrip.Round(time.Millisecond))
+	return []api.Alarm{api.NewAlarm(api.AlarmKeyDeadline, fault.Fault{ID: fix, What: what, Fix: fix})}
 }
 
 // Collector exports the counter's figures while it runs.

@@ -41,7 +41,7 @@ type Node struct {
 	Index   int
 	Core    *replication.Core // nil while it is down
 	Members []string          // this machine's view of the cluster membership
-	Parts   replication.Parts // this machine's view of the division of conserved limits
+	Parts   replication.Parts // this machine's view of the division of conserved limits; the zero value gives equal parts
 	Disk    []saved
 	Marker  *replication.Marker // persisted by a clean stop
 	// PartRecord is saved SaveDelay after each change. Without a delay, the machine has no disk for it.
@@ -132,8 +132,10 @@ func (n *Node) Start() {
 	n.turnDue = -1
 	n.saving = false
 	n.Core = replication.New(replication.Config{Name: n.Name, Incarnation: w.Rand.Uint64() | 1, Random: w.Rand.Uint64, Send: n.send, Slots: w.Slots, Tuning: w.Tuning}, n.now(), n.Members)
-	n.Core.UsePartRecord(n.PartRecord, true)
-	n.Core.SetParts(n.now(), n.Parts)
+	n.Core.UsePartRecord(n.PartRecord, n.PartRecord.HasPart || n.Disk != nil)
+	if n.Parts.Of != nil || n.Parts.LongestFill > 0 {
+		n.Core.SetParts(n.now(), n.Parts)
+	}
 	for _, s := range n.Disk {
 		s.TTL -= w.Now - s.at
 		n.Core.Import(n.now(), s.Saved)
@@ -162,7 +164,7 @@ func (n *Node) Stop(disk bool) {
 		default:
 			n.Disk = nil
 			if disk {
-				n.Save()
+				n.save(core.ExportAll)
 				n.saveMarker()
 			}
 			n.Kill()
@@ -171,11 +173,13 @@ func (n *Node) Stop(disk bool) {
 	poll()
 }
 
-// Save replaces n.Disk with the node's current counters.
-func (n *Node) Save() {
+// Save replaces n.Disk with the node's persistent counters, as a periodic save does.
+func (n *Node) Save() { n.save(n.Core.Export) }
+
+func (n *Node) save(export func(now int64, slot int, to []replication.Saved) []replication.Saved) {
 	n.Disk = nil
 	for slot := range n.w.Slots {
-		for _, s := range n.Export(slot) {
+		for _, s := range export(n.now(), slot, nil) {
 			n.Disk = append(n.Disk, saved{s, n.w.Now})
 		}
 	}

@@ -22,10 +22,10 @@ func reloaded(t *rapid.T, c *Counts, now int64) *Counts {
 	return fresh
 }
 
-func TestAMinorityGetsExactlyItsFractionWhateverItsRestarts(t *testing.T) {
+func TestASideGetsExactlyItsPartWhateverItsRestarts(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limit := rapid.Int64Range(1, 200).Draw(t, "limit")
-		r := Rule{Kind: Kind(rapid.IntRange(0, int(Kinds)-1).Draw(t, "kind")), Limit: limit, Burst: limit, Period: 30 * 24 * time.Hour}
+		r := Rule{Kind: rapid.SampledFrom([]Kind{Window, Sliding}).Draw(t, "kind"), Limit: limit, Burst: limit, Period: 30 * 24 * time.Hour}
 		all := rapid.IntRange(3, 9).Draw(t, "members")
 		some, used := rapid.IntRange(1, (all-1)/2).Draw(t, "live"), rapid.Int64Range(0, limit).Draw(t, "used")
 		c, now := New(1000, true, rand.Uint64), second
@@ -39,9 +39,9 @@ func TestAMinorityGetsExactlyItsFractionWhateverItsRestarts(t *testing.T) {
 				c = reloaded(t, c, now)
 			}
 			k := open(c, now, r)
-			k.Restrict(some, all)
+			restrict(k, some, all)
 			if k.Remaining < 1 {
-				if short := k.WaitFor(1) <= MinorityRetry; short != (used+passed < limit) {
+				if short := k.WaitFor(1) <= SideRetry; short != (used+passed < limit) {
 					t.Fatalf("after %d and %d of %d, the wait is %v", used, passed, limit, k.WaitFor(1))
 				}
 				break
@@ -49,9 +49,6 @@ func TestAMinorityGetsExactlyItsFractionWhateverItsRestarts(t *testing.T) {
 			k.Take(1, TakeOptions{})
 		}
 		want := (limit - used) * int64(some) / int64(all)
-		if used < limit && (r.Kind != Bucket || used == 0) {
-			want = max(1, want)
-		}
 		if rest := open(c, now, r).Remaining; passed != want || rest != limit-used-passed {
 			t.Fatalf("%d passed, want %d; the whole cluster has %d left", passed, want, rest)
 		}
@@ -59,30 +56,44 @@ func TestAMinorityGetsExactlyItsFractionWhateverItsRestarts(t *testing.T) {
 		c = reloaded(t, c, now)
 		c.DeleteMarkers(table.Slots)
 		k := open(c, now, r)
-		k.Restrict(some, all)
+		restrict(k, some, all)
 		if k.Remaining < (limit-used-passed)*int64(some)/int64(all) || open(c, now, r).Remaining != limit-used-passed {
 			t.Fatalf("a later minority has %d of %d", k.Remaining, open(c, now, r).Remaining)
 		}
 	})
 }
 
-func TestFastBucketOfAMinorityReportsItsExactWait(t *testing.T) {
-	c, r := New(100, true, rand.Uint64), Rule{Kind: Bucket, Limit: 100, Burst: 7, Period: time.Second}
-	restricted := func(now int64) *Key {
-		k := open(c, now, r)
-		k.Restrict(2, 5)
-		return k
-	}
-	now, passed := second, 0
-	for ; now < 11*second; passed++ {
-		if wait := int64(restricted(now).WaitFor(1)); wait > 0 {
-			if now += wait; restricted(now-3).Remaining > 0 || restricted(now).Remaining < 1 {
-				t.Fatalf("request %d does not fit just after %v", passed, time.Duration(wait))
+// restrict gives a key to some of all members, which have its count.
+func restrict(k *Key, some, all int) {
+	k.Restrict(Side{Part: int64(some) * Whole / int64(all)}, k.rule.Capacity())
+}
+
+func TestThePartsOfAllSidesAddUpToAtMostTheWhole(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		n := rapid.OneOf(rapid.Int64Range(0, 700), rapid.Int64Range(0, MaxLimit)).Draw(t, "units")
+		sizes := rapid.SliceOfN(rapid.Int64Range(1, 9), 2, 30).Draw(t, "sides")
+		var members, before, sum int64
+		for _, size := range sizes {
+			members += size
+		}
+		for i, size := range sizes {
+			side := Side{Part: (before+size)*Whole/members - before*Whole/members}
+			side.RoundsUp = i == 0 && 2*size >= members
+			before += size
+			sum += side.Of(n)
+			if exact := n * size / members; n <= 200 && side.Of(n) < exact {
+				t.Fatalf("%d of %d members get %d of %d units", size, members, side.Of(n), n)
 			}
 		}
-		restricted(now).Take(1, TakeOptions{})
-	}
-	if passed < 400 || passed > 404 {
-		t.Errorf("%d passed in 10 s, want 40 a second and the burst", passed)
+		if sum > n {
+			t.Fatalf("the sides get %d of %d units", sum, n)
+		}
+	})
+}
+
+func TestTheMajorityGetsTheUnitsThatCannotBeDivided(t *testing.T) {
+	majority, minority := Side{Part: 666_667, RoundsUp: true}, Side{Part: 333_333}
+	for n, want := range map[int64][2]int64{1: {1, 0}, 5: {4, 1}, 30: {20, 10}} {
+		equal(t, "the parts", [2]int64{majority.Of(n), minority.Of(n)}, want)
 	}
 }

@@ -22,11 +22,21 @@ func monthlyRules() map[string]count.Rule {
 	}
 }
 
+// monthlyWindows leaves out the bucket, which conserved_test.go divides.
+func monthlyWindows() map[string]count.Rule {
+	rules := monthlyRules()
+	delete(rules, "bucket")
+	return rules
+}
+
 // smallWorld returns running nodes with few hash slots, which makes membership changes cheap to
 // simulate.
 func smallWorld(nodes int) *World {
 	w := NewWorld(1, nodes)
 	w.Slots = 32
+	for _, n := range w.Nodes {
+		n.SaveDelay = time.Millisecond
+	}
 	w.startAll()
 	return w
 }
@@ -58,9 +68,9 @@ func (w *World) start(nodes ...*Node) {
 	w.Run(4 * second)
 }
 
-func TestRuleMinorityFraction_AMinorityGetsItsFractionOfWhatWasLeftOnce(t *testing.T) {
+func TestRuleSideGetsItsPart_ALoneNodeGetsItsPartOfWhatWasLeftOnce(t *testing.T) {
 	t.Parallel()
-	for name, rule := range monthlyRules() {
+	for name, rule := range monthlyWindows() {
 		t.Run(name, func(t *testing.T) {
 			w := smallWorld(3)
 			survivor, others := w.Nodes[0], w.Nodes[1:]
@@ -72,7 +82,7 @@ func TestRuleMinorityFraction_AMinorityGetsItsFractionOfWhatWasLeftOnce(t *testi
 			w.kill(survivor)
 			w.start(survivor)
 			c.expect(t, 30, 15, survivor)
-			if c.last.Retry > count.MinorityRetry {
+			if c.last.Retry > count.SideRetry {
 				t.Errorf("a key with 40 left gets a Retry-After of %v", c.last.Retry)
 			}
 			w.Run(2 * time.Minute)
@@ -95,9 +105,9 @@ func TestRuleMinorityFraction_AMinorityGetsItsFractionOfWhatWasLeftOnce(t *testi
 	}
 }
 
-func TestTheNodesOfAMinorityShareOnePartThroughARestartWithoutADisk(t *testing.T) {
+func TestTheNodesOfASideShareOnePartThroughARestartWithoutCounts(t *testing.T) {
 	t.Parallel()
-	for name, rule := range monthlyRules() {
+	for name, rule := range monthlyWindows() {
 		t.Run(name, func(t *testing.T) {
 			w := smallWorld(5)
 			owner, other := w.Nodes[0], w.Nodes[1]
@@ -109,14 +119,14 @@ func TestTheNodesOfAMinorityShareOnePartThroughARestartWithoutADisk(t *testing.T
 			w.start(owner)
 			c.expect(t, 30, 12, owner, other)
 			c.expect(t, 1, 0, other)
-			if c.last.Retry > count.MinorityRetry {
+			if c.last.Retry > count.SideRetry {
 				t.Errorf("the node that is not the owner returns a Retry-After of %v", c.last.Retry)
 			}
 		})
 	}
 }
 
-func TestAMinorityPaysTrueCostsFromItsPartAndCarriesNoDebtThatFitsTheWindow(t *testing.T) {
+func TestASidePaysTrueCostsFromItsPartAndCarriesNoDebtThatFitsTheWindow(t *testing.T) {
 	t.Parallel()
 	w := smallWorld(3)
 	survivor := w.Nodes[0]
@@ -137,12 +147,12 @@ func TestAMinorityPaysTrueCostsFromItsPartAndCarriesNoDebtThatFitsTheWindow(t *t
 	c.expect(t, 40, 30, survivor)
 }
 
-func TestAMinorityHasItsFractionOfEachShortPeriod(t *testing.T) {
+func TestASideHasItsPartOfEachShortPeriod(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []count.Kind{count.Window, count.Sliding, count.Bucket} {
 		w := smallWorld(3)
+		c := w.clientOf(w.Nodes[0], count.Rule{Kind: kind, Limit: 30, Burst: 30, Period: time.Minute})
 		w.kill(w.Nodes[1:]...)
-		c := w.client(count.Rule{Kind: kind, Limit: 30, Burst: 30, Period: time.Minute})
 		for range 3 {
 			c.expect(t, 30, 10, w.Nodes[0])
 			w.Run(65 * second)
