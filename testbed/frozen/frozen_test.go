@@ -85,10 +85,12 @@ func replay(t *testing.T, c *Case, dir string) {
 		_, err := c.Send(t.Context(), cluster.net.Dial, s)
 		must(t, err)
 	}
-	for i, s := range c.Steps {
-		if i > 0 && !s.Poll && awaitsKeyCounters(c.Steps[i-1]) {
+	countersStarted := false // during the current series of polls
+	for _, s := range c.Steps {
+		if countersStarted && !s.Poll {
 			time.Sleep(viewsAgreeAfter)
 		}
+		countersStarted = s.Poll && (countersStarted || awaitsKeyCounters(s))
 		switch {
 		case s.Wait > 0:
 			time.Sleep(s.Wait)
