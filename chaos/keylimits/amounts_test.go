@@ -14,6 +14,16 @@ func TestANodeWithoutTheCountPassesACommandOnToTheOwner(t *testing.T) {
 	}
 }
 
+// A new owner gets a command that needs inherited leases while another request of the key waits for a closure.
+func TestACommandBehindAClosureRecallsInheritedLeases(t *testing.T) {
+	t.Parallel()
+	r := newAmountsRun(5158)
+	r.run()
+	if list := r.violations(); len(list) > 0 {
+		t.Errorf("%v: %v", r, list)
+	}
+}
+
 func TestNoDistanceOrCutLetsAKeyExceedItsAmount(t *testing.T) {
 	t.Parallel()
 	type tally struct{ keys, exceeded, percent int64 }

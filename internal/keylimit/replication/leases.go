@@ -250,7 +250,12 @@ func (o *owner) writeOffLessees(l *lease, all bool) {
 // recall, a key below its limit could be refused.
 func (o *owner) recall(request pendingRequest) {
 	l := o.leaseFor(&request)
-	if l.waiting = append(l.waiting, request); len(l.waiting) == 1 {
+	l.waiting = append(l.waiting, request)
+	if len(l.waiting) == 1 {
+		o.recalling = append(o.recalling, l)
+	}
+	// The earlier requests may wait only for a closure, and then have recalled no inherited leases.
+	if len(l.waiting) == 1 || o.mayHaveInheritedLeases(l, l.id) {
 		o.writeOffLessees(l, false)
 		if o.mayHaveInheritedLeases(l, l.id) {
 			o.assumeAllAreLessees(l)
@@ -261,7 +266,6 @@ func (o *owner) recall(request pendingRequest) {
 			(&wire.Recall{ID: l.id}).Code(o.begin(wire.KindRecall))
 			o.enqueue(d.peer)
 		}
-		o.recalling = append(o.recalling, l)
 		o.stats.Recalls++
 	}
 	o.resume(l)
