@@ -143,6 +143,21 @@ func TestRuleHalfIsAnnounced_ASpentKeyStaysSpentOnEverySide(t *testing.T) {
 	}
 }
 
+func TestRuleHalfIsAnnounced_ASpentKeyStaysSpentWhereItsClosureDidNotFit(t *testing.T) {
+	t.Parallel()
+	w := smallWorld(3)
+	w.Nodes[2].Core.Tune(replication.Tuning{MaxShards: 100, Wait: w.Tuning.Wait})
+	keys := w.clients(80, perMinute(6))
+	for _, c := range keys {
+		c.burst(6, w.Nodes[0])
+	}
+	w.Run(second)
+	w.isolate(2)
+	w.Run(noticedAfter)
+	callEach(w, keys, 2, 2)
+	wantAtMost(t, keys, 6)
+}
+
 func TestRulePartFollowsCounts_AFloodGetsNothingFromAHealedCut(t *testing.T) {
 	t.Parallel()
 	w := apart(3)
@@ -174,6 +189,20 @@ func TestRuleWriteOff_TheLeaseOfACutOffNodeIsNotGrantedOnBothSides(t *testing.T)
 	}
 	w.Run(second)
 	wantAtMost(t, keys, lent)
+}
+
+func TestRuleWriteOff_ASideDividesOnlyWhatWasNotLeased(t *testing.T) {
+	t.Parallel()
+	w, keys := borrowers()
+	w.isolate(1)
+	w.Run(noticedAfter)
+	for _, c := range keys {
+		before := c.passed
+		c.burst(lent, w.Nodes[0])
+		if got, withLease := c.passed-before, 2*(lent-before)/3; got == 0 || got >= withLease {
+			failChecker(t, got, withLease-1, "the majority admits %d, want fewer than %d, its part of all that was unspent", got, withLease)
+		}
+	}
 }
 
 // Each side may admit all that is left until it has noticed the cut.

@@ -92,6 +92,24 @@ func TestRuleConfirmAfterDebts_ADebtThatIsLostOrUnsentStillCounts(t *testing.T) 
 	}
 }
 
+// The costly request waits at the owner for the confirmation, so no other request can report the debt before that.
+func TestRuleConfirmAfterDebts_ADebtBehindAWaitingRequestStillCounts(t *testing.T) {
+	t.Parallel()
+	w := apart(2)
+	cheap := w.clientOf(w.Nodes[0], perHour(100))
+	costly := *cheap
+	costly.req.Cost = 60
+	cheap.burst(30, w.Nodes[0])
+	w.Run(second)
+	costly.call(w.Nodes[1])
+	w.Run(roundTrip / 4)
+	cheap.burst(20, w.Nodes[1])
+	w.Run(3 * second)
+	if units := cheap.passed + 60*costly.passed; units > 100 || cheap.passed != 50 {
+		failChecker(t, units, 100, "%d cheap and %d costly requests passed, want 50 and 0", cheap.passed, costly.passed)
+	}
+}
+
 func TestRuleClosureIsKept_ASpentKeyGetsNoReserveLater(t *testing.T) {
 	t.Parallel()
 	for _, tableSize := range []int{1 << 20, 24} { // the second has no room for all closures

@@ -240,6 +240,16 @@ func TestASpentQuotaGoesToEveryMember(t *testing.T) {
 	none[spentCopy](e)
 }
 
+func TestANodeWithoutTheCountPassesAForwardedRequestOnToTheOwner(t *testing.T) {
+	n := quintet(t)
+	b, e := n.peers[0], n.peers[3]
+	request := n.key("b", "c", hourly(16)).needing(1, 0)
+	request.Forwarded = true
+	e.post(request)
+	equal(t, "the key", one[wire.TokenRequest](b).ID, request.ID)
+	none[wire.TokenResponse](e)
+}
+
 func TestOnlyTheOwnerRepeatsSpentQuotasAfterAChangeOfOwners(t *testing.T) {
 	n, b, c := trio(t)
 	own, replicated := n.key("a", "b", hourly(16)), n.key("b", "a", hourly(16))

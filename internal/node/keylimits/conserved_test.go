@@ -67,3 +67,17 @@ func TestANodeWithoutAPartIsNotReady(t *testing.T) {
 		}
 	})
 }
+
+func TestANodeWithOnlyTheLimitAPIServesWithoutAMajority(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, _, _ := w.startAll()
+		stated := w.setting()
+		stated.Limits, stated.Stated = nil, true
+		a.Apply(stated)
+		a.cut.Store(true)
+		time.Sleep(5 * time.Second)
+		if !a.ServesAlone() {
+			t.Errorf("it does not, and says %q", a.Keys.Unready())
+		}
+	})
+}
