@@ -75,6 +75,9 @@ func (d *driver) step(op operation) {
 		return
 	}
 	d.perform(op)
+	if op.verb != "wait" {
+		d.model.lastStep = time.Now()
+	}
 	switch {
 	case op.unchecked:
 		d.model.passedThrough()

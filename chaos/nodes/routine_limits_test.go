@@ -455,7 +455,8 @@ func (l *limitsModel) addFile(group history.Set, file release) {
 }
 
 // endRollouts requests the code of each program whose replicas agree. All members must be in the group.
-func (l *limitsModel) endRollouts(group, members history.Set) {
+// Its removals may wait unless one of its replicas is in prompt.
+func (l *limitsModel) endRollouts(group, members, prompt history.Set) {
 	for _, program := range []source{programP, programQ} {
 		var versions []release
 		for machine := range l.replicas(program, members).Each {
@@ -464,8 +465,11 @@ func (l *limitsModel) endRollouts(group, members history.Set) {
 		if len(versions) == 0 || slices.ContainsFunc(versions, func(r release) bool { return r.limits != versions[0].limits }) {
 			continue
 		}
+		removalsWait := l.replicas(program, members)&prompt == 0 && l.either()
 		for kind, value := range versions[0].limits {
-			l.declare(group, program, kind, value)
+			if value != 0 || !removalsWait {
+				l.declare(group, program, kind, value)
+			}
 		}
 		l.requested(group, slices.MaxFunc(versions, func(a, b release) int { return a.number - b.number }))
 	}

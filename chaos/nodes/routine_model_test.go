@@ -16,6 +16,8 @@ type routineModel struct {
 	script
 	running, cutOff history.Set
 	downSince       [routineMachines]time.Time
+	upSince         [routineMachines]time.Time
+	lastStep        time.Time // other than a wait
 
 	members      history.Set // the nodes that divide the limit
 	wanted       history.Set // the members that the operator has asked for
@@ -110,8 +112,19 @@ func (m *routineModel) rollOut(l *limitsModel) {
 		if members&^group != 0 || mayWait && l.either() {
 			continue
 		}
-		l.endRollouts(group, members)
+		l.endRollouts(group, members, m.removingAtOnce())
 	}
+}
+
+// removingAtOnce returns the machines at which the end of a rollout removes limits without delay. Unless a replica
+// has started within the last minute, the cluster may take five minutes for that.
+func (m *routineModel) removingAtOnce() (nodes history.Set) {
+	for machine := range m.running.Each {
+		if time.Since(m.upSince[machine]) < time.Minute-recoverWithin || time.Since(m.lastStep) > 5*time.Minute {
+			nodes |= history.One(machine)
+		}
+	}
+	return nodes
 }
 
 // membersOrTarget returns the nodes whose files count. During an interrupted change, those may be the new ones.
@@ -129,7 +142,7 @@ func (m *routineModel) passedThrough() {
 	m.limits.step(func(l *limitsModel) {
 		for _, group := range m.groups() {
 			if m.auto() && m.isHalf(group) && l.either() {
-				l.endRollouts(group, group&m.members)
+				l.endRollouts(group, group&m.members, m.removingAtOnce())
 			}
 		}
 	})
@@ -172,6 +185,7 @@ func (m *routineModel) started(machine int, with release) {
 		m.unresumed |= node
 	}
 	m.running |= node
+	m.upSince[machine] = time.Now()
 	m.optional |= node & m.forgotten & m.members
 	m.forgotten &^= node
 }

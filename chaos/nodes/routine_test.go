@@ -93,6 +93,7 @@ func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
 		{"a rollout follows a command at a cut-off node whose epoch loses", "111111 0%: become P ae; cut a; p-login 970 a; commit-p-login 1010 P; restart a; quota 940 e & limit 80 e; heal; restart e"},
 		{"a forgotten node returns to members with empty disks", "111111 0%: crash e; cut c & limit 20 c; crash c & heal; forget c; limit 80 d; reinstall ab; start c"},
 		{"an untouched reload under a command ends no rollout", "111111 0%: become P ab; commit-limit 20 P; restart a; limit 10 a; hup a; commit-limit 80; reload c; reload b"},
+		{"a removal waits at most five minutes after a member's return", "111111 0%: become P ad; commit-p-pool P; restart d; stop e; restart a; wait 120; start e; wait 301"},
 		{"two programs deploy and roll back alone", "auto 0%: become P bc; become Q de; commit-p-login 20 P; restart b; commit-q-pool Q; restart de; restart c; commit-rollback Q; restart de"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"runtime"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -30,16 +31,18 @@ func TestInputOfOtherConnectionsIsReadBeforeFurtherTurns(t *testing.T) {
 			}
 		}
 	}()
-	const messages = 20
-	taken := 0
-	for sent := range int64(messages) {
+	turnsBefore := make([]int, 100) // for each message
+	for sent := range turnsBefore {
 		client.Write([]byte{0})
-		for ; reads.Load() == sent; taken++ {
+		for ; reads.Load() == int64(sent); turnsBefore[sent]++ {
 			queue.await(refusedReader)
 		}
 	}
-	if taken > 2*messages { // the scheduler sometimes prefers a goroutine that has yielded
-		t.Errorf("the flood took %d turns while %d messages waited", taken, messages)
+	// The scheduler sometimes prefers a goroutine that has yielded, which costs a second turn. A single message can wait
+	// for any number: the runtime's monitor thread also polls, and the kernel may suspend it while it holds the event.
+	slices.Sort(turnsBefore)
+	if median, high := turnsBefore[50], turnsBefore[90]; median > 1 || high > 2 {
+		t.Errorf("the flood took these numbers of turns while a message waited: %v", turnsBefore)
 	}
 }
 

@@ -151,7 +151,10 @@ func TestALargerKeyTableEndsItsAlarm(t *testing.T) {
 		time.Sleep(noticeTime)
 		s.edit(file, "raise node.key_table and reload")
 		s.wantGone("table of keys is full")
-		s.judge(visit{send: 10, request: "GET /", passes: 3})
+		// Until the evicted counts would have ended, a new key may be taken for one of them, which had used 1.
+		s.judge(visit{send: 10, request: "GET /", passes: 2, atMost: 3})
+		time.Sleep(time.Hour)
+		s.judge(visit{send: 10, request: "GET /", from: "198.51.100.2", passes: 3})
 	})
 }
 
