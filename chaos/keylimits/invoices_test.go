@@ -130,8 +130,19 @@ func (s *shop) invoices(after time.Duration) map[uint64]int64 {
 	return replication.SumMonth(shards)
 }
 
+// isInDoubt reports whether an export would say that it is not exact, because of lost acknowledgements.
+func (s *shop) isInDoubt() (inDoubt bool) {
+	for _, n := range s.Nodes {
+		n.With(func(core *replication.Core, _ int64) { inDoubt = inDoubt || core.IsInDoubt(thisMonth) })
+	}
+	return inDoubt
+}
+
 func (s *shop) wantExact(t *testing.T, billed map[uint64]int64, what string) {
 	t.Helper()
+	if s.isInDoubt() {
+		failChecker(t, 1, 0, "%s: the export would not call itself exact", what)
+	}
 	for i, c := range s.customers {
 		if got := billed[c.ID]; got != c.admitted || c.unanswered != 0 {
 			failChecker(t, int(got), int(c.admitted), "%s: customer %d is billed %d for %d, with %d unanswered, under %+v", what, i, got, c.admitted, c.unanswered, c.Rule)

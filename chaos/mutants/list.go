@@ -240,6 +240,7 @@ func Mutants() []Mutant {
 		{"bill-spent", "an owner counts the leased tokens of a monthly limit in advance", keys},
 		{"bill-spent/withhold", "an owner grants the tokens that it has leased a second time", keys},
 		{"adjust-once", "adjustments are dropped when their receiver is declared dead", keys},
+		{"doubt-is-recorded", "a receiver records no packet whose acknowledgement was lost", keys},
 		{"refund-own-shard", "a refund goes beside the shard that was charged, whichever node records it", keys},
 		{"last-seen", "an owner's last response stays cached after its window has ended", keys},
 		{"optimistic-fraction", "every node admits the entire remainder before the owner responds", keys},

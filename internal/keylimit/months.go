@@ -146,6 +146,9 @@ func (c *Counter) ReadMonth(month int, ids []uint64) (shards []replication.Month
 		c.With(func(core *replication.Core, now int64) {
 			core.StoreTotals(now)
 			shards, flags, ok = core.ReadMonth(now, month, ids[:n], shards)
+			if n == len(ids) && core.IsInDoubt(month) {
+				flags |= replication.MonthInDoubt
+			}
 		})
 		ids = ids[n:]
 	}

@@ -32,7 +32,8 @@ import (
 // waiting; by then their packets have expired (see Link.Expired). The sender then routes them anew.
 // An adjustment can thus count twice only if its receiver applied it, every acknowledgement was lost,
 // and one of the two processes then ended or was removed from the cluster. In the same case, a grant
-// is refunded although it was used. Receivers therefore acknowledge both without delay.
+// is refunded although it was used. Receivers therefore acknowledge both without delay, and doubts.go
+// detects the cases that remain.
 //
 // For example, c has a lease of 40 tokens from the owner a, whose count is 300.
 //
@@ -60,6 +61,7 @@ type adjuster struct {
 	*view
 	unconfirmed []sentAdjustment
 	fallbacks   *wire.Coder
+	ended       bool // see Core.End
 }
 
 // adjust sends an adjustment to the node that serves its key.
@@ -75,7 +77,7 @@ func (ad *adjuster) adjustAt(to *peer, a *wire.Adjustment) {
 	if a.Units == 0 && a.Lease == 0 {
 		return
 	}
-	if !to.accepts() {
+	if !to.accepts() || ad.ended {
 		to = ad.self
 		a.Forwarded = true
 	}

@@ -57,6 +57,7 @@ const (
 
 	MonthLostCorrection // a higher cost may have come before the copy of its charge; see early.go
 	MonthLostRefund     // the same for a lower cost or a refund, so no usage is missing
+	MonthInDoubt        // an adjustment has taken effect twice, or a used grant was refunded; not stored, see doubts.go
 )
 
 // archive keeps the counts of the last month.

@@ -15,6 +15,7 @@ type cluster struct {
 	*demotion
 	*classStates
 	*adjuster
+	*doubts
 	*closures
 	*sides
 	sessions uint64
@@ -29,6 +30,7 @@ func newCluster(cfg Config, now int64) *cluster {
 	c.demotion = &demotion{support: c.support}
 	c.classStates = &classStates{view: c.view, byID: map[uint64]*classState{}}
 	c.adjuster = &adjuster{view: c.view, fallbacks: wire.NewWriter()}
+	c.doubts = &doubts{network: c.network}
 	return c
 }
 
@@ -110,10 +112,12 @@ func (c *cluster) handleHello(p *peer, h wire.Hello, sentAt int64) bool {
 	return changed
 }
 
-func (c *cluster) handleRestart(p *peer) {
+// handleRestart takes the incarnation that has ended.
+func (c *cluster) handleRestart(p *peer, ended uint64) {
 	c.noteRestart(p)
 	c.setLive(p, false)
-	p.link.MoveFallbacks(c.self.link)
+	c.giveUpFallbacks(p, ended)
+	c.doubtUnconfirmed(p, never)
 	p.restarts++
 	c.keepStopUntilMet(p)
 	if p.hasHello {
@@ -147,6 +151,7 @@ func (c *cluster) setLive(p *peer, live bool) {
 // dead for long.
 func (c *cluster) checkPeers() {
 	c.peers = slices.DeleteFunc(c.peers, func(p *peer) bool {
+		c.doubtUnconfirmed(p, c.now)
 		switch {
 		case p == c.self:
 		case !p.live:
@@ -157,7 +162,7 @@ func (c *cluster) checkPeers() {
 			hadNoSlots := p.hasHello && p.hello.State == wire.Guest // without a hello, State is Guest by default
 			stopsWaiting := evict || c.leaving || hadNoSlots
 			if stopsWaiting && p.link.AllExpired(c.now, c.heartbeat()) {
-				p.link.MoveFallbacks(c.self.link)
+				c.giveUpFallbacks(p, p.link.PeerIncarnation())
 			}
 			if evict {
 				delete(c.byName, p.name)

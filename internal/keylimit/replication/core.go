@@ -248,7 +248,7 @@ func (c *Core) Left() bool {
 	cl := c.cluster
 	return c.leaving && cl.state() == wire.Guest && cl.now-cl.stateAt > silenceTimeout && // lets packets that are in flight to this node arrive
 		!c.counts.Changed() && c.replicator.rights.done() && c.requester.drained() && !c.owner.relaying() && cl.delivered() &&
-		cl.oldestAdjustment() == never && len(c.commander.calls) == 0 && !c.voter.transferPending() && !cl.awaitsStopRecord()
+		cl.oldestAdjustment() == never && !cl.hasOpenDoubts() && len(c.commander.calls) == 0 && !c.voter.transferPending() && !cl.awaitsStopRecord()
 }
 
 // Ready reports whether the node has received the counts of the keys that it owns, and the counts

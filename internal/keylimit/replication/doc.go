@@ -105,7 +105,7 @@
 //   - fastpath.go, probe.go: the common request, and checks that take no tokens
 //   - flood.go, deferred.go: floods of new keys, and requests from peers that are not live yet
 //   - spread.go: copying long windows that have passed half to every node
-//   - adjustments.go, strict_bill.go: keeping monthly counts exact, for invoices
+//   - adjustments.go, doubts.go, strict_bill.go: keeping monthly counts exact, for invoices
 //   - strict_refresh.go: reading a strict count from the voters after a pause or a partition
 //   - outdated.go, strict_refunds.go: what must wait for copies after a pause or a partition
 //   - archive.go, archive_read.go: keeping and reading last month's counts

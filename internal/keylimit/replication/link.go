@@ -185,6 +185,16 @@ func (l *Link) Fallbacks(yield func(since int64, items []byte) bool) {
 	}
 }
 
+// SentFallbacks yields the number of each packet with fallbacks that the peer may have processed, with the time at
+// which the first was added.
+func (l *Link) SentFallbacks(yield func(seq uint64, since int64) bool) {
+	for i := range l.flight {
+		if p := &l.flight[i]; len(p.fallback) > 0 && !yield(p.seq, p.fallbackAt) {
+			return
+		}
+	}
+}
+
 // MoveFallbacks drops all unacknowledged items, and queues their fallbacks on another link.
 func (l *Link) MoveFallbacks(to *Link) {
 	for _, items := range l.Fallbacks {
@@ -310,6 +320,7 @@ type LinkArrival struct {
 	Unverified bool // the sender's incarnation is not verified: respond with Link.Reply, and ignore the packet's items
 	Restarted  bool // the first packet of a new incarnation; call MoveFallbacks before the next Send
 	New        bool // the packet is not a duplicate
+	Settled    bool // it acknowledges a packet with fallbacks
 }
 
 // Reply returns the handshake response to an unverified packet. Its echo lets the sender verify
@@ -346,6 +357,7 @@ func (l *Link) Receive(now int64, h *wire.Header) (a LinkArrival) {
 	l.flight = slices.DeleteFunc(l.flight, func(p packet) bool {
 		done := !a.Restarted && (p.seq < h.Ack || h.AckSet>>(p.seq-h.Ack)&1 != 0)
 		if done {
+			a.Settled = a.Settled || len(p.fallback) > 0
 			l.recycle(p.body)
 			l.recycle(p.fallback)
 		}

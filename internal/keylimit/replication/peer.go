@@ -31,6 +31,7 @@ type peer struct {
 	helloSentAt, newsSentAt int64
 
 	exchange
+	unconfirmed []processedPacket // see doubts.go
 
 	copied   slotSet  // the slots whose counts this node sends to the peer
 	handover handover // the progress of sending this peer the counts of its slots

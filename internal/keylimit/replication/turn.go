@@ -28,7 +28,7 @@ func (c *Core) Receive(now int64, from string, packet []byte) (needsTurn bool) {
 	in.Load(packet)
 	h.Code(in)
 	p := cl.peerNamed(from)
-	if !in.OK() || p == nil || p == cl.self {
+	if !in.OK() || p == nil || p == cl.self || cl.ended {
 		cl.stats.Dropped++
 		return true
 	}
@@ -43,7 +43,7 @@ func (c *Core) Receive(now int64, from string, packet []byte) (needsTurn bool) {
 	if c.commander.resumedWithin(maxWait) && p.link.Stale(now, &h) { // it waited out a pause, and its items were repeated elsewhere
 		return true
 	}
-	wasAtRest := p.live && !p.silent && !p.link.Busy()
+	wasAtRest, incarnation := p.live && !p.silent && !p.link.Busy(), p.link.PeerIncarnation()
 	a := p.link.Receive(now, &h)
 	if a.Unverified {
 		if _, any := in.Next(); any { // a handshake reply has no items, and must not be replied to
@@ -52,7 +52,11 @@ func (c *Core) Receive(now int64, from string, packet []byte) (needsTurn bool) {
 		return true
 	}
 	if a.Restarted {
-		cl.handleRestart(p)
+		cl.handleRestart(p, incarnation)
+	}
+	cl.noteConfirmations(p, &h)
+	if a.Settled && (c.leaving || p.member && p.hello.State == wire.Guest) { // a node that stops waits for the confirmation
+		p.helloDue = now
 	}
 	if p.silent {
 		cl.stats.Lapses++
@@ -65,6 +69,9 @@ func (c *Core) Receive(now int64, from string, packet []byte) (needsTurn bool) {
 		p.link.AckSoon()
 	}
 	c.stateAdvanced = false
+	if a.New && hasFallback {
+		cl.noteProcessed(p, &h)
+	}
 	if a.New {
 		c.dispatcher.read(p, h.Stamp)
 	}
@@ -130,6 +137,7 @@ func (c *Core) tick(gap int64) {
 	c.cluster.classStates.sweep(c.cluster.now)
 	c.proposer.tick()
 	c.archive.storeTotalsIfDue()
+	c.archive.storeDoubts()
 	for range c.cluster.sweepsDue() {
 		slot := c.cluster.swept % table.Slots
 		c.cluster.swept++

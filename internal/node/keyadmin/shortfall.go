@@ -55,6 +55,7 @@ func shortfallOf(v *monthEvidence, now time.Time) (s shortfall) {
 	if v.flags&replication.MonthLostRefund != 0 { // no time lacks usage
 		s.reasons = append(s.reasons, "a refund or a cost below its estimate may have been lost after a pause or a partition, so a key's at_least can be too high")
 	}
+	add(v.flags&replication.MonthInDoubt != 0, soFar, "a node stopped while its link to another had failed, so the requests of their last exchange may be counted twice or not at all, and a key's at_least can be too high")
 	gaps := slices.DeleteFunc(slices.Clone(v.gaps), func(g durable.Gap) bool { return !v.isAffectedBy(&g) })
 	for _, g := range gaps {
 		s.times = append(s.times, v.within(g.From, g.To))

@@ -44,6 +44,7 @@ func (c countsKind) Save(final bool) error {
 	switch r := k.running.Load(); {
 	case r == nil:
 	case final:
+		r.counter.With((*replication.Core).End)
 		k.saveWith(r, (*replication.Core).ExportAll)
 		k.saveStopMarker(r)
 	default:

@@ -162,6 +162,7 @@ func (n *Node) Stop(disk bool) {
 		case !core.Left() && n.w.Now < deadline:
 			n.w.After(10*time.Millisecond, poll)
 		default:
+			core.End(n.now())
 			n.Disk = nil
 			if disk {
 				n.save(core.ExportAll)
