@@ -34,6 +34,7 @@ type requestedRelease struct {
 func newLimitsModel(first release, auto bool) *limitsModel {
 	l := &limitsModel{releases: []requestedRelease{{first, firstNodes}}, deploysModel: deploysModel{auto: auto}}
 	for kind, value := range first.limits {
+		l.pins[kind].outlastsRemoval = true
 		l.values[kind].ask(firstNodes, limitRequest{value: value})
 		l.declared[first.source][kind].ask(firstNodes, limitRequest{value: value})
 	}
@@ -179,9 +180,17 @@ func (l *limitsModel) endCommandIfPinned(group history.Set, kind int) {
 	if valuesOf(l.pins[kind].inForce(firstOf(group)))[0] == 0 {
 		return
 	}
-	if last := l.inForce(group, kind); last.command {
-		l.values[kind].ask(group, limitRequest{value: last.replaced})
+	h, last := &l.values[kind], l.inForce(group, kind)
+	if !last.command {
+		return
 	}
+	deployed := last.replaced
+	for _, i := range h.latest(h.received[firstOf(group)]) {
+		if r := h.requests[i]; !r.command && r.value != 0 && l.either() { // the other side of a partition has deployed it
+			deployed = r.value
+		}
+	}
+	h.ask(group, limitRequest{value: deployed})
 }
 
 // enforced returns the values that a limit may have at a machine. A pin replaces any value of a limit that exists.

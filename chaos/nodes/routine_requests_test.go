@@ -33,6 +33,8 @@ func (s requestSet) has(i int) bool { return s>>i&1 != 0 }
 type limitHistory struct {
 	requests []limitRequest
 	received [routineMachines]requestSet
+	// outlastsRemoval is set if a node's requests apply once it is a member again.
+	outlastsRemoval bool
 }
 
 func (h *limitHistory) ask(nodes history.Set, r limitRequest) {
@@ -41,7 +43,7 @@ func (h *limitHistory) ask(nodes history.Set, r limitRequest) {
 	}
 	r.index, r.after = len(h.requests), h.received[firstOf(nodes)]
 	for machine := range nodes.Each {
-		h.received[machine] = r.after | 1<<len(h.requests)
+		h.receive(machine, r.after|1<<len(h.requests))
 	}
 	h.requests = append(h.requests, r)
 }
@@ -53,8 +55,15 @@ func (h *limitHistory) spread(group, members history.Set) {
 		all |= h.received[machine]
 	}
 	for machine := range group.Each {
-		h.received[machine] = all
+		h.receive(machine, all)
 	}
+}
+
+func (h *limitHistory) receive(machine int, requests requestSet) {
+	if h.outlastsRemoval {
+		requests |= h.received[machine]
+	}
+	h.received[machine] = requests
 }
 
 // any reports whether one of the requests in the set matches.
@@ -86,7 +95,8 @@ func (h *limitHistory) unordered(machine int) (current []limitRequest, crossed b
 		own := h.requests[i]
 		all = append(all, own)
 		hadIt := func(r limitRequest) bool {
-			return r.value == own.value || !own.command && slices.Contains(r.waiting, own.value)
+			isDeployOfValue := !own.command && own.value != 0
+			return r.value == own.value || isDeployOfValue && slices.Contains(r.waiting, own.value)
 		}
 		if !h.any(received&^own.after&^(1<<i), hadIt) {
 			current = append(current, own)

@@ -94,6 +94,10 @@ func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
 		{"a forgotten node returns to members with empty disks", "111111 0%: crash e; cut c & limit 20 c; crash c & heal; forget c; limit 80 d; reinstall ab; start c"},
 		{"an untouched reload under a command ends no rollout", "111111 0%: become P ab; commit-limit 20 P; restart a; limit 10 a; hup a; commit-limit 80; reload c; reload b"},
 		{"a removal waits at most five minutes after a member's return", "111111 0%: become P ad; commit-p-pool P; restart d; stop e; restart a; wait 120; start e; wait 301"},
+		{"a removal beats a raise at a cut-off node", "322212 0%: become Q e; cut c & q-login 1070 c; crash c & heal; limit 30 b; become F be; apply d; start c"},
+		{"a removed node ends a pin", "auto 0%: become Q a; pin-q-login 15 c; cut a & q-login 970 a & q-pool 80 a; heal"},
+		{"a deploy under a pin meets a command", "152134 0%: become P e; commit-limit 30 P; restart e; become F e; cut d; pin-limit 15 a; apply a; limit 100 d; heal; pin-limit e"},
+		{"a forgotten machine boots just after a member", "322212 100%: cut b & limit 80 b & quota 1100 b & limit 90 b & limit 30 b & limit 20 b; crash b & heal; stop a; forget b; commit-remove a; crash e & reload c; restart d; start b"},
 		{"two programs deploy and roll back alone", "auto 0%: become P bc; become Q de; commit-p-login 20 P; restart b; commit-q-pool Q; restart de; restart c; commit-rollback Q; restart de"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

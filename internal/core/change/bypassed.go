@@ -30,7 +30,9 @@ func (c *Tracker) keepActive(now int64, r *epoch.Record) error {
 	case hasOutdatedParent(r, active) && c.node.Ledger.MayForce(): // otherwise no node might be left that may declare others dead
 		_ = c.rebase(now, r, active) // as below, this node cannot ignore r
 	case !cur.Epoch.Auto && r.Canary == "" && r.Epoch.Parent == cur.Epoch.Parent && len(r.Dead()) < len(cur.Dead()) && !r.Considers(cur):
-		_ = c.supersede(now, r) // this node may need the author of r to confirm its restart, so it cannot ignore r
+		if c.supersede(now, r) != nil { // this node may need the author of r to confirm its restart, so it cannot ignore r
+			c.tolerated = r.Epoch.ID
+		}
 	}
 	return nil
 }
