@@ -199,7 +199,7 @@ func (c *Config) memberlist() *memberlist.Config {
 	return m
 }
 
-// pingEvery is the time between direct pings to one peer.
+// pingEvery is the time between direct pings to one peer of a small cluster.
 func (p Profile) pingEvery() time.Duration {
 	return [...]time.Duration{LAN: 5 * time.Second, WAN: 10 * time.Second, Local: 2 * time.Second}[p]
 }

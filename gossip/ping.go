@@ -23,6 +23,8 @@ const (
 	maxPings  = 16
 	// minPingsPerTick is how many pings a small cluster may begin at once, so that new peers are soon measured.
 	minPingsPerTick = 6
+	// pingEveryPerPeer lengthens the time between two pings to one peer, so that a node sends at most ten a second.
+	pingEveryPerPeer = 100 * time.Millisecond
 )
 
 // pinger measures the round trip and the loss on the direct path to each peer.
@@ -33,10 +35,11 @@ func (p *pinger) pingLoop() {
 	var pings sync.WaitGroup
 	defer pings.Wait()
 	slots := make(chan struct{}, maxPings)
-	every := p.cfg.Profile.pingEvery()
 	for p.pause(pingTick) && !p.leaving.Load() {
+		peers := len(*p.peers.targets.Load())
+		every := max(p.cfg.Profile.pingEvery(), time.Duration(peers)*pingEveryPerPeer)
 		// The extra pings to new peers must not multiply the work of many nodes that start together.
-		perTick := max(minPingsPerTick, 1+len(*p.peers.targets.Load())/int(every/pingTick))
+		perTick := max(minPingsPerTick, 1+peers/int(every/pingTick))
 		for _, t := range p.peers.duePings(time.Now(), every, min(perTick, maxPings-len(slots))) {
 			slots <- struct{}{}
 			pings.Go(func() {

@@ -53,6 +53,7 @@ type apiReply struct {
 	Allowed, Open bool
 	Used          int
 	Cause, Hold   string
+	Unreachable   bool `json:"nodes_unreachable"`
 }
 
 func (c apiCluster) post(url, body string) (reply apiReply) {
@@ -145,5 +146,22 @@ func TestAnAutomaticClusterNeedsOnlyTheLimitAPI(t *testing.T) {
 		c.expect("150 calls", len(c.allowed(150, 3, statedCall("k"))), 100)
 		c.Stop(1 << 2)
 		c.expect("after a node has left", c.call(0, "limit", statedCall("k")).Used, 100)
+	})
+}
+
+func TestARefusalSaysWhetherADeadNodeIsItsCause(t *testing.T) {
+	withAPICluster(t, listedRoster, func(c apiCluster) {
+		for machine := range 3 {
+			c.Start(machine, c.file(apiSection(machine)))
+		}
+		time.Sleep(10 * time.Second)
+		c.expect("with all nodes", len(c.allowed(150, 3, statedCall("spent"))), 100)
+		c.Kill(1 << 2)
+		time.Sleep(10 * time.Second)
+		c.expect("with two of three", len(c.allowed(150, 2, statedCall("new"))), 67)
+		for machine := range 2 {
+			c.expect("a key that has used their part", c.call(machine, "limit", statedCall("new")).Unreachable, true)
+			c.expect("a key that has used its amount", c.call(machine, "limit", statedCall("spent")).Unreachable, false)
+		}
 	})
 }

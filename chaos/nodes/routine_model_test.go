@@ -85,6 +85,9 @@ func (m *routineModel) communicate() {
 		if m.isHalf(group) {
 			m.unconfirmed &^= group
 		}
+		if m.auto() && m.members&^group == 0 { // a node that has stopped to lose its disk joins as a new one
+			m.emptyDisk &^= m.members
+		}
 		if !m.isMajority(group) {
 			continue
 		}
@@ -222,6 +225,9 @@ func (m *routineModel) askedForNodes(machine int, listed, meant history.Set) {
 	m.wanted ^= meant
 	m.optional |= m.wanted ^ listed
 	seemPresent := m.groupOf(machine) | m.justFailed
+	if m.members&^listed&(m.maybeHanded|m.forgotten) != 0 { // their removal does not wait for new nodes
+		listed &= m.members | seemPresent
+	}
 	if m.justFailed != 0 && listed != m.members && listed&^seemPresent == 0 {
 		m.interrupted = listed
 	}

@@ -98,6 +98,8 @@ func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
 		{"a removed node ends a pin", "auto 0%: become Q a; pin-q-login 15 c; cut a & q-login 970 a & q-pool 80 a; heal"},
 		{"a deploy under a pin meets a command", "152134 0%: become P e; commit-limit 30 P; restart e; become F e; cut d; pin-limit 15 a; apply a; limit 100 d; heal; pin-limit e"},
 		{"a forgotten machine boots just after a member", "322212 100%: cut b & limit 80 b & quota 1100 b & limit 90 b & limit 30 b & limit 20 b; crash b & heal; stop a; forget b; commit-remove a; crash e & reload c; restart d; start b"},
+		{"a crash interrupts a removal while a new node is missing", "152134 0%: commit-add f; reload c; stop a; commit-remove a; crash b & reload cde"},
+		{"one of two members is reinstalled", "auto 0%: stop abc; pin-quota 15 e; reinstall d; install a; pin-quota a"},
 		{"two programs deploy and roll back alone", "auto 0%: become P bc; become Q de; commit-p-login 20 P; restart b; commit-q-pool Q; restart de; restart c; commit-rollback Q; restart de"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

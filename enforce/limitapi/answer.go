@@ -31,6 +31,7 @@ type amount struct {
 	limit, used, remaining int64
 	resetMs, retryMs       int64
 	cause                  cause.Cause
+	reduced                bool // see binding.Binding.Reduced
 }
 
 // tighterThan reports whether a is a better summary of its call than b.
@@ -59,7 +60,7 @@ func milliseconds(d time.Duration) int64 { return (d + time.Millisecond - 1).Mil
 func amountOf(r *keyapi.Result) amount {
 	l := &r.Limit
 	a := amount{
-		Amount: policy.Amount{Units: l.Quota, Period: l.Window}, cause: l.Cause,
+		Amount: policy.Amount{Units: l.Quota, Period: l.Window}, cause: l.Cause, reduced: l.Reduced,
 		limit: l.Quota, used: max(0, l.Quota-l.Remaining), remaining: l.Remaining, resetMs: milliseconds(l.Reset),
 	}
 	if l.Unit != "requests" {
@@ -174,6 +175,9 @@ func (a *answer) appendJSON(b []byte, ttl time.Duration) []byte {
 	b = appendNumber(b, `,"retry_after_ms":`, a.retryMs)
 	if a.cause != cause.None {
 		b = appendText(b, `,"cause":`, a.cause.String())
+	}
+	if a.reduced {
+		b = append(b, `,"nodes_unreachable":true`...)
 	}
 	b = append(b, `,"amounts":[`...)
 	for i := range a.amounts {

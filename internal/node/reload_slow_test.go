@@ -38,7 +38,7 @@ func TestRulesFollowBudgetsThatComeAndGoUnderLoad(t *testing.T) {
 			return sum
 		}
 
-		mustLog(t, a.reload(withRule), "nodes and budgets change", "extra: added", "listeners are as in the file")
+		mustLog(t, a.reload(withRule), "the cluster's configuration changes", "extra: added", "listeners are as in the file")
 		eventually(t, "b works under it, and the rule of the new budget is met", func() bool { return len(b.status().Budgets) == 2 && decided("extra") > 0 })
 		if said := a.logged.String(); strings.Contains(said, "a rule's budget or class is not in force") {
 			t.Error("new rules met the old budgets")

@@ -63,6 +63,7 @@ type cluster struct {
 	policy policy
 	owner  *testing.T // a test that outlasts the cluster
 
+	network  *wan.Net
 	origin   origin
 	machines []*machine
 	cleanups []func()
@@ -96,6 +97,7 @@ func (c *cluster) launch(t *testing.T) {
 	t.Helper()
 	network, err := wan.New(wan.Config{Hosts: []string{"ams", "fra", "nyc", "chi", "sin"}})
 	must(t, err)
+	c.network = network
 	c.onClose(func() { network.Close() })
 	network.Set(func(from, to int, rule *wan.Rule) {
 		rule.Delay = time.Duration(c.distance.millis[from][to]) * time.Millisecond / 2

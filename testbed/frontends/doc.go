@@ -18,6 +18,7 @@
 //	make suite NAME=frontends RUN='Recipe|WordPress'             # the other guides' words, on sites with rules of their own
 //	make suite NAME=frontends RUN=Released                       # the proxies' files of the last release
 //	make suite NAME=frontends RUN=Deadline                       # strict keys on four continents
+//	make suite NAME=frontends RUN=Amounts                        # key limits on three continents: cuts, restarts and deploys
 //	make suite NAME=frontends RUN=LowLimit                       # floods at 5/s to 100/s, on one node and on five
 //	make suite NAME=frontends RUN=Init                           # what subak init prints, on one machine
 //	make suite NAME=frontends RUN=Wishes/prefix/caddy            # a new user's wishes, as WISH/FRONTEND

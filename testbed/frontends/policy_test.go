@@ -3,6 +3,7 @@
 package frontends
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -22,7 +23,9 @@ type policy struct {
 	limit   int    // requests/s, with the default burst of one second
 	classes string // as for subak init --classes
 	fair    bool
-	each    int // requests of one key in an hour, or 0 for no key limit
+	each    int    // requests of one key in a period, or 0 for no key limit
+	per     string // that period, if it is not an hour
+	ban     string
 	strict  bool
 	shadow  bool
 	// domains, if not empty, is the file of the job edge. limit is then the cap of the domain that is flooded.
@@ -41,7 +44,7 @@ func (p policy) initFlags() []string {
 		flags = append(flags, "--job", "fair")
 	}
 	if p.each > 0 {
-		flags = append(flags, "--each", fmt.Sprint(p.each, "/hour"))
+		flags = append(flags, "--each", fmt.Sprint(p.each, "/", cmp.Or(p.per, "hour")))
 	}
 	return flags
 }
@@ -50,6 +53,9 @@ func (p policy) initFlags() []string {
 func (p policy) complete(t *testing.T, file string) string {
 	if p.strict {
 		file = replaceOnce(t, file, "- name: "+keyLimitName+"\n", "- name: "+keyLimitName+"\n    strict: true\n")
+	}
+	if p.ban != "" {
+		file = replaceOnce(t, file, "- name: "+keyLimitName+"\n", "- name: "+keyLimitName+"\n    ban: "+p.ban+"\n")
 	}
 	if p.shadow {
 		file = replaceOnce(t, file, "{name: "+budgetName+",", "{name: "+budgetName+", shadow: true,")

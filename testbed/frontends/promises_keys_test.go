@@ -27,13 +27,9 @@ func keysGetTheirAmount(t *testing.T, c *cluster) string {
 	for _, key := range keys {
 		served = append(served, key.served())
 	}
-	allowed := c.policy.each
-	if !c.policy.strict {
-		allowed += machines - 1 // each node but the owner may admit one request optimistically
-	}
 	least, most := slices.Min(served), slices.Max(served)
-	if least < c.policy.each || most > allowed {
-		t.Errorf("the keys got %v, want %d to %d each: %s", served, c.policy.each, allowed, r.requests)
+	if least != c.policy.each || most != c.policy.each {
+		t.Errorf("the keys got %v, want %d each: %s", served, c.policy.each, r.requests)
 	}
 	if least == most {
 		return fmt.Sprint(most)
@@ -50,9 +46,8 @@ func keyLimitAndBudgetBothApply(t *testing.T, c *cluster) string {
 	flood := r.steady(caller{machine: newYork, class: "free"}, c.policy.flood(), warmUp+measured)
 	others := r.steady(caller{machine: amsterdam, class: "paid"}, othersRate, warmUp+measured)
 	r.play(t)
-	allowed := c.policy.each + c.policy.each/4 // one node may admit a quarter optimistically
-	if got := spender.served(); got < c.policy.each || got > allowed {
-		t.Errorf("want %d to %d requests of one key: %s", c.policy.each, allowed, spender)
+	if spender.served() != c.policy.each {
+		t.Errorf("want %d requests of one key: %s", c.policy.each, spender)
 	}
 	return fmt.Sprintf("%d, %s, %s", spender.served(),
 		wantRate(t, "the other paying keys", others.since(warmUp), othersRate, servedPercent),

@@ -125,10 +125,11 @@ func limitAnswerSchemas() object {
 	return object{
 		"LimitAmount": objectOf([]string{"amount", "limit", "used", "remaining", "reset_ms"}, figures, object{"amount": described("string", "Such as 3/min, or 2 concurrent.")}),
 		"LimitAnswer": objectOf([]string{"allowed", "limit", "used", "remaining", "reset_ms", "retry_after_ms", "amounts"}, verdict, figures, object{
-			"amounts": object{"type": "array", "items": schemaRef("LimitAmount")},
-			"cause":   described("string", "Why the call was refused."),
-			"hold":    described("string", "The hold that the call took, for /v1/settle and /v1/renew."),
-			"ttl_ms":  described("integer", "The time until that hold expires."),
+			"amounts":           object{"type": "array", "items": schemaRef("LimitAmount")},
+			"cause":             described("string", "Why the call was refused."),
+			"nodes_unreachable": described("boolean", "Set if the call was refused because only the reachable nodes' part of the amount is available."),
+			"hold":              described("string", "The hold that the call took, for /v1/settle and /v1/renew."),
+			"ttl_ms":            described("integer", "The time until that hold expires."),
 		}),
 		"LimitAnswers": objectOf([]string{"allowed", "retry_after_ms", "results"}, verdict, object{"results": object{"type": "array", "items": schemaRef("LimitAnswer")}}),
 		"HoldAnswer":   objectOf([]string{"open"}, object{"open": described("boolean", "Whether the hold was still open.")}),

@@ -203,3 +203,12 @@ func TestAKeyIsNotBlamedInTheSecondsAfterNodesHaveStopped(t *testing.T) {
 		}
 	}
 }
+
+func TestManyKeysAreNotBlamedWhileANodesPartIsMissing(t *testing.T) {
+	in := calm(3)
+	in.idlePart("n3")
+	in.refuse(1, keyCell("", "", 20))
+	if text := textOf(Judge(*in)); !strings.Contains(text, "over their limits, of which 20 % is out of reach") {
+		t.Errorf("want the missing part as the cause in\n%s", text)
+	}
+}

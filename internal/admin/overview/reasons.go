@@ -110,6 +110,8 @@ func (t *table) explainKey(r *row) (string, api.Remedy) {
 		stopped := stoppedNodes(t.in.Status)
 		return listWords(stopped) + byCount(len(stopped), " has", " have") + " stopped, so a part of each key's rate is missing, which can refuse a key below its limit.",
 			api.Remedy{Advice: "Start " + listWords(stopped) + " again first."}
+	case key == "" && t.lacksParts(r):
+		return "These keys are over their limits, of which " + percentWords(idlePartsOf(t.in.Status).Part) + " is out of reach.", api.Remedy{Advice: "See the absent nodes above."}
 	case key == "" && refusesAddresses(t.in, r.Subject):
 		which.Advice = balancerAdvice + which.Advice
 		return "These keys are over their limits. Is one of these addresses " + balancerQuestion, which
@@ -118,8 +120,8 @@ func (t *table) explainKey(r *row) (string, api.Remedy) {
 	case r.Key.Empty:
 		return "All requests without a key share one limit, and have used it up.", t.emptyKeyRemedy(r)
 	}
-	if idle := idlePartsOf(t.in.Status); idle != nil && slices.Contains(idle.Limits, r.Name) {
-		return "This key is over its limit, of which " + percentWords(idle.Part) + " is out of reach.", api.Remedy{Advice: "See the absent nodes above."}
+	if t.lacksParts(r) {
+		return "This key is over its limit, of which " + percentWords(idlePartsOf(t.in.Status).Part) + " is out of reach.", api.Remedy{Advice: "See the absent nodes above."}
 	}
 	why, advice := "This key is over its own limit, which does not affect other keys.", "Do nothing"
 	if hasAddress(r.Key.Text) {
@@ -154,6 +156,12 @@ func (t *table) followsStop(r *row) bool {
 		return false
 	}
 	return isConserved(s.Keys, r.Name) && stoppedNodes(s) != nil
+}
+
+// lacksParts reports whether a lasting loss of nodes has lowered a key limit.
+func (t *table) lacksParts(r *row) bool {
+	idle := idlePartsOf(t.in.Status)
+	return idle != nil && slices.Contains(idle.Limits, r.Name)
 }
 
 func isConserved(keys *api.KeyCounter, limit string) bool {

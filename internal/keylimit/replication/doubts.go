@@ -115,10 +115,10 @@ func (c *Core) End(now int64) {
 	cl := c.cluster
 	cl.now, cl.ended = now, true
 	for _, p := range cl.peers {
-		if p != cl.self {
+		if p != cl.self && !p.responds() { // any other peer is about to process its packets
 			cl.giveUpFallbacks(p, p.link.PeerIncarnation())
-			cl.doubtUnconfirmed(p, never)
 		}
+		cl.doubtUnconfirmed(p, never)
 	}
 	c.ReportUsage(now)
 	c.archive.storeDoubts()

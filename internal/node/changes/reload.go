@@ -306,7 +306,7 @@ func (r *Reloader) applyFile(t loop.Turn, ch fileChange) {
 	case err == nil && c.State == api.ChangeNone:
 		r.deps.Log.Info("reload: nodes and budgets are as in force", "epoch", c.Epoch)
 	case err == nil:
-		r.deps.Log.Info("reload: nodes and budgets change", "epoch", c.Epoch, "plan", strings.Join(c.Plan, "; "))
+		r.deps.Log.Info("reload: the cluster's configuration changes", "epoch", c.Epoch, "plan", strings.Join(c.Plan, "; "))
 	case UnderWay(err) && t.Automatic(), r.watching() && isTemporary(err):
 		r.pending = &ch
 		if !t.Provisional {

@@ -25,8 +25,9 @@ import (
 const (
 	// tolerance is the largest offset that raises no alarm.
 	tolerance = time.Minute
-	// repeatEvery is the interval between two messages to a peer, in seconds.
-	repeatEvery = 10
+	// repeatEvery is the interval between two messages to a peer, in seconds. In a large cluster it is as long as
+	// repeatsPerSecond requires.
+	repeatEvery, repeatsPerSecond = 10, 5
 	// A message has the sender's time, and the receiver's lead over it, both in milliseconds.
 	messageBytes = 8 + 8
 	// maxOffset keeps any two offsets from overflowing.
@@ -59,8 +60,11 @@ func (c *Comparer) Run(ctx context.Context, peers func() []string) {
 	for second := 0; ; second++ {
 		running := peers()
 		c.keepOnly(running)
+		if second >= max(repeatEvery, len(running)/repeatsPerSecond) {
+			second = 0
+		}
 		for _, name := range running {
-			if second%repeatEvery == 0 || !slices.Contains(known, name) {
+			if second == 0 || !slices.Contains(known, name) {
 				c.send(name)
 			}
 		}

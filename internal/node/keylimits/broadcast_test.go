@@ -25,7 +25,7 @@ func TestALargeClusterRepeatsAnUnchangedSecretLessOften(t *testing.T) {
 	for _, test := range []struct {
 		members               int
 		atTheStart, inAMinute int64 // broadcasts
-	}{{3, 20, 60}, {24, 20, 50}, {300, 10, 30}} {
+	}{{3, 20, 60}, {24, 20, 50}, {100, 10, 12}, {300, 10, 4}} {
 		inWorld(t, func(w *world) {
 			w.members = nil
 			for i := range test.members {
@@ -51,5 +51,18 @@ func TestALargeClusterRepeatsAnUnchangedSecretLessOften(t *testing.T) {
 func TestSeveralSecretsAreRepeatedEverySecondInAnyCluster(t *testing.T) {
 	if got := time.Duration(broadcastInterval(300, 2, false)); got != time.Second {
 		t.Errorf("got %v, want a second", got)
+	}
+}
+
+func TestAMemberOfALargeClusterMayMissOneBroadcast(t *testing.T) {
+	members := make([]string, 300)
+	interval := time.Duration(broadcastInterval(len(members), 1, false)).Milliseconds()
+	for silence, want := range map[int64]bool{2 * interval: true, 3 * interval: false} {
+		s := secretSet{list: []secretEntry{{}}}
+		s.recordMemberSecret(0, "peer", s.current().Value)
+		s.update(silence, "self", members)
+		if _, known := s.memberSecrets["peer"]; known != want {
+			t.Errorf("after %d ms, its secret is known: %t", silence, known)
+		}
 	}
 }

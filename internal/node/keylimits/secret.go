@@ -29,8 +29,8 @@ const (
 	// updateInterval is how often a node notes what it has done under its secrets, which may change them.
 	updateInterval = int64(time.Second)
 	// The time between two broadcasts of an unchanged secret is broadcastPerMember times the number of members,
-	// within these bounds. With the upper one, a peer that misses a broadcast still knows which secret this node uses (usingFor).
-	broadcastIntervalMin, broadcastIntervalMax = int64(time.Second), int64(2 * time.Second)
+	// within these bounds, so that a node sends at most 20 a second. The upper one lets a peer miss a broadcast within peerStateTTL.
+	broadcastIntervalMin, broadcastIntervalMax = int64(time.Second), int64(20 * time.Second)
 	broadcastPerMember                         = int64(50 * time.Millisecond)
 	// startSpeedup is how many times as often a node broadcasts while it starts, or has not settled on a secret.
 	startSpeedup = 10
@@ -276,7 +276,7 @@ func broadcastInterval(members, secrets int, starting bool) int64 {
 	interval := min(max(broadcastPerMember*int64(members), broadcastIntervalMin), broadcastIntervalMax)
 	switch {
 	case starting:
-		return interval / startSpeedup
+		return min(interval, proposalTimeout) / startSpeedup
 	case secrets > 1:
 		return broadcastIntervalMin
 	}

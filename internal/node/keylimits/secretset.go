@@ -36,7 +36,8 @@ const (
 	// leaves time to fetch the overrides.
 	peerStateTTL = int64(time.Minute / time.Millisecond)
 	// A member counts as using a hash secret once it has announced that secret as its current one
-	// for usingAfter milliseconds. It stops counting after usingFor milliseconds without a message.
+	// for usingAfter milliseconds. It stops counting after usingFor milliseconds without a message, or longer in a large
+	// cluster, where it must be able to miss one broadcast.
 	usingAfter, usingFor = 1500, 5000
 	// promoteEvery is the minimum interval at which a node makes another secret the current one, by
 	// lowering that secret's Born. It keeps nodes that disagree about which secret the majority
@@ -211,7 +212,8 @@ func (s *secretSet) usedByMajority(value keylimit.Secret, self string, members [
 // overrides exist. It returns the secrets that are still needed but had to be dropped because there
 // were more than keylimit.MaxSecrets.
 func (s *secretSet) update(now int64, self string, members []string) (lost []secretEntry) {
-	maps.DeleteFunc(s.memberSecrets, func(_ string, u memberSecret) bool { return now-u.lastSeen > usingFor })
+	silence := max(usingFor, time.Duration(broadcastInterval(len(members), 1, false)).Milliseconds()*5/2)
+	maps.DeleteFunc(s.memberSecrets, func(_ string, u memberSecret) bool { return now-u.lastSeen > silence })
 	s.recordMemberSecret(now, self, s.current().Value)
 	s.sort()
 	eligible := func(h secretEntry) bool { return h.settled() && h.hasState(now) }
