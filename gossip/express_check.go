@@ -55,6 +55,8 @@ const (
 	earlyProbeBurst, lateProbeBurst = 600, 200
 	// waitsMax is how often one round may be postponed; see roundOrWait.
 	waitsMax = 3
+	// catchUpFor is how long a round is postponed while this node is behind with its socket.
+	catchUpFor = 500 * time.Millisecond
 	// maxProbeEvents is the length of a path check's event queue.
 	maxProbeEvents = 16
 )
@@ -147,7 +149,13 @@ func (e *express) runCheck(c *pathCheck) {
 				s.end()
 				break
 			}
-			paths, next := s.roundOrWait(e.now(), due, &c.used)
+			var paths []string
+			next := catchUpFor
+			if e.isBehind() {
+				s.discount(e.now() - due + next)
+			} else {
+				paths, next = s.roundOrWait(e.now(), due, &c.used)
+			}
 			due = e.now() + next
 			for _, relay := range paths {
 				if e.mayProbe(s, relay) {
@@ -222,16 +230,14 @@ func (s *pathSearch) directPathFails() bool { return s.relay != "" && s.onlyRela
 
 // roundOrWait is round for a timer that was set for the time due. If the timer is late, this node is short of CPU
 // time. The missing replies are then probably in its own socket, and more probes would keep it short. So it waits,
-// but only waitsMax times in a row, because every timer of a throttled container may be late. The time without
-// probes counts neither against the relay in use nor against the direct path.
+// but only waitsMax times in a row, because every timer of a throttled container may be late.
 func (s *pathSearch) roundOrWait(now, due time.Duration, used *atomic.Bool) (paths []string, next time.Duration) {
 	if late := now - due; late > directTimeout {
 		var wait time.Duration
 		if s.waits < waitsMax {
 			wait = min(late, searchEveryMax)
 		}
-		s.relayDue += late + wait
-		s.directAt += late + wait
+		s.discount(late + wait)
 		if wait > 0 {
 			s.waits++
 			return nil, wait
@@ -239,6 +245,12 @@ func (s *pathSearch) roundOrWait(now, due time.Duration, used *atomic.Bool) (pat
 	}
 	s.waits = 0
 	return s.round(now, used.Swap(false))
+}
+
+// discount keeps a time without probes from counting against the relay in use, or against the direct path.
+func (s *pathSearch) discount(d time.Duration) {
+	s.relayDue += d
+	s.directAt += d
 }
 
 // round returns the paths to probe now, with "" for the direct one, and the time until the next round.

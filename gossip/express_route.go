@@ -44,6 +44,8 @@ type route struct {
 	unanswered atomic.Int64 // data packets sent since the last packet that came directly from the peer
 	firstSent  atomic.Int64 // when the first unanswered packet was sent, by express.now
 	rtt        atomic.Int64 // round-trip time of the direct path, as last measured
+	// silentRounds counts the rounds of callLoop since a row or an express packet has come directly from the peer.
+	silentRounds atomic.Int64
 
 	check atomic.Pointer[pathCheck] // the running search for a working path; nil while the direct path works
 	relay atomic.Pointer[string]    // nil while packets go directly; set by the check
@@ -101,6 +103,7 @@ func (e *express) sendWrapped(to target, outer expressKind, id nodeID, inner exp
 // acceptLocked handles a packet that came directly from a peer and has passed the replay checks.
 func (e *express) acceptLocked(from target, kind expressKind, packet []byte) (reason string) {
 	from.route.unanswered.Store(0)
+	from.route.silentRounds.Store(0)
 	if kind != expressToRelay && kind != expressFromRelay {
 		return e.dispatchLocked(from, "", kind, packet)
 	}

@@ -307,6 +307,8 @@ const (
 	// callersPerSeed is how many nodes contact a missing address of a name in each round. A founder waits for at
 	// least three rounds, and is then missed once in a billion starts.
 	callersPerSeed = 7
+	// silentRoundsMax is for how many rounds a packet from a peer shows that it still runs.
+	silentRoundsMax = 3
 )
 
 // seedTable holds the addresses that each seed had when it last resolved.
@@ -416,12 +418,7 @@ func (k *joiner) SeedAddrs() (all [][]string) {
 
 func (k *joiner) callLoop() {
 	for k.pause(k.jitter(eagerEvery)) && !k.leaving.Load() {
-		live := map[string]bool{*k.self.Load(): true}
-		for _, m := range k.peers.list(k.distance) {
-			if m.State == Alive && (m.Refused == "" || time.Since(m.RefusedAt) < refusedFor) {
-				live[m.Addr] = true
-			}
-		}
+		live := k.liveAddresses()
 		for _, seed := range k.currentSeeds() {
 			calls := min(len(k.seeds.missing(seed, live)), maxCalls)
 			switch addresses := k.seeds.count(seed); {
@@ -431,11 +428,29 @@ func (k *joiner) callLoop() {
 				// Nodes that start at once form disconnected groups around different seeds, so each must learn all seeds.
 				calls = maxCalls
 			}
-			if calls > 0 {
+			if calls > 0 && !k.isBehind() {
 				k.callMissing(seed, live, calls)
 			}
 		}
 	}
+}
+
+// liveAddresses returns the addresses that need no call. Call it once in each round.
+func (k *joiner) liveAddresses() map[string]bool {
+	live := map[string]bool{*k.self.Load(): true}
+	// A peer that sends to this node knows it, and misses pings only because one of the two is short of CPU time.
+	// An exchange of the whole state would keep it so.
+	heard := map[string]bool{}
+	for _, t := range *k.peers.targets.Load() {
+		heard[t.name] = t.route.silentRounds.Add(1) <= silentRoundsMax
+	}
+	for _, m := range k.peers.list(k.distance) {
+		runs := m.State == Alive || m.State == Suspect && heard[m.Name]
+		if runs && (m.Refused == "" || time.Since(m.RefusedAt) < refusedFor) {
+			live[m.Addr] = true
+		}
+	}
+	return live
 }
 
 // shareOfCalls returns how many missing addresses this node contacts in one round, so that each is contacted by

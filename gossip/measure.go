@@ -16,6 +16,7 @@ func (t *peerTable) rowArrived(name string, counter uint16, copied bool, now tim
 	if p == nil {
 		return false
 	}
+	p.route.silentRounds.Store(0)
 	// The peer's metadata has no cluster fingerprint yet. But rows are accepted only from this
 	// node's own cluster, so the peer must have this node's fingerprint by now.
 	if p.member && p.fingerprint == 0 {

@@ -120,6 +120,8 @@ type target struct {
 	rows  *atomic.Uint32 // rows sent to it, see frame.counter
 	id    nodeID
 	route *route
+	// provisional is set if the peer has no fingerprint yet.
+	provisional bool
 }
 
 // peerTable holds all known peers. Senders use reach and targets, which are immutable snapshots
@@ -387,7 +389,7 @@ func (t *peerTable) publishLocked() {
 		if t.refusedLocked(p) != "" {
 			continue
 		}
-		to := target{name: name, node: p.endpoint(), lossy: p.isLossy, rows: &p.sent, id: nodeIDOf(name), route: &p.route}
+		to := target{name: name, node: p.endpoint(), lossy: p.isLossy, rows: &p.sent, id: nodeIDOf(name), route: &p.route, provisional: p.member && p.fingerprint == 0}
 		reach = append(reach, to)
 		if relate(t.own.Load(), p.fingerprint) == sameLineage {
 			targets = append(targets, to)

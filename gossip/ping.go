@@ -23,8 +23,8 @@ const (
 	maxPings  = 16
 	// minPingsPerTick is how many pings a small cluster may begin at once, so that new peers are soon measured.
 	minPingsPerTick = 6
-	// pingEveryPerPeer lengthens the time between two pings to one peer, so that a node sends at most ten a second.
-	pingEveryPerPeer = 100 * time.Millisecond
+	// pingEveryPerPeer lengthens the time between two pings to one peer, so that a node sends at most five a second.
+	pingEveryPerPeer = 200 * time.Millisecond
 )
 
 // pinger measures the round trip and the loss on the direct path to each peer.

@@ -141,3 +141,31 @@ func TestANetworkTestJoinsOneAddressOfANameUnlessThatFails(t *testing.T) {
 		}
 	})
 }
+
+func TestAPeerThatMissesPingsIsCalledOnlyIfItSendsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 9)
+		defer c.stop()
+		c.startAll(2)
+		c.within(time.Minute, "both see each other", c.see(1))
+		a, b := c.nodes[0], c.nodes[1]
+		roundsUntilCall := func() (rounds int) {
+			for range suspectAfter {
+				a.peers.pinged(nameOf(1), 0, false)
+			}
+			for rounds < 10 && a.liveAddresses()[addrOf(1)] {
+				rounds++
+			}
+			return rounds
+		}
+		roundsUntilCall()
+		if got := roundsUntilCall(); got != 0 {
+			t.Errorf("a silent peer is called after %d rounds, want at once", got)
+		}
+		b.SendExpress(nameOf(0), []byte("hello"))
+		time.Sleep(5 * defaultDelay) // includes the challenge
+		if got := roundsUntilCall(); got < silentRoundsMax-1 || got > silentRoundsMax {
+			t.Errorf("a peer that has just sent is called after %d rounds, want %d", got, silentRoundsMax)
+		}
+	})
+}

@@ -20,7 +20,9 @@ const (
 	// from many nodes arrive in bursts. Datagrams to a vanished host on the same link stay in the
 	// send buffer while Linux waits for ARP, up to 208 KiB for each host. That is also the default
 	// size of the buffer, and a full buffer blocks the sends to all peers.
-	udpBuffer     = 2 << 20
+	udpBuffer = 2 << 20
+	// behindAt is the memory of about 80 small datagrams; see isBehind.
+	behindAt      = 64 << 10
 	acceptWaitMin = 5 * time.Millisecond
 	acceptWaitMax = time.Second
 )
@@ -103,6 +105,13 @@ func (s *sockets) receive() {
 			return
 		}
 	}
+}
+
+// isBehind reports whether this node receives datagrams faster than it reads them. A peer that seems silent may then have
+// responded already, and whatever the node sends to find out takes more of the CPU time that it lacks.
+func (s *sharedState) isBehind() bool {
+	socket := s.sockets.Load()
+	return socket != nil && unreadBytes(socket.udp) > behindAt
 }
 
 // accept passes streams on, and backs off after errors such as running out of file

@@ -6,6 +6,17 @@ import "time"
 // minutes, and refused ones.
 func (m *membership) Members() []Member { return m.peers.list(m.distance) }
 
+// LivePeers returns the sorted names of the members that are alive or suspect, and neither refused nor provisional.
+// It costs far less than Members.
+func (m *membership) LivePeers() (names []string) {
+	for _, t := range *m.peers.reach.Load() {
+		if !t.provisional {
+			names = append(names, t.name)
+		}
+	}
+	return names
+}
+
 // RTTMillis is the round trip to a peer in milliseconds: the median of the last
 // five direct pings, else the estimate by coordinates; ok is false if nothing
 // is known.

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"syscall"
 	"unsafe"
+
+	"golang.org/x/sys/unix"
 )
 
 // directUDP returns a connection that uses raw system calls on an unconnected socket, or the socket
@@ -132,4 +134,12 @@ func (a *sockaddr) get(family int) netip.AddrPort {
 		ip = ip.WithZone(strconv.FormatUint(uint64(zone), 10))
 	}
 	return netip.AddrPortFrom(ip, port)
+}
+
+// unreadBytes returns the kernel's memory for the datagrams that wait in a socket, or 0 if it is unknown.
+func unreadBytes(c *net.UDPConn) (n int) {
+	if raw, err := c.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { n, _ = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_MEMINFO) })
+	}
+	return n
 }

@@ -100,6 +100,7 @@ func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
 		{"a forgotten machine boots just after a member", "322212 100%: cut b & limit 80 b & quota 1100 b & limit 90 b & limit 30 b & limit 20 b; crash b & heal; stop a; forget b; commit-remove a; crash e & reload c; restart d; start b"},
 		{"a crash interrupts a removal while a new node is missing", "152134 0%: commit-add f; reload c; stop a; commit-remove a; crash b & reload cde"},
 		{"one of two members is reinstalled", "auto 0%: stop abc; pin-quota 15 e; reinstall d; install a; pin-quota a"},
+		{"a minority restarts after a stop and two crashes", "322212 0%: crash be; stop d; restart ac"},
 		{"two programs deploy and roll back alone", "auto 0%: become P bc; become Q de; commit-p-login 20 P; restart b; commit-q-pool Q; restart de; restart c; commit-rollback Q; restart de"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

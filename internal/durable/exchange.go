@@ -20,9 +20,9 @@ const (
 const inboxSize = 4 * maxGaps
 
 // reportEvery is the time between two reports. It grows with the cluster, so that a node sends at
-// most 50 datagrams a second.
+// most 25 datagrams a second.
 func reportEvery(peers int) time.Duration {
-	return max(time.Second, time.Duration(peers)*20*time.Millisecond)
+	return max(time.Second, time.Duration(peers)*40*time.Millisecond)
 }
 
 type inbound struct {

@@ -7,7 +7,6 @@ import (
 	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/node/keyadmin"
-	"github.com/subak-io/subak/internal/node/netcheck"
 )
 
 // keyAdmin manages the operators' overrides of the limits of individual keys. It is created before
@@ -30,13 +29,9 @@ func (n *Node) wireKeyAdmin() {
 	k.Attach(n.keyAdmin.Manager)
 }
 
-func (s *keyAdmin) peers() (names []string) {
+func (s *keyAdmin) peers() []string {
 	if g := s.gossip.Load(); g != nil {
-		for _, m := range g.Members() {
-			if netcheck.IsLive(m) && !m.Provisional {
-				names = append(names, m.Name)
-			}
-		}
+		return g.LivePeers()
 	}
-	return names
+	return nil
 }

@@ -72,7 +72,7 @@ func (c *cluster) sendHello(p *peer, h wire.Hello) {
 		return
 	}
 	p.sentHello, p.sentOwn = h, p.own
-	c.scheduleHello(p, hasNews || !p.live || p.demote)
+	c.scheduleHello(p, hasNews || p.demote)
 	if p.live { // any other peer may drop the packet, and is sent the Support again as soon as it is live
 		p.sentVersion = c.version
 	}

@@ -13,20 +13,18 @@ func (n *network) restInterval() int64 {
 
 func (n *network) rests() bool { return n.restInterval() > n.heartbeat() }
 
-// scheduleHello records that a hello is being sent. One that matters is repeated at the full rate for a while.
+// scheduleHello records that a hello is being sent. One that matters is repeated without a rest.
 func (n *network) scheduleHello(p *peer, matters bool) {
+	p.helloSentAt, p.helloDue = n.now, n.now+n.restInterval()
 	if matters {
-		p.newsSentAt = n.now
-	}
-	p.helloSentAt, p.helloDue = n.now, n.now+n.heartbeat()
-	if n.now-p.newsSentAt > n.heartbeat()*deadHeartbeats {
-		p.helloDue = n.now + n.restInterval()
+		p.helloDue = n.now + n.heartbeat()
 	}
 }
 
-// polls reports whether a peer's hello is overdue, so that this node should prompt it.
+// polls reports whether a peer's hello is overdue, so that this node should prompt it. A hello that is merely late must
+// not count, or the polls would add to the load that delays it.
 func (n *network) polls(p *peer) bool {
-	overdue := n.now-p.helloArrivedAt > n.restInterval()+idleTick+silenceTimeout/2
+	overdue := n.now-p.helloArrivedAt > n.restInterval()+n.heartbeat()
 	//mutant:heartbeats-rest set false at 1
 	return overdue && p.live && n.rests() && n.now-p.helloSentAt >= n.heartbeat()/2
 }

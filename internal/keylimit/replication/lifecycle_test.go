@@ -240,7 +240,7 @@ func TestALargeClusterSendsHeartbeatsLessOften(t *testing.T) {
 	n := newNode(t, names...)
 	b := n.connect("b", absent)
 	n.run(1900 * time.Millisecond)
-	equal(t, "heartbeats", b.packets, 4)
+	equal(t, "heartbeats", b.packets, 2)
 }
 
 func TestAPacketThatHasWaitedForAPausedNodeIsIgnoredOnceItsSenderMayHaveGivenUp(t *testing.T) {

@@ -25,10 +25,9 @@ type peer struct {
 
 	hasProtocol bool // it has announced a protocol number, and so reads sessions and closures
 
-	sentHello wire.Hello // the last hello sent to the peer
-	helloDue  int64
-	// When the last hello was sent to the peer, and when the last one that it must not miss was.
-	helloSentAt, newsSentAt int64
+	sentHello   wire.Hello // the last hello sent to the peer
+	helloDue    int64
+	helloSentAt int64
 
 	exchange
 	unconfirmed []processedPacket // see doubts.go

@@ -143,11 +143,11 @@ func (st *stops) updateClaim(newCluster bool) {
 	}
 }
 
-// mayGivePartAway reports whether some peer would hear of this node's stop, and a majority has not failed. Otherwise
-// nobody could use the part, and this node could not claim it again after its restart.
+// mayGivePartAway reports whether some peer would hear of this node's stop, half of the members run, and a majority has not
+// failed. Otherwise nobody could use the part, and this node could not claim it again after its restart.
 func (st *stops) mayGivePartAway() bool {
 	working := countOf(st.roll, func(p *peer) bool { return p.live || st.knowsStop(p) })
-	return st.present > 1 && working >= st.majority()
+	return st.present > 1 && 2*st.present >= len(st.members) && working >= st.majority()
 }
 
 // updatePartRecord tells the caller of the Core if the record that the disk should have has changed.

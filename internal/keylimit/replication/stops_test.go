@@ -165,8 +165,9 @@ func TestAPartIsCountedOnceWhileItsMemberHasClaimedItAndIsStillListed(t *testing
 	equal(t, "the part", n.part(k), 100)
 }
 
-func TestStoppedMembersAreNoReasonToKeepAPartUnlessNobodyIsLeft(t *testing.T) {
-	for stops, keeps := range map[int]bool{3: false, 4: true} {
+// So does a node keep its base of a budget. It could otherwise not claim the part after its restart.
+func TestAStoppingNodeKeepsItsPartIfFewerThanHalfOfTheMembersRun(t *testing.T) {
+	for stops, keeps := range map[int]bool{2: false, 3: true, 4: true} {
 		n := quintet(t)
 		n.divideEvenly()
 		for _, p := range n.peers[:stops] {

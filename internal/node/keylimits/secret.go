@@ -276,7 +276,7 @@ func broadcastInterval(members, secrets int, starting bool) int64 {
 	interval := min(max(broadcastPerMember*int64(members), broadcastIntervalMin), broadcastIntervalMax)
 	switch {
 	case starting:
-		return min(interval, proposalTimeout) / startSpeedup
+		return min(interval/startSpeedup, proposalTimeout/2)
 	case secrets > 1:
 		return broadcastIntervalMin
 	}
