@@ -41,7 +41,8 @@ func TestRuleDoubtIsRecorded_AnInvoiceIsExactOrSaysThatItIsNot(t *testing.T) {
 		s.cutLinks(func(_, _ int) bool { return false })
 		billed := s.invoices(10 * second)
 		differs := slices.IndexFunc(s.customers, func(c *customer) bool { return billed[c.ID] != c.admitted })
-		switch what := fmt.Sprintf("seed %d, cut %d of %d and %d, restart of %v", seed, shape, a, b, stopping); {
+		what := fmt.Sprintf("seed %d, cut %d of %d and %d, restart of %v", seed, shape, a, b, stopping)
+		switch {
 		case differs >= 0 && !s.isInDoubt():
 			c := s.customers[differs]
 			failChecker(t, int(billed[c.ID]), int(c.admitted), "%s: customer %d is billed %d for %d, and the export calls that exact", what, differs, billed[c.ID], c.admitted)
@@ -51,7 +52,8 @@ func TestRuleDoubtIsRecorded_AnInvoiceIsExactOrSaysThatItIsNot(t *testing.T) {
 			exact++
 		}
 	}
-	if t.Logf("%d exports were wrong and said so, and %d were exact and said so", wrong, exact); wrong == 0 || exact == 0 {
+	t.Logf("%d exports were wrong and said so, and %d were exact and said so", wrong, exact)
+	if wrong == 0 || exact == 0 {
 		t.Error("want both outcomes")
 	}
 }

@@ -106,7 +106,8 @@ func sidesShareWhatIsLeft(t *testing.T, c *cluster) {
 			t.Errorf("want both sides to serve a new key, but Europe served %d: %s", european, key)
 		}
 	}
-	if t.Logf("no key exceeded its amount from %v after the cut", unnoticed); unnoticed > agreeWithin {
+	t.Logf("no key exceeded its amount from %v after the cut", unnoticed)
+	if unnoticed > agreeWithin {
 		t.Errorf("want that within %v", agreeWithin)
 	}
 }
