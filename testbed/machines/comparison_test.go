@@ -71,9 +71,9 @@ func (s *site) measure(sent traffic, fault func(), checks ...func()) (o outcome)
 	var callers sync.WaitGroup
 	defer callers.Wait() // fault may end the test
 	for i, c := range sent.calm {
-		callers.Go(func() { o.calm[i] = s.call(c, began) })
+		callers.Go(func() { o.calm[i] = s.call(c, began, warmUp+noticedAfter) })
 	}
-	callers.Go(func() { flood = s.call(sent.flood, began) })
+	callers.Go(func() { flood = s.call(sent.flood, began, warmUp+noticedAfter) })
 	time.Sleep(warmUp)
 	fault()
 	callers.Wait()
@@ -90,13 +90,14 @@ func (s *site) measure(sent traffic, fault func(), checks ...func()) (o outcome)
 	return o
 }
 
-// call sends each request on time, whether or not the earlier ones have a response.
-func (s *site) call(c caller, began time.Time) served {
+// call sends each request on time, whether or not the earlier ones have a response. It counts those from
+// countFrom on.
+func (s *site) call(c caller, began time.Time, countFrom time.Duration) served {
 	// Each dial takes a thread. Without a bound, one stall of a busy machine would start enough to keep it stalled.
 	const connections = 32
 	web := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DialContext: s.outside.DialContext, MaxConnsPerHost: connections, MaxIdleConnsPerHost: connections}}
 	defer web.CloseIdleConnections()
-	firstCounted := c.rate * int((warmUp+noticedAfter)/time.Second)
+	firstCounted := c.rate * int(countFrom/time.Second)
 	var mu sync.Mutex
 	var counted, refused, slow float64
 	fleet.Send(began, c.rate, warmUp+faultLasts, func(turn int) {

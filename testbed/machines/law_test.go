@@ -49,6 +49,26 @@ func TestASickNodeIsNoWorseThanADeadOne(t *testing.T) {
 	}
 }
 
+// Each domain gets a fifth of its cap. Unlike the comparison above, this counts the requests before the demotion too.
+func TestShortPausesOfOneNodeCostACalmDomainNothing(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 3)
+	s.near = s.machines
+	s.cut()
+	s.initEveryKind(s.machines)
+	s.bootstrap(s.machines)
+	domains := caller{"conserved", 2 * calmRate, func(turn int) request {
+		return request{to: s.machines[turn/calmRate%2], port: 8080, host: domain(turn % calmRate), path: "/conserved"}
+	}}
+	outcome := make(chan served)
+	go func() { outcome <- s.call(domains, time.Now(), 0) }()
+	time.Sleep(warmUp)
+	pauses(400*time.Millisecond, 700*time.Millisecond)(s.machines[2])
+	if got := <-outcome; got.refused > 0 {
+		t.Errorf("the healthy nodes refused %.2f %% of the requests", got.refused)
+	}
+}
+
 // It is not parallel, because rows of 300 budgets take much CPU time.
 func TestMachinesWithoutPowerAreNoWorseThanKilledNodes(t *testing.T) {
 	const size, budgets, flooded = 6, 300, 300

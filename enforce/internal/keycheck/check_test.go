@@ -230,7 +230,7 @@ func TestPagesThatAllFoundAPlaceInTheShortQueueFloodNoClass(t *testing.T) {
 	}
 	places := 0
 	for _, page := range pages {
-		if _, joined := page.Waiter().JoinClassQueues(); joined {
+		if _, _, mayWait := page.Waiter().JoinClassQueues(); mayWait {
 			places++
 		}
 	}

@@ -127,11 +127,11 @@ func (w *Waiter) queuesFor() []uint64 {
 }
 
 // JoinClassQueues counts a request with a positive [Waiter.ClassWait] as waiting for its classes until leave is
-// called. joined is false if those are flooded, or if a page has lost its place to others.
-func (w *Waiter) JoinClassQueues() (leave func(), joined bool) {
+// called. joined is false if those are flooded. It is also false if a page has lost its place to others, and must not wait.
+func (w *Waiter) JoinClassQueues() (leave func(), joined, mayWait bool) {
 	ids := w.queuesFor()
 	if len(ids) == 0 {
-		return func() {}, false
+		return func() {}, false, true
 	}
 	var leaves []func()
 	counter := w.Counter // w is closed before leave is called
@@ -143,13 +143,14 @@ func (w *Waiter) JoinClassQueues() (leave func(), joined bool) {
 			leaves = append(leaves, core.JoinQueue(now, id))
 		}
 	})
+	joined = len(leaves) > 0
 	return func() {
 		counter.With(func(*replication.Core, int64) {
 			for _, leave := range leaves {
 				leave()
 			}
 		})
-	}, len(leaves) > 0
+	}, joined, joined
 }
 
 // hasLostItsPlace reports whether the short queue has filled since a request that can be challenged was refused.

@@ -131,8 +131,11 @@ func (w *Wait) stayInQueue(ctx context.Context) (queue.EndReason, queue.Shortfal
 
 	w.attempt = keycheck.Attempt{Kind: keycheck.Queued, Ordered: w.Max > 0, ForClass: w.ForClass}
 	if w.ForClass {
-		leave, joined := first.Keys.Waiter().JoinClassQueues()
+		leave, joined, mayWait := first.Keys.Waiter().JoinClassQueues()
 		defer leave()
+		if !mayWait {
+			return queue.Done, queue.Shortfall{}
+		}
 		// Without an order, a download at the key's owner would take every token. The brief waits in a
 		// flooded class are too many to announce.
 		w.attempt.Ordered = joined

@@ -110,8 +110,12 @@ func (t *table) explainKey(r *row) (string, api.Remedy) {
 		stopped := stoppedNodes(t.in.Status)
 		return listWords(stopped) + byCount(len(stopped), " has", " have") + " stopped, so a part of each key's rate is missing, which can refuse a key below its limit.",
 			api.Remedy{Advice: "Start " + listWords(stopped) + " again first."}
-	case key == "" && t.lacksParts(r):
-		return "These keys are over their limits, of which " + percentWords(idlePartsOf(t.in.Status).Part) + " is out of reach.", api.Remedy{Advice: "See the absent nodes above."}
+	case t.lacksParts(r) && !r.Key.Empty:
+		over := "This key is over its limit"
+		if key == "" {
+			over = "These keys are over their limits"
+		}
+		return over + ", of which " + percentWords(idlePartsOf(t.in.Status).Part) + " is out of reach.", api.Remedy{Advice: "See the absent nodes above."}
 	case key == "" && refusesAddresses(t.in, r.Subject):
 		which.Advice = balancerAdvice + which.Advice
 		return "These keys are over their limits. Is one of these addresses " + balancerQuestion, which
@@ -119,9 +123,6 @@ func (t *table) explainKey(r *row) (string, api.Remedy) {
 		return "These keys are over their limits.", which
 	case r.Key.Empty:
 		return "All requests without a key share one limit, and have used it up.", t.emptyKeyRemedy(r)
-	}
-	if t.lacksParts(r) {
-		return "This key is over its limit, of which " + percentWords(idlePartsOf(t.in.Status).Part) + " is out of reach.", api.Remedy{Advice: "See the absent nodes above."}
 	}
 	why, advice := "This key is over its own limit, which does not affect other keys.", "Do nothing"
 	if hasAddress(r.Key.Text) {
