@@ -53,12 +53,11 @@ func TestASickNodeIsNoWorseThanADeadOne(t *testing.T) {
 func TestShortPausesOfOneNodeCostACalmDomainNothing(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 3)
-	s.near = s.machines
-	s.cut()
 	s.initEveryKind(s.machines)
 	s.bootstrap(s.machines)
 	domains := caller{"conserved", 2 * calmRate, func(turn int) request {
-		return request{to: s.machines[turn/calmRate%2], port: 8080, host: domain(turn % calmRate), path: "/conserved"}
+		to, key := draw(turn, s.machines[:2], calmRate)
+		return request{to: to, port: 8080, host: domain(key), path: "/conserved"}
 	}}
 	outcome := make(chan served)
 	go func() { outcome <- s.call(domains, time.Now(), 0) }()

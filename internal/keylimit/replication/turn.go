@@ -55,7 +55,8 @@ func (c *Core) Receive(now int64, from string, packet []byte) (needsTurn bool) {
 		cl.handleRestart(p, incarnation)
 	}
 	cl.noteConfirmations(p, &h)
-	if a.Settled && (c.leaving || p.member && p.hello.State == wire.Guest) { // a node that stops waits for the confirmation
+	peerStops := p.member && p.hello.State == wire.Guest
+	if a.Settled && (c.leaving || peerStops) { // a node that stops waits for the confirmation
 		p.helloDue = now
 	}
 	if p.silent {
