@@ -57,3 +57,15 @@ func TestRuleDoubtIsRecorded_AnInvoiceIsExactOrSaysThatItIsNot(t *testing.T) {
 		t.Error("want both outcomes")
 	}
 }
+
+func TestALinkThatKeepsFailingLeavesAnInvoiceExactIfNoNodeStops(t *testing.T) {
+	t.Parallel()
+	s := newShop(1, 3, false)
+	for range 20 {
+		s.cutLinks(func(from, _ int) bool { return from == 0 })
+		s.Run(4 * second)
+		s.cutLinks(func(_, _ int) bool { return false })
+		s.Run(second)
+	}
+	s.wantExact(t, s.invoices(10*second), "after 20 failures")
+}

@@ -25,6 +25,12 @@ const (
 	processedTag uint32 = 0x6ad0b702
 )
 
+// maxProcessedRecords bounds what a process stores of a link that keeps failing. Beyond that, one record for each month
+// stands for any packet, so that every packet that is given up makes the month inexact.
+const maxProcessedRecords = 1024
+
+func anyPacketID(month int) uint64 { return packetID(0, 0, uint64(month)) }
+
 // doubt is a record that the archive has yet to store.
 type doubt struct {
 	id  uint64
@@ -42,7 +48,8 @@ type processedPacket struct {
 // doubts collects the records of this node.
 type doubts struct {
 	*network
-	unstored []doubt
+	unstored         []doubt
+	processedRecords int // stored by this process
 }
 
 // packetID returns the ID of a packet's records. The function must not change.
@@ -89,9 +96,18 @@ func (ds *doubts) hasOpenDoubts() bool {
 // storeDoubts stores the new records. The amount of each is the number of its month.
 func (a *archive) storeDoubts() {
 	for _, d := range a.unstored {
-		if i := slices.IndexFunc(a.months, func(m archiveMonth) bool { return d.at < m.End }); i >= 0 {
-			a.store(a.shardOf(a.current(), d.id, d.tag, int64(a.months[i].Number), count.KeptLevel))
+		i := slices.IndexFunc(a.months, func(m archiveMonth) bool { return d.at < m.End })
+		if i < 0 {
+			continue
 		}
+		month := a.months[i].Number
+		if d.tag == processedTag {
+			a.processedRecords++
+			if a.processedRecords > maxProcessedRecords {
+				d.id = anyPacketID(month)
+			}
+		}
+		a.store(a.shardOf(a.current(), d.id, d.tag, int64(month), count.KeptLevel))
 	}
 	a.unstored = nil
 }
@@ -99,10 +115,15 @@ func (a *archive) storeDoubts() {
 // IsInDoubt reports whether this node has both records of a packet that changed the counts of a month.
 func (a *archive) IsInDoubt(month int) bool {
 	a.storeDoubts()
+	_, anyWasProcessed := a.find(anyPacketID(month), processedTag)
 	slot := table.SlotOf(flagsID(0))
 	for shards := a.counts.Next(slot, table.First(slot)); shards != nil; shards = a.counts.After(shards[0].ID) {
-		isPair := len(shards) == 2 && min(shards[0].Tag, shards[1].Tag) == givenUpTag && max(shards[0].Tag, shards[1].Tag) == processedTag
-		if isPair && (shards[0].Used() == int64(month) || shards[1].Used() == int64(month)) {
+		has := func(tag uint32) bool {
+			return slices.ContainsFunc(shards, func(l table.Shard) bool { return l.Tag == tag })
+		}
+		inMonth := slices.ContainsFunc(shards, func(l table.Shard) bool { return l.Used() == int64(month) })
+		wasProcessed := anyWasProcessed || has(processedTag)
+		if inMonth && has(givenUpTag) && wasProcessed {
 			return true
 		}
 	}
