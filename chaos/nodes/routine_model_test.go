@@ -107,7 +107,7 @@ func (m *routineModel) communicate() {
 // rollOut applies what the programs do by themselves.
 func (m *routineModel) rollOut(l *limitsModel) {
 	for _, group := range m.groups() {
-		for machine := range (group & m.members).Each {
+		for machine := range (group & (m.members | m.interrupted)).Each { // a joiner is a member before its change finishes
 			l.add(group, machine, m.accepts(machine))
 		}
 		members := m.membersOrTarget(l)
@@ -284,7 +284,7 @@ func (m *routineModel) pinned(machine, kind, value int) {
 // binding if the node has reported a refusal.
 func (m *routineModel) reloaded(machine int, from, to release, refused bool) {
 	m.limits.step(func(l *limitsModel) {
-		if m.members.Has(machine) {
+		if (m.members | m.interrupted).Has(machine) {
 			group := m.groupOf(machine)
 			lacksQuorum := !m.isMajority(group) || m.interrupted != 0
 			cannotOpenBudget := lacksQuorum && l.addsBudget(group, to)
