@@ -125,6 +125,27 @@ func TestRuleFilesAgree_AStaleMachineChangesNothingEvenAlone(t *testing.T) {
 	})
 }
 
+func TestANodeThatReturnsWithUndoneCommandsLeavesADeployInForce(t *testing.T) {
+	for _, rate := range []int{15, 60} {
+		t.Run(fmt.Sprint(rate), func(t *testing.T) {
+			withDeployment(t, listedRoster, func(d deployment) {
+				d.start(allThree, limitOf(30))
+				c := outage{apiCluster: d.apiCluster, operator: &operator{cluster: d.virtual}}
+				c.partition(nodeC, true)
+				for _, value := range []int{rate, 30} {
+					change := &api.LimitChange{Name: "api", Amounts: []string{fmt.Sprint(value, "/s")}}
+					_, err := c.operator.call(2, "/v1/apply", api.ChangeRequest{Limit: change}, new(api.Change))
+					d.check(err)
+				}
+				d.reload(nodeA|nodeB, limitOf(rate))
+				c.partition(nodeC, false)
+				time.Sleep(20 * time.Second)
+				d.expectRate(allThree, rate)
+			})
+		})
+	}
+}
+
 func TestRuleFilesAgree_TheEndOfARollingRestartKeepsALaterChange(t *testing.T) {
 	withDeployment(t, listedRoster, func(d deployment) {
 		d.start(allThree, limitOf(30))

@@ -154,7 +154,7 @@ func (l *limitsModel) command(group, members, emptyDisk history.Set, kind, value
 		r.replaced, r.unsure = last.replaced, withValue(last.earlier, last.unsure...)
 	}
 	if value == r.replaced {
-		l.values[kind].ask(group, limitRequest{value: value})
+		l.values[kind].ask(group, limitRequest{value: value, restores: true})
 		return
 	}
 	for machine := range (group & members).Each {
@@ -190,7 +190,7 @@ func (l *limitsModel) endCommandIfPinned(group history.Set, kind int) {
 			deployed = r.value
 		}
 	}
-	h.ask(group, limitRequest{value: deployed})
+	h.ask(group, limitRequest{value: deployed, restores: deployed == last.replaced})
 }
 
 // enforced returns the values that a limit may have at a machine. A pin replaces any value of a limit that exists.

@@ -13,6 +13,8 @@ type limitRequest struct {
 	value int
 	index int        // in [limitHistory.requests]
 	after requestSet // the requests that its node had received before
+	// restores is set if the request only ends a subak limit.
+	restores bool
 
 	// The other fields are set only for subak limit.
 	command  bool
@@ -114,6 +116,26 @@ func (h *limitHistory) unordered(machine int) (current []limitRequest, crossed b
 // inForce returns the requests that may be in force at a machine. Of two unordered ones, that is the lower.
 // A removal is neither lower nor higher than a value.
 func (h *limitHistory) inForce(machine int) []limitRequest {
+	return append(h.laterOrLower(machine), h.deploysBesideUndoneCommands(machine)...)
+}
+
+// deploysBesideUndoneCommands returns the latest request of a side that has deployed a value while the other side has
+// undone a command. It stays unless that side has had a deploy too since all members were last together.
+func (h *limitHistory) deploysBesideUndoneCommands(machine int) (requests []limitRequest) {
+	latest := h.latest(h.received[machine])
+	isDeploy := func(r limitRequest) bool { return !r.command && !r.restores }
+	for _, undone := range latest {
+		for _, i := range latest {
+			ownSide := (h.requests[i].after | 1<<i) &^ h.requests[undone].after
+			if i != undone && h.requests[undone].restores && h.any(ownSide, isDeploy) {
+				requests = append(requests, h.requests[i])
+			}
+		}
+	}
+	return requests
+}
+
+func (h *limitHistory) laterOrLower(machine int) []limitRequest {
 	current, crossed := h.unordered(machine)
 	common := h.received[machine]
 	for _, i := range h.latest(common) {

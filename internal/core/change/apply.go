@@ -226,12 +226,14 @@ func (c *Tracker) derive(now int64, e epoch.Edit, mayReplace bool) (*epoch.Recor
 	notes := &e.Document.Notes
 	switch {
 	case cur.Epoch.ID == active:
-		notes.Amended, notes.Values = nil, nil
+		notes.Amended = nil
+		notes.ForgetValues()
 	case !slices.Contains(e.Replaces, cur): // the end of a trial takes back no other change
 	case parent != nil && cur.Canary == "":
 		e.Document.NoteReplacing(parent.Doc, cur.Doc)
 	default:
-		notes.Amended, notes.Values = cur.Doc.Notes.Amended, nil
+		notes.Amended = cur.Doc.Notes.Amended
+		notes.ForgetValues()
 	}
 	e.Above, e.Forced = max(e.Above, top.Epoch.ID.Version), c.stillDead(&e)
 	if len(e.Forced) > 0 && !c.node.Ledger.MayForce() {
@@ -323,7 +325,8 @@ func (c *Tracker) Abandon(now int64) (Plan, error) {
 		return Plan{}, fmt.Errorf("%w: this node does not have the configuration from before the trial", ErrNotReady)
 	}
 	restored := parent.Doc.Clone()
-	restored.Notes.Amended, restored.Notes.Values = nil, nil // they describe how the parent came about
+	restored.Notes.Amended = nil // these notes describe how the parent came about
+	restored.Notes.ForgetValues()
 	return c.endTrial(now, restored)
 }
 

@@ -36,6 +36,8 @@ type Notes struct {
 	Retired []string `json:"retired,omitempty"`
 	// Values has the values, oldest first, of each limit that has had several since the active epoch (see values.go).
 	Values map[string][]string `json:"values,omitempty"`
+	// OnlyCommanded has, in sorted order, the limits of Values whose deployed value has stayed the same throughout.
+	OnlyCommanded []string `json:"only_commanded,omitempty"`
 	// Postponed is the change of nodes that waits until it can finish, or nil.
 	Postponed *Postponed `json:"postponed,omitempty"`
 	// Overridden has the earlier values of the limits that `subak limit` has set (see override.go).

@@ -33,9 +33,15 @@ func (m *merge) compareWith(winner *Document) {
 	}
 	ofLost, ofWinner := m.lost.valuesSince(m.base), winner.valuesSince(m.base)
 	m.later, m.movedOn = map[string]side{}, map[string]bool{}
+	lostDeploys, winnerDeploys := m.lost.deploysSince(m.base), winner.deploysSince(m.base)
 	for subject, values := range ofLost {
 		m.later[subject] = laterSide(values, ofWinner[subject])
 		switch {
+		// A command that was undone asks for nothing any more, even if it had the value of the other side's deploy.
+		case winnerDeploys[subject] && !lostDeploys[subject] && m.lost.hasUndoneCommands(subject):
+			m.later[subject] = winningSide
+		case lostDeploys[subject] && !winnerDeploys[subject] && winner.hasUndoneCommands(subject):
+			m.later[subject] = lostSide
 		case m.later[subject] != neither:
 		case winner.overridesDeploy(subject, m.base, m.lost):
 			m.later[subject] = winningSide

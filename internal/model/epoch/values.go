@@ -43,11 +43,15 @@ func (d *Document) valuesSince(base *Document) map[string][]string {
 	return all
 }
 
-// noteValues sets Notes.Values for [Document.NoteReplacing].
+// ForgetValues empties the notes about the values since the active epoch.
+func (n *Notes) ForgetValues() { n.Values, n.OnlyCommanded = nil, nil }
+
+// noteValues sets those notes for [Document.NoteReplacing].
 func (d *Document) noteValues(active, pending *Document) {
-	d.Notes.Values = nil
-	earlier := pending.valuesSince(active)
-	for subject, value := range d.Unpinned().storedValues() {
+	d.Notes.ForgetValues()
+	own, earlier := d.Unpinned(), pending.valuesSince(active)
+	ownDeploys, pendingDeploys := own.deploysSince(active), pending.deploysSince(active)
+	for subject, value := range own.storedValues() {
 		values := slices.Compact(append(earlier[subject], value))
 		if len(values) < 2 {
 			continue
@@ -56,7 +60,27 @@ func (d *Document) noteValues(active, pending *Document) {
 			d.Notes.Values = map[string][]string{}
 		}
 		d.Notes.Values[subject] = values[max(len(values)-valuesMax, 0):]
+		deployedEarlier := pendingDeploys[subject] || pending.Notes.Values[subject] != nil && !slices.Contains(pending.Notes.OnlyCommanded, subject)
+		if !ownDeploys[subject] && !deployedEarlier {
+			d.Notes.OnlyCommanded = append(d.Notes.OnlyCommanded, subject)
+		}
 	}
+	slices.Sort(d.Notes.OnlyCommanded)
+}
+
+// deploysSince returns the limits whose deployed value differs from that in base.
+func (d *Document) deploysSince(base *Document) map[string]bool {
+	deploys, before := map[string]bool{}, base.requestedValues()
+	for subject, values := range d.requestedValues() {
+		deploys[subject] = !slices.Equal(values, before[subject])
+	}
+	return deploys
+}
+
+// hasUndoneCommands reports whether only `subak limit` has changed a limit, and has restored the deployed value since.
+func (d *Document) hasUndoneCommands(subject string) bool {
+	isOverridden := slices.ContainsFunc(d.Notes.Overridden, func(v LimitValue) bool { return v.Subject() == subject })
+	return !isOverridden && slices.Contains(d.Notes.OnlyCommanded, subject)
 }
 
 // side names one of two concurrent changes, or neither.
