@@ -355,6 +355,7 @@ func Mutants() []Mutant {
 		{"held-not-spent", "open holds count as spent", keys},
 		{"held-not-spent/cache", "a refusal that holds cause is cached", keys},
 		{"ban-on-failures", "requests without a status lead to a ban", Adversary{Tests: "internal/keylimit"}},
+		{"ban-at-the-amount", "a side bans a key that has used only the side's part", Adversary{Tests: "internal/keylimit/replication"}},
 		{"ban-once", "each refusal starts the ban again", keys},
 		{"reset-stays", "a shard is merged despite its tombstone", keys},
 		{"reset-stays/delete", "a tombstone leaves an existing shard", keys},

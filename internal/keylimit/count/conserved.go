@@ -78,5 +78,13 @@ func (k *Key) setBucket(id uint64, at int64) bool {
 	return true
 }
 
+// Delete is [Counts.Reset] for an open key, and includes the second shard of a divided bucket.
+func (k *Key) Delete() {
+	k.counts.Reset(k.now, k.id)
+	if k.rule.IsDivided() {
+		k.counts.Reset(k.now, k.overflowID())
+	}
+}
+
 // Close leaves the key without tokens until the next Open, for a node that may not admit any.
 func (k *Key) Close() { k.Withhold(k.rule.Burst) }

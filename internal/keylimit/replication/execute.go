@@ -115,8 +115,7 @@ func (o *owner) execute(m *wire.Command) *wire.Result {
 	}
 	for _, p := range m.Parts {
 		p.Cost, p.TTL = 0, 0
-		state, _ := o.check(&p)
-		result.Parts = append(result.Parts, state)
+		result.Parts = append(result.Parts, o.check(&p))
 	}
 	o.applyBan(m.Key, result.Parts)
 	return result
@@ -129,7 +128,8 @@ func (o *owner) decide(m *wire.Command) *wire.Result {
 	*result = wire.Result{OK: true, Parts: slices.Grow(result.Parts[:0], len(m.Parts))[:len(m.Parts)]}
 	for i := range m.Parts {
 		p := &m.Parts[i]
-		state, exhausted := o.check(p)
+		state := o.check(p)
+		isSpent := !state.OK && state.Cause == wire.Spent
 		if p.Rule.Strict && m.Op == wire.Take && !p.Reserves() { // its cost is in the count already
 			state = wire.PartResult{OK: true}
 		}
@@ -140,7 +140,9 @@ func (o *owner) decide(m *wire.Command) *wire.Result {
 		}
 		result.Parts[i] = state
 		result.OK = result.OK && state.OK
-		spent = spent || exhausted && p.Cost > 0
+		if isSpent && p.Cost > 0 && m.Span > 0 {
+			spent = o.earnsBan(p) || spent
+		}
 	}
 	//mutant:ban-once set true at 3
 	if spent && m.Span > 0 && o.counts.Held(o.now, m.Key).Holds == 0 {
@@ -155,11 +157,10 @@ func (o *owner) decide(m *wire.Command) *wire.Result {
 	return result
 }
 
-// check returns whether a part fits. exhausted is set if it would not fit even if all holds were
-// freed and, unless [sides.bansAtItsPart], this node had all parts.
-func (o *owner) check(p *wire.Part) (state wire.PartResult, exhausted bool) {
+// check returns whether a part fits.
+func (o *owner) check(p *wire.Part) (state wire.PartResult) {
 	if p.Cost > 0 && o.cannotCount(&p.Rule) {
-		return wire.PartResult{Cause: wire.Unreachable, Retry: count.SideRetry}, false
+		return wire.PartResult{Cause: wire.Unreachable, Retry: count.SideRetry}
 	}
 	if p.Concurrent {
 		slots := p.Rule.Limit
@@ -167,9 +168,9 @@ func (o *owner) check(p *wire.Part) (state wire.PartResult, exhausted bool) {
 			slots = o.sideOf(p.ID, &p.Rule).Of(slots)
 		}
 		if free := slots - o.counts.Held(o.now, p.ID).Holds; free > 0 {
-			return wire.PartResult{OK: true, Remaining: free}, false
+			return wire.PartResult{OK: true, Remaining: free}
 		}
-		return wire.PartResult{Cause: wire.Held, Retry: HeldRetry}, false
+		return wire.PartResult{Cause: wire.Held, Retry: HeldRetry}
 	}
 	var k count.Key
 	o.openPart(&k, p)
@@ -192,9 +193,8 @@ func (o *owner) check(p *wire.Part) (state wire.PartResult, exhausted bool) {
 		state.Cause, state.Retry = wire.Held, HeldRetry
 	default:
 		state.Retry = max(k.WaitFor(need), time.Millisecond)
-		exhausted = !o.fitsWithoutHolds(p.ID, k.Unrestricted(), need) || p.Rule.Conserved() && o.bansAtItsPart(p.ID, &p.Rule)
 	}
-	return state, exhausted
+	return state
 }
 
 func (o *owner) openPart(k *count.Key, p *wire.Part) {
@@ -357,9 +357,12 @@ func (o *owner) reset(m *wire.Command) {
 			continue
 		}
 		o.archive.beforeReset(p.ID, &p.Rule)
-		o.counts.Reset(o.now, p.ID)
+		var k, refused count.Key
+		o.open(&k, p.ID, &p.Rule)
+		o.openRefusals(&refused, &p, &k)
+		k.Delete()
+		refused.Delete()
 		if m.Span > 0 {
-			var k count.Key
 			p.Rule.Period, p.Rule.WindowLeft = min(m.Span, count.MaxPeriod), 0
 			o.open(&k, p.ID, &p.Rule)
 			o.charge(&k, &p.Rule, p.Cost, m.Forwarded, 0)
@@ -383,23 +386,4 @@ func (o *owner) refundOnce(m *wire.Command) bool {
 		}
 	}
 	return ok
-}
-
-// ban replaces a key's ban, and reports whether the table had space.
-func (o *owner) ban(key uint64, length time.Duration) bool {
-	o.counts.CloseHolds(o.now, key)
-	_, ok := o.counts.OpenHold(o.now, key, count.Hold{TTL: max(length, 1), Level: table.MaxLevel, Persistent: count.Persists(length)})
-	return ok
-}
-
-// applyBan refuses all parts if the key is banned, and reports whether it is.
-func (o *owner) applyBan(key uint64, states []wire.PartResult) bool {
-	left := o.counts.Held(o.now, key).Last
-	for i := 0; left > 0 && i < len(states); i++ {
-		s := &states[i]
-		s.OK = false
-		s.Cause = wire.Banned
-		s.Retry = max(s.Retry, left)
-	}
-	return left > 0
 }

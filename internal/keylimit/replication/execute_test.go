@@ -204,24 +204,39 @@ func TestABlockReplacesTheBanAndIsPersistentIfItOutlastsARecovery(t *testing.T) 
 	}
 }
 
-func TestAMinorityBansNoKeyThatHasOnlyUsedItsFraction(t *testing.T) {
-	n, b, c := trio(t)
-	k := n.key("a", "b", hourly(9))
-	b.die()
-	c.die()
-	n.burst(k)
-	equal(t, "the cause", n.submit(banning(wire.Take, k.part(1))).Parts[0].Cause, wire.Spent)
-}
-
-func TestOneDeadNodeDoesNotEndBans(t *testing.T) {
-	n, _, c := trio(t)
-	k := n.key("a", "b", hourly(9))
-	c.die()
-	n.run(5 * time.Second)
-	for range 6 {
-		equal(t, "within the side's part", n.submit(banning(wire.Take, k.part(1))).OK, true)
+func TestRuleBanAtTheAmount_ASideBansAtTheRequestAtWhichTheWholeClusterWould(t *testing.T) {
+	sliding, bucket := hourly(9), hourly(9)
+	sliding.Kind, bucket.Kind, bucket.Burst = count.Sliding, count.Bucket, 9
+	for name, rule := range map[string]count.Rule{"window": hourly(9), "sliding window": sliding, "bucket": bucket} {
+		for dead, wantAdmitted := range []int{9, 6, 3} {
+			n, b, c := trio(t)
+			k := n.key("a", "b", rule)
+			if dead > 0 {
+				c.die()
+			}
+			if dead > 1 {
+				b.die()
+			}
+			n.run(5 * time.Second)
+			for range 2 { // a reset also forgets the refused units
+				admitted, bannedAt := 0, 0
+				for request := 1; request < 20 && bannedAt == 0; request++ {
+					if got := n.submit(banning(wire.Take, k.part(1))).Parts[0]; got.OK {
+						admitted++
+					} else if got.Cause == wire.Banned {
+						bannedAt = request
+					}
+				}
+				if admitted != wantAdmitted || bannedAt != 10 {
+					t.Errorf(`checker "bans" objects at a peak of 0 ppm: %s, %d dead: %d admitted and banned at request %d, want %d and 10`, name, dead, admitted, bannedAt, wantAdmitted)
+				}
+				reset := banning(wire.Reset, k.part(0))
+				reset.Span = 0
+				n.submit(reset)
+				n.run(time.Second)
+			}
+		}
 	}
-	equal(t, "the cause", n.submit(banning(wire.Take, k.part(1))).Parts[0].Cause, wire.Banned)
 }
 
 func TestAResetCanStartAWindowWithAGivenCountAndLength(t *testing.T) {

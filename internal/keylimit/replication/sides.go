@@ -119,14 +119,6 @@ func (s *sides) mayBePastHalf(id uint64, r *count.Rule) bool {
 	return missedClosure || s.closures.isPastHalf(id) || s.closures.isSlotClosed(id)
 }
 
-// bansAtItsPart reports whether a key that has used this side's part counts as exhausted. Otherwise one dead node would
-// end all bans. A side with a minority, or whose parts are still moving, bans only a key that has used the whole amount.
-func (s *sides) bansAtItsPart(id uint64, r *count.Rule) bool {
-	side := s.sideOf(id, r)
-	settled := s.settledAt == s.rankedAt
-	return side.RoundsUp && side.Part < count.Whole && settled && !s.lacksCount(id, r)
-}
-
 // openKey opens a key's count, and restricts it to this side's part.
 func (s *sides) openKey(k *count.Key, counts *count.Counts, id uint64, r *count.Rule) {
 	if r.IsConservedBucket() {

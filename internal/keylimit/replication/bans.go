@@ -1,0 +1,68 @@
+package replication
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/table"
+	"github.com/subak-io/subak/internal/keylimit/wire"
+)
+
+// A ban begins with the first request that one central limiter would refuse. A side that lacks some parts refuses
+// earlier, so it counts the units that it has refused as if the missing parts had admitted them (rule "ban-at-the-amount").
+
+// refusalsFlip turns the ID of a key's count into that of its refused units, which is in the same slot.
+const refusalsFlip = 1 << 40
+
+// earnsBan takes a part that was refused as spent. It reports whether the part would be refused with all holds freed
+// and all members present. Otherwise it counts the part among the refused units.
+func (o *owner) earnsBan(p *wire.Part) bool {
+	var own, refused count.Key
+	o.openPart(&own, p)
+	need := p.Cost + p.Reservation.Margin
+	if !p.Rule.Conserved() || o.sideOf(p.ID, &p.Rule).Part == count.Whole {
+		return !o.fitsWithoutHolds(p.ID, own.Unrestricted(), need)
+	}
+	o.openRefusals(&refused, p, &own)
+	left := own.Unrestricted() + refused.Remaining
+	if p.Rule.Kind != count.Bucket { // only a bucket's own count is divided
+		left -= p.Rule.Limit
+	}
+	//mutant:ban-at-the-amount set true
+	if !o.fitsWithoutHolds(p.ID, left, need) {
+		return true
+	}
+	o.count(&refused, p.Cost, false, 0)
+	return false
+}
+
+// openRefusals opens the count of refused units: the missing parts of a bucket, or a window that ends with the key's own count.
+func (o *owner) openRefusals(refused *count.Key, p *wire.Part, own *count.Key) {
+	rule := count.Rule{Kind: count.Window, Limit: p.Rule.Limit, Period: min(max(own.Reset(), time.Second), count.MaxPeriod)}
+	if p.Rule.Kind == count.Bucket {
+		rule = p.Rule
+		if missing := count.Whole - o.sideOf(p.ID, &p.Rule).Part; missing > 0 {
+			rule = rule.Divided(missing, max(1, rule.Burst-own.Rule().Burst))
+		}
+	}
+	refused.Open(o.counts, o.now, p.ID^refusalsFlip, &rule)
+}
+
+// ban replaces a key's ban, and reports whether the table had space.
+func (o *owner) ban(key uint64, length time.Duration) bool {
+	o.counts.CloseHolds(o.now, key)
+	_, ok := o.counts.OpenHold(o.now, key, count.Hold{TTL: max(length, 1), Level: table.MaxLevel, Persistent: count.Persists(length)})
+	return ok
+}
+
+// applyBan refuses all parts if the key is banned, and reports whether it is.
+func (o *owner) applyBan(key uint64, states []wire.PartResult) bool {
+	left := o.counts.Held(o.now, key).Last
+	for i := 0; left > 0 && i < len(states); i++ {
+		s := &states[i]
+		s.OK = false
+		s.Cause = wire.Banned
+		s.Retry = max(s.Retry, left)
+	}
+	return left > 0
+}
