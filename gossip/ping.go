@@ -36,10 +36,11 @@ func (p *pinger) pingLoop() {
 	defer pings.Wait()
 	slots := make(chan struct{}, maxPings)
 	for p.pause(pingTick) && !p.leaving.Load() {
+		if p.isBehind() {
+			continue
+		}
 		peers := len(*p.peers.targets.Load())
-		every := max(p.cfg.Profile.pingEvery(), time.Duration(peers)*pingEveryPerPeer)
-		// The extra pings to new peers must not multiply the work of many nodes that start together.
-		perTick := max(minPingsPerTick, 1+peers/int(every/pingTick))
+		every, perTick := pingPace(p.cfg.Profile, peers)
 		for _, t := range p.peers.duePings(time.Now(), every, min(perTick, maxPings-len(slots))) {
 			slots <- struct{}{}
 			pings.Go(func() {
@@ -50,10 +51,20 @@ func (p *pinger) pingLoop() {
 	}
 }
 
+// pingPace returns the time between two pings to one peer, and how many pings may begin in one tick. The extra pings to
+// new peers must not multiply the work of many nodes that start together.
+func pingPace(profile Profile, peers int) (every time.Duration, perTick int) {
+	every = max(profile.pingEvery(), time.Duration(peers)*pingEveryPerPeer)
+	return every, max(minPingsPerTick, 1+peers/int(every/pingTick))
+}
+
 func (p *pinger) ping(t target) {
 	rtt, err := p.pingAt(p.ctx, t.name, udpAddr(t.node))
 	if p.ctx.Err() != nil {
 		return // this node is stopping, so the failure is not the peer's
+	}
+	if err != nil && p.isBehind() {
+		return // the response may be in this node's socket, and a link that counts as lossy gets more rows
 	}
 	if err != nil {
 		p.metrics.pings.WithLabelValues(resultFailed).Inc()

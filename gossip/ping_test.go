@@ -29,3 +29,14 @@ func TestANodeWhosePeersAreDeadStopsAtOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestANodeSendsAtMostFivePingsASecondAndReachesEveryPeerInTime(t *testing.T) {
+	for _, profile := range []Profile{Local, LAN, WAN} {
+		for _, peers := range []int{2, 21, 99, 499} {
+			every, perTick := pingPace(profile, peers)
+			if rate := float64(peers) / every.Seconds(); rate > 5.001 || perTick*int(every/pingTick) < peers {
+				t.Errorf("%v, %d peers: %.1f pings a second, and %d in a tick", profile, peers, rate, perTick)
+			}
+		}
+	}
+}

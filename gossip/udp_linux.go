@@ -137,9 +137,14 @@ func (a *sockaddr) get(family int) netip.AddrPort {
 }
 
 // unreadBytes returns the kernel's memory for the datagrams that wait in a socket, or 0 if it is unknown.
-func unreadBytes(c *net.UDPConn) (n int) {
+// The system call is raw for the reason given at [directUDP].
+func unreadBytes(c *net.UDPConn) int {
+	var n uint32
+	size := uint32(unsafe.Sizeof(n))
 	if raw, err := c.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { n, _ = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_MEMINFO) })
+		_ = raw.Control(func(fd uintptr) {
+			_, _, _ = syscall.RawSyscall6(syscall.SYS_GETSOCKOPT, fd, unix.SOL_SOCKET, unix.SO_MEMINFO, uintptr(unsafe.Pointer(&n)), uintptr(unsafe.Pointer(&size)), 0)
+		})
 	}
-	return n
+	return int(n)
 }

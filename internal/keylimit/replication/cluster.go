@@ -186,6 +186,7 @@ func (c *cluster) checkPeers() {
 func (c *cluster) discountStall(stall int64) {
 	for _, p := range c.peers {
 		p.link.DiscountStall(stall)
+		p.helloArrivedAt = min(p.helloArrivedAt+stall, c.now) // its next hello may be in this node's socket
 	}
 	c.changedAt = c.now // the cluster is not stable: replicas may have counted this node's keys while this process was stalled
 }

@@ -86,8 +86,9 @@ type Core struct {
 
 	leaving  bool
 	tickedAt int64
-	// stateAdvanced tells Receive that a hello had news.
-	stateAdvanced bool
+	// hasNews is set if a hello has changed a peer since the last advanceState. That call costs a pass over all slots, so
+	// one serves for all hellos up to the next Turn or packet of another kind. A node that is short of CPU time has many.
+	hasNews bool
 }
 
 // New returns a Core without counts, with the given membership roster.

@@ -156,7 +156,7 @@ func (d *dispatcher) readHello(from *peer, sentAt int64) {
 	changed = changed || session.HandedOver && from.unmerged
 	from.stated = session
 	if d.core.cluster.handleReliability(from, &reliability) || changed {
-		d.core.advanceState()
+		d.core.hasNews = true
 	}
 }
 

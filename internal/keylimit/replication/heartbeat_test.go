@@ -102,3 +102,58 @@ func TestTheFirstChangesAfterAQuietTimeAreAnnouncedAtOnce(t *testing.T) {
 		}
 	}
 }
+
+func (h *hearing) hearAll(state wire.State) {
+	for _, name := range h.names[1:] {
+		h.hear(name, state, 0)
+	}
+}
+
+// restFor runs a node whose peers send their hellos in time.
+func (h *hearing) restFor(d time.Duration) {
+	for end := h.now + int64(d); h.now < end; h.now += idleTick {
+		h.hearAll(wire.Serving)
+		h.Turn(h.now)
+	}
+}
+
+func TestHellosThatArriveTogetherReassignTheSlotsOnce(t *testing.T) {
+	h := newHearing(60)
+	h.StopWaiting(h.now)
+	before := h.cluster.rankedAt
+	h.hearAll(wire.Serving)
+	if h.cluster.rankedAt != before {
+		t.Error("a hello has reassigned the slots before the Turn")
+	}
+	h.hear("n1", wire.Serving, 7)
+	if h.cluster.serving != 60 {
+		t.Errorf("a packet with items is read while %d nodes serve, want 60", h.cluster.serving)
+	}
+}
+
+func TestANodeBlamesNoPeerForItsOwnStall(t *testing.T) {
+	h := newHearing(100)
+	h.StopWaiting(h.now)
+	h.restFor(5 * time.Second)
+	h.now += int64(2500 * time.Millisecond)
+	h.Turn(h.now)
+	for _, p := range h.cluster.roll[1:] {
+		if p.lateness.last != 0 {
+			t.Fatalf("%s counts as late", p.name)
+		}
+	}
+}
+
+func TestALargeClusterReportsALateLinkWithItsNextHeartbeats(t *testing.T) {
+	for nodes, wantRound := range map[int]bool{3: true, 100: false} {
+		h := newHearing(nodes)
+		h.StopWaiting(h.now)
+		h.restFor(5 * time.Second)
+		before := h.cluster.version
+		h.cluster.roll[1].lateness = lateness{first: h.now, last: h.now, lost: true}
+		h.restFor(time.Second)
+		if got := h.cluster.version != before; got != wantRound || !h.cluster.reported.Late.Has(1) {
+			t.Errorf("%d nodes: a round of hellos: %t; reported: %v", nodes, got, h.cluster.reported.Late)
+		}
+	}
+}

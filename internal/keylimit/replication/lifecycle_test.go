@@ -371,3 +371,19 @@ func TestPacketsWithoutAHeaderOrFromTooManyNamesAreDropped(t *testing.T) {
 	n.Receive(n.now, "c", packet)
 	equal(t, "dropped once those names have expired", n.Stats().Dropped, 5)
 }
+
+func TestAStopWaitsUntilAPeerHasConfirmedTheAcknowledgementOfItsUsage(t *testing.T) {
+	n, b, _ := trio(t)
+	k := n.key("a", "b", hourly(9))
+	item := encode(wire.Adjustment{ID: k.ID, Rule: k.Rule, Units: 1})
+	n.Leave()
+	n.run(tick)
+	b.deaf = true
+	b.link.AddWithFallback(n.now, item, item)
+	b.send()
+	n.run(time.Second)
+	equal(t, "left while the peer may lack the acknowledgement", n.Left(), false)
+	b.deaf = false
+	n.run(time.Second)
+	equal(t, "left", n.Left(), true)
+}

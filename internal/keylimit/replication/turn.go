@@ -51,6 +51,9 @@ func (c *Core) Receive(now int64, from string, packet []byte) (needsTurn bool) {
 		}
 		return true
 	}
+	if h.Seq != 0 || a.Restarted && p.hasHello {
+		c.applyNews()
+	}
 	if a.Restarted {
 		cl.handleRestart(p, incarnation)
 	}
@@ -69,7 +72,6 @@ func (c *Core) Receive(now int64, from string, packet []byte) (needsTurn bool) {
 	if hasFallback {
 		p.link.AckSoon()
 	}
-	c.stateAdvanced = false
 	if a.New && hasFallback {
 		cl.noteProcessed(p, &h)
 	}
@@ -79,7 +81,7 @@ func (c *Core) Receive(now int64, from string, packet []byte) (needsTurn bool) {
 	c.requester.sendAfterRefunds()
 	c.requester.sendConfirmations()
 	isHeartbeat := wasAtRest && h.Seq == 0 && !a.Restarted
-	return !isHeartbeat || c.stateAdvanced || cl.pending
+	return !isHeartbeat || c.hasNews || cl.pending
 }
 
 // Turn runs the timers, and sends the queued items. It returns the deadline for the next call. Call
@@ -94,6 +96,7 @@ func (c *Core) Turn(now int64) (next int64) {
 		c.tickedAt = now
 		c.tick(gap)
 	}
+	c.applyNews()
 	c.owner.resumeCommands()
 	c.dispatcher.readOwnItems()
 	c.waitlists.sendChanged()
@@ -152,11 +155,17 @@ func (c *Core) tick(gap int64) {
 	}
 }
 
+func (c *Core) applyNews() {
+	if c.hasNews {
+		c.advanceState()
+	}
+}
+
 // advanceState makes all lifecycle transitions that are possible now (see wire.State), and
 // recomputes the assignment of slots to nodes after each transition.
 func (c *Core) advanceState() {
 	cl := c.cluster
-	c.stateAdvanced = true
+	c.hasNews = false
 	c.voter.update()
 	for {
 		cl.updateDemotions()

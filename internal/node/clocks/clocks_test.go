@@ -3,6 +3,7 @@ package clocks
 import (
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -77,5 +78,29 @@ func TestAWrongClockRaisesAnAlarmAtBothNodesAndADelayAtNeither(t *testing.T) {
 		}
 		stop()
 		time.Sleep(time.Hour) // lets the delayed packets arrive
+	})
+}
+
+type counter struct{ sent atomic.Int64 }
+
+func (*counter) OnExpress(func(string, []byte)) {}
+
+func (c *counter) SendExpress(string, []byte) bool { return c.sent.Add(1) > 0 }
+
+func TestANodeSendsItsTimeFiveTimesASecondInALargeCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mux, network := &peer.Mux{}, &counter{}
+		mux.Connect(network)
+		var peers []string
+		for i := range 300 {
+			peers = append(peers, strconv.Itoa(i))
+		}
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		go New(mux, time.Now).Run(ctx, func() []string { return peers })
+		time.Sleep(10*time.Minute - 10*time.Second)
+		if got := network.sent.Load(); got != 5*600 {
+			t.Errorf("%d messages in ten minutes, want %d", got, 5*600)
+		}
 	})
 }

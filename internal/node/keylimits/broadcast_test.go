@@ -25,7 +25,7 @@ func TestALargeClusterRepeatsAnUnchangedSecretLessOften(t *testing.T) {
 	for _, test := range []struct {
 		members               int
 		atTheStart, inAMinute int64 // broadcasts
-	}{{3, 20, 60}, {24, 20, 50}, {100, 4, 12}, {300, 2, 4}} {
+	}{{3, 20, 60}, {24, 4, 12}, {100, 2, 4}, {300, 2, 4}} {
 		inWorld(t, func(w *world) {
 			w.members = nil
 			for i := range test.members {

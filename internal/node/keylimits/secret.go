@@ -29,9 +29,9 @@ const (
 	// updateInterval is how often a node notes what it has done under its secrets, which may change them.
 	updateInterval = int64(time.Second)
 	// The time between two broadcasts of an unchanged secret is broadcastPerMember times the number of members,
-	// within these bounds, so that a node sends at most 20 a second. The upper one lets a peer miss a broadcast within peerStateTTL.
+	// within these bounds, so that a node sends five a second up to 100 members. The upper one lets a peer miss a broadcast within peerStateTTL.
 	broadcastIntervalMin, broadcastIntervalMax = int64(time.Second), int64(20 * time.Second)
-	broadcastPerMember                         = int64(50 * time.Millisecond)
+	broadcastPerMember                         = int64(200 * time.Millisecond)
 	// startSpeedup is how many times as often a node broadcasts while it starts, or has not settled on a secret.
 	startSpeedup = 10
 	// proposalTimeout is how long a node waits for the hash secrets of unresponsive members before
