@@ -50,6 +50,24 @@ func (m *merge) compareWith(winner *Document) {
 		}
 		m.movedOn[subject] = m.later[subject] != neither && ofWinner[subject] != nil
 	}
+	m.followParents(winner)
+}
+
+// followParents takes a tenant's copy of its budget's limit from the same side as that limit.
+func (m *merge) followParents(winner *Document) {
+	isCopy := func(d *Document, name string) bool {
+		t := d.budget(name)
+		return t != nil && t.Tenant != nil && d.copiesLimit(t, d.budget(t.Tenant.Budget))
+	}
+	for _, t := range m.lost.Budgets {
+		if !isCopy(m.lost, t.Name) || !isCopy(winner, t.Name) {
+			continue
+		}
+		own, parent := budgetSubject(t.Name), budgetSubject(t.Tenant.Budget)
+		if later, isSet := m.later[parent]; isSet {
+			m.later[own], m.movedOn[own] = later, m.movedOn[parent]
+		}
+	}
 }
 
 // run completes m.out.

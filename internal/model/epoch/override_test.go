@@ -277,3 +277,40 @@ func TestMalformedPinsWithoutALimitAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestADeployStaysOnlyAgainstUndoneCommands(t *testing.T) {
+	withTenant := func(rate int) *Document {
+		d := written(fmt.Sprintf("api=%d api/t=%[1]d", rate))
+		d.Budgets[1].Tenant, d.Budgets[1].Allowances = &TenantOf{Budget: "api"}, []Allowance{{Amount: 5000}}
+		return d
+	}
+	inShadow := func(d *Document) *Document { return d.edited(func(d *Document) { d.Budgets[0].Shadow = true }) }
+	// undone runs a command and restores 30/s, after the deploys.
+	undone := func(base *Document, command string, deploys ...*Document) *Document {
+		d := base
+		replace := func(next *Document) {
+			next.NoteReplacing(base, d)
+			d = next
+		}
+		for _, deployed := range deploys {
+			replace(deployed)
+		}
+		replace(d.overridden(command))
+		replace(d.overridden("api=30"))
+		return d
+	}
+	plain, shadow := written("api=30"), inShadow(written("api=30"))
+	for name, tc := range map[string]struct{ base, one, other, want *Document }{
+		"a command with the deployed value": {plain, undone(plain, "api=10"), written("api=10"), written("api=10")},
+		"a lower command":                   {plain, undone(plain, "api=10"), written("api=60"), written("api=60")},
+		"a tenant's copy of the limit":      {withTenant(30), undone(withTenant(30), "api=60"), withTenant(60), withTenant(60)},
+		"a reverted deploy":                 {plain, undone(plain, "api=20", written("api=10"), written("api=30")), written("api=10"), plain},
+		"the end of a shadow mode":          {shadow, undone(shadow, "api=10", written("api=30")), inShadow(written("api=60")), plain},
+	} {
+		for _, got := range []*Document{Reconcile(tc.base, tc.one, tc.other), Reconcile(tc.base, tc.other, tc.one)} {
+			if differs := Diff(tc.want, got); len(differs) > 0 {
+				t.Errorf("%s: the result differs in %v", name, differs)
+			}
+		}
+	}
+}

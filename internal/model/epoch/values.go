@@ -74,6 +74,11 @@ func (d *Document) deploysSince(base *Document) map[string]bool {
 	for subject, values := range d.requestedValues() {
 		deploys[subject] = !slices.Equal(values, before[subject])
 	}
+	for _, b := range d.Budgets {
+		if was := base.budget(b.Name); was != nil && was.Shadow != b.Shadow {
+			deploys[budgetSubject(b.Name)] = true
+		}
+	}
 	return deploys
 }
 
