@@ -78,7 +78,11 @@ func TestWhileANodeIsDeadAKeyIsBannedOnlyBeyondItsAmount(t *testing.T) {
 	for k := range 20 {
 		var causes []string
 		for range 10 {
-			causes = append(causes, c.post("limit", "login", fmt.Sprint("k", k), "").Cause)
+			d := c.post("limit", "login", fmt.Sprint("k", k), "")
+			causes = append(causes, d.Cause)
+			if d.Cause == "key-limit" && (!d.NodesUnreachable || d.RetryAfterMs < 3500_000) {
+				t.Errorf("got %+v, want a refusal that names the nodes, and asks for no retry that could lead to a ban", d)
+			}
 		}
 		if got, want := strings.Join(causes, ","), ",,,,,,key-limit,key-limit,key-limit,banned"; got != want {
 			t.Errorf("the causes are %q, want %q", got, want)

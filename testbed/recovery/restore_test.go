@@ -34,6 +34,9 @@ type callerDecision struct {
 	Allowed bool
 	Used    int
 	Cause   string
+
+	RetryAfterMs     int  `json:"retry_after_ms"`
+	NodesUnreachable bool `json:"nodes_unreachable"`
 }
 
 func startCallers(t *testing.T, config string) *callers {

@@ -83,8 +83,8 @@ func (l *limit) describe(c *keylimit.Charge) binding.Limit {
 		// refuses requests while quota remains, but with a short retry delay, so exclude that case.
 		byCalendarQuota := b.Name != "" && b.Cause == cause.KeyLimit
 		retriesBeforeReset := c.Retry <= count.SideRetry && c.Retry < c.Reset
-		b.Renews = byCalendarQuota && !retriesBeforeReset
 		b.Reduced = c.LacksParts()
+		b.Renews = byCalendarQuota && !retriesBeforeReset && !b.Reduced
 	case c.Rule.Kind == count.Bucket:
 		b = b.With(c.Remaining, c.Reset)
 	default: // expiry times are rounded up, so a new one-minute window would otherwise show as 61 s

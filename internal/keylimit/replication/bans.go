@@ -8,8 +8,9 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// A ban begins with the first request that one central limiter would refuse. A side that lacks some parts refuses
-// earlier, so it counts the units that it has refused as if the missing parts had admitted them (rule "ban-at-the-amount").
+// A ban begins only at a request that one central limiter would refuse. A side that lacks some parts refuses earlier, so
+// it counts the units that it has refused as if the missing parts had admitted them (rule "ban-at-the-amount"). Only the
+// side with the majority does, because the part of another may be so small that ordinary clients keep being refused.
 
 // refusalsFlip turns the ID of a key's count into that of its refused units, which is in the same slot.
 const refusalsFlip = 1 << 40
@@ -20,32 +21,25 @@ func (o *owner) earnsBan(p *wire.Part) bool {
 	var own, refused count.Key
 	o.openPart(&own, p)
 	need := p.Cost + p.Reservation.Margin
-	if !p.Rule.Conserved() || o.sideOf(p.ID, &p.Rule).Part == count.Whole {
-		return !o.fitsWithoutHolds(p.ID, own.Unrestricted(), need)
+	if !own.Rule().IsDivided() && !o.fitsWithoutHolds(p.ID, own.Unrestricted(), need) {
+		return true
 	}
-	o.openRefusals(&refused, p, &own)
-	left := own.Unrestricted() + refused.Remaining
-	if p.Rule.Kind != count.Bucket { // only a bucket's own count is divided
-		left -= p.Rule.Limit
+	if side := o.sideOf(p.ID, &p.Rule); !p.Rule.Conserved() || side.Part == count.Whole || !side.RoundsUp {
+		return false
 	}
+	// A divided bucket does not show what the whole one would hold, so its refused units alone must empty one.
+	rule, known := p.Rule, int64(0)
+	if rule.Kind != count.Bucket {
+		rule = count.Rule{Kind: count.Window, Limit: rule.Limit, Period: min(max(own.Reset(), time.Millisecond), count.MaxPeriod)}
+		known = rule.Limit - own.Unrestricted()
+	}
+	refused.Open(o.counts, o.now, p.ID^refusalsFlip, &rule)
 	//mutant:ban-at-the-amount set true
-	if !o.fitsWithoutHolds(p.ID, left, need) {
+	if !o.fitsWithoutHolds(p.ID, refused.Remaining-known, need) {
 		return true
 	}
 	o.count(&refused, p.Cost, false, 0)
 	return false
-}
-
-// openRefusals opens the count of refused units: the missing parts of a bucket, or a window that ends with the key's own count.
-func (o *owner) openRefusals(refused *count.Key, p *wire.Part, own *count.Key) {
-	rule := count.Rule{Kind: count.Window, Limit: p.Rule.Limit, Period: min(max(own.Reset(), time.Second), count.MaxPeriod)}
-	if p.Rule.Kind == count.Bucket {
-		rule = p.Rule
-		if missing := count.Whole - o.sideOf(p.ID, &p.Rule).Part; missing > 0 {
-			rule = rule.Divided(missing, max(1, rule.Burst-own.Rule().Burst))
-		}
-	}
-	refused.Open(o.counts, o.now, p.ID^refusalsFlip, &rule)
 }
 
 // ban replaces a key's ban, and reports whether the table had space.

@@ -61,7 +61,11 @@ func packetID(from, to, seq uint64) uint64 {
 // the incarnation to which they were sent.
 func (ds *doubts) giveUpFallbacks(p *peer, receiver uint64) {
 	for seq, since := range p.link.SentFallbacks {
-		ds.unstored = append(ds.unstored, doubt{packetID(p.link.self, receiver, seq), givenUpTag, since - int64(ReportDelay)})
+		id, at := packetID(p.link.self, receiver, seq), since-int64(ReportDelay)
+		ds.unstored = append(ds.unstored, doubt{id, givenUpTag, at})
+		if !p.hasProtocol && p.hello.State != wire.Guest { // it keeps no records, and its link may have failed before it stopped
+			ds.unstored = append(ds.unstored, doubt{id, processedTag, at})
+		}
 	}
 	p.link.MoveFallbacks(ds.self.link)
 }

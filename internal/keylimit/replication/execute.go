@@ -357,11 +357,10 @@ func (o *owner) reset(m *wire.Command) {
 			continue
 		}
 		o.archive.beforeReset(p.ID, &p.Rule)
-		var k, refused count.Key
+		var k count.Key
 		o.open(&k, p.ID, &p.Rule)
-		o.openRefusals(&refused, &p, &k)
 		k.Delete()
-		refused.Delete()
+		o.counts.Reset(o.now, p.ID^refusalsFlip)
 		if m.Span > 0 {
 			p.Rule.Period, p.Rule.WindowLeft = min(m.Span, count.MaxPeriod), 0
 			o.open(&k, p.ID, &p.Rule)

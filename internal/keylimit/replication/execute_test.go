@@ -204,36 +204,64 @@ func TestABlockReplacesTheBanAndIsPersistentIfItOutlastsARecovery(t *testing.T) 
 	}
 }
 
-func TestRuleBanAtTheAmount_ASideBansAtTheRequestAtWhichTheWholeClusterWould(t *testing.T) {
+// sideOfTrio returns a key of a node whose cluster has lost some of its two other members.
+func sideOfTrio(t *testing.T, rule count.Rule, dead int) (*node, key) {
+	n, b, c := trio(t)
+	k := n.key("a", "b", rule)
+	for _, p := range []*peer{c, b}[:dead] {
+		p.die()
+	}
+	n.run(5 * time.Second)
+	return n, k
+}
+
+// untilBan sends requests at intervals. bannedAt is the number of the first that meets a ban, or 0.
+func (n *node) untilBan(p wire.Part, requests int, every time.Duration) (admitted, bannedAt int) {
+	for request := 1; request <= requests; request++ {
+		if got := n.submit(banning(wire.Take, p)).Parts[0]; got.OK {
+			admitted++
+		} else if got.Cause == wire.Banned {
+			return admitted, request
+		}
+		n.run(every)
+	}
+	return admitted, 0
+}
+
+func TestRuleBanAtTheAmount_OnlyAMajorityBansAndNeverBeforeTheWholeClusterWould(t *testing.T) {
 	sliding, bucket := hourly(9), hourly(9)
 	sliding.Kind, bucket.Kind, bucket.Burst = count.Sliding, count.Bucket, 9
-	for name, rule := range map[string]count.Rule{"window": hourly(9), "sliding window": sliding, "bucket": bucket} {
+	for rule, bans := range map[count.Rule][]int{hourly(9): {10, 10, 0}, sliding: {10, 10, 0}, bucket: {10, 16, 0}} {
 		for dead, wantAdmitted := range []int{9, 6, 3} {
-			n, b, c := trio(t)
-			k := n.key("a", "b", rule)
-			if dead > 0 {
-				c.die()
-			}
-			if dead > 1 {
-				b.die()
-			}
-			n.run(5 * time.Second)
+			n, k := sideOfTrio(t, rule, dead)
 			for range 2 { // a reset also forgets the refused units
-				admitted, bannedAt := 0, 0
-				for request := 1; request < 20 && bannedAt == 0; request++ {
-					if got := n.submit(banning(wire.Take, k.part(1))).Parts[0]; got.OK {
-						admitted++
-					} else if got.Cause == wire.Banned {
-						bannedAt = request
-					}
-				}
-				if admitted != wantAdmitted || bannedAt != 10 {
-					t.Errorf(`checker "bans" objects at a peak of 0 ppm: %s, %d dead: %d admitted and banned at request %d, want %d and 10`, name, dead, admitted, bannedAt, wantAdmitted)
+				if admitted, bannedAt := n.untilBan(k.part(1), 30, 0); admitted != wantAdmitted || bannedAt != bans[dead] {
+					t.Errorf(`checker "bans" objects at a peak of 0 ppm: %+v, %d dead: %d admitted and banned at request %d, want %d and %d`, rule, dead, admitted, bannedAt, wantAdmitted, bans[dead])
 				}
 				reset := banning(wire.Reset, k.part(0))
 				reset.Span = 0
 				n.submit(reset)
 				n.run(time.Second)
+			}
+		}
+	}
+}
+
+func TestASideBansNoKeyThatKeepsWithinItsAmount(t *testing.T) {
+	for _, tc := range []struct {
+		rule  count.Rule
+		cost  int64
+		every time.Duration
+	}{
+		{count.Rule{Kind: count.Bucket, Limit: 1, Burst: 1, Period: 10 * time.Second}, 1, 13 * time.Second},
+		{count.Rule{Kind: count.Bucket, Limit: 9, Burst: 9, Period: 20 * time.Second}, 7, 20 * time.Second},
+		{count.Rule{Limit: 9, Period: time.Second}, 1, 120 * time.Millisecond},
+		{count.Rule{Kind: count.Sliding, Limit: 9, Period: 10 * time.Second}, 1, 1300 * time.Millisecond},
+	} {
+		for dead := range 3 {
+			n, k := sideOfTrio(t, tc.rule, dead)
+			if _, bannedAt := n.untilBan(k.part(tc.cost), 30, tc.every); bannedAt != 0 {
+				t.Errorf("%+v, %d dead: banned at request %d", tc.rule, dead, bannedAt)
 			}
 		}
 	}

@@ -387,3 +387,23 @@ func TestAStopWaitsUntilAPeerHasConfirmedTheAcknowledgementOfItsUsage(t *testing
 	n.run(time.Second)
 	equal(t, "left", n.Left(), true)
 }
+
+func TestUsageThatIsGivenUpToAPeerWithoutRecordsPutsTheMonthInDoubt(t *testing.T) {
+	for _, tc := range []struct{ keepsRecords, stops, want bool }{{want: true}, {keepsRecords: true}, {stops: true}} {
+		n, b, _ := trio(t, func(p *peer) {
+			if !tc.keepsRecords {
+				withoutProtocol(p)
+			}
+		})
+		n.SetMonths(n.now, replication.Month{Number: 7, End: n.now + int64(time.Hour), NextEnd: n.now + int64(2*time.Hour)})
+		k := n.key("b", "c", monthly(9))
+		b.withholdsAcks = true
+		n.CorrectCurrent(n.now, k.costing(-1), ownersTag)
+		n.run(tick)
+		if tc.stops {
+			b.become(wire.Guest)
+		}
+		b.restart()
+		equal(t, "in doubt", n.IsInDoubt(7), tc.want)
+	}
+}
