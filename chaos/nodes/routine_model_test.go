@@ -304,7 +304,8 @@ func (m *routineModel) reloaded(machine int, from, to release, refused bool) {
 func (m *routineModel) applied(machine int, file release) {
 	group := m.groupOf(machine)
 	m.limits.step(func(l *limitsModel) {
-		l.overtakeIfChanged(group&m.members, 0, func() { l.applied(group, m.members, file) })
+		members := m.membersOrTarget(l)
+		l.overtakeIfChanged(group&members, 0, func() { l.applied(group, members, file) })
 	})
 	m.askedForNodes(machine, file.nodes, firstNodes|spareMachine)
 }

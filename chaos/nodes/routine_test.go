@@ -102,6 +102,7 @@ func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
 		{"one of two members is reinstalled", "auto 0%: stop abc; pin-quota 15 e; reinstall d; install a; pin-quota a"},
 		{"a minority restarts after a stop and two crashes", "322212 0%: crash be; stop d; restart ac"},
 		{"a replica with old code joins during an interrupted change", "152134 0% P: install f; commit-p-pool P; reload abcde; commit-add f; crash a & reload bcdef; forget a"},
+		{"a program's last replica stops during its interrupted removal", "152134 0%: become Q e; commit-remove e; crash d & reload abce; stop e; start d; apply b"},
 		{"two programs deploy and roll back alone", "auto 0%: become P bc; become Q de; commit-p-login 20 P; restart b; commit-q-pool Q; restart de; restart c; commit-rollback Q; restart de"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
