@@ -70,7 +70,7 @@ func (l *limitsModel) commonFile(group, members history.Set) (holders history.Se
 }
 
 // deployCommonFile puts the members' common file in force if that is due, and returns its nodes then.
-func (l *limitsModel) deployCommonFile(group, members, accepting history.Set) (nodes history.Set) {
+func (l *limitsModel) deployCommonFile(group, members, accepting history.Set, opensBudgets bool) (nodes history.Set) {
 	holders := l.commonFile(group, members)
 	if holders == 0 || holders&accepting == 0 && l.either() {
 		return 0
@@ -90,7 +90,8 @@ func (l *limitsModel) deployCommonFile(group, members, accepting history.Set) (n
 		l.overtaken, l.reloadedAt = nil, 0
 		return 0
 	}
-	if l.auto && l.mayLoosenToEarlierFile(group, r) && l.either() {
+	mayRefuse := l.auto && l.mayLoosenToEarlierFile(group, r) || !opensBudgets && l.addsBudget(group, r)
+	if mayRefuse && l.either() {
 		return 0
 	}
 	l.agreed, l.overtaken, l.reloadedAt = l.contentOf(r), nil, 0
@@ -156,7 +157,7 @@ func (m *routineModel) deployFiles(hadTime bool) {
 		m.limits.step(func(l *limitsModel) {
 			var nodes history.Set
 			if hadTime || l.either() {
-				nodes = l.deployCommonFile(group, m.membersOrTarget(l), m.serving(group))
+				nodes = l.deployCommonFile(group, m.membersOrTarget(l), m.serving(group), m.mayOpenBudgets(group))
 			}
 			lists = append(lists, nodes)
 		})
@@ -184,7 +185,7 @@ func (m *routineModel) healing() {
 			isEarly := met != m.running && met&m.cutOff != 0 && met&^m.cutOff != 0
 			if isEarly && l.contentOf(l.loaded[machine]) != l.agreed && l.commonFile(met, m.members) != 0 && l.either() {
 				l.spread(met, m.members, m.emptyDisk)
-				lists = append(lists, l.deployCommonFile(met, m.members, met))
+				lists = append(lists, l.deployCommonFile(met, m.members, met, m.mayOpenBudgets(met)))
 				return
 			}
 		}

@@ -268,6 +268,11 @@ func (m *routineModel) sawBudgets(group history.Set, limits limitValues) {
 // accepts reports whether a machine must accept changes.
 func (m *routineModel) accepts(machine int) bool { return m.serving(m.groupOf(machine)).Has(machine) }
 
+// mayOpenBudgets reports whether a group must accept a file with a new budget. Otherwise that might admit nothing.
+func (m *routineModel) mayOpenBudgets(group history.Set) bool {
+	return m.isMajority(group) && m.interrupted == 0
+}
+
 // commanded records an accepted subak limit.
 func (m *routineModel) commanded(machine, kind, value, newestRevision int) {
 	m.limits.step(func(l *limitsModel) {
@@ -286,8 +291,7 @@ func (m *routineModel) reloaded(machine int, from, to release, refused bool) {
 	m.limits.step(func(l *limitsModel) {
 		if (m.members | m.interrupted).Has(machine) {
 			group := m.groupOf(machine)
-			lacksQuorum := !m.isMajority(group) || m.interrupted != 0
-			cannotOpenBudget := lacksQuorum && l.addsBudget(group, to)
+			cannotOpenBudget := !m.mayOpenBudgets(group) && l.addsBudget(group, to)
 			l.reloaded(group, m.members, machine, to, m.accepts(machine) && !cannotOpenBudget)
 		} else {
 			l.loaded[machine] = to

@@ -103,6 +103,7 @@ func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
 		{"a minority restarts after a stop and two crashes", "322212 0%: crash be; stop d; restart ac"},
 		{"a replica with old code joins during an interrupted change", "152134 0% P: install f; commit-p-pool P; reload abcde; commit-add f; crash a & reload bcdef; forget a"},
 		{"a program's last replica stops during its interrupted removal", "152134 0%: become Q e; commit-remove e; crash d & reload abce; stop e; start d; apply b"},
+		{"restarts add a budget while most disks are missing", "111111 0%: crash c; reinstall ab; stop e; commit-q-pool 30 F; restart abd; start e; start c"},
 		{"two programs deploy and roll back alone", "auto 0%: become P bc; become Q de; commit-p-login 20 P; restart b; commit-q-pool Q; restart de; restart c; commit-rollback Q; restart de"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
