@@ -111,6 +111,9 @@ func (m *routineModel) rollOut(l *limitsModel) {
 			l.add(group, machine, m.accepts(machine))
 		}
 		members := m.membersOrTarget(l)
+		if joiners := group & (m.wanted | m.optional) &^ members; joiners != 0 && l.either() { // a reload may have added them
+			members |= joiners
+		}
 		mayWait := !m.isMajority(group) // members without state can keep an earlier change from finishing
 		if members&^group != 0 || mayWait && l.either() {
 			continue

@@ -104,6 +104,7 @@ func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
 		{"a replica with old code joins during an interrupted change", "152134 0% P: install f; commit-p-pool P; reload abcde; commit-add f; crash a & reload bcdef; forget a"},
 		{"a program's last replica stops during its interrupted removal", "152134 0%: become Q e; commit-remove e; crash d & reload abce; stop e; start d; apply b"},
 		{"restarts add a budget while most disks are missing", "111111 0%: crash c; reinstall ab; stop e; commit-q-pool 30 F; restart abd; start e; start c"},
+		{"a reload ends a rollout and adds a replica with old code", "152134 0%: become P cd; p-login 970 d; crash c; forget c; commit-p-login P; start c; reload d"},
 		{"two programs deploy and roll back alone", "auto 0%: become P bc; become Q de; commit-p-login 20 P; restart b; commit-q-pool Q; restart de; restart c; commit-rollback Q; restart de"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
