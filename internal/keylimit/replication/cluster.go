@@ -66,16 +66,14 @@ func (c *cluster) sendHello(p *peer, h wire.Hello) {
 	if c.hasGivenUpOn(p) {
 		return
 	}
-	unchanged := h == p.sentHello && p.own == p.sentOwn && p.sentVersion >= c.support.announced
+	unchanged := h == p.sentHello && p.own == p.sentOwn && p.hasLatest
 	hasNews := p.live && !unchanged // a live peer is sent a change at once
 	if !hasNews && c.now < p.helloDue && !c.polls(p) {
 		return
 	}
 	p.sentHello, p.sentOwn = h, p.own
 	c.scheduleHello(p, hasNews || p.demote)
-	if p.live { // any other peer may drop the packet, and is sent the Support again as soon as it is live
-		p.sentVersion = c.version
-	}
+	p.hasLatest = p.live // any other peer may drop the packet, and is sent the Support again as soon as it is live
 	announcement := wire.Announcement()
 	announcement.Code(c.begin(wire.KindLeaseReport))
 	c.stated.Code(c.begin(wire.KindSupport))

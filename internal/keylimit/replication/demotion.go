@@ -82,11 +82,7 @@ func (d *demotion) updateDemotions() {
 	}
 	if own != d.reported {
 		d.reported, d.self.reliability = own, own
-		// In a large cluster, the next hellos carry the report. While the cluster is short of CPU time, reports change all
-		// the time, and a round of hellos for each change would keep it so.
-		if !d.rests() {
-			d.version++
-		}
+		d.announce()
 		d.outdated = true
 	}
 	if d.outdated || d.stale {

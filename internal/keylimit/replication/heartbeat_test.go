@@ -56,53 +56,6 @@ func TestOnlyAnUnchangedHeartbeatNeedsNoTurn(t *testing.T) {
 	}
 }
 
-func TestPeersThatBeginToServeTogetherAreAnnouncedTogether(t *testing.T) {
-	const nodes = 60
-	h := newHearing(nodes)
-	h.StopWaiting(h.now)
-	for _, name := range h.names[1:] {
-		h.hear(name, wire.Joining, 0)
-	}
-	h.Turn(h.now)
-	h.sent = 0
-	for _, name := range h.names[1:] {
-		h.now += int64(5 * time.Millisecond)
-		h.hear(name, wire.Serving, 0)
-		h.Turn(h.now)
-	}
-	if h.sent > 5*nodes {
-		t.Errorf("%d packets while %d peers began to serve, want a few for each peer", h.sent, nodes-1)
-	}
-	h.now += h.cluster.heartbeat()
-	h.Turn(h.now)
-	for _, p := range h.cluster.roll[1:] {
-		if p.sentVersion != h.cluster.version {
-			t.Errorf("a heartbeat later, %s has not been sent the last change", p.name)
-		}
-	}
-}
-
-func TestTheFirstChangesAfterAQuietTimeAreAnnouncedAtOnce(t *testing.T) {
-	const nodes = 60
-	h := newHearing(nodes)
-	h.StopWaiting(h.now)
-	for range 2 * announceBurst {
-		h.now += h.cluster.heartbeat()
-		for _, name := range h.names[1:] {
-			h.hear(name, wire.Serving, 0)
-		}
-		h.Turn(h.now)
-	}
-	for i, want := range []int{nodes - 1, nodes - 1, nodes - 1, 0} {
-		h.sent = 0
-		h.hear(h.names[1+i], wire.Demoted, 0)
-		h.Turn(h.now)
-		if h.sent != want {
-			t.Errorf("change %d: %d packets, want %d", i+1, h.sent, want)
-		}
-	}
-}
-
 func (h *hearing) hearAll(state wire.State) {
 	for _, name := range h.names[1:] {
 		h.hear(name, state, 0)
@@ -144,16 +97,27 @@ func TestANodeBlamesNoPeerForItsOwnStall(t *testing.T) {
 	}
 }
 
-func TestALargeClusterReportsALateLinkWithItsNextHeartbeats(t *testing.T) {
-	for nodes, wantRound := range map[int]bool{3: true, 100: false} {
-		h := newHearing(nodes)
-		h.StopWaiting(h.now)
-		h.restFor(5 * time.Second)
-		before := h.cluster.version
-		h.cluster.roll[1].lateness = lateness{first: h.now, last: h.now, lost: true}
-		h.restFor(time.Second)
-		if got := h.cluster.version != before; got != wantRound || !h.cluster.reported.Late.Has(1) {
-			t.Errorf("%d nodes: a round of hellos: %t; reported: %v", nodes, got, h.cluster.reported.Late)
+func TestOnlyASmallClusterAnnouncesAChangeBeforeItsNextHeartbeats(t *testing.T) {
+	for name, change := range map[string]func(h *hearing){
+		"a demoted peer": func(h *hearing) { h.hear("n1", wire.Demoted, 0) },
+		"a late link": func(h *hearing) {
+			h.cluster.byName["n1"].lateness = lateness{first: h.now, last: h.now, lost: true}
+			h.advanceState()
+		},
+	} {
+		for nodes, want := range map[int]int{13: 12, 100: 0} {
+			h := newHearing(nodes)
+			h.StopWaiting(h.now)
+			h.restFor(5 * time.Second)
+			for _, p := range h.cluster.peers {
+				p.helloDue = h.now + h.cluster.restInterval()
+			}
+			h.sent = 0
+			change(h)
+			h.Turn(h.now)
+			if h.sent != want {
+				t.Errorf("%s among %d nodes: %d hellos at once, want %d", name, nodes, h.sent, want)
+			}
 		}
 	}
 }

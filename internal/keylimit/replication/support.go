@@ -38,9 +38,6 @@ import (
 // quietFor is how long a peer must have been reachable for its next loss to count as a first one.
 const quietFor = int64(time.Minute)
 
-// announceBurst is how many changes in a row a node announces at once; see announceChanges.
-const announceBurst = 3
-
 // Parts says how a cluster divides its conserved limits.
 type Parts struct {
 	// Of has the members' parts, in millionths. No two nodes that count keys at the same time may have
@@ -72,12 +69,8 @@ func Apportion(names []string, weights []int64) map[string]int64 {
 // support is this node's knowledge of where the members' parts go.
 type support struct {
 	stops
-	parts   Parts
-	stated  wire.Support // what this node's hellos say
-	version uint64       // changes with stated, and with the report of late links
-	// announced is the latest version that peers are sent before their next heartbeat. A later one waits until announceAt.
-	announced  uint64
-	announceAt int64
+	parts  Parts
+	stated wire.Support // what this node's hellos say
 	// repeatedAt is when this node last lost a peer that had not been quiet, or 0.
 	repeatedAt int64
 	// hasParts is set by SetParts. Until then, the members have equal parts.
@@ -98,7 +91,7 @@ type supporter struct {
 	prefers, sawStop []*peer
 	listsNoStop      bool  // in its latest Support, whatever the roster
 	rosterDiffersAt  int64 // since when its items have been for another roster, or 0
-	sentVersion      uint64
+	hasLatest        bool  // it needs no hello before its next heartbeat; see announce
 
 	lapsedAt, returnedAt int64 // when it last responded again after it was silent or dead, and after it was dead
 	lostAt               int64 // when it was last declared dead
@@ -209,7 +202,7 @@ func (su *support) updateSupport() {
 	}
 	if own != su.stated {
 		su.stated = own
-		su.version++
+		su.announce()
 		su.handleSupport(su.self, &own)
 	}
 	for _, p := range su.roll {
@@ -244,18 +237,18 @@ func (su *support) updateUnmerged() {
 
 func (p *peer) hasHandedOver() bool { return p.stated.HandedOver || !p.hasProtocol }
 
-// announceChanges makes a hello due for every peer if this node's Support or its report of late links has changed.
+// announce makes a hello due for every peer, after a change of this node's Support or of its report of late links.
 //
-// Each such round costs a packet for every peer, and every node has a change when one starts, stops or is demoted.
-// So n nodes that do so together would send n³ packets. Beyond a burst, the rounds therefore keep the distance of a large
-// cluster's heartbeats. That is as safe as the loss of a hello, because each heartbeat has the latest state.
-func (su *support) announceChanges() {
-	distance := heartbeatPerPeer * int64(len(su.members))
-	if su.announced == su.version || su.now < su.announceAt {
+// Every node has such a change when one starts, stops or is demoted, so that would cost a large cluster n² packets, and
+// delay it enough to demote the next node. There, the regular heartbeats carry the change. Until they arrive, the
+// receivers' own standings let them use the parts that members still give to a node which no longer serves.
+func (su *support) announce() {
+	if su.rests() {
 		return
 	}
-	su.announced = su.version
-	su.announceAt = max(su.announceAt, su.now-(announceBurst-1)*distance) + distance
+	for _, p := range su.peers {
+		p.hasLatest = false
+	}
 }
 
 // handleSupport records the Support in a peer's latest hello. While the rosters differ, as they briefly do

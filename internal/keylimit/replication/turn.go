@@ -104,7 +104,6 @@ func (c *Core) Turn(now int64) (next int64) {
 	more = c.lister.send() || more
 	c.voter.sendTransfers(c.proposer.repeatsProposal)
 	cl.pending = false
-	cl.announceChanges()
 	busy := len(c.requester.active)+len(c.commander.calls)+len(c.proposer.open) > 0
 	for _, p := range cl.peers {
 		if p == cl.self {
