@@ -46,12 +46,12 @@ func (o *owner) handleCommand(request pendingRequest) (kept bool) {
 }
 
 // resumeCommands handles the commands whose recall has completed. Each may need another recall, for
-// another of its counts, so this is not done while the recalls are being scanned.
-func (o *owner) resumeCommands() {
+// another of its counts, so this is not done while the recalls are being scanned. Its key may also have another owner by now.
+func (o *owner) resumeCommands(handle func(pendingRequest) (kept bool)) {
 	requests := o.resumed
 	o.resumed = nil
 	for _, request := range requests {
-		o.handleCommand(request)
+		handle(request)
 	}
 }
 

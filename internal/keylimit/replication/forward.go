@@ -44,11 +44,12 @@ func (v *view) knowsBetterOwner(from *peer, id uint64) bool {
 	return from.hasSupport && !slices.Contains(from.prefers, owner) && owner.link.ReceivedSince(from.supportedAt)
 }
 
-// leavesToOwner reports whether this node stores no count of a key whose owner responds. If it granted units, it
-// would use the part of its side a second time.
+// leavesToOwner reports whether a key's owner responds, and this node does not serve or stores no count of the key. If it
+// granted units, it would use the part of its side a second time.
 func (v *view) leavesToOwner(id uint64) bool {
 	nodes := v.placementOf(id)
-	return v.self.serves() && !nodes.has(v.self) && nodes[0] != nil && !nodes[0].silent
+	mayStandIn := v.self.serves() && nodes.has(v.self)
+	return !mayStandIn && nodes[0] != nil && !nodes[0].silent
 }
 
 // forward passes a token request on to the owner, for a requester that has an outdated view or

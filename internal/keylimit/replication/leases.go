@@ -300,10 +300,20 @@ func (o *owner) resume(l *lease) {
 		case r.command != nil:
 			o.resumed = append(o.resumed, *r)
 		default:
-			r.Spare = 0
-			o.grant(&k, r)
+			o.grantAfterWait(&k, r)
 		}
 	}
+}
+
+// grantAfterWait routes a request again, because the key may have moved to another owner while it waited.
+func (o *owner) grantAfterWait(k *count.Key, r *pendingRequest) {
+	r.Spare = 0
+	if to := o.nextHop(r.from, &r.TokenRequest); to != nil {
+		r.Debt = 0 // this node has counted it
+		o.forward(r.from, to, &r.TokenRequest)
+		return
+	}
+	o.grant(k, r)
 }
 
 func (o *owner) checkLeases() {

@@ -231,3 +231,29 @@ func TestTheLeaseOfADeadNodeIsWrittenOffOnlyOnceItHasExpired(t *testing.T) {
 	n.run(time.Second)
 	equal(t, "remaining later", n.request(k, 0).Remaining, 600)
 }
+
+func TestANodeThatLosesAKeyDuringARecallGrantsNothing(t *testing.T) {
+	for _, isCommand := range []bool{false, true} {
+		n, b, c, k, lease := lent(t, hourly)
+		if isCommand {
+			take := command(wire.Take, k.part(550))
+			take.Number, take.Forwarded = 1, true
+			b.send(take)
+		} else {
+			request := k.needing(550, 0)
+			request.Debt, request.Forwarded = 1, true
+			c.post(request)
+		}
+		one[wire.Recall](b)
+		c.reliability.Demotes = true
+		c.announce()
+		b.send(wire.TokenReturn{ID: k.ID, Rule: k.Rule, Tokens: 100, Tag: lease.Tag, All: true})
+		none[wire.TokenResponse](c)
+		none[wire.Result](b)
+		if isCommand {
+			one[wire.Command](c)
+		} else if got := one[wire.TokenRequest](c); got.Need != 550 || got.Debt != 0 {
+			t.Errorf("the new owner gets %+v, want the need without the debt", got)
+		}
+	}
+}

@@ -137,8 +137,8 @@ func TestAStoppingNodeFirstReturnsItsTokensAndCopiesItsLastCharges(t *testing.T)
 	n.run(heartbeat)
 	equal(t, "returned", one[wire.TokenReturn](b).Tokens, 10)
 
-	request := k.needing(1, 0)
-	request.Forwarded = true
+	request := k.needing(0, 0)
+	request.Debt, request.Forwarded = 1, true
 	c.ask(request)
 	equal(t, "left with a charge that it has not copied", n.Left(), false)
 	n.run(heartbeat)

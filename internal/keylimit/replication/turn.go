@@ -97,7 +97,7 @@ func (c *Core) Turn(now int64) (next int64) {
 		c.tick(gap)
 	}
 	c.applyNews()
-	c.owner.resumeCommands()
+	c.owner.resumeCommands(c.commander.handleCommand)
 	c.dispatcher.readOwnItems()
 	c.waitlists.sendChanged()
 	more := c.replicator.send() || len(c.owner.resumed) > 0
