@@ -234,7 +234,7 @@ func TestTheLeaseOfADeadNodeIsWrittenOffOnlyOnceItHasExpired(t *testing.T) {
 
 func TestANodeThatLosesAKeyDuringARecallGrantsNothing(t *testing.T) {
 	for _, isCommand := range []bool{false, true} {
-		n, b, c, k, lease := lent(t, hourly)
+		_, b, c, k, lease := lent(t, hourly)
 		if isCommand {
 			take := command(wire.Take, k.part(550))
 			take.Number, take.Forwarded = 1, true

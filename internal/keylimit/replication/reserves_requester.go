@@ -87,11 +87,13 @@ func (rq *requester) sendConfirmations() {
 }
 
 // confirm includes the debt that waits for the next token request. That request would come too late, because the
-// owner may hold back its response to the present one until it has this confirmation.
+// owner may hold back its response to the present one until it has this confirmation. A node that has lost the owner
+// may send a closure too, but the debt belongs to the side whose reserve has paid for it.
 func (rq *requester) confirm(c *pendingConfirmation) {
 	m := wire.Closed{ID: c.id, Number: c.number}
+	owner, _ := rq.route(c.id)
 	//mutant:confirm-after-debts/unsent set false at 2
-	if rk := rq.keys[c.id]; rk != nil && rk.fromReserve > 0 {
+	if rk := rq.keys[c.id]; rk != nil && rk.fromReserve > 0 && owner == c.to {
 		c.to.link.KeepTogether()
 		rq.reportDebt(rk)
 		m.Debt, m.Rule = rk.debt, rk.rule

@@ -74,7 +74,7 @@ func (rq *requester) returnTokensTo(rk *remoteKey, to *peer, substitute bool) {
 	if rk.tokens > 0 {
 		rk.remaining += rk.tokens
 		b := &wire.TokenReturn{ID: rk.countID(), Tokens: rk.tokens, Rule: rk.rule, Tag: rk.tag, All: true, Forwarded: substitute}
-		if rk.rule.Conserved() && !rk.source.live { // several nodes may be failing, and each could pass the tokens on to their source
+		if rk.rule.Conserved() { // a receiver whose acknowledgement is lost has refunded them, and the next would do so again
 			to = rq.sendReturnOnce(to, b)
 		} else {
 			to = rq.sendReturn(to, b)

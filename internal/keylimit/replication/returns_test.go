@@ -289,3 +289,29 @@ func TestARequestForASumDoesNotWaitForARefundToAFailedOwner(t *testing.T) {
 	n.run(untilSilent)
 	one[wire.TokenRequest](c)
 }
+
+func TestLeasedTokensOfAConservedKeyAreReturnedToOneNodeOnly(t *testing.T) {
+	for _, unconserved := range []bool{false, true} {
+		n, b, c := trio(t)
+		rule := hourly(2000)
+		rule.Unconserved = unconserved
+		n.borrow(b, n.key("b", "c", rule), 10)
+		b.withholdsAcks = true
+		n.until(time.Minute, func() bool { return has[wire.TokenReturn](b) })
+		b.die()
+		equal(t, "the next owner gets them too", has[wire.TokenReturn](c), unconserved)
+	}
+}
+
+func TestOnlyTheOwnerOfAKeyGetsItsDebtWithAConfirmation(t *testing.T) {
+	n, b, c := trio(t, far, func(p *peer) { p.session.GrantsReserves = true })
+	k := n.key("b", "c", hourly(600))
+	for range 3 { // the first is reported at once
+		equal(t, "a request", n.request(k, 1).String(), admitted)
+	}
+	for i, p := range []*peer{c, b} {
+		p.send(wire.Closure{ID: k.ID, Number: 1, For: time.Hour})
+		n.run(2 * tick)
+		equal(t, "the debt for "+p.name, one[wire.Closed](p).Debt, []int64{0, 2}[i])
+	}
+}
