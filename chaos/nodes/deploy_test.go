@@ -130,15 +130,20 @@ func TestANodeThatReturnsWithUndoneCommandsLeavesADeployInForce(t *testing.T) {
 		t.Run(fmt.Sprint(rate), func(t *testing.T) {
 			withDeployment(t, listedRoster, func(d deployment) {
 				d.start(allThree, limitOf(30))
-				c := outage{apiCluster: d.apiCluster, operator: &operator{cluster: d.virtual}}
-				c.partition(nodeC, true)
+				isolateC := func(cut bool) {
+					for other := range 2 {
+						d.Cut(other, 2, cut)
+						d.Cut(2, other, cut)
+					}
+				}
+				isolateC(true)
 				for _, value := range []int{rate, 30} {
 					change := &api.LimitChange{Name: "api", Amounts: []string{fmt.Sprint(value, "/s")}}
-					_, err := c.operator.call(2, "/v1/apply", api.ChangeRequest{Limit: change}, new(api.Change))
+					_, err := (&operator{cluster: d.virtual}).call(2, "/v1/apply", api.ChangeRequest{Limit: change}, new(api.Change))
 					d.check(err)
 				}
 				d.reload(nodeA|nodeB, limitOf(rate))
-				c.partition(nodeC, false)
+				isolateC(false)
 				time.Sleep(20 * time.Second)
 				d.expectRate(allThree, rate)
 			})
