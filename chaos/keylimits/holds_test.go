@@ -318,3 +318,35 @@ func TestAFarOwnerStillGrantsExactlyTheLimit(t *testing.T) {
 	h.take(h.others[0], 3, 3)
 	h.take(h.others[1], 3, 1)
 }
+
+func TestRuleSpreadSpent_ALongBanAndItsEndHoldOnEverySide(t *testing.T) {
+	t.Parallel()
+	for _, lifted := range []bool{false, true} {
+		w := lan(5)
+		var parts []wire.Part
+		for range 20 {
+			p := wire.Part{ID: w.NewID(), Rule: perMinute(100), Cost: 1}
+			parts = append(parts, p)
+			w.Nodes[1].Submit(commandOn(wire.Block, p, time.Hour), func(*wire.Result) {})
+			w.Run(10 * ms)
+			if lifted {
+				w.Nodes[1].Submit(commandOn(wire.Reset, p, 0), func(*wire.Result) {})
+			}
+		}
+		w.Run(second)
+		w.isolate(0)
+		w.Run(noticedAfter)
+		admitted := 0
+		for _, p := range parts {
+			w.Nodes[0].Submit(commandOn(wire.Take, p, 0), func(r *wire.Result) {
+				if r != nil && r.OK {
+					admitted++
+				}
+			})
+		}
+		w.Run(second)
+		if want := map[bool]int{true: len(parts)}[lifted]; admitted != want {
+			failChecker(t, admitted, want, "a node that is cut off admits %d keys, want %d; their bans were lifted: %t", admitted, want, lifted)
+		}
+	}
+}

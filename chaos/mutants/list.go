@@ -251,6 +251,7 @@ func Mutants() []Mutant {
 		{"carry-debt", "usage beyond a window's limit is discarded", keys},
 		{"copy-changes", "an owner does not replicate its changes", keys},
 		{"spread-spent", "only the owner and the replica learn that a quota is spent", keys},
+		{"spread-spent/ban", "a side without the owner and the replica knows no ban", keys},
 		{"spread-spent/again", "a node that was away never learns of the quotas spent meanwhile", keys},
 		{"spread-spent/bounded", "copies of spent quotas fill the table", keys},
 		{"spread-spent/refunds", "copies of a spent quota miss later refunds", keys},

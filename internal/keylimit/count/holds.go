@@ -168,9 +168,14 @@ func (c *Counts) CloseHolds(now int64, id uint64) {
 
 func (c *Counts) closeRecord(now int64, l *table.Shard) {
 	l.SetUsed(l.Used() | closedBit)
-	l.SetLevel(0)
+	if !isBan(l.Used(), l.Level()) { // the end of a ban must reach every node that has its copy
+		l.SetLevel(0)
+	}
 	c.Replicate(CopyOf(now, l))
 }
+
+// isBan reports whether a record with this version and level is a ban, whether in force or ended.
+func isBan(version, level int64) bool { return version&(closedBit-1) == 0 && level == table.MaxLevel }
 
 // CloseAhead closes a hold whose copy has not arrived yet, but may arrive within the given time.
 func (c *Counts) CloseAhead(now int64, id uint64, t Ticket, within time.Duration) {

@@ -34,10 +34,11 @@ func IsHalfSpent(l *table.Shard) bool { return !isRecord(l.ID) && isHalf(l.Level
 
 func isHalf(level int64) bool { return level >= table.HalfLevel && level != KeptLevel }
 
-// MarksSpent reports whether the shard belongs to a marked count, or is the tombstone of such a shard.
+// MarksSpent reports whether the shard belongs to a marked count, or is the tombstone of such a shard, or a ban.
 func (c Copy) MarksSpent() bool {
-	if isRecord(c.ID) && c.Used != tombstone { // another kind of record, such as a hold or a ban
-		return false
+	if isRecord(c.ID) && c.Used != tombstone {
+		//mutant:spread-spent/ban set false at 1
+		return isBan(c.Used, c.Level) && c.TTL > 0
 	}
 	return isHalf(c.Level) && c.TTL > 0 && !isBucket(c.Tag)
 }

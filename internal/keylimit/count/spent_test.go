@@ -32,7 +32,8 @@ func TestAWindowIsMarkedFromHalfOnAndStaysSo(t *testing.T) {
 	}
 	n := newNode(1)
 	n.OpenHold(second, 1, Hold{TTL: time.Hour, Level: table.MaxLevel, Persistent: true})
-	equal(t, "a ban", n.sent[0].MarksSpent(), false)
+	n.OpenHold(second, 3, Hold{Amount: 1, TTL: time.Hour, Level: table.MaxLevel, Persistent: true})
+	equal(t, "a ban and a hold", [2]bool{n.sent[0].MarksSpent(), n.sent[1].MarksSpent()}, [2]bool{true, false})
 }
 
 func TestACrowdedTableUpdatesAndResetsTheSpentQuotasThatItHas(t *testing.T) {
