@@ -3,12 +3,14 @@ package keylimits
 import (
 	"testing"
 	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/count"
 )
 
 func TestRuleMeasureFirst_ANodeThatIsBusyAtItsStartDoesNotTakeItsPeersForFar(t *testing.T) {
 	t.Parallel()
 	w := running(3)
-	keys := w.clients(30, perHour(20))
+	keys := w.clients(30, count.Rule{Limit: 20, Period: 9 * second}) // a longer window would be closed at every node
 	for _, c := range keys {
 		c.spread(20, second)
 	}

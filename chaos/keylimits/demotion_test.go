@@ -181,7 +181,7 @@ func TestRuleDemotedStillStores_ItHasTheCountsWhenTheLastOwnerFails(t *testing.T
 				}
 				w.Run(second / 10)
 			}
-			callEach(w, keys, 0, 7)
+			callEach(w, keys, 0, 3) // from half on, every node would have a copy
 			w.Nodes[2].Pause(3 * second)
 			w.Run(20 * second) // long enough for it to drop the slots that it does not store
 			w.wantDemoted(t, 2)

@@ -27,8 +27,8 @@ func (w *World) clientOf(owner *Node, r count.Rule) *client {
 
 func TestRuleOptimisticFraction_ABurstAtAllNodesGetsLessThanTwiceTheLimitAndNoMoreLater(t *testing.T) {
 	t.Parallel()
-	// Every node gets a copy of a spent count of more than a minute. For a shorter one it has only its cache.
-	for _, period := range []time.Duration{time.Hour, time.Minute} {
+	// Every node gets a copy of a spent count of more than a minute. Below 10 s it has no closure either, but only its cache.
+	for _, period := range []time.Duration{time.Hour, time.Minute, 9 * second} {
 		t.Run(period.String(), func(t *testing.T) { burstTwiceAtAllNodes(t, period) })
 	}
 }

@@ -51,8 +51,8 @@ func TestRuleKeepSpent_AFloodOfInventedKeysFreesNoSpentKey(t *testing.T) {
 		}
 		w.Run(10 * time.Millisecond)
 	}
-	for _, c := range w.clients(4000, perHour(10)) { // these keys are as close to their limit as the exhausted ones
-		c.req.Cost = 10
+	for _, c := range w.clients(4000, perHour(10)) { // these keys use all that the evictions have left them
+		c.req.Cost = 9
 		c.spread(1, second)
 	}
 	w.Run(2 * second)
@@ -60,6 +60,13 @@ func TestRuleKeepSpent_AFloodOfInventedKeysFreesNoSpentKey(t *testing.T) {
 		t.Errorf("the table has %d counter shards, and evicted %d", s.Shards, s.Evicted)
 	}
 	useUp(t, w, spent)
+	visitors := w.clients(100, perHour(10)) // each is taken to have used as much as an evicted key
+	callEach(w, visitors, 0, 2)
+	for _, c := range visitors {
+		if c.passed != 2 {
+			failChecker(t, c.passed, 2, "a new key got %d of 2 requests", c.passed)
+		}
+	}
 }
 
 func TestInFarCitiesFewRequestsWaitAndNoKeyGainsInTheLongRun(t *testing.T) {

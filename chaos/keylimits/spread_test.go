@@ -68,14 +68,15 @@ func TestRuleSpreadSpent_RefundsReachEveryCopy(t *testing.T) {
 	w, keys := fiveWithSpentKeys(unconserved(monthlyRulesOf(5)["calendar"]))
 	for _, c := range keys {
 		refund := c.req
-		refund.Cost = -2
+		refund.Cost = -4 // so that the next charge leaves more than half
 		w.Nodes[0].Correct(refund, c.last.Tag)
 		w.Run(second)
 		c.expect(t, 1, 1, w.Nodes[0])
+		refund.Cost = -2
 		w.Nodes[0].Correct(refund, c.last.Tag)
 	}
 	w.Run(second)
-	w.expectOnBothSides(t, keys, 3, 3)
+	w.expectOnBothSides(t, keys, 5, 5)
 }
 
 func monthlyRulesOf(limit int64) map[string]count.Rule {

@@ -280,7 +280,7 @@ func Mutants() []Mutant {
 		{"stops-are-saved", "a node announces its stop while its disk says that it has its part", keys},
 		{"stops-are-saved/return", "a node confirms a member's return while its disk says that the member has stopped", keys},
 		{"unreliable-owns-nothing", "a node that keeps failing takes its keys back each time", keys},
-		{"unreliable-owns-nothing/majority", "a node demotes peers without a live majority", keys},
+		{"unreliable-owns-nothing/majority", "a node demotes peers without a live majority", Adversary{Tests: "internal/keylimit/replication"}},
 		{"unreliable-owns-nothing/minority", "any number of members can be demoted at once", keys},
 		{"demoted-still-stores", "a demoted node gets no copies of the counts", keys},
 		{"stopped-part-needs-majority", "every side uses a stopped member's part", keys},

@@ -60,7 +60,9 @@ func TestRuleUnreliableOwnsNothing_OnlyALiveMajorityDemotes(t *testing.T) {
 	e := n.peer("e")
 	e.report(0, 1, 2, 3)
 	n.run(heartbeat)
-	equal(t, "demoted by two of five", e.heardReliability.Demotes, false)
+	if e.heardReliability.Demotes {
+		t.Error(`checker "demotion" objects at a peak of 0 ppm: two of five nodes demote a third`)
+	}
 }
 
 func TestARemovedNodeThatReturnsIsDemoted(t *testing.T) {
