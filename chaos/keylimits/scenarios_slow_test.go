@@ -60,7 +60,18 @@ func TestRuleKeepSpent_AFloodOfInventedKeysFreesNoSpentKey(t *testing.T) {
 		t.Errorf("the table has %d counter shards, and evicted %d", s.Shards, s.Evicted)
 	}
 	useUp(t, w, spent)
-	visitors := w.clients(100, perHour(10)) // each is taken to have used as much as an evicted key
+}
+
+// A new key is taken to have used as much as an evicted one.
+func TestRuleKeepSpent_AFloodOfSpentKeysLocksNobodyOut(t *testing.T) {
+	t.Parallel()
+	w := NewWorld(1, 1)
+	w.Slots, w.Tuning.MaxShards = 8, 400
+	w.startAll()
+	for _, c := range w.clients(1000, perHour(10)) {
+		c.burst(10, w.Nodes[0])
+	}
+	visitors := w.clients(100, perHour(10))
 	callEach(w, visitors, 0, 2)
 	for _, c := range visitors {
 		if c.passed != 2 {

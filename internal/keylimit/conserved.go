@@ -44,7 +44,7 @@ func (ch *Charge) LacksParts() bool {
 // towards the ban, so the usual short delay would get a client banned for obeying it.
 func (ch *Charge) delayRetry() {
 	ch.direct.retriesLate = false
-	if !ch.OK && ch.direct.ban > 0 && ch.Rule.Kind != count.Bucket && !ch.IsSlot() && ch.LacksParts() {
+	if !ch.OK && ch.direct.ban > 0 && ch.Rule.Kind != count.Bucket && ch.LacksParts() {
 		ch.direct.retriesLate, ch.Retry = true, max(ch.Retry, ch.Reset)
 	}
 }

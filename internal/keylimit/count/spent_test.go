@@ -33,7 +33,14 @@ func TestAWindowIsMarkedFromHalfOnAndStaysSo(t *testing.T) {
 	n := newNode(1)
 	n.OpenHold(second, 1, Hold{TTL: time.Hour, Level: table.MaxLevel, Persistent: true})
 	n.OpenHold(second, 3, Hold{Amount: 1, TTL: time.Hour, Level: table.MaxLevel, Persistent: true})
-	equal(t, "a ban and a hold", [2]bool{n.sent[0].MarksSpent(), n.sent[1].MarksSpent()}, [2]bool{true, false})
+	n.OpenHold(second, 5, Hold{TTL: time.Hour, Level: table.HalfLevel})
+	for _, id := range []uint64{1, 3} {
+		n.CloseHolds(second, id)
+	}
+	for i, record := range []string{"a ban", "a hold", "a hold without an amount", "an ended ban", "a closed hold"} {
+		equal(t, record, n.sent[i].MarksSpent(), i%3 == 0)
+	}
+	equal(t, "the level of a closed hold", n.sent[4].Level, 0)
 }
 
 func TestACrowdedTableUpdatesAndResetsTheSpentQuotasThatItHas(t *testing.T) {

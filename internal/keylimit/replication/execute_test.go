@@ -247,6 +247,17 @@ func TestRuleBanAtTheAmount_OnlyAMajorityBansAndNeverBeforeTheWholeClusterWould(
 	}
 }
 
+func TestOnlyTheRefusalsOfALimitWithABanCountTowardsOne(t *testing.T) {
+	n, k := sideOfTrio(t, hourly(9), 1)
+	for range 20 {
+		n.submit(command(wire.Take, k.part(1)))
+		n.submit(banning(wire.Take, k.part(0)))
+		n.submit(banning(wire.Take, k.part(10)))
+	}
+	admitted, bannedAt := n.untilBan(k.part(1), 30, time.Minute)
+	equal(t, "admitted, and banned at", [2]int{admitted, bannedAt}, [2]int{0, 4})
+}
+
 func TestASideBansNoKeyThatKeepsWithinItsAmount(t *testing.T) {
 	for _, tc := range []struct {
 		rule  count.Rule

@@ -91,8 +91,8 @@ func TestANodeBlamesNoPeerForItsOwnStall(t *testing.T) {
 	h.now += int64(2500 * time.Millisecond)
 	h.Turn(h.now)
 	for _, p := range h.cluster.roll[1:] {
-		if p.lateness.last != 0 {
-			t.Fatalf("%s counts as late", p.name)
+		if p.lateness.last != 0 || p.helloArrivedAt > h.now {
+			t.Fatalf("%s counts as late, or as heard in the future", p.name)
 		}
 	}
 }

@@ -299,11 +299,29 @@ func TestADeployStaysOnlyAgainstUndoneCommands(t *testing.T) {
 		replace(d.overridden("api=30"))
 		return d
 	}
+	commanded := func(commands ...string) *Document {
+		d := written("api=30")
+		for _, command := range commands {
+			next := d.overridden(command)
+			next.NoteReplacing(written("api=30"), d)
+			d = next
+		}
+		return d
+	}
+	ownLimit := func(rate, tenant int) *Document {
+		d := withTenant(rate)
+		d.Budgets[1].Spec = withTenant(tenant).Budgets[1].Spec
+		return d
+	}
 	plain, shadow := written("api=30"), inShadow(written("api=30"))
 	for name, tc := range map[string]struct{ base, one, other, want *Document }{
 		"a command with the deployed value": {plain, undone(plain, "api=10"), written("api=10"), written("api=10")},
 		"a lower command":                   {plain, undone(plain, "api=10"), written("api=60"), written("api=60")},
 		"a tenant's copy of the limit":      {withTenant(30), undone(withTenant(30), "api=60"), withTenant(60), withTenant(60)},
+		"a tenant's own limit":              {withTenant(30), undone(withTenant(30), "api=60"), ownLimit(60, 45), ownLimit(60, 30)},
+		"three commands":                    {plain, commanded("api=20", "api=10", "api=30"), written("api=10"), written("api=10")},
+		"a command in force":                {plain, commanded("api=20", "api=10"), written("api=60"), written("api=10")},
+		"a command on the other side":       {plain, undone(plain, "api=10"), commanded("api=10"), plain},
 		"a reverted deploy":                 {plain, undone(plain, "api=20", written("api=10"), written("api=30")), written("api=10"), plain},
 		"the end of a shadow mode":          {shadow, undone(shadow, "api=10", written("api=30")), inShadow(written("api=60")), plain},
 	} {
