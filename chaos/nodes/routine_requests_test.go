@@ -116,23 +116,34 @@ func (h *limitHistory) unordered(machine int) (current []limitRequest, crossed b
 // inForce returns the requests that may be in force at a machine. Of two unordered ones, that is the lower.
 // A removal is neither lower nor higher than a value.
 func (h *limitHistory) inForce(machine int) []limitRequest {
-	return append(h.laterOrLower(machine), h.deploysBesideUndoneCommands(machine)...)
+	deployed, isCertain := h.deploysBesideUndoneCommands(machine)
+	if isCertain {
+		return deployed
+	}
+	return append(h.laterOrLower(machine), deployed...)
 }
 
-// deploysBesideUndoneCommands returns the latest request of a side that has deployed a value while the other side has
-// undone a command. It stays unless that side has had a deploy too since all members were last together.
-func (h *limitHistory) deploysBesideUndoneCommands(machine int) (requests []limitRequest) {
+// deploysBesideUndoneCommands returns the latest request of a side that has deployed a value, while the other side has had
+// only commands and has undone them. The nodes know that for certain unless an earlier deploy may still have been pending.
+func (h *limitHistory) deploysBesideUndoneCommands(machine int) (requests []limitRequest, isCertain bool) {
 	latest := h.latest(h.received[machine])
-	isDeploy := func(r limitRequest) bool { return !r.command && !r.restores }
+	isDeploy := func(r limitRequest) bool { return !r.command && !r.restores && r.index > 0 }
+	onlyOn := func(side, other int) requestSet {
+		return (h.requests[side].after | 1<<side) &^ h.requests[other].after
+	}
 	for _, undone := range latest {
 		for _, i := range latest {
-			ownSide := (h.requests[i].after | 1<<i) &^ h.requests[undone].after
-			if i != undone && h.requests[undone].restores && h.any(ownSide, isDeploy) {
-				requests = append(requests, h.requests[i])
+			if i == undone || !h.requests[undone].restores || h.any(onlyOn(undone, i), isDeploy) || !h.any(onlyOn(i, undone), isDeploy) {
+				continue
 			}
+			r := h.requests[i]
+			requests = append(requests, r)
+			hadCommand := h.any(onlyOn(undone, i), func(r limitRequest) bool { return r.command })
+			isNewValue := isDeploy(r) && r.value != 0 && r.value != h.requests[undone].value
+			isCertain = len(latest) == 2 && hadCommand && isNewValue && !h.any(h.requests[undone].after, isDeploy)
 		}
 	}
-	return requests
+	return requests, isCertain
 }
 
 func (h *limitHistory) laterOrLower(machine int) []limitRequest {

@@ -89,7 +89,7 @@ func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
 		{"restarts roll back to a lower limit under nodes: auto", "auto 0%: commit-limit 80; restart abcde; commit-revert; restart abcde"},
 		{"a pin outlasts a deploy and a lost disk", "111111 0%: pin-limit 15 a; commit-limit 80; restart abcde; reinstall a; pin-limit b"},
 		{"a replica with an empty disk has the value that a command overrules", "152134 0%: become P be; crash a; limit 10 d; commit-p-login 940 P; reinstall e; p-login 10 b; restart b; start a"},
-		{"a reload restores the value that a merge has replaced", "111111 0%: cut d & limit 30 d & limit 50 d; crash d & heal; commit-limit 30; reload ce; start d; reload ab"},
+		{"a node returns with a command that it has undone", "111111 0%: cut d & limit 30 d & limit 50 d; crash d & heal; commit-limit 30; reload ce; start d; reload ab"},
 		{"a rollout follows a command at a cut-off node whose epoch loses", "111111 0%: become P ae; cut a; p-login 970 a; commit-p-login 1010 P; restart a; quota 940 e & limit 80 e; heal; restart e"},
 		{"a forgotten node returns to members with empty disks", "111111 0%: crash e; cut c & limit 20 c; crash c & heal; forget c; limit 80 d; reinstall ab; start c"},
 		{"an untouched reload under a command ends no rollout", "111111 0%: become P ab; commit-limit 20 P; restart a; limit 10 a; hup a; commit-limit 80; reload c; reload b"},
