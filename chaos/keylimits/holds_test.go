@@ -321,14 +321,16 @@ func TestAFarOwnerStillGrantsExactlyTheLimit(t *testing.T) {
 
 func TestRuleSpreadSpent_ALongBanAndItsEndHoldOnEverySide(t *testing.T) {
 	t.Parallel()
-	for _, lifted := range []bool{false, true} {
+	for _, lifted := range []bool{false, true} { // in the last 70 s of the ban, when no count is copied any more
 		w := lan(5)
 		var parts []wire.Part
 		for range 20 {
 			p := wire.Part{ID: w.NewID(), Rule: perMinute(100), Cost: 1}
 			parts = append(parts, p)
-			w.Nodes[1].Submit(commandOn(wire.Block, p, time.Hour), func(*wire.Result) {})
-			w.Run(10 * ms)
+			w.Nodes[1].Submit(commandOn(wire.Block, p, 75*second), func(*wire.Result) {})
+		}
+		w.Run(10 * second)
+		for _, p := range parts {
 			if lifted {
 				w.Nodes[1].Submit(commandOn(wire.Reset, p, 0), func(*wire.Result) {})
 			}

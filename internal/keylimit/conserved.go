@@ -36,15 +36,7 @@ func (ch *Charge) LacksParts() bool {
 	if ch.IsSlot() {
 		return ch.Cause == wire.Held
 	}
-	retriesSoon := ch.Retry <= count.SideRetry || ch.direct != nil && ch.direct.retriesLate
-	return ch.Cause == wire.Spent && (ch.Rule.Kind == count.Bucket || retriesSoon)
-}
-
-// delayRetry makes a client that a side has refused wait for its window's end, if the limit has a ban. Such refusals count
-// towards the ban, so the usual short delay would get a client banned for obeying it.
-func (ch *Charge) delayRetry() {
-	ch.direct.retriesLate = false
-	if !ch.OK && ch.direct.ban > 0 && ch.Rule.Kind != count.Bucket && ch.LacksParts() {
-		ch.direct.retriesLate, ch.Retry = true, max(ch.Retry, ch.Reset)
-	}
+	hasBan := ch.direct != nil && ch.direct.ban > 0 // a key that had used its whole amount would be banned
+	mayHaveUnits := ch.Rule.Kind == count.Bucket || ch.Retry <= count.SideRetry || hasBan
+	return ch.Cause == wire.Spent && mayHaveUnits
 }

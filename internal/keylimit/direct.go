@@ -17,13 +17,11 @@ import (
 
 // directState is the additional state of a direct charge.
 type directState struct {
-	banID uint64        // 0 if the key cannot be banned
-	ban   time.Duration // how long the key is banned if this charge finds it spent
-	slot  bool
-	// retriesLate is set if a side has refused the charge, and its retry delay does not show that; see delayRetry.
-	retriesLate bool
-	ttl         time.Duration // of the hold; 0 for a charge that is not held
-	ticket      count.Ticket
+	banID  uint64        // 0 if the key cannot be banned
+	ban    time.Duration // how long the key is banned if this charge finds it spent
+	slot   bool
+	ttl    time.Duration // of the hold; 0 for a charge that is not held
+	ticket count.Ticket
 
 	reservation reservation
 }
@@ -330,9 +328,6 @@ func (c *Counter) decideDirect(ctx context.Context, charges []Charge) bool {
 		c.chargeUnrecorded(m)
 		if m.result != nil && !m.result.OK {
 			c.banOnFailures(ctx, m)
-		}
-		for _, ch := range m.charges {
-			ch.delayRetry()
 		}
 	}
 	c.recycle(commands)

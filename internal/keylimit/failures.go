@@ -54,14 +54,24 @@ func failureCharges(charges []Charge) (failures []Charge) {
 // that refused it.
 func (c *Counter) banOnFailures(ctx context.Context, refused *command) {
 	check := c.newCommand(wire.Check, refused.Key)
+	var checked []*Charge
 	for _, ch := range refused.charges {
 		if !ch.OK && ch.Cause == wire.Spent && ch.bansOnFailures() {
 			p := wire.Part{Cost: ch.Cost}
 			p.ID, p.Rule = failuresOf(ch.ID, ch.Rule)
 			check.Parts, check.Span = append(check.Parts, p), max(check.Span, ch.direct.ban)
+			checked = append(checked, ch)
 		}
 	}
-	if len(check.Parts) == 0 || !c.run(ctx, []*command{check}, maxSleep) || check.result.Parts[0].Cause != wire.Banned {
+	if len(check.Parts) == 0 || !c.run(ctx, []*command{check}, maxSleep) {
+		return
+	}
+	for i, ch := range checked {
+		if state := &check.result.Parts[i]; !state.OK { // an earlier retry would count towards the ban
+			ch.Retry = max(ch.Retry, state.Retry)
+		}
+	}
+	if check.result.Parts[0].Cause != wire.Banned {
 		return
 	}
 	for _, ch := range refused.charges {

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
@@ -43,5 +44,30 @@ func TestARefusalNamesTheMissingNodesOnlyIfTheirPartsWouldAdmitTheRequest(t *tes
 				c.Errorf("%s: got %+v, and it lacks parts: %t", name, got.Verdict, got.LacksParts())
 			}
 		})
+	}
+}
+
+func TestOnlyASideThatCountsARefusalTowardsABanPostponesItsRetry(t *testing.T) {
+	for _, statuses := range [][]int{nil, {401}} {
+		for dead, want := range map[int]time.Duration{1: time.Hour, 2: time.Second} {
+			limit := policy.Limit{Ban: 24 * time.Hour, CountStatus: statuses}
+			limit.Default.Amounts = []policy.Amount{{Units: 9, Period: time.Hour}}
+			onThree(t, []policy.Limit{limit}, func(c threeNodes) {
+				for _, m := range c.members[3-dead:] {
+					m.Kill()
+				}
+				time.Sleep(5 * time.Second)
+				ttl := time.Duration(len(statuses)) * time.Minute
+				charges, ok := c.decide(0, 1, ttl)
+				for ; ok; charges, ok = c.decide(0, 1, ttl) {
+					if ttl > 0 {
+						c.at(0).SettleStatus(c.Context(), keylimit.HoldOf(charges), 401)
+					}
+				}
+				if got := &charges[0]; !got.LacksParts() || got.Retry < want*9/10 || got.Retry > want*11/10 {
+					c.Errorf("%d dead, statuses %v: got %+v, want a retry in %v", dead, statuses, got.Verdict, want)
+				}
+			})
+		}
 	}
 }

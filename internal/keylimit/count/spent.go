@@ -43,6 +43,11 @@ func (c Copy) MarksSpent() bool {
 	return isHalf(c.Level) && c.TTL > 0 && !isBucket(c.Tag)
 }
 
+// EndsBan reports whether the shard is the record of a ban that was ended early.
+func (c Copy) EndsBan() bool {
+	return isRecord(c.ID) && c.Used&closedBit != 0 && isBan(c.Used, c.Level)
+}
+
 func marksSpent(now int64, l *table.Shard) bool {
 	return isHalf(l.Level()) && CopyOf(now, l).MarksSpent()
 }

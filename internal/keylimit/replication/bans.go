@@ -16,8 +16,8 @@ import (
 const refusalsFlip = 1 << 40
 
 // earnsBan takes a part that was refused as spent. It reports whether the part would be refused with all holds freed
-// and all members present. Otherwise it counts the part among the refused units.
-func (o *owner) earnsBan(p *wire.Part) bool {
+// and all members present. Otherwise it counts the part among the refused units, and postpones its retry.
+func (o *owner) earnsBan(p *wire.Part, state *wire.PartResult) bool {
 	var own, refused count.Key
 	o.openPart(&own, p)
 	need := p.Cost + p.Reservation.Margin
@@ -32,6 +32,7 @@ func (o *owner) earnsBan(p *wire.Part) bool {
 	if rule.Kind != count.Bucket {
 		rule = count.Rule{Kind: count.Window, Limit: rule.Limit, Period: min(max(own.Reset(), time.Millisecond), count.MaxPeriod)}
 		known = rule.Limit - own.Unrestricted()
+		state.Retry = max(state.Retry, rule.Period) // a side's usual short delay would get a client banned for obeying it
 	}
 	refused.Open(o.counts, o.now, p.ID^refusalsFlip, &rule)
 	//mutant:ban-at-the-amount set true

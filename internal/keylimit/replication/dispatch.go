@@ -53,7 +53,7 @@ func (d *dispatcher) read(from *peer, sentAt int64) {
 		case wire.KindTokenRequest, wire.KindClassRequest:
 			d.request.Expect(kind)
 			d.request.Code(in)
-			if in.OK() && (from.live || !d.deferRequest(pendingRequest{from: from, arrived: now, TokenRequest: d.request})) {
+			if in.OK() && !d.deferTokenRequest(from) {
 				d.core.owner.handleRequest(from, &d.request)
 			}
 		case wire.KindAdjustment:

@@ -141,7 +141,7 @@ func (o *owner) decide(m *wire.Command) *wire.Result {
 		result.Parts[i] = state
 		result.OK = result.OK && state.OK
 		if isSpent && p.Cost > 0 && m.Span > 0 {
-			spent = o.earnsBan(p) || spent
+			spent = o.earnsBan(p, &result.Parts[i]) || spent
 		}
 	}
 	//mutant:ban-once set true at 3

@@ -17,7 +17,7 @@ type relayed struct {
 // nextHop returns the node to which a token request must be forwarded, or nil if this node serves it. Only
 // the node that has its part can grant tokens of a conserved bucket, so such a request is forwarded again. So is any other
 // whose sender has lost the owner, and does not merely miss a response. It then goes to a node of higher rank, and so
-// cannot travel in a circle.
+// returns only from a node that has stopped serving; see deferredRequest.
 //
 // A demoted node often misses a healthy owner's responses, and then turns to the replica. If the replica served
 // those requests, it would compete with the owner, and a strict key would wait for the demoted node's vote.

@@ -297,6 +297,7 @@ func (o *owner) resume(l *lease) {
 		switch {
 		case o.reserves.isClosing(l.id) && o.reserves.mustWait(&k, &r.Rule, max(r.Minimum, 1), r.Need):
 			l.waiting = append(l.waiting, *r)
+		case !r.from.live || r.from.session != r.session: // the response could not be sent
 		case r.command != nil:
 			o.resumed = append(o.resumed, *r)
 		default:

@@ -257,3 +257,27 @@ func TestANodeThatLosesAKeyDuringARecallGrantsNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestARequestIsDroppedIfItsSenderRestartsDuringTheRecall(t *testing.T) {
+	n, b, c, k, lease := lent(t, hourly)
+	take := command(wire.Take, k.part(550))
+	take.Number = 1
+	c.send(take)
+	c.restart()
+	c.reliability.Demotes = true
+	c.announce()
+	b.send(wire.TokenReturn{ID: k.ID, Rule: k.Rule, Tokens: 100, Tag: lease.Tag, All: true})
+	n.run(2 * tick)
+	none[wire.Command](c)
+}
+
+func TestARequestReturnsToTheNodeThatHasForwardedItOnlyAtTheNextTick(t *testing.T) {
+	n, b, _ := trio(t)
+	request := n.key("b", "c", hourly(9)).needing(1, 0)
+	request.Forwarded = true
+	n.run(heartbeat)
+	b.post(request)
+	none[wire.TokenRequest](b)
+	n.run(6 * tick)
+	one[wire.TokenRequest](b)
+}

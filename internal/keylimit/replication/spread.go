@@ -26,8 +26,9 @@ func (r *replicator) hasRoomForSpent() bool {
 // copyChange replicates a shard that this node has changed.
 func (r *replicator) copyChange(shard count.Copy) {
 	r.copy(shard)
+	isWorthCopies := shard.TTL > count.SpreadFor || shard.EndsBan()
 	//mutant:spread-spent set false
-	if shard.TTL > count.SpreadFor && r.placementOf(shard.ID).has(r.self) {
+	if isWorthCopies && r.placementOf(shard.ID).has(r.self) {
 		r.spread(r.counts.Find(shard.ID))
 	}
 }
