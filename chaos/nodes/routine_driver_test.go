@@ -255,7 +255,8 @@ func (d *driver) forget(nodes history.Set) {
 			d.meter.offer(time.Minute - time.Since(m.downSince[machine]))
 			r.Forget = append(r.Forget, history.Name(machine))
 		}
-		if _, accepted := d.submit(firstOf(cmp.Or(m.serving(group), m.voters(group))), r); !accepted {
+		staying := m.voters(group) & m.interrupted // a node that is being removed accepts no change
+		if _, accepted := d.submit(firstOf(cmp.Or(m.serving(group), staying, m.voters(group))), r); !accepted {
 			d.t.Fatal("nodes: a majority refuses subak forget")
 		}
 		m.forgot(group, nodes)
