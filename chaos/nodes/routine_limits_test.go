@@ -356,7 +356,7 @@ func (l *limitsModel) isNews(group history.Set, from, to release) bool {
 		return true
 	case outdated && sameFile:
 		return false
-	case !outdated && (from.limits == newest.limits || l.hasNewValue(group, newest.limits, to.limits)):
+	case !outdated && (l.contentOf(from) == l.contentOf(newest) || l.hasNewValue(group, newest.limits, to.limits)):
 		return true
 	}
 	return l.either()

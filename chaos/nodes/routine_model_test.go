@@ -134,9 +134,13 @@ func (m *routineModel) removingAtOnce() (nodes history.Set) {
 }
 
 // membersOrTarget returns the nodes whose files count. During an interrupted change, those may be the new ones.
+// A forgotten node that has started again does not count either, unless a file has added it again.
 func (m *routineModel) membersOrTarget(l *limitsModel) history.Set {
 	if m.interrupted != 0 && l.either() {
 		return m.interrupted
+	}
+	if returned := m.members & m.running & m.optional &^ m.wanted; returned != 0 && l.either() {
+		return m.members &^ returned
 	}
 	return m.members
 }
