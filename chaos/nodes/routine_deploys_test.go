@@ -21,6 +21,7 @@ type deploysModel struct {
 	agreed     fileContent   // zero until binaries have agreed
 	overtaken  []fileContent // were being deployed when somebody made another change
 	reloadedAt history.Set   // has put a file in force that the members have not agreed on
+	cutOff     history.Set   // each side of a partition has its own record of a reload
 	unresumed  history.Set   // its present process has started without state
 }
 
@@ -124,12 +125,16 @@ func (l *limitsModel) overtake(running, reloadedAt history.Set) {
 			l.overtaken = append(l.overtaken, file)
 		}
 	}
-	l.reloadedAt = 0
+	if running&l.cutOff == 0 {
+		l.reloadedAt &= l.cutOff
+	} else {
+		l.reloadedAt &^= l.cutOff
+	}
 	for machine := range reloadedAt.Each {
 		own := l.contentOf(l.loaded[machine])
 		l.overtaken = slices.DeleteFunc(l.overtaken, func(file fileContent) bool { return file == own })
 		if own != l.agreed {
-			l.reloadedAt = reloadedAt
+			l.reloadedAt |= reloadedAt
 		}
 	}
 }

@@ -230,6 +230,7 @@ func (d *driver) partition(side history.Set) {
 		d.model.healing()
 	}
 	d.model.cutOff = side
+	d.model.limits.step(func(l *limitsModel) { l.cutOff = side })
 	d.model.justFailed |= side
 }
 
