@@ -162,7 +162,11 @@ func (m *routineModel) deployFiles(hadTime bool) {
 		m.limits.step(func(l *limitsModel) {
 			var nodes history.Set
 			if hadTime || l.either() {
-				nodes = l.deployCommonFile(group, m.membersOrTarget(l), m.serving(group), m.mayOpenBudgets(group))
+				members := m.membersOrTarget(l)
+				if !hadTime && m.auto() && m.isHalf(group) && l.either() { // the node that has just stopped may have left
+					members &= group
+				}
+				nodes = l.deployCommonFile(group, members, m.serving(group), m.mayOpenBudgets(group))
 			}
 			lists = append(lists, nodes)
 		})
