@@ -169,6 +169,9 @@ func (m *routineModel) voidRequestsOf(nodes history.Set) {
 func (m *routineModel) stopped(machine int) {
 	group, node := m.groupOf(machine), history.One(machine)
 	m.missedBudget &^= node
+	if m.missedBudget&m.members&^group != 0 { // the change of budgets still waits for a node, so no handover covers it
+		m.missedBudget |= node
+	}
 	m.sawStop[machine] = group &^ node
 	if m.isHalf(group) {
 		if m.isMajority(group&^node) && m.interrupted == 0 {
