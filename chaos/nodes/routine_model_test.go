@@ -305,6 +305,9 @@ func (m *routineModel) reloaded(machine int, from, to release, refused bool) {
 			l.reloaded(group, m.members, machine, to, m.accepts(machine) && !cannotOpenBudget)
 		} else {
 			l.loaded[machine] = to
+			if m.groupOf(machine)&m.members == 0 && l.either() { // it cannot know that it has been removed, and may accept the reload
+				l.code[machine] = to
+			}
 		}
 	})
 	edited := from.nodes ^ to.nodes
