@@ -100,17 +100,32 @@ func (h *limitHistory) unordered(machine int) (current []limitRequest, crossed b
 			isDeployOfValue := !own.command && own.value != 0
 			return r.value == own.value || isDeployOfValue && slices.Contains(r.waiting, own.value)
 		}
-		if !h.any(received&^own.after&^(1<<i), hadIt) {
+		switch others := received &^ own.after &^ (1 << i); {
+		case !h.any(others, hadIt):
 			current = append(current, own)
+		case h.returnsToSharedValue(own, others):
+			crossed = true
 		}
 	}
 	switch {
 	case len(all) == 0:
 		return []limitRequest{{}}, false
-	case len(current) == 0:
+	case len(current) == 0, crossed:
 		return all, true
 	}
 	return current, false
+}
+
+// returnsToSharedValue reports whether a request's side has had its value before, and then another. The other side's
+// requests may have followed only the first of the two.
+func (h *limitHistory) returnsToSharedValue(own limitRequest, others requestSet) bool {
+	ownSide := own.after
+	for _, i := range h.latest(others) {
+		ownSide &^= h.requests[i].after
+	}
+	return h.any(ownSide, func(first limitRequest) bool {
+		return first.value == own.value && h.any(ownSide, func(r limitRequest) bool { return r.value != own.value && r.after.has(first.index) })
+	})
 }
 
 // inForce returns the requests that may be in force at a machine. Of two unordered ones, that is the lower.
