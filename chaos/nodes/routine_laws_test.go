@@ -126,7 +126,7 @@ func (m *routineModel) agrees(group history.Set, o *observation) error {
 	first := o.reports[firstOf(m.serving(group))]
 	for machine := range m.serving(group).Each {
 		switch r := o.reports[machine]; {
-		case !r.Ready:
+		case !r.Ready && !m.exceptHalfWithoutParts(group):
 			return fmt.Errorf("agreement: %s is not ready: %s", r.Node, r.Reason)
 		case r.Epoch.Hash != first.Epoch.Hash:
 			return fmt.Errorf("agreement: %s and %s have different configurations", r.Node, first.Node)
@@ -170,6 +170,12 @@ func (m *routineModel) exceptMinorityThatMayBeReplaced(group history.Set) bool {
 // exceptLongStop: a node that was down for a minute may have been forgotten, and with nodes: auto it may
 // have been removed sooner. Only half of the members can rule out that others now have its base.
 func (m *routineModel) exceptLongStop() history.Set { return m.unconfirmed }
+
+// exceptHalfWithoutParts: half of the members confirm a restart, but a part of the key limits needs a majority. Nodes
+// that all lack theirs can admit no key, and are not ready.
+func (m *routineModel) exceptHalfWithoutParts(group history.Set) bool {
+	return group&m.members&^m.partless == 0
+}
 
 // exceptRestartInInterruptedChange: either list of nodes may be in force at the failed node, so the peers of a
 // restarted one can rule out neither its removal nor a takeover.

@@ -33,6 +33,7 @@ type routineModel struct {
 	unaware, formerMembers history.Set
 
 	unconfirmed history.Set                  // started after a long stop, and has not met half of the members since
+	partless    history.Set                  // the same, but has not met a majority since
 	unresumed   history.Set                  // started during an interrupted change, after a long stop or without a hard part
 	emptyDisk   history.Set                  // started without state, and has not met all members since
 	handedOver  history.Set                  // stopped gracefully within a majority, and has not met one since
@@ -91,6 +92,7 @@ func (m *routineModel) communicate() {
 		if !m.isMajority(group) {
 			continue
 		}
+		m.partless &^= group
 		m.handedOver &^= group
 		m.maybeHanded &^= group
 		if m.members&^group == 0 {
@@ -193,6 +195,7 @@ func (m *routineModel) started(machine int, with release) {
 	node := history.One(machine)
 	if m.auto() || m.interrupted != 0 || time.Since(m.downSince[machine]) > 55*time.Second { // a minute, less the time that a stop takes
 		m.unconfirmed |= node
+		m.partless |= node
 	}
 	if m.interrupted != 0 && (m.unconfirmed.Has(machine) || m.takeover == "100%") {
 		m.unresumed |= node
