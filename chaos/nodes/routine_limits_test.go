@@ -29,12 +29,10 @@ type limitsModel struct {
 type requestedRelease struct {
 	release
 	knownTo history.Set
-	// limitsOnly is set if its nodes did not reach the cluster, because a rollout changes none.
-	limitsOnly bool
 }
 
 func newLimitsModel(first release, auto bool) *limitsModel {
-	l := &limitsModel{releases: []requestedRelease{{release: first, knownTo: firstNodes}}, deploysModel: deploysModel{auto: auto}}
+	l := &limitsModel{releases: []requestedRelease{{first, firstNodes}}, deploysModel: deploysModel{auto: auto}}
 	for kind, value := range first.limits {
 		l.pins[kind].outlastsRemoval = true
 		l.values[kind].ask(firstNodes, limitRequest{value: value})
@@ -262,7 +260,7 @@ func (l *limitsModel) removeIfUndeclared(group history.Set, kind int) {
 
 func (l *limitsModel) requested(group history.Set, r release) {
 	if !slices.ContainsFunc(l.releases, func(old requestedRelease) bool { return old.release == r && old.knownTo&group == group }) {
-		l.releases = append(l.releases, requestedRelease{release: r, knownTo: group})
+		l.releases = append(l.releases, requestedRelease{r, group})
 	}
 }
 
@@ -351,7 +349,7 @@ func (l *limitsModel) isNews(group history.Set, from, to release) bool {
 		if r.number >= newest.number {
 			newest = r.release
 		}
-		sameFile = sameFile || r.limits == to.limits && r.nodes == to.nodes && !r.limitsOnly
+		sameFile = sameFile || r.limits == to.limits && r.nodes == to.nodes
 	}
 	switch outdated := to.number < newest.number; {
 	case to.limits == newest.limits:
@@ -482,10 +480,6 @@ func (l *limitsModel) endRollouts(group, members, prompt history.Set) {
 				l.declare(group, program, kind, value)
 			}
 		}
-		newest, before := slices.MaxFunc(versions, func(a, b release) int { return a.number - b.number }), len(l.releases)
-		l.requested(group, newest)
-		if len(l.releases) > before {
-			l.releases[before].limitsOnly = !l.auto && newest.nodes != members
-		}
+		l.requested(group, slices.MaxFunc(versions, func(a, b release) int { return a.number - b.number }))
 	}
 }
