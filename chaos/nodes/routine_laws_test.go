@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/subak-io/subak/chaos/nodes/history"
@@ -126,7 +127,7 @@ func (m *routineModel) agrees(group history.Set, o *observation) error {
 	first := o.reports[firstOf(m.serving(group))]
 	for machine := range m.serving(group).Each {
 		switch r := o.reports[machine]; {
-		case !r.Ready && !m.exceptHalfWithoutParts(group):
+		case !r.Ready && !m.exceptHalfWithoutParts(group, r.Reason):
 			return fmt.Errorf("agreement: %s is not ready: %s", r.Node, r.Reason)
 		case r.Epoch.Hash != first.Epoch.Hash:
 			return fmt.Errorf("agreement: %s and %s have different configurations", r.Node, first.Node)
@@ -173,8 +174,8 @@ func (m *routineModel) exceptLongStop() history.Set { return m.unconfirmed }
 
 // exceptHalfWithoutParts: half of the members confirm a restart, but a part of the key limits needs a majority. Nodes
 // that all lack theirs can admit no key, and are not ready.
-func (m *routineModel) exceptHalfWithoutParts(group history.Set) bool {
-	return group&m.members&^m.partless == 0
+func (m *routineModel) exceptHalfWithoutParts(group history.Set, reason string) bool {
+	return group&m.members&^m.partless == 0 && strings.HasPrefix(reason, "no part of the key limits")
 }
 
 // exceptRestartInInterruptedChange: either list of nodes may be in force at the failed node, so the peers of a

@@ -32,14 +32,15 @@ type routineModel struct {
 	// unaware has the nodes that were away when an interrupted change from formerMembers finished.
 	unaware, formerMembers history.Set
 
-	unconfirmed   history.Set                  // started after a long stop, and has not met half of the members since
-	couldNotLeave history.Set                  // last stopped without a majority, so it has stayed a member with nodes: auto
-	partless      history.Set                  // the same, but has not met a majority since
-	unresumed     history.Set                  // started during an interrupted change, after a long stop or without a hard part
-	emptyDisk     history.Set                  // started without state, and has not met all members since
-	handedOver    history.Set                  // stopped gracefully within a majority, and has not met one since
-	maybeHanded   history.Set                  // the same, but including ties, which one node's second vote decides
-	sawStop       [routineMachines]history.Set // the members that ran when each node stopped, and have kept their state
+	unconfirmed history.Set                  // started after a long stop, and has not met half of the members since
+	partless    history.Set                  // started after a long stop, and has not met a majority since
+	unresumed   history.Set                  // started during an interrupted change, after a long stop or without a hard part
+	emptyDisk   history.Set                  // started without state, and has not met all members since
+	handedOver  history.Set                  // stopped gracefully within a majority, and has not met one since
+	maybeHanded history.Set                  // the same, but including ties, which one node's second vote decides
+	sawStop     [routineMachines]history.Set // the members that ran when each node stopped, and have kept their state
+	// couldNotLeave has the nodes that last stopped without a majority. With nodes: auto, they have stayed members.
+	couldNotLeave history.Set
 	// missedBudget has the nodes that were away when a budget was added or removed, and budgets those that exist.
 	missedBudget history.Set
 	budgets      [limitKinds]bool

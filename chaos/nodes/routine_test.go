@@ -106,6 +106,9 @@ func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
 		{"restarts add a budget while most disks are missing", "111111 0%: crash c; reinstall ab; stop e; commit-q-pool 30 F; restart abd; start e; start c"},
 		{"a reload ends a rollout and adds a replica with old code", "152134 0%: become P cd; p-login 970 d; crash c; forget c; commit-p-login P; start c; reload d"},
 		{"a returning replica adds a budget before it merges its change", "111111 100%: become P e; become P a; pin-q-pool 15 a; cut b & quota 1100 a & limit 20 ba; become Q b; crash b & heal; limit 30 a; pin-q-pool e; commit-listener Q; start b"},
+		{"one side returns to a value that both have had", "111111 0%: cut b & limit 20 bd; apply b; limit 80 d & limit 20 d; heal"},
+		{"half of the members restart alone", "auto 0%: crash d; cut ce; restart e; crash c & start c; heal"},
+		{"half of the members lose their disks in a partition", "auto 0%: crash e; hup a; cut cd; restart cd; reinstall ab; heal"},
 		{"two programs deploy and roll back alone", "auto 0%: become P bc; become Q de; commit-p-login 20 P; restart b; commit-q-pool Q; restart de; restart c; commit-rollback Q; restart de"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
