@@ -1,0 +1,71 @@
+package authority
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"slices"
+	"sync"
+)
+
+// Ring follows the gossip keys of a running node, of which there are several during a rotation. It is
+// safe for concurrent use.
+type Ring struct {
+	keys  func() [][]byte
+	hosts []string
+
+	mu      sync.Mutex
+	entries []ringEntry // guarded by mu
+}
+
+type ringEntry struct {
+	*Authority
+	node *tls.Certificate
+}
+
+// NewRing returns a Ring that calls keys at each use. hosts are those of [Authority.Node].
+func NewRing(keys func() [][]byte, hosts ...string) *Ring { return &Ring{keys: keys, hosts: hosts} }
+
+// ErrNoKey means that the node has no gossip key from which to derive a certificate.
+var ErrNoKey = errors.New("no gossip key")
+
+// GetCertificate is for [tls.Config]. It returns the node's certificate of the key whose
+// [Authority.ServerName] the client asks for, or else that of the first key.
+func (r *Ring) GetCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	entries := r.current()
+	if len(entries) == 0 {
+		return nil, ErrNoKey
+	}
+	asked := slices.IndexFunc(entries, func(e ringEntry) bool { return e.node.Leaf.DNSNames[0] == hello.ServerName })
+	return entries[max(asked, 0)].node, nil
+}
+
+// Roots returns the authorities of all present keys.
+func (r *Ring) Roots() *x509.CertPool {
+	pool := x509.NewCertPool()
+	for _, e := range r.current() {
+		pool.AddCert(e.root)
+	}
+	return pool
+}
+
+// Has reports whether root is still the authority of one of the keys.
+func (r *Ring) Has(root *x509.Certificate) bool {
+	return slices.ContainsFunc(r.current(), func(e ringEntry) bool { return e.root.Equal(root) })
+}
+
+func (r *Ring) current() []ringEntry {
+	keys := r.keys()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if slices.EqualFunc(r.entries, keys, func(e ringEntry, key []byte) bool { return bytes.Equal(e.gossipKey, key) }) {
+		return r.entries
+	}
+	r.entries = make([]ringEntry, len(keys))
+	for i, key := range keys {
+		a := Of(key)
+		r.entries[i] = ringEntry{a, a.Node(r.hosts...)}
+	}
+	return r.entries
+}
