@@ -44,6 +44,7 @@ func TestRuleRolloutNeedsAll_LimitsStayWhileAMemberIsDown(t *testing.T) {
 
 func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
 	for _, tc := range []struct{ name, script string }{
+		{"a replica reloads older limits beside other nodes", "152134 0% P: commit-remove c; restart bcd; commit-limit 30 P; restart abce; hup abcd"},
 		{"retire a stopped node", "111111 0%: stop e; commit-remove e; reload abcd; advice abcd; restart abcd"},
 		{"retire a node that missed a budget", "152134 0%: stop a; become Q e; commit-remove a; reload b; advice b"},
 		{"a change just after a reinstall", "322212 0%: become Q dc; commit-q-login Q; restart c; crash b; forget b; reinstall d"},

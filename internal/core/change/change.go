@@ -39,6 +39,8 @@ type Change struct {
 	File uint64
 	// StoredFile is the other hash that the history may have for that file (see [epoch.Document.WithoutZeroTakeover]).
 	StoredFile uint64
+	// Declared is the [epoch.Declarations.HashAt] of a program's file that is reloaded without an edit, or 0.
+	Declared uint64
 	// Agreement, unless it is nil, replaces the record of the operators' file. That alone counts as a change only if
 	// RecordsAgreement is set.
 	Agreement        *epoch.Agreement

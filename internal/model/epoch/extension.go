@@ -50,7 +50,8 @@ type Notes struct {
 	OutdatedPins []uint64 `json:"outdated_pins,omitempty"`
 	// DoubtedPins identifies the present pins that may have been set before such a command.
 	DoubtedPins []uint64 `json:"doubted_pins,omitempty"`
-	// Files has the content hashes of reloaded files that resulted in another content, newest first.
+	// Files has the content hashes of reloaded files that resulted in another content, and the hashes of declarations that
+	// programs have replaced, newest first.
 	Files []uint64 `json:"files,omitempty"`
 	// Sources records who has declared each limit (see sources.go).
 	Sources Sources `json:"sources,omitempty"`

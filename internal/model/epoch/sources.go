@@ -67,6 +67,11 @@ func (d Declarations) Equal(o Declarations) bool { return maps.EqualFunc(d, o, D
 // Digest returns a short hash of d.
 func (d Declarations) Digest() uint32 { return uint32(digestOf(d)) }
 
+// HashAt returns the entry of Notes.Files which says that a program has replaced these declarations.
+func (d Declarations) HashAt(program Source) uint64 {
+	return uint64(program.Digest())<<32 | uint64(d.Digest())
+}
+
 func (d Declarations) has(subject string) bool {
 	_, ok := d[subject]
 	return ok

@@ -367,10 +367,14 @@ func (r *Reloader) changeFor(t loop.Turn, ch fileChange) (core.Change, error) {
 	// A file that is in force is not outdated. It can still remove a limit that only the former file shows to be its own.
 	revert := ch.revert || ch.edited && len(ch.file.compare(present).differs) == 0
 	source, file := ch.file.source, ch.file.doc
-	return core.Change{
+	c := core.Change{
 		Document: doc, File: fileHash(source, file), StoredFile: ch.file.stored,
 		Adds: ch.adds, Revert: revert, KeepServing: !source.IsProgram(),
-	}, nil
+	}
+	if declared := file.Declarations(); source.IsProgram() && !ch.edited && !declared.Equal(present.Notes.Sources[source]) {
+		c.Declared = declared.HashAt(source)
+	}
+	return c, nil
 }
 
 // FollowUp clears the error of a rejected change once the cluster's configuration matches the file,
