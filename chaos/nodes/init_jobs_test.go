@@ -53,11 +53,11 @@ func initJobs() []initJob {
 	return []initJob{
 		{name: "edge", answers: scaffold.Answers{"job": "edge"}, raise: raiseCap, prepare: visitDomain},
 		{name: "edge-check", answers: scaffold.Answers{"job": "edge", "proxy": "caddy"}, raise: raiseCap, prepare: checkDomain},
-		{name: "limit", answers: scaffold.Answers{"limit": limit, "classes": "paid=70%,free=30%"}, raise: raiseLimit, prepare: callAsPaid, floodedClass: "free"},
-		{name: "fair", answers: scaffold.Answers{"job": "fair", "limit": limit}, raise: raiseLimit, prepare: withHeader("X-Tenant", "tenant-%d")},
+		{name: "limit", answers: scaffold.Answers{"limit": limit, "classes": "paid=70%,free=30%", "class-header": "X-Class"}, raise: raiseLimit, prepare: callAsPaid, floodedClass: "free"},
+		{name: "fair", answers: scaffold.Answers{"job": "fair", "limit": limit, "header": "X-Tenant"}, raise: raiseLimit, prepare: withHeader("X-Tenant", "tenant-%d")},
 		{
 			name: "per-client", answers: scaffold.Answers{"job": "per-client", "limit": limit}, raise: raiseLimit,
-			edit: []string{"    budget: api\n", "    budget: api\n    trusted_hops: 1\n"}, prepare: withHeader("X-Forwarded-For", "192.0.2.%d"),
+			edit: []string{"    budget: api\n", "    budget: api\n    trusted_hops: 1\n    trusted_peers: [127.0.0.0/8]\n"}, prepare: withHeader("X-Forwarded-For", "192.0.2.%d"),
 		},
 		{name: "per-key", answers: perKey, raise: raiseEach, prepare: withHeader("X-Api-Key", "key-%d")},
 		{name: "strict", answers: perKey, edit: []string{"100/min\n", "100/min\n    strict: true\n"}, raise: raiseEach, prepare: withHeader("X-Api-Key", "key-%d")},

@@ -23,7 +23,7 @@ node: {name: n00}
 nodes: [{name: n00}, {name: n01}, {name: n02}]
 gossip: {seeds: ["127.0.0.1:1"]}
 listeners:
-  - {name: gateway, listen: "127.0.0.1:0", backends: [{url: "http://127.0.0.1:1"}], tenant: {header: X-Team},
+  - {name: gateway, listen: "127.0.0.1:0", backends: [{url: "http://127.0.0.1:1"}], trusted_peers: [127.0.0.0/8], tenant: {header: X-Team},
      budget: calls, charges: [{budget: tokens, class: default, measure: llm-tokens}]}
 budgets:
   - {name: calls, limit: 500/min, tenants: {fair: true}}

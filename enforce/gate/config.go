@@ -54,6 +54,9 @@ type Config struct {
 	// TrustedPeers, if not empty, are the only addresses whose headers are trusted. From
 	// others, forwarding headers are ignored and rules on headers do not match.
 	TrustedPeers []netip.Prefix
+	// OnlyForwarding says that no peer is known to overwrite its clients' other headers. None of those then selects
+	// a rule, class, plan or tenant.
+	OnlyForwarding bool
 	// ClientHeader, if not empty, names a header with the client's address. It is read only if the
 	// address that would otherwise be the client's is in TrustedPeers, which must not be empty.
 	ClientHeader string

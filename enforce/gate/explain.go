@@ -32,7 +32,7 @@ func (g *Gate) Explain(r *http.Request, via dryrun.Frontend) dryrun.Result {
 			result.Status, result.Problem = http.StatusForbidden, "the check describes its request in two ways"
 		}
 	case dryrun.Quota:
-		readAsked(r, c)
+		g.readAsked(r, c)
 	}
 	f := &c.Parsed
 	result.Client = g.explainClient(r, f)

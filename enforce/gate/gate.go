@@ -82,7 +82,7 @@ func (g *Gate) Renew(cfg Config, limits enforce.Limits) (*Gate, error) {
 	cfg.Check.Path = cmp.Or(cfg.Check.Path, "/v1/check")
 	cfg.Check.RefusalStatus = cmp.Or(cfg.Check.RefusalStatus, http.StatusTooManyRequests)
 	trust := match.Trust{
-		Hops: cfg.TrustedHops, Auto: cfg.AutoHops, Peers: cfg.TrustedPeers,
+		Hops: cfg.TrustedHops, Auto: cfg.AutoHops, Peers: cfg.TrustedPeers, OnlyForwarding: cfg.OnlyForwarding,
 		ClientHeader: http.CanonicalHeaderKey(cfg.ClientHeader), BehindCache: cfg.BehindCache,
 	}
 	next := &Gate{cfg: cfg, deps: g.deps, trust: trust, counters: g.counters}

@@ -110,16 +110,16 @@ func parseDescribedRequest(lines []string) *http.Request {
 	return r
 }
 
-func readAsked(r *http.Request, c *call) {
+func (g *Gate) readAsked(r *http.Request, c *call) {
 	// nginx describes the host without its port, so the Host header need only have the same name.
 	sent := r.Header["Host"]
 	delete(r.Header, "Host")
-	c.Parsed.Read(r, &match.Trust{})
+	c.Parsed.Read(r, &match.Trust{OnlyForwarding: g.trust.OnlyForwarding})
 	c.Parsed.ConfirmHost(sent)
 }
 
 func (g *Gate) serveAsked(w http.ResponseWriter, r *http.Request, c *call) {
-	readAsked(r, c)
+	g.readAsked(r, c)
 	g.match(c)
 	c.verdict = g.admitter.decide(r.Context(), c, nil)
 	r.Header.Del("Content-Type") // the proxy treats status 200 as an admission, so a refused gRPC call must get 429 too

@@ -72,10 +72,7 @@ func TestWhatCannotChooseBackendsTogetherIsRefused(t *testing.T) {
 func TestARuleForAModelHidesOnlyThoseForTheSameModels(t *testing.T) {
 	for second, hidden := range map[string]bool{"{model: GPT-4o}": true, "{model: o3}": false, "{path: /a}": false} {
 		c, err := Parse("f", []byte(deployments+"  backends: ["+backendA+"]\n  rules: [{match: {model: gpt*}}, {match: "+second+"}]"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := strings.Join(c.Warnings(), "\n"); strings.Contains(got, "never decides") != hidden {
+		if got := findings(c, err); (err != nil) != hidden || strings.Contains(got, "never decides") != hidden {
 			t.Errorf("%s: %s", second, got)
 		}
 	}

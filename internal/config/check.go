@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -75,12 +76,26 @@ func check(r *yamlfile.Report, c *Config, self bool) {
 	k.ports()
 	k.prices()
 	if r.OK() {
-		k.dollars()
 		k.specs()
+	}
+	if k.limitsAreValid() {
+		k.dollars()
+		k.warnCalendar()
+		k.lint((*linter).node, (*linter).budgets, (*linter).adapting, (*linter).listeners, (*linter).envoys, (*linter).tenantWiring,
+			(*linter).unmeasuredUnits, (*linter).keyLimits, (*linter).keyLimitsAtFrontends, (*linter).clearances)
 	}
 	if r.OK() {
 		k.warn()
 	}
+}
+
+// besideLimits matches the fields that do not say which limits a request meets.
+var besideLimits = regexp.MustCompile(`^(gossip|admin)\b|\.(trusted_peers|trusted_hops|listen|auth|each)$|\.(tls|ratelimit\.http)\b`)
+
+// limitsAreValid reports whether the limits can be compared with the frontends. Errors in other fields do not
+// prevent that, so that one run names all the edits that a file needs.
+func (k *checker) limitsAreValid() bool {
+	return every(k.Faults(), func(f Fault) bool { return besideLimits.MatchString(f.Field) })
 }
 
 // specs runs the allocator's and the frontends' own validation, so that their errors get a line

@@ -34,7 +34,7 @@ func (k frontendChecker) behindCache(path string, l *Listener) {
 		k.Fault(path+".rewrite_host", "hides the domain by which the cache chooses the origin", "remove it; the cache's own lines set the origin's Host")
 	case l.TrustedHops == 0:
 		k.Fault(path+".trusted_hops", "is 0, so all of the cache's visitors would count as one client", "remove it")
-	case l.TrustedHops != AutoHops && l.trustsAnyPeer():
-		k.Fault(at, "is set, but every peer is trusted, so clients could choose the address that an origin sees", "list in trusted_peers the cache's own address, and otherwise "+appendingProxies+", and set trusted_hops: auto")
+	case l.TrustedHops != AutoHops && l.NamesNoProxy():
+		k.Fault(at, "is set, but trusted_peers does not single out your proxies, so clients could choose the address that an origin sees", "list in trusted_peers the cache's own address, and otherwise "+appendingProxies+", and set trusted_hops: auto")
 	}
 }

@@ -37,8 +37,8 @@ func TestSettingsThatDefeatACachesRecipeAreFaults(t *testing.T) {
 		"behind_cache: true":                                         "has no backends",
 		secondListener + "true, rewrite_host: true":                  "hides the domain",
 		secondListener + "true, trusted_hops: 0":                     "count as one client",
-		secondListener + "true, trusted_peers: [0.0.0.0/0]":          "every peer is trusted",
-		secondListener + "true, trusted_peers: [], trusted_hops: 1 ": "every peer is trusted",
+		secondListener + "true, trusted_peers: [0.0.0.0/0]":          "trusted_peers does not single out your proxies",
+		secondListener + "true, trusted_peers: [], trusted_hops: 1 ": "trusted_peers does not single out your proxies",
 	} {
 		if _, err := parseCacheListener(fields); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", fields, err, want)

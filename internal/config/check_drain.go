@@ -36,8 +36,5 @@ func (c *Config) warnEdge(warnf func(string, ...any)) {
 				warnf("listener %s: anyone who reaches it can name any address as the client's: replace %v in proxy_protocol_from by the network of your load balancer", l.Name, network)
 			}
 		}
-		if len(l.ProxyProtocolFrom) > 0 && l.TrustedHops > 0 && len(l.TrustedPeers) == 0 {
-			warnf("listener %s: a TCP load balancer passes on the X-Forwarded-For that a client forges: remove trusted_hops, or name your HTTP proxies in trusted_peers", l.Name)
-		}
 	}
 }

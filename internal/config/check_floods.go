@@ -26,7 +26,7 @@ func (k frontendChecker) floodLimits(path string, l *Listener) {
 // floodLimits lints the limits that apply to one connection or one client.
 func (d *linter) floodLimits(path string, l *Listener) {
 	limits := &l.Limits
-	if l.trustsAnyPeer() && (l.TrustedHops > 0 || len(l.TrustedPeers) > 0) {
+	if l.NamesNoProxy() && (l.TrustedHops > 0 || len(l.TrustedPeers) > 0) {
 		d.unused(path, limits, "while every peer is a trusted proxy: list only your proxies in trusted_peers", "refusals", "connections_per_client")
 		return
 	}

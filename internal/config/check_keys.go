@@ -19,7 +19,6 @@ import (
 
 const (
 	minKeyTable = 10_000 // allows a few counters in each of the key table's 4,096 partitions
-	starWarning = "has a name with *, which stands only for itself here; use match for a pattern"
 	perFix      = "write {header: X-Api-Key} or {client: true}; there are also host, clearance, query, cookie, path, tenant and descriptor"
 )
 
@@ -181,9 +180,6 @@ func (k keyChecker) plans(path string, p *KeyPlans, limit *policy.Limit) {
 	for name, amounts := range p.Limits {
 		at := yamlfile.Join(path+".limits", name)
 		k.label(at, name)
-		if strings.Contains(name, "*") {
-			k.Warn(at, starWarning)
-		}
 		k.amounts(at, amounts, limit)
 	}
 }
@@ -207,17 +203,12 @@ func (k keyChecker) keys(path string, l *KeyLimit, p *policy.Limit) {
 	for _, key := range slices.Sorted(maps.Keys(l.Keys)) {
 		at := yamlfile.Join(path, key)
 		k.label(at, key)
-		if strings.Contains(key, "*") && !reads(p, policy.Host) {
-			k.Warn(at, starWarning)
-		}
 		k.amounts(at, l.Keys[key], p)
 		spelt, err := p.Canonical(key)
 		other, again := first[spelt]
 		if p.PerHost() && err != nil {
 			k.Fault(at, "has a key that no request can have: "+err.Error(), "correct it")
-		} else if again && err == nil && mayRepeat(p, spelt) {
-			k.Warn(at, fmt.Sprintf("has the same host on line %d, and only one of the two applies; remove the other", k.Place(other).Line))
-		} else if p.PerHost() && again {
+		} else if again && err == nil && slices.ContainsFunc(p.Per, policy.Source.IsHost) && !reads(p, policy.Client) {
 			k.Fault(at, fmt.Sprintf("has the same host on line %d", k.Place(other).Line), "keep one of the two")
 		} else if err != nil {
 			k.Fault(at, "has a key that no request can have: "+err.Error(), "write it so, in quotes; to exempt a network, write match: {except_network: [...]}, and for its own amount, another limit with match: {network: [...]}")
@@ -230,15 +221,6 @@ func (k keyChecker) keys(path string, l *KeyLimit, p *policy.Limit) {
 		}
 		first[spelt] = at
 	}
-}
-
-// mayRepeat reports whether a file may have two spellings of a key. That is so for an IPv6
-// host or a Host header, because stored files have them. The spelling in normal form applies,
-// or else the first in sorted order.
-func mayRepeat(p *policy.Limit, key string) bool {
-	return slices.ContainsFunc(p.Per, func(s policy.Source) bool {
-		return s.IsHost() && (s.From == policy.Header || strings.Contains(key, "["))
-	})
 }
 
 // kind checks that burst and window have an amount to apply to. They do not apply to amounts per

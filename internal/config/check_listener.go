@@ -71,6 +71,7 @@ func (k frontendChecker) listener(path string, l *Listener) {
 	k.waits(path, l)
 	k.clearance(path, l)
 	k.gateway(path, l)
+	k.trust(path, l)
 }
 
 // listenerBudget copies the listener's budget to its default and to the rules that name none. It

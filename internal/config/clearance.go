@@ -89,7 +89,7 @@ func (k frontendChecker) clearance(path string, l *Listener) {
 	}
 }
 
-// clearances warns about the settings that depend on a clearance, but cannot see one.
+// clearances reports the settings that depend on a clearance, but cannot see one.
 func (d *linter) clearances() {
 	limits := d.c.KeyLimits
 	limitsClear := false // some key limit may treat a cleared request better
@@ -125,7 +125,7 @@ func favorsCleared(p *policy.Limit) bool {
 
 func (d *linter) limitWithClearance(path string) {
 	if len(d.c.Listeners) > 0 && !d.c.HasClearance() {
-		d.warnf(path, "depends on a clearance, but no listener has one, so no request is cleared; add clearance: {challenge: true} to a listener")
+		d.faultIf(d.hasAllFrontends(), path, "depends on a clearance, but no listener has one, so no request is cleared; fix: add clearance: {challenge: true} to a listener")
 	}
 	if len(d.c.Envoy) > 0 {
 		d.warnf(path, "depends on a clearance, which the services for Envoy do not check, so all their requests are uncleared; replace those services with a listener that has the same limits and a clearance")
@@ -147,15 +147,12 @@ func (d *linter) listenerClearance(path string, l *Listener, limitsClear bool) {
 	}
 	if l.Clearance == nil {
 		for _, at := range readers {
-			d.warnf(at, "sees no cleared request, because the listener has no clearance; add clearance: {challenge: true}")
+			d.faultf(at, "sees no cleared request, because the listener has no clearance; fix: add clearance: {challenge: true}")
 		}
 		return
 	}
 	if l.Clearance.Challenge && !limitsClear && !l.favorsCleared() {
 		d.warnf(path+".clearance.challenge", "is never shown, because no rule or key limit treats a cleared request better; add a class with match: {cleared: true}")
-	}
-	if checksOnly := len(l.Backends) == 0; checksOnly && !l.Quota.Enabled && l.TrustedHops == 0 {
-		d.warnf(path+".clearance", "is bound to the proxy's address instead of the visitor's network, and cannot see the request's method; set trusted_hops: 1")
 	}
 }
 

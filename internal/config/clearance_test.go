@@ -38,7 +38,8 @@ func TestCheckNamesClearanceSettingsThatCannotWork(t *testing.T) {
 		{proxy + challenge, perCookie, "clearance.challenge: is never shown"},
 		{proxy + challenge + "rules: [{match: {cleared: true}, class: other, wait: 2s}]", "", "clearance.challenge: is never shown"},
 		{proxy + challenge, classes + envoy, "the services for Envoy do not check"},
-		{challenge + rule, "", "clearance: is bound to the proxy's address"},
+		{challenge + rule, "", ""},
+		{"trusted_hops: 0, " + challenge + rule, "", "set trusted_hops: 1"},
 		{proxy + "clearance: {ttl: 1s}", "", "clearance.ttl: 1s is not between"},
 		{proxy + "clearance: true, tenant: {clearance: true, header: X-User}", "", "names a header and the clearance"},
 	} {

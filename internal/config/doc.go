@@ -9,7 +9,8 @@
 //   - types*.go: the schema. Its field comments generate docs/reference/configuration.md.
 //   - load.go, change.go: loading a node's configuration, and a change to a running cluster.
 //   - check*.go: validation errors.
-//   - lint*.go, warn*.go: warnings about settings that are ineffective or risky.
+//   - lint*.go: errors for limits that can never apply, and warnings about settings that are ineffective.
+//   - warn*.go: warnings about settings that are risky.
 //   - misspelled.go, foreign.go: fixes for the patterns and fields of other rate limiters.
 //   - units.go, spelling.go, keys_amount.go: parsers for rates, percentages and sizes.
 //   - document.go, specs.go, gates.go, envoys.go: conversion for other packages.

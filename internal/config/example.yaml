@@ -396,10 +396,10 @@ listeners:
     quota: {enabled: false}
     # How many of your proxies are in front: 1 behind nginx, Traefik or Caddy. The
     # node trusts their headers for the client's address and, in a check, for the
-    # original request. Default 0.
+    # original request. Default 0, or 1 without backends.
     trusted_hops: 0
     # The networks of those proxies. From other addresses, forwarding headers are
-    # ignored and rules on headers do not match. Default none: any peer.
+    # ignored, and no header selects a rule, class, plan or tenant. Default none.
     trusted_peers: [10.0.0.0/8]
     # The header that your nearest proxy in trusted_peers overwrites with the client's address. Default none.
     client_header: ""

@@ -134,7 +134,7 @@ func TestRulesChargeBothMethodsAndAnOverrideGainsNothing(t *testing.T) {
 func TestAnOverrideChoosesNoTenantForARequestThatMatchesNoRule(t *testing.T) {
 	const (
 		budget   = "budgets: [{name: deletes, limit: 2/s}]"
-		listener = "on_unknown: allow, tenant: {client: true}, rules: [{match: {method: [DELETE]}, budget: deletes, tenant: {header: X-User}}]"
+		listener = anyPeer + ", on_unknown: allow, tenant: {client: true}, rules: [{match: {method: [DELETE]}, budget: deletes, tenant: {header: X-User}}]"
 	)
 	f := newFrontend(t, budget+"\nkey_limits: [{name: k, per: {tenant: true}, limit: 1/hour}]", listener)
 	f.want(200, "POST /a", "DELETE /a|X-User: ada")
@@ -217,32 +217,7 @@ func TestTrustedHopsAutoSkipsTrustedPeers(t *testing.T) {
 }
 
 func TestAPlanIsNamedInAnyCase(t *testing.T) {
-	f := newFrontend(t, "key_limits: [{name: k, per: {client: true}, limit: blocked, plans: {header: X-Plan, limits: {pro: unlimited, Gold: unlimited, gold: blocked}}}]", "debug: false")
+	f := newFrontend(t, "key_limits: [{name: k, per: {client: true}, limit: blocked, plans: {header: X-Plan, limits: {pro: unlimited, Gold: unlimited, gold: blocked}}}]", anyPeer)
 	f.want(200, "GET /|X-Plan: Pro", "GET /|X-Plan: PRO", "GET /|X-Plan: Gold")
 	f.want(429, "GET /|X-Plan: gold", "GET /|X-Plan: GOLD", "GET /|X-Plan: professional")
-}
-
-func TestEveryHeaderThatClientsCanChooseIsNamed(t *testing.T) {
-	const plans = "key_limits: [{name: k, per: {client: true}, limit: 1/s, plans: {header: X-Plan, limits: {pro: 2/s}}}]"
-	const fair = "budgets: [{name: b, limit: 9/s, tenants: {fair: true}}]"
-	for _, c := range []struct{ limits, listener, want string }{
-		{plans, "debug: false", "can choose its plan"},
-		{"key_limits: [{name: k, per: {client: true}, limit: 1/s, match: {header: {X-Bot: '1'}}}]", "debug: false", "escapes this limit"},
-		{fair, "budget: b, rules: [{match: {header: {X-Staff: '1'}}, allow: true}]", "exempt themselves"},
-		{fair, "budget: b, tenant: {header: X-Tenant}", "choose its tenant"},
-		{fair, "budget: b, tenant: {client: true, key: X-User}", "X-User"},
-	} {
-		for _, listen := range []string{"127.0.0.1:8080", "0.0.0.0:8080"} {
-			for peers, warns := range map[string]bool{"": true, ", trusted_peers: [0.0.0.0/0]": true, ", trusted_peers: [127.0.0.1/32]": false} {
-				cfg, err := Parse("f", []byte(strings.Replace(fileWith(c.limits, "backends: [{url: 'http://b'}], "+c.listener+peers), "127.0.0.1:8080", listen, 1)))
-				if err != nil {
-					t.Fatal(err)
-				}
-				warns = warns && (listen == "0.0.0.0:8080" || !strings.Contains(c.listener, "tenant:"))
-				if got := strings.Join(cfg.Warnings(), "\n"); strings.Contains(got, c.want) != warns {
-					t.Errorf("%s%s on %s: got %q; want %q: %t", c.listener, peers, listen, got, c.want, warns)
-				}
-			}
-		}
-	}
 }

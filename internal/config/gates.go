@@ -27,6 +27,8 @@ func (l *Listener) Gate() (gate.Config, error) {
 			Enabled: l.Check.Enabled, Path: l.Check.Path, RefusalStatus: l.Check.RefusalStatus, AdmittedFields: l.Check.AdmittedHeaders,
 		},
 	}
+	// A local proxy passes on its clients' headers, and subak apply can add a plan or class that reads one.
+	g.OnlyForwarding = len(l.TrustedPeers) == 0
 	if l.TrustedHops == AutoHops {
 		g.TrustedHops, g.AutoHops = 0, true
 	}

@@ -25,6 +25,8 @@ func wantHints(t *testing.T, hints []hint) {
 	}
 }
 
+const anyPeer = ", trusted_peers: [0.0.0.0/0], trusted_hops: 0"
+
 const apiBudget = "budgets: [{name: api, limit: 100/s}]\n"
 
 // withChecks is like withLimits for a listener without backends.
@@ -39,7 +41,7 @@ func TestALimitIsOutOfReachOnlyIfAnotherAlwaysRefusesItsKeysFirst(t *testing.T) 
 		{withLimits("", site+", shadow: true", poll), no},
 		{withLimits("", site, poll+", shadow: true"), no},
 		{withLimits(", budget: api", site+", cost_of: api", poll) + apiBudget, no},
-		{withLimits("", site+", plans: {header: X-Plan, limits: {pro: 99/min}}", poll), no},
+		{withLimits(anyPeer, site+", plans: {header: X-Plan, limits: {pro: 99/min}}", poll), no},
 		{withLimits("", perHost("all", "limit: 5/min"), perHost("more", "limit: 9/min")), yes},
 		{withLimits("", perHost("all", "limit: 5/min, keys_file: hosts.csv"), perHost("more", "limit: 9/min")), no},
 		{withLimits("", perHost("all", "limit: 5/min, keys: {a.example: 99/min}"), perHost("more", "limit: 9/min")), no},
@@ -134,7 +136,7 @@ func TestAWayToEscapeALimitGetsAWarningUnlessAnAmountForEachAddressRemains(t *te
 
 func TestAListenerThatCannotDoWhatItsFieldsSuggestSaysSo(t *testing.T) {
 	const (
-		peers, unread = ", trusted_peers: [10.0.0.0/8]", "does not by itself make the listener read"
+		peers, unread = ", trusted_peers: [10.0.0.0/8]", "count as one address"
 		perKey        = "name: l, per: {header: K}, limit: 5/min"
 		noDelay       = "delays no request"
 		refusesNone   = "which refuses nothing"
@@ -142,13 +144,13 @@ func TestAListenerThatCannotDoWhatItsFieldsSuggestSaysSo(t *testing.T) {
 	)
 	cluster := strings.NewReplacer(", single: true", "", "nodes: [{name: a}]", "nodes: [{name: a}, {name: b}]", `7946"`, `7946", seeds: ["127.0.0.1:7948"]`)
 	wantHints(t, []hint{
-		{withLimits(", trusted_peers: [0.0.0.0/0]", site), "add trusted_hops: auto, and list here only your own proxies"},
+		{withLimits(", trusted_peers: [0.0.0.0/0]", site), "write trusted_hops: auto, and list in trusted_peers only your own proxies"},
 		{withLimits(cdn+", trusted_hops: auto", site), "overwrites X-Real-IP in every request, set trusted_hops: 0"},
 		{withLimits(cdn+", trusted_hops: 1", site), "overwrites X-Real-IP in every request, set trusted_hops: 0"},
 		{withLimits(cdn+", behind_cache: true", site), "overwrites X-Real-IP in every request, set trusted_hops: 1"},
 		{withLimits(cdn+", behind_cache: true, trusted_hops: 1", site), "not is read only after"},
 		{withLimits(cdn, site), "not is read only after"},
-		{withLimits("", "name: l, per: {header: CF-Connecting-IP}, limit: 5/min"), "not client_header"},
+		{withLimits("", "name: l, per: {header: CF-Connecting-IP}, limit: 5/min"), "fix: write {client: true}, and behind"},
 		{withLimits(peers, perKey), "not " + unread},
 		{withLimits(peers+", budget: api, tenant: {client: true}", perKey) + apiBudget, unread},
 		{withLimits(peers+", proxy_protocol_from: [10.0.0.0/8]", site), "not " + unread},
@@ -167,7 +169,7 @@ func TestAListenerThatCannotDoWhatItsFieldsSuggestSaysSo(t *testing.T) {
 		{withLimits(", client_header: Forwarded"+peers, site), "names a list of addresses"},
 		{withLimits(", client_header: "+strings.Repeat("X", 5000)+peers, site), "is not a header name"},
 		{withChecks(cdn+", quota: {enabled: true}", site), "is unknown to a proxy with quotas"},
-		{withChecks(cdn, site), "is not read in a check"},
+		{withChecks(cdn+", trusted_hops: 0", site), "is not read in a check"},
 		{withChecks(cdn+", trusted_hops: 1", site), "not client_header"},
 	})
 }
@@ -219,9 +221,9 @@ func TestAFieldOfAnotherShapeOrNameGetsTheFixForItsPlace(t *testing.T) {
 func TestTheFixForAPatternFitsTheRestOfItsMatch(t *testing.T) {
 	inLimit := func(match string) string { return withLimits("", site+", match: "+match) }
 	wantHints(t, []hint{
-		{inLimit("{method: [ANY], path: /a}"), "; remove it"},
-		{inLimit("{path: '/login?a=1'}"), `; write {path: /login, query: {a: "1"}}`},
-		{inLimit("{path: '/a, /b'}"), "not repeat the other conditions"},
+		{inLimit("{method: [ANY], path: /a}"), "; fix: remove it"},
+		{inLimit("{path: '/login?a=1'}"), `; fix: write {path: /login, query: {a: "1"}}`},
+		{inLimit("{path: '/a,/b'}"), "not repeat the other conditions"},
 		{inLimit("{path: '/a, /b', method: [GET]}"), "a list of matches, [{path: /a}, {path: /b}], and repeat the other conditions in each"},
 		{withLimits(", rules: [{match: {path: '/a, /b'}, wait: 1s}]", site), "a rule for each of {path: /a} and {path: /b}"},
 		{withLimits(", rules: [{match: {path: '/a, /b'}, allow: true}]", site), "a rule for each of"},
@@ -240,10 +242,10 @@ func TestTheFixForAPatternFitsTheRestOfItsMatch(t *testing.T) {
 func TestOnlyASecretThatClientsCannotKnowNeedsNoWarning(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "subak.yaml")
 	for match, want := range map[string]int{"{except: {header: {K: '${env:VALUE}'}}}": 0, "{path: '${env:VALUE}'}": 1} {
-		if err := os.WriteFile(file, []byte(withLimits("", site+", match: "+match)), 0o600); err != nil {
+		if err := os.WriteFile(file, []byte(withLimits(anyPeer, site+", match: "+match)), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		cfg, err := config.Load([]string{file}, []string{"VALUE=/users/:id"}, nil)
+		cfg, err := config.Load([]string{file}, []string{"VALUE=/users/.*"}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -51,11 +51,14 @@ func (h Hops) MarshalYAML() (any, error) {
 }
 
 func (k frontendChecker) hops(path string, l *Listener) {
+	if len(l.Backends) == 0 && !k.Given(path+".trusted_hops") {
+		l.TrustedHops = 1 // a check comes from a proxy
+	}
 	k.clientHeader(path, l)
 	if l.TrustedHops != AutoHops {
 		between(k.Report, path+".trusted_hops", int(l.TrustedHops), 0, maxHops, hopsFix)
-	} else if l.trustsAnyPeer() && !k.Bad(path+".trusted_peers") {
-		k.Fault(path+".trusted_hops", "is auto, but every peer is trusted, so clients could forge their address",
+	} else if l.NamesNoProxy() && !k.Bad(path+".trusted_peers") {
+		k.Fault(path+".trusted_hops", "is auto, but trusted_peers does not single out your proxies, so clients could forge their address",
 			"list in trusted_peers "+appendingProxies)
 	}
 }
@@ -71,15 +74,15 @@ func (k frontendChecker) clientHeader(path string, l *Listener) {
 	case l.Quota.Enabled:
 		k.Fault(at, "is unknown to a proxy with quotas, which determines the client's address itself",
 			"remove it, and follow "+forwarding.Guide)
-	case l.trustsAnyPeer() && !k.Bad(path+".trusted_peers"):
-		k.Fault(at, "is set, but every peer is trusted, so clients could forge their address",
+	case l.NamesNoProxy() && !k.Bad(path+".trusted_peers"):
+		k.Fault(at, "is set, but trusted_peers does not single out your proxies, so clients could forge their address",
 			"list in trusted_peers only your own proxies that overwrite this header in every request, and for checks also the address of the proxy that sends them")
 	case len(l.Backends) == 0 && l.TrustedHops == 0:
 		k.Fault(at, "is not read in a check unless the proxy reports who sent the request", "set trusted_hops: 1")
 	}
 }
 
-// trustsAnyPeer reports whether the listener trusts request headers from every address.
-func (l *Listener) trustsAnyPeer() bool {
+// NamesNoProxy reports whether trusted_peers is missing, or contains every address.
+func (l *Listener) NamesNoProxy() bool {
 	return len(l.TrustedPeers) == 0 || slices.ContainsFunc(l.TrustedPeers, func(p netip.Prefix) bool { return p.Bits() == 0 })
 }

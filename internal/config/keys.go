@@ -88,9 +88,7 @@ func (l *KeyLimit) policy() policy.Limit {
 	}
 	for _, key := range slices.Sorted(maps.Keys(l.Keys)) {
 		if spelt, err := p.Canonical(key); err == nil { // validation reports invalid keys
-			if _, again := p.Keys[spelt]; !again || key == spelt { // see mayRepeat
-				p.Keys[spelt] = l.Keys[key].allowed()
-			}
+			p.Keys[spelt] = l.Keys[key].allowed()
 		}
 	}
 	return p

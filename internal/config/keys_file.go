@@ -117,9 +117,9 @@ func (l *KeyLimit) withFileAmounts(p policy.Limit) policy.Limit {
 	return p
 }
 
-// keysFile warns about a file of hosts whose limit does not treat its keys as hosts.
+// keysFile refuses a file of hosts whose limit does not treat its keys as hosts.
 func (d *linter) keysFile(path string, l *KeyLimit, p *policy.Limit) {
 	if l.KeysFile != "" && slices.Equal(p.Per, []policy.Source{{From: policy.Header, Name: "Host"}}) {
-		d.warnf(path+".per", "with header: Host, keys_file has no wildcards or international names, and each invented host gets a count; write {host: true}")
+		d.faultf(path+".per", "with header: Host, keys_file has no wildcards or international names, and each invented host gets a count; fix: write {host: true}")
 	}
 }

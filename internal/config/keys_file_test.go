@@ -36,14 +36,13 @@ func TestCheckingReadsEveryFileOfKeys(t *testing.T) {
 	}
 }
 
-func TestSpellingsOfAHostThatWereDifferentKeysStillLoad(t *testing.T) {
-	for fields, want := range map[string]string{
-		`per: {host: true}, keys: {"[2001:db8:0::1]": 2/s, "[2001:db8::1]": 3/s}`: "map[[2001:db8::1]:3/s]",
-		`per: {header: Host}, keys: {a.example: 3/s, a.example.: 2/s}`:            "map[a.example:3/s]",
+func TestTwoSpellingsOfAHostAreAnError(t *testing.T) {
+	for _, fields := range []string{
+		`per: {host: true}, keys: {"[2001:db8:0::1]": 2/s, "[2001:db8::1]": 3/s}`,
+		`per: {header: Host}, keys: {a.example: 3/s, a.example.: 2/s}`,
 	} {
-		c := mustLoadKeyed(t, keyedDoor+oneKeyLimit("limit: 1/s, "+fields))
-		if got := fmt.Sprint(c.KeyPolicy()[0].Keys); got != want || !strings.Contains(fmt.Sprint(c.Warnings()), "has the same host") {
-			t.Errorf("%s: got %s and the warnings %q, want %s", fields, got, c.Warnings(), want)
+		if _, err := loadKeyed(t, keyedDoor+oneKeyLimit("limit: 1/s, "+fields)); !strings.Contains(fmt.Sprint(err), "has the same host") {
+			t.Errorf("%s: got %v", fields, err)
 		}
 	}
 }

@@ -128,7 +128,8 @@ func (t KnownTenants) entryMismatch(l *policy.Limit, key string) string {
 	return t.Mismatch(l, key)
 }
 
-// keyEntries warns about entries in a limit's keys map that no request can match.
+// keyEntries reports entries in a limit's keys map that no request can match. One for an unknown team is only
+// a warning, or revoking a team's last key would keep a node from starting.
 func (d *linter) keyEntries() {
 	lists := map[string]*teams.List{}
 	for _, l := range d.c.Listeners {
@@ -144,11 +145,33 @@ func (d *linter) keyEntries() {
 		p := l.policy()
 		for _, key := range slices.Sorted(maps.Keys(l.Keys)) {
 			why := tenants.entryMismatch(&p, key)
-			if why == "" && !strings.Contains(key, "*") { // keyChecker.label warns about a *
+			certain := why != "" && d.hasAllFrontends() && len(lists) == 0 && !tenants.anyName
+			if why == "" && !strings.Contains(key, "*") { // see stars
 				why = p.LikelyMistake(key)
 			}
 			if why != "" {
-				d.warnf(yamlfile.Join(fmt.Sprintf("key_limits[%d].keys", i), key), "has an entry that applies to no request: %s", why)
+				d.faultIf(certain, yamlfile.Join(fmt.Sprintf("key_limits[%d].keys", i), key), "has an entry that applies to no request: %s", why)
+			}
+		}
+	}
+}
+
+// stars reports plans and keys that are written as patterns.
+func (d *linter) stars() {
+	const format = "has a name with *, which stands only for itself here; fix: use match for a pattern"
+	for i := range d.c.KeyLimits {
+		path, l := fmt.Sprintf("key_limits[%d]", i), &d.c.KeyLimits[i]
+		p := l.policy()
+		for _, name := range slices.Sorted(maps.Keys(p.Plans)) {
+			if strings.Contains(name, "*") {
+				d.faultf(yamlfile.Join(path+".plans.limits", name), format)
+			}
+		}
+		for _, key := range slices.Sorted(maps.Keys(l.Keys)) {
+			if strings.Contains(key, "*") && !reads(&p, policy.Host) {
+				// A generated key can have a * inside, and a program may use any text.
+				certain := strings.Trim(key, "*") != key && !p.OnlyCallers()
+				d.faultIf(certain, yamlfile.Join(path+".keys", key), format+", and subak key set for a key that has a *")
 			}
 		}
 	}

@@ -23,7 +23,7 @@ func TestEntriesAndPlansThatDoLessThanTheySeemAreWarnedOf(t *testing.T) {
 		{auth, team + "{Search: 1/min}", "did you mean search?"},
 		{auth, team + "{marketing: 1/min}", "write search, or add the team"},
 		{auth, team + "{" + secret + ": blocked}", "to revoke this key"},
-		{"tenant: {header: X-Tenant}", team + "{Search: 1/min}", ""},
+		{anyPeer + ", tenant: {header: X-Tenant}", team + "{Search: 1/min}", ""},
 		{"tenant: {client: true}", team + `{"2001:db8::": 1/min}`, ""},
 		{"tenant: {client: true}", team + `{"2001:DB8::5": 1/min}`, "fix: write 2001:db8::"},
 		{"tenant: {client: true}", team + "{acme: 1/min}", "clients' addresses"},
@@ -31,7 +31,7 @@ func TestEntriesAndPlansThatDoLessThanTheySeemAreWarnedOf(t *testing.T) {
 		{"", header + `keys: {"fp:26sskn4z62fpsnae": blocked}`, "like a fingerprint"},
 		{"", header + "keys: {ada: 500/s}", "5000/month does not apply there; to keep that, write [500/s, 5000/month]"},
 		{"", header + "keys: {ada: 9000/month}", "100/s does not apply there"},
-		{"", header + "plans: {header: X-Plan, limits: {pro: [500/s, 9000/min]}}", "5000/month does not apply there"},
+		{anyPeer, header + "plans: {header: X-Plan, limits: {pro: [500/s, 9000/min]}}", "5000/month does not apply there"},
 		{"", header + "keys: {ada: [500/min, 9000/day], bob: unlimited, eve: blocked}", ""},
 	} {
 		path := filepath.Join(t.TempDir(), "subak.yaml")
@@ -44,16 +44,13 @@ listeners: [{name: web, listen: "127.0.0.1:8080", backends: [{url: "http://127.0
 			t.Fatal(err)
 		}
 		cfg, err := LoadShared([]string{path}, nil, pflag.NewFlagSet("subak", pflag.ContinueOnError))
-		if err != nil {
-			t.Fatal(err)
-		}
 		var got string
-		for _, w := range cfg.Warnings() {
+		for w := range strings.Lines(findings(cfg, err)) {
 			if strings.Contains(w, "key_limits[0].keys") || strings.Contains(w, "key_limits[0].plans.limits") {
 				got += w
 			}
 		}
-		if !strings.Contains(got, c.want) || c.want == "" && got != "" || strings.Contains(got, secret) {
+		if !strings.Contains(got, c.want) || c.want == "" && (got != "" || err != nil) || strings.Contains(got, secret) {
 			t.Errorf("%s: got %q, want %q", c.limit, got, c.want)
 		}
 	}

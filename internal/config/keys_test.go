@@ -21,8 +21,9 @@ node: {name: a}
 nodes: [{name: a}, {name: b}, {name: c}]
 gossip: {listen: "127.0.0.1:7946", seeds: ["b:1"]}
 `
-	keyedDoor = "listeners: [{name: web, listen: '127.0.0.1:80', backends: [{url: 'http://b'}]}]\n"
-	everyKind = `key_limits:
+	keyedDoor    = "listeners: [{name: web, listen: '127.0.0.1:80', backends: [{url: 'http://b'}]}]\n"
+	trustingDoor = "listeners: [{name: web, listen: '127.0.0.1:80', backends: [{url: 'http://b'}], " + anyPeer + "}]\n"
+	everyKind    = `key_limits:
   - {name: per-key, per: {header: x-api-key}, limit: 100/min}
   - name: plans
     per: {header: X-Account}
@@ -57,7 +58,7 @@ func mustLoadKeyed(t *testing.T, text string) *Config {
 func oneKeyLimit(fields string) string { return "key_limits: [{name: l, " + fields + "}]\n" }
 
 func TestKeyLimitsNeedNoBudgetAndAreSummedUpAsTheyWereRead(t *testing.T) {
-	c := mustLoadKeyed(t, everyKind+keyedDoor)
+	c := mustLoadKeyed(t, everyKind+trustingDoor)
 	const window = "a window opens with the key's first request"
 	want := []KeyLimitSummary{
 		{"login", "client", "method POST, path /login", "5 requests a minute", []string{
@@ -189,9 +190,9 @@ func TestAKeyLimitThatDoesLessThanItSeemsIsWarnedOf(t *testing.T) {
 		{"per: {descriptor: user}, limit: 5/s", "envoy: [{name: e, listen: '127.0.0.1:81'}]\n", ""},
 		{perHeader + "limit: 5/s", "envoy: [{name: e, listen: '127.0.0.1:81', quota: {enabled: true}}]\n", "Envoys that take quotas"},
 		{"per: {tenant: true}, limit: 5/s", keyedDoor, "all requests are one key"},
-		{"per: {tenant: true}, limit: 5/s", fmt.Sprintf(check, ", tenant: {header: T}"), ""},
-		{"per: {client: true}, limit: 5/s", fmt.Sprintf(check, ""), "set trusted_hops"},
-		{"per: {client: true}, limit: 5/s", fmt.Sprintf(check, ", trusted_hops: 1"), ""},
+		{"per: {tenant: true}, limit: 5/s", fmt.Sprintf(check, ", trusted_peers: [127.0.0.1/32], tenant: {header: T}"), ""},
+		{"per: {client: true}, limit: 5/s", fmt.Sprintf(check, ", trusted_hops: 0"), "set trusted_hops"},
+		{"per: {client: true}, limit: 5/s", fmt.Sprintf(check, ""), ""},
 		{perHeader + "limit: 1GB/hour", bytes + fmt.Sprintf(open, ", on_unknown: allow, egress: {budget: b}"), "egress is no charge"},
 		{perHeader + "limit: 1GB/hour", bytes + fmt.Sprintf(open, ", budget: b, charges: [{budget: b, measure: bytes, cost: 9, max: 99}]"), ""},
 		{"limit: 5/s", keyedDoor, "it has no per"},
@@ -199,14 +200,11 @@ func TestAKeyLimitThatDoesLessThanItSeemsIsWarnedOf(t *testing.T) {
 		{perHeader + "limit: 5/s, ban: 1m", fmt.Sprintf(check, ""), ""},
 		{perHeader + "concurrent: 4", fmt.Sprintf(check, ""), "is not enforced for the checks"},
 		{perHeader + "limit: 5/s, count_status: [401]", "envoy: [{name: e, listen: '127.0.0.1:81'}]\n", "every request counts there"},
-		{plans, fmt.Sprintf(open, ""), "can choose its plan"},
+		{plans, fmt.Sprintf(open, ""), "could choose its plan"},
 		{plans, fmt.Sprintf(open, ", trusted_peers: [10.0.0.0/8]"), ""},
 		{perHeader + "limit: 5/s, match: {header: {A: b}}", fmt.Sprintf(open, ""), "leaving the header out"},
 	} {
-		var got string
-		for _, w := range mustLoadKeyed(t, oneKeyLimit(c.fields)+c.more).Warnings() {
-			got += w + "\n"
-		}
+		got := findings(loadKeyed(t, oneKeyLimit(c.fields)+c.more))
 		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", c.fields, got, c.want)
 		}
@@ -242,7 +240,7 @@ func TestNoMessageRepeatsAWrittenKey(t *testing.T) {
 }
 
 func TestAPrintedFileWithoutSecretKeysGivesTheSameEpoch(t *testing.T) {
-	c := mustLoadKeyed(t, strings.Replace(everyKind, "    keys: {acme", "    # keys: {acme", 1)+keyedDoor)
+	c := mustLoadKeyed(t, strings.Replace(everyKind, "    keys: {acme", "    # keys: {acme", 1)+trustingDoor)
 	printed, err := c.YAML()
 	if err != nil {
 		t.Fatal(err)

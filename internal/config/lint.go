@@ -5,12 +5,13 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
-// linter warns about ineffective settings in a valid configuration. They are never errors, because
-// a file of format 1 that has loaded once must keep loading.
+// linter finds ineffective settings in a valid configuration. A limit that can never apply is an error. A setting
+// is only a warning if it is harmless, or if another node's file or a program could make it right.
 type linter struct {
 	*checker
 	counts map[string]int    // number of warnings, by kind
@@ -37,6 +38,26 @@ func (k *checker) lint(checks ...func(*linter)) {
 
 func (d *linter) warnf(path, format string, args ...any) {
 	d.warnAs(format, path, fmt.Sprintf(format, args...))
+}
+
+// faultf reports an error, whose fix follows "; fix: " in the format.
+func (d *linter) faultf(path, format string, args ...any) {
+	what, fix, _ := strings.Cut(fmt.Sprintf(format, args...), "; fix: ")
+	d.Fault(path, what, fix)
+}
+
+// faultIf is faultf if the mistake is certain, and otherwise warnf.
+func (d *linter) faultIf(certain bool, path, format string, args ...any) {
+	if certain {
+		d.faultf(path, format, args...)
+	} else {
+		d.warnf(path, format, args...)
+	}
+}
+
+// hasAllFrontends reports whether only this file's listeners and Envoy services can charge the cluster's limits.
+func (d *linter) hasAllFrontends() bool {
+	return d.c.standalone && d.c.Cluster.Single && d.c.LimitAPI == nil
 }
 
 func (d *linter) warnAs(kind, path, what string) {

@@ -63,8 +63,8 @@ func (f forgery) fix() string {
 	return "add network to it"
 }
 
-// forgeableExemption is forgeableExceptions for a rule with allow. Rules with other headers than Host have a
-// warning of their own.
+// forgeableExemption is forgeableExceptions for a rule with allow. Rules with other headers than Host need
+// trusted_peers.
 func (d *linter) forgeableExemption(path string, written *Match) {
 	m := written.Spec().WithCanonicalHeaders()
 	switch how := forgeryOf(&matchspec.Match{}, &m); {
@@ -149,7 +149,7 @@ func (l *scopedLimit) ceiling(m matchspec.Match) string {
 	return fmt.Sprintf("{name: each-address, per: {client: true}%s, limit: %v}", match, amount)
 }
 
-// optionalHeaders warns if the clients of a listener that trusts every peer escape a limit by leaving out a
+// optionalHeaders warns if the clients of a listener that names no proxy escape a limit by leaving out a
 // header.
 func (d *linter) optionalHeaders(limit int, listener string) {
 	l := &d.scopedLimits()[limit]

@@ -24,7 +24,6 @@ func (d *linter) listeners() {
 		}
 		d.frontend(path, l.TLS, l.OnUnknown)
 		d.withoutBudgets(path, l)
-		d.unreadForwarding(path, l)
 		d.overriddenClientHeader(path, l)
 		d.checkWaits(path, l)
 		d.floodLimits(path+".limits", l)
@@ -58,7 +57,7 @@ func (d *linter) withoutBudgets(path string, l *Listener) {
 	}
 	d.unused(path, l, "without budgets: key limits treat a repeat like any other request", "retry_by")
 	if l.OnUnknown == Deny && every(l.Rules, func(r ClassRule) bool { return r.Allow }) {
-		d.warnf(path+".on_unknown", "is deny, and the rules only exempt, so no key limit ever applies: all other requests get 403; write allow")
+		d.faultf(path+".on_unknown", "is deny, and the rules only exempt, so no key limit ever applies: all other requests get 403; fix: write allow")
 	}
 }
 
@@ -105,13 +104,13 @@ func (d *linter) rules(path string, l *Listener) {
 		}
 		own := r.Match.Spec()
 		if j := slices.IndexFunc(l.Rules[:min(i, maxComparedRules)], func(o ClassRule) bool { return o.covers(&own) }); j >= 0 {
-			d.warnf(at, "never decides: rules[%d] comes first and matches all its requests; put the narrower rule first", j)
+			d.faultf(at, "never decides: rules[%d] comes first and matches all its requests; fix: put the narrower rule first", j)
 		} else {
 			d.partlyHidden(path, l, i)
 		}
 		d.spellings(at+".match", r.Match, r.use(), written)
 		if given := func(field string) bool { return d.Given(at + "." + field) }; given("allow") && !r.Allow && !slices.ContainsFunc(ruleSettings(), given) {
-			d.warnf(at+".allow", "is false, which refuses nothing; to refuse these requests, replace the rule with a key limit that has this match, per: {client: true} and limit: blocked")
+			d.faultf(at+".allow", "is false, which refuses nothing; fix: to refuse these requests, replace the rule with a key limit that has this match, per: {client: true} and limit: blocked")
 		}
 		if r.Allow {
 			d.forgeableExemption(at+".match", &r.Match)
@@ -133,17 +132,20 @@ func (d *linter) envoys() {
 		if !e.Quota.Enabled {
 			d.unused(path+".quota", e.Quota, "until quota.enabled is true", "ttl")
 		}
+		if e.RateLimit != nil && e.Quota.Enabled {
+			d.faultf(path+".ratelimit", "does not apply to Envoys that take quotas; fix: %s", e.WithoutQuotasFix())
+		}
 		if !e.RLS {
 			d.unused(path, e, "with rls: false, because Envoy then decides and answers by itself", "client_key", "headers", "retry_jitter", "metadata")
 		}
 		for j, domain := range e.Domains {
 			if !e.RLS && (domain.CostsAfterwards || slices.ContainsFunc(domain.Rules, func(r DescriptorRule) bool { return r.CostsAfterwards })) {
-				d.warnf(fmt.Sprintf("%s.domains[%d]", path, j), "books no costs with rls: false, because quotas count only requests; to count costs, %s; otherwise remove costs_afterwards", e.WithoutQuotasFix())
+				d.faultf(fmt.Sprintf("%s.domains[%d]", path, j), "books no costs with rls: false, because quotas count only requests; fix: to count costs, %s; otherwise remove costs_afterwards", e.WithoutQuotasFix())
 			}
 			d.descriptorSpellings(fmt.Sprintf("%s.domains[%d]", path, j), domain.Rules)
 			for k, r := range domain.Rules {
 				if first := slices.IndexFunc(domain.Rules[:min(k, maxComparedRules)], func(o DescriptorRule) bool { return matchspec.AllPatternsCover(o.Match, r.Match) }); first >= 0 {
-					d.warnf(fmt.Sprintf("%s.domains[%d].rules[%d]", path, j, k), "never decides: rules[%d] comes first and matches all its descriptors; put the narrower rule first", first)
+					d.faultf(fmt.Sprintf("%s.domains[%d].rules[%d]", path, j, k), "never decides: rules[%d] comes first and matches all its descriptors; fix: put the narrower rule first", first)
 				}
 			}
 		}

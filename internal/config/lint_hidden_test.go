@@ -29,7 +29,7 @@ func TestARuleThatHidesPartOfALaterOneIsAWarning(t *testing.T) {
 		"{match: {without_header: [X-Plan]}, WAIT}, {match: {header: {X-Plan: b}}, ORIGIN}":                     "",
 		"{match: {cleared: true, host: a}, ORIGIN}, {match: {cleared: true}, WAIT}, {match: {host: a}, ORIGIN}": "",
 	} {
-		c := mustParse(t, limits, "backends: [{url: 'http://b'}], on_unknown: allow, clearance: {ttl: 1h}, rules: ["+names.Replace(rules)+"]")
+		c := mustParse(t, limits, anyPeer+", backends: [{url: 'http://b'}], on_unknown: allow, clearance: {ttl: 1h}, rules: ["+names.Replace(rules)+"]")
 		got := strings.Join(c.Warnings(), "\n")
 		if strings.Contains(got, "partly hidden") != (lost != "") || lost != "" && !strings.Contains(got, "set "+lost+" in rules[0] too") {
 			t.Errorf("%s: got %q, want a warning about %q", rules, got, lost)

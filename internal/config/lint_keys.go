@@ -15,6 +15,7 @@ import (
 // cluster.
 func (d *linter) keyLimits() {
 	d.keyEntries()
+	d.stars()
 	d.limitsTogether()
 	for i := range d.c.KeyLimits {
 		path, l := fmt.Sprintf("key_limits[%d]", i), &d.c.KeyLimits[i]
@@ -85,8 +86,7 @@ func (c *Config) anyKeyAmount(is func(policy.Amount) bool) bool {
 	})
 }
 
-// keyLimitsAtFrontends warns if key limits depend on request attributes that this node's frontends
-// cannot provide or trust.
+// keyLimitsAtFrontends reports key limits that depend on something that this node's frontends cannot provide.
 func (d *linter) keyLimitsAtFrontends() {
 	if len(d.c.KeyLimits) == 0 {
 		if !d.c.HasFrontendLimits() {
@@ -94,18 +94,14 @@ func (d *linter) keyLimitsAtFrontends() {
 		}
 		return
 	}
-	for i := range d.c.Envoy {
-		if d.c.Envoy[i].Quota.Enabled {
-			d.warnf(fmt.Sprintf("envoy[%d].quota", i), "key limits do not apply to Envoys that take quotas; %s", d.c.Envoy[i].WithoutQuotasFix())
-		}
-	}
 	ways, limits := d.c.chargePaths(), d.c.KeyPolicy()
+	d.keyLimitsWithQuotas(limits)
 	for i, written := range d.c.KeyLimits {
 		path := fmt.Sprintf("key_limits[%d]", i)
 		p := limits[slices.IndexFunc(limits, func(l policy.Limit) bool { return l.Name == written.Name })]
 		if p.OnlyCallers() {
 			if d.c.standalone && d.c.LimitAPI == nil {
-				d.warnf(path, "limits nothing at this node: it has no per, and there is no limit_api through which programs could name it; add one of the two")
+				d.faultIf(d.hasAllFrontends(), path, "limits nothing at this node: it has no per, and there is no limit_api through which programs could name it; fix: add one of the two")
 			}
 			continue
 		}
@@ -113,28 +109,61 @@ func (d *linter) keyLimitsAtFrontends() {
 			d.unseenResponses(path, &p, "the calls to Envoy service "+d.c.Envoy[j].Name)
 		}
 		d.beyondBudget(path, &p)
-		forEnvoy := p.OnlyEnvoy()
-		if j := slices.IndexFunc(d.c.Listeners, func(l Listener) bool { return l.trustsAnyPeer() }); j >= 0 && !forEnvoy {
-			d.optionalHeaders(i, d.c.Listeners[j].Name)
+		if !p.OnlyEnvoy() {
+			d.atListeners(path, i, &p)
 		}
-		switch {
-		case len(d.c.Envoy) > 0 || !d.c.standalone:
-		case forEnvoy:
-			d.warnf(path, "limits nothing at this node: it reads descriptors, and there is no Envoy service")
-		case p.PlanBy.From == policy.Descriptor:
-			d.warnf(path+".plans.descriptor", "has no effect at this node: there is no Envoy service")
+		if d.c.standalone {
+			d.missingSources(path, &p, ways)
 		}
-		for j := range d.c.Listeners {
-			if !forEnvoy {
-				d.keyListener(path, &p, &d.c.Listeners[j])
-			}
+	}
+}
+
+func (d *linter) keyLimitsWithQuotas(limits []policy.Limit) {
+	for i := range d.c.Envoy {
+		if e := &d.c.Envoy[i]; e.Quota.Enabled {
+			onlyFrontend := d.hasAllFrontends() && len(d.c.Listeners)+len(d.c.Envoy) == 1
+			certain := slices.ContainsFunc(limits, func(p policy.Limit) bool { return !p.OnlyCallers() && (onlyFrontend || meetsEveryFrontend(&p)) })
+			d.faultIf(certain, fmt.Sprintf("envoy[%d].quota", i), "key limits do not apply to Envoys that take quotas; fix: %s", e.WithoutQuotasFix())
 		}
-		if reads(&p, policy.Tenant) && d.c.standalone && !slices.ContainsFunc(ways, func(w chargePath) bool { return w.source != "" }) {
-			d.warnf(path+".per", "no frontend of this node identifies a tenant, so all requests are one key; add tenant to a listener, or write the header here")
+	}
+}
+
+// meetsEveryFrontend reports whether a limit selects no requests by its match. One that does may be meant for the
+// traffic of another frontend.
+func meetsEveryFrontend(p *policy.Limit) bool {
+	return !p.OnlyEnvoy() && slices.ContainsFunc(p.Matches(), func(m policy.Match) bool {
+		m.Except = nil
+		return m.IsEmpty()
+	})
+}
+
+func (d *linter) atListeners(path string, limit int, p *policy.Limit) {
+	if j := slices.IndexFunc(d.c.Listeners, func(l Listener) bool { return l.NamesNoProxy() }); j >= 0 {
+		d.optionalHeaders(limit, d.c.Listeners[j].Name)
+	}
+	for _, l := range d.c.Listeners {
+		if l.Check.Enabled || l.Quota.Enabled {
+			d.unseenResponses(path, p, "the checks and quotas of listener "+l.Name)
 		}
-		if p.CostOf != "" && p.CostOf != policy.Priced && d.c.standalone && !slices.ContainsFunc(ways, func(w chargePath) bool { return w.Budget == p.CostOf && !w.egress }) {
-			d.warnf(path, "counts nothing at this node: no request is charged to budget %s, and egress is no charge; %s", p.CostOf, d.c.chargingFix(p.CostOf))
-		}
+	}
+}
+
+// missingSources reports a limit whose descriptor, tenant or cost no frontend provides.
+func (d *linter) missingSources(path string, p *policy.Limit, ways []chargePath) {
+	switch {
+	case len(d.c.Envoy) > 0:
+	case p.OnlyEnvoy():
+		d.faultIf(d.hasAllFrontends(), path, "limits nothing at this node: it reads descriptors, and there is no Envoy service; fix: write a header in place of each descriptor, or add a service under envoy")
+	case p.PlanBy.From == policy.Descriptor:
+		d.warnf(path+".plans.descriptor", "has no effect at this node: there is no Envoy service")
+	}
+	if reads(p, policy.Tenant) && !slices.ContainsFunc(ways, func(w chargePath) bool { return w.source != "" }) {
+		meetsRequests := len(d.c.Listeners)+len(d.c.Envoy) > 0 && meetsEveryFrontend(p)
+		d.faultIf(meetsRequests || d.hasAllFrontends(), path+".per",
+			"no frontend of this node identifies a tenant, so all requests are one key; fix: add tenant to a listener, or write the header here")
+	}
+	if p.CostOf != "" && p.CostOf != policy.Priced && !slices.ContainsFunc(ways, func(w chargePath) bool { return w.Budget == p.CostOf && !w.egress }) {
+		d.faultIf(d.hasAllFrontends(), path, "counts nothing at this node: no request is charged to budget %s, and egress is no charge; fix: %s", p.CostOf, d.c.unchargedFix(p.CostOf))
 	}
 }
 
@@ -142,36 +171,16 @@ func reads(p *policy.Limit, from policy.From) bool {
 	return slices.ContainsFunc(p.Per, func(s policy.Source) bool { return s.From == from })
 }
 
-func (d *linter) keyListener(path string, p *policy.Limit, l *Listener) {
-	open := l.trustsAnyPeer()
-	if open && p.PlanBy.From == policy.Header {
-		d.warnf(path+".plans.header", "any client of listener %s can choose its plan by sending %s; let your own proxy set that header, and name the proxy in trusted_peers", l.Name, p.PlanBy.Name)
-	}
-	original := reads(p, policy.Host) || reads(p, policy.Client) || reads(p, policy.Path) || reads(p, policy.Query)
-	for i, class := range p.Classes {
-		if open && slices.ContainsFunc(class.Matches, func(m policy.Match) bool { return len(m.Headers) > 0 }) {
-			d.warnf(fmt.Sprintf("%s.classes[%d].match", path, i), "any client of listener %s can choose its class with a header; let your own proxy set it, and name the proxy in trusted_peers", l.Name)
-		}
-	}
-	for _, m := range p.AllMatches() {
-		original = original || len(m.Methods)+len(m.Query) > 0 || m.ReadsClient() || m.Path+m.Host != ""
-	}
-	if l.Check.Enabled || l.Quota.Enabled {
-		d.unseenResponses(path, p, "the checks and quotas of listener "+l.Name)
-	}
-	if original && l.Check.Enabled && !l.Quota.Enabled && l.TrustedHops == 0 {
-		d.warnf(path, "sees the checks of listener %s themselves, not the method, URL and address that a proxy asks about; set trusted_hops: 1", l.Name)
-	}
-}
-
-// unseenResponses warns about the settings that need a request's response, for a frontend that only
+// unseenResponses reports the settings that need a request's response, for a frontend that only
 // decides requests for another proxy.
 func (d *linter) unseenResponses(path string, p *policy.Limit, frontend string) {
-	const fix = "send these requests through a listener with backends, or let your program call limit_api"
+	const fix = "send these requests through a listener with backends, let your program call limit_api, or give the limit a match that leaves them out"
+	seesResponses := slices.ContainsFunc(d.c.Listeners, func(l Listener) bool { return len(l.Backends) > 0 })
+	certain := meetsEveryFrontend(p) || d.hasAllFrontends() && !seesResponses
 	if p.Concurrent > 0 {
-		d.warnf(path+".concurrent", "is not enforced for %s, which do not show when a request ends; %s", frontend, fix)
+		d.faultIf(certain, path+".concurrent", "is not enforced for %s, which do not show when a request ends; fix: %s", frontend, fix)
 	}
 	if len(p.CountStatus) > 0 {
-		d.warnf(path+".count_status", "has no effect on %s, which show no response, so every request counts there; %s", frontend, fix)
+		d.faultIf(certain, path+".count_status", "has no effect on %s, which show no response, so every request counts there; fix: %s", frontend, fix)
 	}
 }

@@ -63,7 +63,7 @@ func TestEachFixForKeyLimitsWorksWhenItIsPasted(t *testing.T) {
 			"/\nCookie: sid=invented", "each-address " + client + ` 100/min, session "invented" 100/min`,
 		},
 		{
-			"an invented header", withLimits("", site+", match: {path: /login, except: {header: {X-Internal: '1'}}}", "FIX"),
+			"an invented header", withLimits(anyPeer, site+", match: {path: /login, except: {header: {X-Internal: '1'}}}", "FIX"),
 			"name: slots, concurrent: 1", "name: each-address, per: {client: true}, match: {path: /login}, limit: 50/min", "/login\nX-Internal: 1", "each-address " + client + " 50/min",
 		},
 		{
@@ -143,7 +143,7 @@ func TestKeyLimitsGetAWarningOnlyIfTheyMissTheirPurpose(t *testing.T) {
 		{withLimits("", bySession, anonymous, ceiling), ""},
 		{withLimits("", bySession, anonymous, ceiling+", match: {except: {path: /health}, except_network: [10.0.0.0/8]}"), ""},
 		{withLimits("", bySession, anonymous, ceiling+", match: {cookie: {sid: '*'}}"), ""},
-		{withLimits("", except("header: {X-Internal: '1'}, network: [10.0.0.0/8]")), ""},
+		{withLimits(anyPeer, except("header: {X-Internal: '1'}, network: [10.0.0.0/8]")), ""},
 		{withLimits("", except("method: [OPTIONS]")), ""},
 		{withLimits("", except("header: {host: a.example}")), forgeable},
 		{withLimits("", except("host: a.example, path: /health")), ""},

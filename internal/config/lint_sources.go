@@ -7,26 +7,24 @@ import (
 
 	"github.com/subak-io/subak/internal/base/forwarding"
 	"github.com/subak-io/subak/internal/config/respell"
-	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// keySources warns about parts of a key that no request has, or that a client can choose.
+// keySources refuses parts of a key that no request has, or that a client can choose in place of its address.
 func (d *linter) keySources(path string, sources KeySources) {
 	const byClient = "write {client: true}, and behind a load balancer or CDN follow " + forwarding.Guide
+	hasFrontends := len(d.c.Listeners)+len(d.c.Envoy) > 0 // a Go program may verify the header itself
 	for i, s := range sources {
 		at := entryPath(d.Report, path, i)
 		variable := func(field, written, meant string) {
 			if meant != written {
-				d.warnf(at+"."+field, "%s, or all requests share the empty key; write %s: %s", respell.IsVariable, field, meant)
+				d.faultf(at+"."+field, "%s, or all requests share the empty key; fix: write %s: %s", respell.IsVariable, field, meant)
 			}
 		}
 		switch name := http.CanonicalHeaderKey(respell.HeaderName(s.Header)); {
-		case name == "X-Forwarded-For", name == "Forwarded":
-			d.warnf(path, "a client can put anything into %s, and so have a new key for each request; %s", name, byClient)
-		case slices.Contains([]string{"X-Real-Ip", "Cf-Connecting-Ip", "True-Client-Ip", "X-Client-Ip", "Fastly-Client-Ip", "Fly-Client-Ip"}, name):
-			d.warnf(path, "a client that reaches the listener itself can put anything into %s, and so have a new key for each request; %s", name, byClient)
+		case slices.Contains(addressHeaders(), name):
+			d.faultIf(hasFrontends, path, "a client can put anything into %s, and so have a new key for each request; fix: %s", name, byClient)
 		case slices.Contains([]string{"$binary_remote_addr", "$remote_addr", "remote_addr"}, strings.ToLower(s.Header)):
-			d.warnf(at+".header", "is a variable of nginx or CGI and no header, so all requests share the empty key; write client: true")
+			d.faultf(at+".header", "is a variable of nginx or CGI and no header, so all requests share the empty key; fix: write client: true")
 		default:
 			variable("header", s.Header, respell.HeaderName(s.Header))
 		}
@@ -35,21 +33,8 @@ func (d *linter) keySources(path string, sources KeySources) {
 	}
 }
 
-// unreadForwarding warns about a listener that lists its proxies, but counts all their clients as one. In
-// nginx and Traefik, such a list is enough to make them read X-Forwarded-For.
-func (d *linter) unreadForwarding(path string, l *Listener) {
-	readsAddress := l.TrustedHops != 0 || l.ClientHeader != "" || len(l.ProxyProtocolFrom) > 0
-	if len(l.TrustedPeers) == 0 || len(l.Backends) == 0 || readsAddress {
-		return
-	}
-	perClient := slices.ContainsFunc(d.c.KeyLimits, func(limit KeyLimit) bool {
-		return slices.Contains(limit.Per.parts(), policy.Source{From: policy.Client})
-	})
-	if !perClient && !slices.ContainsFunc(l.tenantSources(), func(t *TenantSource) bool { return t.Client }) {
-		return
-	}
-	d.warnf(path+".trusted_peers", "does not by itself make the listener read X-Forwarded-For, so all clients of such a proxy count as one address; "+
-		"add trusted_hops: auto, and list here %s", appendingProxies)
+func addressHeaders() []string {
+	return []string{"X-Forwarded-For", "Forwarded", "X-Real-Ip", "Cf-Connecting-Ip", "True-Client-Ip", "X-Client-Ip", "Fastly-Client-Ip", "Fly-Client-Ip"}
 }
 
 // overriddenClientHeader warns about a listener that reads a client's own X-Forwarded-For before client_header.

@@ -125,7 +125,7 @@ func nonEmptyPaths(pairs ...string) (paths []string) {
 	return paths
 }
 
-// tenantWiring warns about mismatches between the budgets' tenant settings and the tenants that the
+// tenantWiring reports mismatches between the budgets' tenant settings and the tenants that the
 // frontends identify.
 func (d *linter) tenantWiring() {
 	ways := d.c.chargePaths()
@@ -148,30 +148,39 @@ func (d *linter) tenantWiring() {
 			}
 		}
 		for _, s := range d.tenantSections(i) {
-			best, charged := noName, false
-			for _, j := range s.classes {
-				n, ok := named[Target{b.Name, b.Classes[j].Name}]
-				// Only a fair class falls back to the client address.
-				lacksTenant := n == noName || n == addressIfFair && !s.Fair
-				if !ok { // no frontend charges the class, so only an embedding program can
-					lacksTenant = !s.Fair && !d.c.standalone
-				}
-				if lacksTenant {
-					d.warnf(s.path, "budget %s, class %s bounds its tenants, but no frontend of this node identifies the tenant of a request: "+
-						"add tenant: {client: true} to a listener or rule, or a header that clients cannot choose, or tenant to a rule of an Envoy service", b.Name, b.Classes[j].Name)
-				}
-				best, charged = max(best, n), charged || ok
-			}
-			if !charged || best == noName { // tenant names may come from a Go program or another node's frontends
-				best = anyName
-			}
-			d.names(s, best)
+			d.tenantSection(&b, s, named)
 		}
 	}
 	d.sources(ways, tenants)
 }
 
-// names warns about named tenants that no request can match.
+// tenantSection compares one tenants field with the best naming of each of its classes.
+func (d *linter) tenantSection(b *Budget, s tenantSection, named map[Target]naming) {
+	best, charged := noName, false
+	var lacking []string
+	for _, j := range s.classes {
+		n, ok := named[Target{b.Name, b.Classes[j].Name}]
+		// Only a fair class falls back to the client address.
+		lacksTenant := n == noName || n == addressIfFair && !s.Fair
+		if !ok { // no frontend charges the class, so only an embedding program can
+			lacksTenant = !s.Fair && !d.c.standalone
+		}
+		if lacksTenant {
+			lacking = append(lacking, b.Classes[j].Name)
+		}
+		best, charged = max(best, n), charged || ok
+	}
+	for _, class := range lacking {
+		d.faultIf(d.hasAllFrontends() && len(lacking) == len(s.classes), s.path, "budget %s, class %s bounds its tenants, but no frontend of this node identifies the tenant of a request; "+
+			"fix: add tenant: {client: true} to a listener or rule, or a header that clients cannot choose, or tenant to a rule of an Envoy service", b.Name, class)
+	}
+	if !charged || best == noName { // tenant names may come from a Go program or another node's frontends
+		best = anyName
+	}
+	d.names(s, best)
+}
+
+// names reports named tenants that no request can match.
 func (d *linter) names(s tenantSection, best naming) {
 	for i, n := range s.Named {
 		at := fmt.Sprintf("%s.named[%d].name", s.path, i)
@@ -179,14 +188,14 @@ func (d *linter) names(s tenantSection, best naming) {
 		_, notNetwork := netip.ParsePrefix(n.Name)
 		switch {
 		case strings.Contains(n.Name, "*") || notNetwork == nil:
-			d.warnf(at, "%q is one name, not a pattern or a network; list each tenant, or send such requests to a class of their own by a rule", n.Name)
+			d.faultf(at, "%q is one name, not a pattern or a network; fix: list each tenant, or send such requests to a class of their own by a rule", n.Name)
 		case best != anyName && notIP != nil:
-			d.warnf(at, "no request can be tenant %q: no listener that charges this class reads a name, so its tenants are client addresses; "+
-				"add tenant: {header: X-Tenant} to the listener, and let your own proxy set that header, or clients can choose their tenant", n.Name)
+			d.faultIf(d.hasAllFrontends(), at, "no request can be tenant %q: no listener that charges this class reads a name, so its tenants are client addresses; "+
+				"fix: add tenant: {header: X-Tenant} to the listener, and list the proxy that overwrites that header in trusted_peers", n.Name)
 		case best != anyName && clientaddr.TenantName(ip) != n.Name:
-			d.warnf(at, "no request can be tenant %q: the tenant of that address is %s", n.Name, clientaddr.TenantName(ip))
+			d.faultIf(d.hasAllFrontends(), at, "no request can be tenant %q: an address is spelled otherwise as a tenant; fix: write %s", n.Name, clientaddr.TenantName(ip))
 		case strings.TrimSpace(n.Name) != n.Name:
-			d.warnf(at, "no request can be tenant %q: a header has no space at either end", n.Name)
+			d.faultIf(d.hasAllFrontends(), at, "no request can be tenant %q: a header has no space at either end; fix: remove the spaces", n.Name)
 		}
 	}
 }

@@ -10,8 +10,10 @@ func TestASettingWithoutEffectOrWithALikelierMeaningIsNamed(t *testing.T) {
 	const (
 		limit  = "limit: 50/s"
 		none   = "debug: false"
-		header = "tenant: {header: X-Tenant}"
+		peers  = "trusted_peers: [127.0.0.1/32], "
+		header = peers + "tenant: {header: X-Tenant}"
 		proxy  = "backends: [{url: 'http://b'}], "
+		paced  = proxy + "egress: {budget: api}"
 		two    = limit + ", classes: [{name: hi, reserve: 100%%, %s}, {name: lo, reserve: 0%%, %s}]"
 		both   = "default: {class: lo}, rules: [{match: {path: /a}, class: hi}]"
 	)
@@ -21,13 +23,13 @@ func TestASettingWithoutEffectOrWithALikelierMeaningIsNamed(t *testing.T) {
 		{named("name: trial"), "tenant: {client: true}", `no request can be tenant "trial"`},
 		{named("name: free-*"), header, `"free-*" is one name, not a pattern`},
 		{named("name: 10.0.0.0/8"), none, "not a pattern or a network"},
-		{named("name: '2001:db8::1'"), none, "the tenant of that address is 2001:db8::"},
+		{named("name: '2001:db8::1'"), none, "fix: write 2001:db8::"},
 		{named("name: ' acme'"), header, "no space at either end"},
 		{named("name: false"), header, "which Helm and other tools make of no"},
 		{named("name: 10.0.0.1, limit: 600/min, allowances: [3/day]"), none, ""},
 
-		{"limit: 1B/day", none, "budgets[0].limit: B means bytes, not a billion"},
-		{"limit: 50kB/s, allowances: [2B/month]", none, "allowances[0]: B means bytes"},
+		{"limit: 1B/day", paced, "budgets[0].limit: B means bytes, not a billion"},
+		{"limit: 50kB/s, allowances: [2B/month]", paced, "allowances[0]: B means bytes"},
 		{"limit: 20000/m", none, "m means a minute, not a month"},
 		{named("name: a, limit: 1M/m"), header, "m means a minute"},
 		{named("name: a, limit: 1M/min"), header, "1,000,000 requests a minute, 333 times the whole budget"},
@@ -54,10 +56,10 @@ func TestASettingWithoutEffectOrWithALikelierMeaningIsNamed(t *testing.T) {
 
 		{limit, header, "listeners[0].tenant: limits no tenant"},
 		{limit, proxy + header + ", concurrency: {per_tenant: 2}", ""},
-		{limit + ", tenants: {each: 5/s per node}", "tenant: {header: A, key: B}", "tenant.key: has no effect"},
+		{limit + ", tenants: {each: 5/s per node}", peers + "tenant: {header: A, key: B}", "tenant.key: has no effect"},
 		{limit, "response_timeout: 5s", "response_timeout: has no effect on a listener without backends"},
-		{limit, "limits: {refusals: 5/s}", "refusals: has no effect on a listener without backends"},
-		{limit, "limits: {connections_per_client: 5}", "connections_per_client: also limits the proxies that send checks"},
+		{limit, peers + "limits: {refusals: 5/s}", "refusals: has no effect on a listener without backends"},
+		{limit, "trusted_hops: 0, limits: {connections_per_client: 5}", "connections_per_client: also limits the proxies that send checks"},
 		{limit, proxy + "trusted_hops: 1, limits: {refusals: 5/s}", "refusals: has no effect while every peer is a trusted proxy"},
 		{limit, proxy + "limits: {connections: 5, connections_per_client: 5}", "one client can still take all of them"},
 		{limit, proxy + "trusted_hops: 1, trusted_peers: [10.0.0.0/8], limits: {refusals: 5/s, connections_per_client: 5}", ""},
@@ -78,9 +80,7 @@ func TestASettingWithoutEffectOrWithALikelierMeaningIsNamed(t *testing.T) {
 		{limit, "debug: false}]\nenvoy: [{name: e, listen: '127.0.0.1:81', on_unknown: deny, quota: {ttl: 1s}", "ttl: has no effect"},
 	} {
 		cfg, err := loadListener(t, c.budget, c.listener)
-		if err != nil {
-			t.Errorf("%s; %s: %v", c.budget, c.listener, err)
-		} else if got := strings.Join(cfg.Warnings(), "\n"); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+		if got := findings(cfg, err); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s; %s: got %q, want %q", c.budget, c.listener, got, c.want)
 		}
 	}
@@ -107,7 +107,7 @@ func TestAVariableForAFieldThatHasNoneIsNamed(t *testing.T) {
 
 func TestTheSummarySaysHowTenantsAllowancesAndChargesWereRead(t *testing.T) {
 	c, err := loadListener(t, "limit: 50/s, allowances: [2M/month], tenants: {each: 5/min per node, named: [{name: a, limit: 100/m, allowances: [1/day]}]}",
-		"tenant: {header: X-Tenant}, charges: [{budget: api, cost: 3}]")
+		anyPeer+", tenant: {header: X-Tenant}, charges: [{budget: api, cost: 3}]")
 	if err != nil {
 		t.Fatal(err)
 	}

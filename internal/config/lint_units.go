@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// This file warns about limits in a unit such as bytes, in which nothing says what a request costs. Such a limit
+// This file refuses limits in a unit such as bytes, in which nothing says what a request costs. Such a limit
 // counts each request as one unit, and so seems to hold while it limits nothing.
 
 // MeasuredUnit returns "bytes", "tokens" or "ms" if a rate or a key limit's amount is in one of these units, of
@@ -105,7 +105,11 @@ func (d *linter) unmeasuredUnits() {
 		case measuredUnit(noun) == "":
 			fix += "; or give the rules a cost; or, to count requests, write " + withoutNoun(cmp.Or(b.Limit.Written, b.Limit.String()), noun)
 		}
-		d.warnf(fmt.Sprintf("budgets[%d].limit", i), "is in %s, but nothing measures them, so each request costs 1; %s", noun, fix)
+		if otherReading := ambiguousRateWarning(b.Limit.Written, asAllowance); otherReading != "" { // an error hides the warning
+			fix += ". Also, " + otherReading
+		}
+		certain := measuredUnit(noun) != "" // a request may well send one of 10 emails/s
+		d.faultIf(certain, fmt.Sprintf("budgets[%d].limit", i), "is in %s, but nothing measures them, so each request costs 1; fix: %s", noun, fix)
 	}
 }
 
@@ -118,6 +122,16 @@ func (c *Config) chargingFix(budget string) string {
 		return MeasuringFix(c.lowestClass(b), b.Limit.Unit.noun())
 	}
 	return "add it to a listener's charges"
+}
+
+// unchargedFix is chargingFix, unless a listener has the charge already and lets all requests skip it.
+func (c *Config) unchargedFix(budget string) string {
+	for i := range c.Listeners {
+		if l := &c.Listeners[i]; l.OnUnknown == Allow && slices.ContainsFunc(l.Charges, func(x Charge) bool { return x.Budget == budget }) {
+			return fmt.Sprintf("on_unknown: allow skips the charges of listener %s, so replace it with %s", l.Name, c.defaultFor(l))
+		}
+	}
+	return c.chargingFix(budget)
 }
 
 // missingBudgetFix is for a key limit in a unit that no budget has.

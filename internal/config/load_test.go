@@ -198,16 +198,16 @@ listeners:
 
 func TestWarningsNameWhatWillSurprise(t *testing.T) {
 	text := strings.NewReplacer("name: origin, limit: 10/s", "name: origin, limit: 9/s, shadow: true", "name: edge", "name: edge, state: new").Replace(small) +
-		"admin: {listen: \"0.0.0.0:1\", insecure: true}\nlisteners: [{name: l, listen: \"0.0.0.0:2\", trusted_hops: 1, on_unknown: allow, rules: [{match: {path: /x}, budget: origin, class: hi, cost: 10}]},\n" +
-		"  {name: m, listen: \"0.0.0.0:3\", default: {budget: origin, class: lo}, rules: [{match: {method: [PUT], header: {X-V: \"1\"}}, budget: origin, class: hi}]}]\n"
+		"admin: {listen: \"0.0.0.0:1\", insecure: true}\nlisteners: [{name: l, listen: \"0.0.0.0:2\", trusted_peers: [10.0.0.0/8], on_unknown: allow, rules: [{match: {path: /x}, budget: origin, class: hi, cost: 10}]},\n" +
+		"  {name: m, listen: \"0.0.0.0:3\", trusted_peers: [10.0.0.0/8], trusted_hops: 0, default: {budget: origin, class: lo}, rules: [{match: {method: [PUT], header: {X-V: \"1\"}}, budget: origin, class: hi}]}]\n"
 	c, err := Parse("x", []byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
 	said := strings.Join(c.Warnings(), "\n")
 	for _, want := range []string{
-		"under one request per tick", "not encrypted", "cluster.state is new", "shadow mode", "without limit", "admin.insecure", "cost 10 is more", "forge its address; add trusted_peers",
-		"listener m, rule 0 trusts headers from any client", "listener m: with trusted_hops 0",
+		"under one request per tick", "not encrypted", "cluster.state is new", "shadow mode", "without limit", "admin.insecure", "cost 10 is more",
+		"listener m: with trusted_hops 0",
 	} {
 		if !strings.Contains(said, want) {
 			t.Errorf("no warning about %q in\n%s", want, said)
@@ -316,7 +316,6 @@ func TestRiskyFrontendSettingsGetWarnings(t *testing.T) {
 	for _, tc := range []struct{ name, text, want string }{
 		{"tenants nobody tells apart", base, "class hi bounds its tenants, but no frontend"},
 		{"a listener without a tenant", base + fmt.Sprintf(frontend, ""), "class hi bounds its tenants, but no frontend"},
-		{"a tenant of the client's choosing", base + fmt.Sprintf(frontend, ", tenant: {header: X-Key}"), "with the header X-Key: let your proxy overwrite it, and only then add trusted_peers"},
 		{"an unauthenticated Envoy service", small + "envoy: [{name: e, listen: 0.0.0.0:2, on_unknown: allow, shadow: true}]", "anyone who reaches 0.0.0.0:2 can spend"},
 		{"everything allowed", small + "envoy: [{name: e, listen: 0.0.0.0:2, on_unknown: allow}]", "lets descriptors that no rule matches pass"},
 		{"shadow", small + "envoy: [{name: e, listen: 127.0.0.1:2, on_unknown: deny, shadow: true}]", "Envoy service e is in shadow mode"},

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -48,7 +49,7 @@ func TestTheManualsExamplesAreSpelledRightAndTheirLimitsFitTogether(t *testing.T
 			continue
 		}
 		check(r, c, false)
-		earlier := len(r.Warnings())
+		earlier, known := len(r.Warnings()), slices.Clone(r.Faults())
 		(&checker{r, c, false}).lint((*linter).limitsTogether, func(d *linter) {
 			for _, l := range c.KeyLimits {
 				matches += len(l.Match)
@@ -64,7 +65,6 @@ func TestTheManualsExamplesAreSpelledRightAndTheirLimitsFitTogether(t *testing.T
 				for _, rule := range l.Rules {
 					d.spellings(l.Name, rule.Match, rule.use(), nil)
 				}
-				d.unreadForwarding(l.Name, &l)
 			}
 			for _, e := range c.Envoy {
 				for _, domain := range e.Domains {
@@ -74,6 +74,11 @@ func TestTheManualsExamplesAreSpelledRightAndTheirLimitsFitTogether(t *testing.T
 		})
 		for _, w := range r.Warnings()[earlier:] {
 			t.Error(w)
+		}
+		for _, f := range r.Faults() {
+			if !slices.Contains(known, f) || strings.Contains(f.Field, ".trusted_") {
+				t.Error(f)
+			}
 		}
 	}
 	if matches < 20 {

@@ -54,7 +54,7 @@ func TestAnExceptionAppliesOnlyIfAllReadingsMatch(t *testing.T) {
 func TestARuleExemptsOnlyIfAllReadingsMatch(t *testing.T) {
 	for condition, c := range matchCases() {
 		t.Run(condition, func(t *testing.T) {
-			f := newFrontend(t, "key_limits: [{name: k, per: {host: true}, limit: blocked}]", "rules: [{match: {"+condition+"}, allow: true}]")
+			f := newFrontend(t, "key_limits: [{name: k, per: {host: true}, limit: blocked}]", anyPeer+", rules: [{match: {"+condition+"}, allow: true}]")
 			f.want(200, c[0]...)
 			f.want(429, slices.Concat(c[1], c[2])...)
 		})
@@ -64,12 +64,12 @@ func TestARuleExemptsOnlyIfAllReadingsMatch(t *testing.T) {
 func TestASecondValueDoesNotEscapeARule(t *testing.T) {
 	for condition, c := range matchCases() {
 		t.Run(condition, func(t *testing.T) {
-			f := newFrontend(t, "budgets: [{name: b, limit: 2/s}]", "on_unknown: allow, retry_by: off, rules: [{match: {header: {X-Probe: '1'}}, allow: true}, {match: {"+condition+"}, budget: b}]")
+			f := newFrontend(t, "budgets: [{name: b, limit: 2/s}]", anyPeer+", on_unknown: allow, retry_by: off, rules: [{match: {method: [PUT]}, allow: true}, {match: {"+condition+"}, budget: b}]")
 			f.want(200, c[0][0], c[0][0])
 			f.want(429, slices.Concat(c[0], c[1])...)
 			f.want(200, c[2]...)
 			for _, request := range c[1] {
-				f.want(200, request+"|X-Probe: 1")
+				f.want(200, strings.Replace(request, "GET", "PUT", 1))
 			}
 		})
 	}
@@ -78,7 +78,7 @@ func TestASecondValueDoesNotEscapeARule(t *testing.T) {
 func TestAClassNeedsAllReadingsToMatch(t *testing.T) {
 	for condition, c := range matchCases() {
 		t.Run(condition, func(t *testing.T) {
-			f := newFrontend(t, "key_limits: [{name: k, per: {host: true}, limit: 10/s, classes: [{name: a, reserve: 90%, match: {"+condition+"}}, {name: b, reserve: 10%}]}]", "debug: false")
+			f := newFrontend(t, "key_limits: [{name: k, per: {host: true}, limit: 10/s, classes: [{name: a, reserve: 90%, match: {"+condition+"}}, {name: b, reserve: 10%}]}]", anyPeer)
 			for range 10 { // uses up what the last class can get
 				f.send(c[2][0])
 			}
@@ -130,8 +130,8 @@ func TestTheCheckNamesConditionsThatAPlaceCannotUse(t *testing.T) {
 		limit(per + "match: {except: {model: o3}}"):                                        "match.except.model: can be matched only",
 		limit(per + fmt.Sprintf(classes, "except: {path: /a}")):                            "classes[0].match.except: can stand only",
 		rule("path: /a/*, except: {path: /a/b}"):                                           "match.except: can stand only in a key limit's own match",
-		{budget, "budget: b, client_header: X-Real-IP"}:                                    "client_header: is set, but every peer is trusted",
-		{budget, "budget: b, client_header: X-Real-IP, trusted_peers: [0.0.0.0/0]"}:        "client_header: is set, but every peer is trusted",
+		{budget, "budget: b, client_header: X-Real-IP"}:                                    "client_header: is set, but trusted_peers does not single out your proxies",
+		{budget, "budget: b, client_header: X-Real-IP, trusted_peers: [0.0.0.0/0]"}:        "client_header: is set, but trusted_peers does not single out your proxies",
 		{budget, "budget: b, client_header: x-forwarded-for, trusted_peers: [10.0.0.0/8]"}: "set trusted_hops: auto",
 		{budget, "budget: b, client_header: 'Real IP', trusted_peers: [10.0.0.0/8]"}:       "is not a header name",
 		rule("descriptor: {a: b}"):                                                         "match.descriptor: is for Envoy's calls",
@@ -154,9 +154,9 @@ func TestARuleIsHiddenOnlyByAWiderOne(t *testing.T) {
 		{"except_network: [10.0.0.0/8]", "except_network: [10.0.0.0/16]"}: false,
 		{"except_network: [10.0.0.0/16]", "except_network: [10.0.0.0/8]"}: true,
 	} {
-		c := mustParse(t, "budgets: [{name: b, limit: 2/s}]", "budget: b, rules: [{match: {"+pair[0]+"}}, {match: {"+pair[1]+"}}]")
-		if got := strings.Contains(fmt.Sprint(c.Warnings()), "never decides"); got != want {
-			t.Errorf("%s before %s: got the warnings %q", pair[0], pair[1], c.Warnings())
+		_, err := Parse("f", []byte(fileWith("budgets: [{name: b, limit: 2/s}]", anyPeer+", clearance: true, budget: b, rules: [{match: {"+pair[0]+"}}, {match: {"+pair[1]+"}}]")))
+		if (err != nil) != want || want && !strings.Contains(err.Error(), "never decides") {
+			t.Errorf("%s before %s: got %v", pair[0], pair[1], err)
 		}
 	}
 }
@@ -232,7 +232,7 @@ func TestARuleThatChoosesABackendNeedsNoBudgetAndLiftsNoLimit(t *testing.T) {
 }
 
 func TestARuleWithoutABudgetNamesTheTenantForKeyLimits(t *testing.T) {
-	f := newFrontend(t, "key_limits: [{name: k, per: {tenant: true}, limit: 1/hour}]", "tenant: {client: true}, rules: [{match: {path: /api}, tenant: {header: X-Team}}]")
+	f := newFrontend(t, "key_limits: [{name: k, per: {tenant: true}, limit: 1/hour}]", anyPeer+", tenant: {client: true}, rules: [{match: {path: /api}, tenant: {header: X-Team}}]")
 	f.want(200, "GET /api|X-Team: a", "GET /api|X-Team: b", "GET /|X-Team: a")
 	f.want(429, "GET /api|X-Team: a|From: 10.0.0.1", "GET /|X-Team: c")
 }

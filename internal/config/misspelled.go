@@ -175,7 +175,7 @@ func (s *misspelling) texts(write []respell.Conditions) (texts []string) {
 	return texts
 }
 
-// spellings warns about the misspelled conditions of the match at path.
+// spellings reports the misspelled conditions of the match at path.
 func (d *linter) spellings(path string, m Match, use matchUse, written writtenPaths) {
 	for _, s := range written.confirm(m).misspellings(use) {
 		at := path + "." + s.field
@@ -213,8 +213,12 @@ func (w writtenPaths) confirm(m Match) *Match {
 }
 
 func (d *linter) misspelled(path string, s *misspelling) {
-	// A value from a variable or a file may be a secret, which looks like anything and must not be logged.
-	if _, secret := d.References().Written(path); !secret || s.entry == "" {
+	_, isReferenced := d.References().Written(path)
+	switch {
+	case isReferenced && s.entry != "": // it may be a secret, which looks like anything and must not be logged
+	case s.Certain:
+		d.faultf(path, "%s; fix: %s", s.What, s.fix())
+	default:
 		d.warnAs(s.What, path, s.What+"; "+s.fix())
 	}
 }

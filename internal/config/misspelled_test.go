@@ -294,7 +294,7 @@ func TestPatternsThatMeanWhatTheySayGetNoWarning(t *testing.T) {
 
 func TestAPatternWithAWarningStillMatchesLetterByLetter(t *testing.T) {
 	for _, c := range []struct{ path, literal, meant string }{
-		{"/api/", "/api/", "/api/x"}, {"/users/:id", "/users/:id", "/users/7"}, {"/api/.*", "/api/.x", "/api/x"}, {"/a,/b", "/a,/b", "/a"},
+		{"/api/", "/api/", "/api/x"}, {"/api/.*", "/api/.x", "/api/x"}, {"/a,/b", "/a,/b", "/a"},
 	} {
 		cfg, said := messages(fileWith(config.InRule, []string{fmt.Sprintf("{path: %q}", c.path)}))
 		if cfg == nil || said == "" || !selects(t, cfg, config.InRule, c.literal) || selects(t, cfg, config.InRule, c.meant) {

@@ -15,7 +15,7 @@ node: {name: a}
 nodes: [{name: a}]
 budgets: [{name: calls, limit: 500/min}, {name: tokens, limit: 200k tokens/min}]
 `
-	pricedDoor   = "listeners: [{name: g, listen: 127.0.0.1:8080, tenant: {header: X-Team}, backends: [{url: 'http://127.0.0.1:1'}], budget: calls, charges: [{budget: tokens, measure: llm-tokens}]}]\n"
+	pricedDoor   = "listeners: [{name: g, listen: 127.0.0.1:8080, trusted_peers: [127.0.0.1/32], tenant: {header: X-Team}, backends: [{url: 'http://127.0.0.1:1'}], budget: calls, charges: [{budget: tokens, measure: llm-tokens}]}]\n"
 	pricedModels = "prices: {models: {m: {input: 2.50, output: 10}}}\n"
 )
 

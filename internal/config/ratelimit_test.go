@@ -50,12 +50,9 @@ func TestFaultsOfRateLimitNameTheirField(t *testing.T) {
 	}
 }
 
-func TestQuotasBesideRateLimitAreWarnedOf(t *testing.T) {
-	c, err := Parse("f", append(rateLimitFile("ratelimit: {dir: d}, quota: {enabled: true}"), "\nbudgets: [{name: b, limit: 10/s}]"...))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if said := strings.Join(c.Warnings(), "\n"); !strings.Contains(said, "ratelimit does not apply to Envoys that take quotas") {
-		t.Error(said)
+func TestQuotasBesideRateLimitAreAnError(t *testing.T) {
+	_, err := Parse("f", append(rateLimitFile("ratelimit: {dir: d}, quota: {enabled: true}"), "\nbudgets: [{name: b, limit: 10/s}]"...))
+	if err == nil || !strings.Contains(err.Error(), "ratelimit: does not apply to Envoys that take quotas") {
+		t.Error(err)
 	}
 }

@@ -116,8 +116,8 @@ type KeySource struct {
 // KeyPlans are limits that a request selects by name, ignoring case. A request with a missing or
 // unknown name gets the default limit.
 type KeyPlans struct {
-	// Header names the request header that selects the plan. Your own proxy must set it, or clients
-	// can choose their plan. Required unless descriptor is set, or the limit has no per.
+	// Header names the request header that selects the plan. It counts only from a listener's
+	// trusted_peers. Required unless descriptor is set, or the limit has no per.
 	Header string `yaml:"header,omitempty"`
 	// Descriptor names the Envoy descriptor key that selects the plan. Default none.
 	Descriptor string `yaml:"descriptor,omitempty"`

@@ -38,10 +38,11 @@ type Listener struct {
 	// TrustedHops is how many proxies in front are trusted to report the client's address and, in a
 	// check, the original request. Too high a value lets clients forge their address. auto skips
 	// X-Forwarded-For entries from the right while they are in trusted_peers. Default 0: forwarding
-	// headers are ignored.
+	// headers are ignored; 1 without backends.
 	TrustedHops Hops `yaml:"trusted_hops" default:"0"`
-	// TrustedPeers are the networks of your proxies. For connections from elsewhere, forwarding
-	// headers are ignored and header rules never match. Default none: every peer is trusted.
+	// TrustedPeers are the networks of your proxies, which must overwrite the headers that select a rule,
+	// class, plan or tenant. From other peers, those and the forwarding headers are ignored. Required if a
+	// header selects one of these, and with trusted_hops unless listen is on loopback. Default none.
 	TrustedPeers []netip.Prefix `yaml:"trusted_peers,omitempty"`
 	// ClientHeader names a header that your nearest proxy overwrites with the client's address, such as
 	// CF-Connecting-IP. It is read only if the address that would otherwise be the client's is in

@@ -26,8 +26,8 @@ type Match struct {
 	Host string `yaml:"host,omitempty"`
 	// Query maps names of URL query parameters to patterns of their decoded values. Default none.
 	Query map[string]string `yaml:"query,omitempty"`
-	// Header maps header names to value patterns. Clients can forge or omit headers, so match one that
-	// your own proxy controls, and list that proxy in trusted_peers. Default none.
+	// Header maps header names to value patterns. In a rule, class or exception, it needs
+	// trusted_peers, with the proxy that overwrites the header. Default none.
 	Header map[string]string `yaml:"header,omitempty"`
 	// WithoutHeader lists headers that must all be absent or empty, such as Authorization for
 	// anonymous requests. A client that sends any value does not match. Default none.

@@ -71,7 +71,7 @@ func TestNoMessageAndNoPrintShowsWhatAReferenceHasRead(t *testing.T) {
 		}
 	}
 	c, err := loadListener(t, "limit: 5/s, tenants: {named: [{name: ${env:SHORT}}]}",
-		"trusted_hops: ${env:HOPS}, add_headers: {A.b: x ${env:KEY}, C: $${file:/x}}, rules: [{match: {header: {X-Key: ${env:KEY}}}}]", env...)
+		"trusted_hops: ${env:HOPS}, trusted_peers: [127.0.0.1/32], tenant: {header: T}, add_headers: {A.b: x ${env:KEY}, C: $${file:/x}}, rules: [{match: {header: {X-Key: ${env:KEY}}}}]", env...)
 	if err != nil {
 		t.Fatal(err)
 	}

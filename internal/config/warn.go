@@ -19,8 +19,6 @@ const manyNodes = 100
 func (k *checker) warn() {
 	c := k.c
 	warnf := func(format string, args ...any) { c.warnings = append(c.warnings, fmt.Sprintf(format, args...)) }
-	k.warnCalendar()
-	k.lint((*linter).node, (*linter).budgets, (*linter).adapting, (*linter).listeners, (*linter).envoys, (*linter).tenantWiring, (*linter).unmeasuredUnits, (*linter).keyLimits, (*linter).keyLimitsAtFrontends, (*linter).clearances)
 	c.warnings = append(c.warnings, k.Warnings()...)
 	if c.standalone && c.Node.Name == "" {
 		warnf("node.name is not set: give it by --node or SUBAK_NODE when running")
@@ -88,9 +86,6 @@ func (c *Config) warnEnvoy(e *Envoy, warnf func(string, ...any)) {
 	if e.OnUnknown == Allow && len(c.KeyLimits) == 0 && e.RateLimit == nil {
 		warnf("Envoy service %s lets descriptors that no rule matches pass without limit (on_unknown: allow)", e.Name)
 	}
-	if e.RateLimit != nil && e.Quota.Enabled {
-		warnf("Envoy service %s: ratelimit does not apply to Envoys that take quotas, and on_unknown is %s for them too; %s", e.Name, e.OnUnknown, e.WithoutQuotasFix())
-	}
 	if e.Shadow {
 		warnf("Envoy service %s is in shadow mode: nothing is refused there", e.Name)
 	}
@@ -107,49 +102,15 @@ func (c *Config) warnListener(l *Listener, warnf func(string, ...any)) {
 	if l.OnUnknown == Allow && len(c.KeyLimits) == 0 && !l.hasCharges() { // see linter.skippedCharges
 		warnf("listener %s lets requests that match no rule pass without limit (on_unknown: allow)", l.Name)
 	}
-	// Headers that rules match are untrusted even on loopback, because a local proxy passes on its
-	// clients' headers.
-	open := l.trustsAnyPeer()
-	// Tenant and forwarding headers are trusted on loopback, because a local proxy usually sets
-	// them.
-	exposed := open && !l.Listen.Addr().Unmap().IsLoopback()
 	for i, r := range l.Rules {
-		if _, host := r.Match.Header["Host"]; open && len(r.Match.Header) > 0 && !(host && len(r.Match.Header) == 1) {
-			choice := "choose class " + r.Class
-			if r.Allow {
-				choice = "exempt themselves from all limits"
-			} else if r.Class == "" {
-				choice = "choose this rule"
-			}
-			warnf("listener %s, rule %d trusts headers from any client: let your proxy overwrite them, and only then add trusted_peers, unless clients may %s", l.Name, i, choice)
-		}
 		if r.Cost > 1 {
 			if b := c.budget(r.Budget); b != nil && r.Cost > unitsIn(b.Limit.Rate, b.BurstInForce()) {
 				warnf("listener %s, rule %d: cost %d is more than limit * burst of budget %s; every bucket must fit one such request, so that much more may pass at once", l.Name, i, r.Cost, b.Name)
 			}
 		}
 	}
-	for _, t := range l.tenantSources() {
-		if t.Header != "" && exposed {
-			warnf("listener %s lets any client choose its tenant with the header %s: let your proxy overwrite it, and only then add trusted_peers, unless each value is checked elsewhere", l.Name, t.Header)
-			break
-		}
-	}
-	for _, t := range l.tenantSources() {
-		if t.Key != "" && t.Header == "" && exposed {
-			warnf("listener %s lets any client take more of its tenant's part by inventing values of the header %s: let your proxy overwrite it, and only then add trusted_peers, unless each value is checked elsewhere", l.Name, t.Key)
-			break
-		}
-	}
-	if l.Check.Enabled && !l.Quota.Enabled && l.TrustedHops == 0 && slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return r.Match.Spec().ReadsRequestLine() }) {
-		warnf("listener %s: with trusted_hops 0 rules see the check request itself, not the method, path, host and address that a proxy asks about: set trusted_hops: 1", l.Name)
-	}
-	if l.TrustedHops > 0 && exposed {
-		fix := "add trusted_peers, with " + appendingProxies
-		if l.TrustedHops > 1 { // a client that bypasses one of the proxies would supply the missing hop
-			fix += ", and set trusted_hops: auto"
-		}
-		warnf("listener %s trusts forwarding headers from any peer: anyone who reaches %v directly can forge its address; %s", l.Name, l.Listen, fix)
+	if c.misreadsChecks(l) {
+		warnf("listener %s: with trusted_hops 0, %s; set trusted_hops: 1", l.Name, seesOnlyChecks)
 	}
 }
 

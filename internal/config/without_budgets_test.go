@@ -107,7 +107,7 @@ func casesWithoutBudgets(teamFile string) map[string]fieldCase {
 		"tenant.header":             {written: byHeader + onePerTenant, works: perTenant},
 		"tenant.client":             {written: "tenant: {client: true}, " + onePerTenant, works: perTenant},
 		"tenant.clearance":          {written: "clearance: true, tenant: {clearance: true}, " + onePerTenant, works: perTenant},
-		"tenant.key":                {written: peers + "tenant: {client: true, key: A}, " + onePerTenant, says: "tenant.key: has no effect"},
+		"tenant.key":                {written: peers + "trusted_hops: 0, tenant: {client: true, key: A}, " + onePerTenant, says: "tenant.key: has no effect"},
 		"tenant.priority":           {written: "tenant: {client: true, priority: A}, " + onePerTenant, says: "tenant.priority: has no effect"},
 		"concurrency.per_tenant":    {written: byHeader + onePerTenant, works: perTenant},
 		"concurrency.per_backend":   {written: "concurrency: {per_backend: 1}", works: full},

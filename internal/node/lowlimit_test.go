@@ -197,6 +197,7 @@ listeners:
   - name: web
     listen: "127.0.0.1:0"
     budget: api
+    trusted_peers: [127.0.0.0/8]
     tenant: {header: X-Tenant}
     rules: [{match: {header: {X-Class: paid}}, class: paid}]
     default: {class: free}

@@ -37,7 +37,7 @@ type onCall struct {
 
 // initFile returns the file of subak init, without the settings that a fleet makes.
 func initFile(t *testing.T, backend string) string {
-	shared := initSection(t, "nodes", "--nodes", "5", "--limit", "40/s", "--classes", "paid=70%,free=30%", "--each", "10/s", "--backend", backend)
+	shared := initSection(t, "nodes", "--nodes", "5", "--limit", "40/s", "--classes", "paid=70%,free=30%", "--class-header", "X-Class", "--each", "10/s", "--backend", backend)
 	return regexp.MustCompile(`\$\{env:LISTEN[^}]*\}`).ReplaceAllLiteralString(shared, "$LISTENER")
 }
 

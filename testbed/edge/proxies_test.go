@@ -173,7 +173,7 @@ func TestACachedRefusalOfTheFloodSparesOtherClasses(t *testing.T) {
 		}
 		for match, header := range map[string]string{"{header: {X-Plan: paid}}": "X-Plan: paid", "{cookie: {plan: paid}}": "Cookie: plan=paid"} {
 			t.Run(p.name+"/"+header, func(t *testing.T) {
-				s := newProxiedSite(t, p, "", match)
+				s := newProxiedSite(t, p, ", trusted_peers: [127.0.0.0/8]", match)
 				sent, stop := s.flood()
 				s.wantServed("a visitor of the first class", newGuest(t, proxiedHost), header)
 				stop()

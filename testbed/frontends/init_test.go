@@ -163,7 +163,7 @@ func TestInitAdvisesHowAProxyOverwritesTheClass(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			m := newTerminal(t, frontendNamed(name), "--classes paid=100%,free=0% --each 100k/month")
+			m := newTerminal(t, frontendNamed(name), "--classes paid=100%,free=0% --class-header "+classHeader+" --each 100k/month")
 			m.edit(t, scaffold.SharedFile, "reserve: 0%", "reserve: 0%, borrow: 0%")
 			m.follow(t)
 			m.installFrontend(t)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// The names that subak init chooses.
+// The names in the files of subak init.
 const (
 	budgetName   = "api"
 	keyLimitName = "per-key"
@@ -38,10 +38,10 @@ func (p policy) initFlags() []string {
 	}
 	flags := []string{"--limit", fmt.Sprint(p.limit, "/s")}
 	if p.classes != "" {
-		flags = append(flags, "--classes", p.classes)
+		flags = append(flags, "--classes", p.classes, "--class-header", classHeader)
 	}
 	if p.fair {
-		flags = append(flags, "--job", "fair")
+		flags = append(flags, "--job", "fair", "--header", tenantHeader)
 	}
 	if p.each > 0 {
 		flags = append(flags, "--each", fmt.Sprint(p.each, "/", cmp.Or(p.per, "hour")))

@@ -319,9 +319,9 @@ func wishesForExceptions() []wish {
 		},
 	}, {
 		name: "plans", words: "more for paying customers",
-		limits:  each("per: {header: X-Api-Key}, plans: {header: X-Plan, limits: {pro: 5/hour}}"),
-		warning: "plans.header",
-		visits:  []visit{{send: 6, headers: with("X-Api-Key: a", "X-Plan: pro"), served: 5}, {send: 6, headers: with("X-Api-Key: b"), served: 3}},
+		limits:   each("per: {header: X-Api-Key}, plans: {header: X-Plan, limits: {pro: 5/hour}}"),
+		listener: []string{"trusted_peers: [127.0.0.1/32, " + visitorNetwork + "]"},
+		visits:   []visit{{send: 6, headers: with("X-Api-Key: a", "X-Plan: pro"), served: 5}, {send: 6, headers: with("X-Api-Key: b"), served: 3}},
 	}, {
 		name: "operator", words: "to block or reset a key now",
 		visits: []visit{
@@ -431,10 +431,10 @@ func wishesForAmounts() []wish {
 		visits:   []visit{{send: 6, served: 6}, {send: 6, headers: with(statusHeader + ": 401"), served: 3}},
 	}, {
 		name: "failed-logins-unseen", words: "to count only failed logins, at a proxy that does not report them",
-		at:         append(atProxies(), "envoy"),
-		limits:     eachClient(failures),
-		limitation: "count_status",
-		visits:     []visit{{send: 6, served: 3}},
+		at:       append(atProxies(), "envoy"),
+		limits:   eachClient("shadow: false"),
+		mistakes: []mistake{{wrong: failures, right: "shadow: false", says: "error: has no effect on"}},
+		visits:   []visit{{send: 6, served: 3}},
 	}, {
 		name: "ban", words: "to ban offenders",
 		limits:   eachClient("ban: 24h"),

@@ -92,7 +92,9 @@ func (cl *cluster) serve(address string, handler http.Handler) *http.Transport {
 
 func (cl *cluster) start(n Node, backends http.RoundTripper, pod *witness.Client) {
 	files := []string{filepath.Join(cl.dir, "base.yaml"), filepath.Join(cl.dir, n.Name+".yaml"), cl.writeFlags(n)}
-	load := func() (*config.Config, error) { return config.Load(files, []string{}, nil) }
+	load := func() (*config.Config, error) {
+		return loadUpgraded(func() (*config.Config, error) { return config.Load(files, []string{}, nil) })
+	}
 	cfg, err := load()
 	must(cl.t, err)
 	endpoint, started, done := cl.net.Attach(n.Gossip), make(chan *node.Node, 1), make(chan struct{})

@@ -130,9 +130,27 @@ func unpack(t *testing.T, c *Case) (dir string) {
 	return dir
 }
 
+// loadUpgraded makes the edits that an upgrade needs in a release's files, and loads them.
+func loadUpgraded(load func() (*config.Config, error)) (*config.Config, error) {
+	cfg, err := load()
+	if err == nil {
+		return cfg, nil
+	}
+	if err := NameProxies(err); err != nil {
+		return nil, err
+	}
+	return load()
+}
+
 func checkValues(t *testing.T, file string, want any) {
-	cfg, err := config.LoadShared([]string{file}, []string{ProviderKey}, nil)
+	cfg, err := loadUpgraded(func() (*config.Config, error) { return config.LoadShared([]string{file}, []string{ProviderKey}, nil) })
 	must(t, err)
+	listeners, _ := want.(map[string]any)["listeners"].([]any)
+	for i, l := range listeners {
+		if l := l.(map[string]any); len(cfg.Listeners[i].Backends) == 0 && l["trusted_hops"] == 0.0 {
+			delete(l, "trusted_hops") // the default was 0 there too
+		}
+	}
 	text, err := cfg.JSON()
 	must(t, err)
 	text = bytes.ReplaceAll(text, []byte(filepath.Dir(file)+"/"), nil) // the release ran in that directory

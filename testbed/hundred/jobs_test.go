@@ -46,7 +46,7 @@ func budgetJob(nodes int) job {
 		nodes:        nodes,
 		limit:        limit,
 		visitorsRate: 8, // a page moves loans between many nodes, which costs the cluster about a second of CPU time
-		initFlags:    []string{"--limit", perSecond(limit), "--classes", "visitors=70%,bots=30%"},
+		initFlags:    []string{"--limit", perSecond(limit), "--classes", "visitors=70%,bots=30%", "--class-header", "X-Class"},
 		setLimit: func(limit int) []string {
 			return []string{"subak", "limit", "api", perSecond(limit), "--pin", "--yes", "--wait"}
 		},

@@ -45,7 +45,7 @@ node: {key_wait: 1s}
 nodes: [{name: ams}, {name: fra}, {name: iad}, {name: gru}, {name: sin}]
 budgets: [{name: api, limit: 5000/s, takeover: 50%%}]
 key_limits: [{name: plan, per: {header: X-Key}, limit: 5/month}]
-listeners: [{name: door, listen: "0.0.0.0:8080", check: {enabled: true, path: /check}, default: {budget: api}}]
+listeners: [{name: door, listen: "0.0.0.0:8080", trusted_hops: 0, check: {enabled: true, path: /check}, default: {budget: api}}]
 `
 
 // cluster is five nodes that are 50 ms apart, and a Prometheus with the shipped alert rules.

@@ -18,7 +18,7 @@ import (
 )
 
 // unfollowedAdvice is how many places in the table still say "unfollowed". It may only fall.
-const unfollowedAdvice = 2
+const unfollowedAdvice = 1
 
 const adviceTable = "testdata/advice.txt"
 
@@ -116,7 +116,7 @@ func givesAdvice(n ast.Node) bool {
 	case *ast.CallExpr:
 		method, isMethod := n.Fun.(*ast.SelectorExpr)
 		switch lastName(n.Fun) {
-		case "warn", "warnf", "warnAs":
+		case "warn", "warnf", "warnAs", "faultf", "faultIf":
 			return true
 		case "fail": // the function of that name only rejects a request to the admin API
 			return isMethod

@@ -63,7 +63,7 @@ func TestPagesArriveWholeAtQuietNodesWithOneClass(t *testing.T) {
 }
 
 func TestPagesArriveWholeWhileAnotherTenantFloods(t *testing.T) {
-	s := setup{nodes: 5, limit: 300, budget: "tenants: {fair: true}", listener: "budget: origin, tenant: {header: X-Tenant}"}
+	s := setup{nodes: 5, limit: 300, budget: "tenants: {fair: true}", listener: "budget: origin, trusted_peers: [127.0.0.0/8], tenant: {header: X-Tenant}"}
 	tenants := []string{"acme", "globex"}
 	byTenant := make([][]visitors.Visit, len(tenants))
 	for i, v := range s.visits(visitors.Traffic{Pages: pages(t), Rate: 0.2 * float64(s.limit), Nodes: visitors.Zipf(s.nodes)}) {

@@ -12,18 +12,18 @@ import (
 	"testing"
 )
 
-// warningsWhenExposed returns the warnings of config check about the listener, if it had a public address.
+// warningsWhenExposed returns the errors or warnings of config check about the listener, if it had a public address.
 func (a *advisedSite) warningsWhenExposed() string {
 	a.write("exposed.yaml", strings.Replace(a.machine.Read(a.t, "subak.yaml"), "listen: 127.0.0.1", "listen: 0.0.0.0", 1))
-	out := a.machine.MustRun(a.t, "subak", "config", "check", "exposed.yaml")
-	return strings.Join(regexp.MustCompile(`(?m)^warning:.*listener.*$`).FindAllString(out, -1), "\n")
+	out, _ := a.machine.Run("subak", "config", "check", "exposed.yaml") // it fails if there are errors
+	return strings.Join(regexp.MustCompile(`(?m)^(warning:.*listener|exposed.yaml:\d).*$`).FindAllString(out, -1), "\n")
 }
 
 func TestAHeaderThatOnlyAListedProxySetsLiftsNoStrangersLimit(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ limit, listener, fix string }{
-		"a rule": {"", "rules: [{match: {header: {X-Plan: pro}}, allow: true}]", "let your proxy overwrite them, and only then add trusted_peers"},
-		"a plan": {", plans: {header: X-Plan, limits: {pro: unlimited}}", "", "let your own proxy set that header, and name the proxy in trusted_peers"},
+		"a rule": {"", "rules: [{match: {header: {X-Plan: pro}}, allow: true}]", "let your proxy overwrite that header in every request, and list the proxy"},
+		"a plan": {", plans: {header: X-Plan, limits: {pro: unlimited}}", "", "let your proxy overwrite that header in every request, and list the proxy"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -47,10 +47,12 @@ func TestAHeaderThatOnlyAListedProxySetsLiftsNoStrangersLimit(t *testing.T) {
 func TestTheFixesOfConfigCheckForATCPBalancerKeepAClientToItsAddress(t *testing.T) {
 	t.Parallel()
 	a := startAdvised(t, advisedFrontends()[0], trust{})
-	a.writeListener([]string{"proxy_protocol_from: [0.0.0.0/0]", "trusted_hops: 1"})
-	said := a.warningsWhenExposed()
-	for _, fix := range []string{"in proxy_protocol_from by the network of your load balancer", "remove trusted_hops"} {
-		if !strings.Contains(said, fix) {
+	for fix, fields := range map[string][]string{
+		"remove trusted_hops": {"proxy_protocol_from: [0.0.0.0/0]", "trusted_hops: 1"},
+		"in proxy_protocol_from by the network of your load balancer": {"proxy_protocol_from: [0.0.0.0/0]"},
+	} {
+		a.writeListener(fields)
+		if said := a.warningsWhenExposed(); !strings.Contains(said, fix) {
 			t.Fatalf("config check says %s, want %q", said, fix)
 		}
 	}

@@ -58,7 +58,7 @@ nodes: [{name: here}]
 gossip: {listen: %q, profile: Local}
 admin: {listen: "unix:%s/admin.sock"}
 key_limits: [{name: k, per: {client: true}, limit: 100 calls/min, plans: {header: X-Plan, limits: {pro: unlimited}}}]
-listeners: [{name: edge, listen: %q}]
+listeners: [{name: edge, listen: %q, trusted_peers: [127.0.0.0/8], trusted_hops: 0}]
 `, r.listeners[nginxListener], r.dir, r.site))
 	r.launchReady()
 	for i, plan := range []string{"Pro", "a", "b", "c", "d", "e", "gold", "gold", strings.Repeat("x", 99)} {

@@ -19,7 +19,7 @@ import (
 func paidByHeader(t *testing.T, more string) *stage {
 	r := quotaStage(t, "[{name: origin, limit: 10000/s, classes: [{name: paid, reserve: 9999.999/s, lend: 0%, borrow: 0%}, "+
 		"{name: free, reserve: 0.001/s, lend: 0%, borrow: 0%}]}]",
-		"    budget: origin\n    default: {class: free}\n"+
+		"    budget: origin\n    trusted_peers: [127.0.0.0/8]\n    default: {class: free}\n"+
 			"    rules: [{match: {header: {X-Class: paid}}, class: paid}, {match: {path: \"/paid/*\"}, class: paid}]\n"+more)
 	r.waits = true
 	return r

@@ -23,6 +23,7 @@ func TestAProxyThatDecidesDeniesRedirectsAndAddsHeadersAsTheListenerSays(t *test
 		d := quotaStage(t, "[{name: b, limit: 0.001/s}, {name: tried, limit: 0.001/s, shadow: true}]", `
     budget: b
     on_unknown: deny
+    trusted_peers: [127.0.0.0/8]
     add_headers: {Access-Control-Allow-Origin: $http_origin, X-Note: "it's 100% {\"full\"} \\ # $x"}
     rules: [{match: {path: /shadow}, budget: tried}, {match: {path: "/re*", header: {"X-It's#": "*"}}}, {match: {path: "/re*"}}, {match: {path: /near}}]
 `).startQuotaProxy(name, 1)
@@ -130,6 +131,7 @@ func TestAProxyLimitsTenantsAndItsCountsReachTheNode(t *testing.T) {
     {name: empty, limit: 0.001/s}, {name: other, limit: 1000/s}]`, `
     budget: other
     retry_by: off
+    trusted_peers: [127.0.0.0/8]
     rules:
       - {match: {path: /redirected}, budget: b, cost: 3, tenant: {header: X-Team}}
       - {match: {path: /client}, budget: b, cost: 3, tenant: {client: true}}

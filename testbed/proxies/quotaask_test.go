@@ -35,6 +35,7 @@ func TestSteadyTrafficAndFloodsAreDecidedInsideTheProxyAndCountedOnce(t *testing
 		r := quotaStage(t, "[{name: other, limit: 100/s}, {name: small, limit: 5/s}, {name: large, limit: 100000/s, classes: [{name: c, reserve: 100%, tenants: {fair: true}}]}]", `
     budget: other
     retry_by: off
+    trusted_peers: [127.0.0.0/8]
     rules: [{match: {header: {X-To: small}}, budget: small}, {match: {header: {X-To: large}}, budget: large, tenant: {header: X-To}}]
 `)
 		d := r.startQuotaProxy(name, 2)

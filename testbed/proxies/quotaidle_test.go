@@ -21,7 +21,7 @@ func idleStage(t *testing.T) *stage {
 		fmt.Fprintf(&budgets, "\n  - {name: d%d, limit: 40/s, burst: 500ms}", i)
 		fmt.Fprintf(&rules, "\n      - {match: {header: {X-Site: d%d}}, budget: d%[1]d}", i)
 	}
-	return quotaStage(t, budgets.String(), "    default: {budget: d0}\n    rules:"+rules.String()+"\n")
+	return quotaStage(t, budgets.String(), "    default: {budget: d0}\n    trusted_peers: [127.0.0.0/8]\n    rules:"+rules.String()+"\n")
 }
 
 func siteHeader(i int) string { return fmt.Sprint("X-Site: d", i) }

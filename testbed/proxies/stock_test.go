@@ -86,7 +86,7 @@ func TestAStockHAProxyKeepsItsSettingsAndItsTenantsLimits(t *testing.T) {
 }
 
 func stockHAProxyKeeps(t *testing.T, way string, current bool) {
-	r := quotaStage(t, "[{name: b, limit: 10000/s, classes: [{name: c, reserve: 100%, tenants: {fair: true, each: 10/h per node}}]}]", "    budget: b\n    tenant: {header: X-Tenant}\n")
+	r := quotaStage(t, "[{name: b, limit: 10000/s, classes: [{name: c, reserve: 100%, tenants: {fair: true, each: 10/h per node}}]}]", "    budget: b\n    trusted_peers: [127.0.0.0/8]\n    tenant: {header: X-Tenant}\n")
 	r.current = current
 	syslog, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
@@ -151,7 +151,7 @@ func (d *quotaProxy) reloadBy(way string, args []string) {
 // the output of the last release.
 func TestTheSnippetsOfAReleaseRunWithTodaysModuleAndNode(t *testing.T) {
 	eachQuotaProxy(t, func(t *testing.T, name string) {
-		r := quotaStage(t, "[{name: b, limit: 10000/s, classes: [{name: c, reserve: 100%, tenants: {fair: true, each: 0.001/s per node}}]}]", "    budget: b\n    tenant: {header: X-Tenant}\n")
+		r := quotaStage(t, "[{name: b, limit: 10000/s, classes: [{name: c, reserve: 100%, tenants: {fair: true, each: 0.001/s per node}}]}]", "    budget: b\n    trusted_peers: [127.0.0.0/8]\n    tenant: {header: X-Tenant}\n")
 		released, err := os.ReadFile("../../internal/admin/snippet/testdata/released." + name)
 		if err != nil {
 			t.Fatal(err)

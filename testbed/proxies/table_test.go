@@ -247,13 +247,13 @@ func (r *stage) tableFile(cases []frontendCase) (text string, rules []string) {
 // startListener starts a node with one listener for the cases.
 func (r *stage) startListener(cases []frontendCase, address, fields string) {
 	text, rules := r.tableFile(cases)
-	r.write("subak.yaml", text+fmt.Sprintf("listeners:\n  - {name: table, listen: %q, budget: rest, tenant: {header: X-Tenant}, free_preflights: true, %s, rules: [%s]}\n",
+	r.write("subak.yaml", text+fmt.Sprintf("listeners:\n  - {name: table, listen: %q, budget: rest, trusted_peers: [127.0.0.0/8], tenant: {header: X-Tenant}, free_preflights: true, %s, rules: [%s]}\n",
 		address, fields, strings.Join(rules, ", ")))
 	r.launchReady()
 }
 
 func openProxy(r *stage, cases []frontendCase) requester {
-	r.startListener(cases, r.site, "backends: [{url: 'http://"+r.origin.addr+"'}]")
+	r.startListener(cases, r.site, "trusted_hops: 0, backends: [{url: 'http://"+r.origin.addr+"'}]")
 	return overHTTP(r.site)
 }
 

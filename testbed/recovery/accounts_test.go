@@ -27,7 +27,7 @@ gossip: {tick: 100ms, term: 1s}
 usage: {names: true}
 budgets: [{name: origin, limit: 3000/s, allowances: [60/month], tenants: {fair: true}}, {name: tokens, limit: 100M tokens/s}]
 prices: {models: {m: {input: 0, output: 1000}}}
-listeners: [{name: g, listen: "$LISTENER", tenant: {header: X-Tenant}, backends: [{url: %q}], budget: origin, charges: [{budget: tokens, measure: llm-tokens}]}]
+listeners: [{name: g, listen: "$LISTENER", trusted_peers: [127.0.0.0/8], tenant: {header: X-Tenant}, backends: [{url: %q}], budget: origin, charges: [{budget: tokens, measure: llm-tokens}]}]
 `, provider.URL))
 }
 

@@ -19,7 +19,7 @@ import (
 var deploys = flag.Int("deploys", 1, "rolling deploys in the tests of allowances; the full size is 20")
 
 const countsListener = `
-listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, tenant: {header: X-Tenant}, default: {budget: origin}}]
+listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, trusted_peers: [127.0.0.0/8], tenant: {header: X-Tenant}, default: {budget: origin}}]
 `
 
 // pods is a cluster without disks whose 100 tenants have monthly allowances. Every second tenant

@@ -20,7 +20,7 @@ import (
 
 const (
 	billedListener = `
-listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, quota: {enabled: true}, tenant: {header: X-Tenant}, default: {budget: origin}}]`
+listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, quota: {enabled: true}, trusted_peers: [127.0.0.0/8], tenant: {header: X-Tenant}, default: {budget: origin}}]`
 	billed      = "\nbudgets: [{name: origin, limit: 300/s, tenants: {fair: true}}]" + billedListener
 	fortyAMonth = "cluster: {single: true}\nnodes: [{name: a}]\nbudgets: [{name: origin, limit: 300/s, allowances: [40/month]}]" + billedListener
 	billGrace   = time.Minute

@@ -55,7 +55,7 @@ gossip: {tick: 100ms, term: 1s}
 budgets: [{name: origin, limit: 3000/s}, {name: tokens, limit: 100M tokens/s}]
 prices: {models: {m: {input: 0, output: 1000}}}
 key_limits: [{name: spend, per: {tenant: true}, limit: %s}]
-listeners: [{name: g, listen: "$LISTENER", tenant: {header: X-Tenant}, backends: [{url: %q}], budget: origin, charges: [{budget: tokens, measure: llm-tokens}]}]
+listeners: [{name: g, listen: "$LISTENER", trusted_peers: [127.0.0.0/8], tenant: {header: X-Tenant}, backends: [{url: %q}], budget: origin, charges: [{budget: tokens, measure: llm-tokens}]}]
 `, limit, provider.URL))
 	return g
 }

@@ -126,7 +126,7 @@ func TestAStopFirstDeployOfAllNodesWithDisksFitsIntoTheGrace(t *testing.T) {
 func deployAllAtOnce(t *testing.T, roster string, flags ...string) {
 	t.Parallel()
 	origin := newSlowOrigin(t)
-	config := origin.config("tenants: {fair: true}, allowances: [100000/month]", "tenant: {header: X-Tenant}")
+	config := origin.config("tenants: {fair: true}, allowances: [100000/month]", "trusted_peers: [127.0.0.0/8], tenant: {header: X-Tenant}")
 	f := fleet.New(t, strings.Replace(config, "nodes: auto", roster, 1))
 	nodes := f.Start(fleet.Options{Disk: true, Flags: append(flags, "--bootstrap")}, "a", "b", "c")
 	f.AwaitShared(nodes...)

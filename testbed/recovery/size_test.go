@@ -17,7 +17,7 @@ import (
 )
 
 const tenantListener = `
-listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, default: {budget: origin}, tenant: {header: X-Tenant}}]
+listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, default: {budget: origin}, trusted_peers: [127.0.0.0/8], tenant: {header: X-Tenant}}]
 `
 
 // sized returns a configuration with the nodes n0, n1, ... and the budgets origin, b1, b2, ...

@@ -71,7 +71,7 @@ key_limits:
   - {name: strict, match: {path: /strict}, per: {header: X-Key}, limit: %[4]d/month, strict: true}
   - {name: spend, match: {path: /v1/chat/completions}, per: {tenant: true}, limit: $5/month}
 listeners:
-  - {name: door, listen: "$LISTENER", backends: [{url: %[5]q}], tenant: {header: X-Tenant}, budget: origin}
+  - {name: door, listen: "$LISTENER", backends: [{url: %[5]q}], trusted_peers: [127.0.0.0/8], tenant: {header: X-Tenant}, budget: origin}
   - {name: gateway, listen: %[6]q, auth: {key_file: %[7]q}, backends: [{url: %[5]q}], budget: origin, charges: [{budget: tokens, measure: llm-tokens}]}
 `, firstDay, roster, backedUpAllowance, backedUpLimit, model.URL, gateway, teams)
 		n.Start(fleet.Options{Disk: true, Flags: flags})

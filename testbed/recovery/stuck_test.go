@@ -87,7 +87,7 @@ func TestATenantHasItsFirstLimitAtTheCanary(t *testing.T) {
 	t.Parallel()
 	const budgets = "budgets: [{name: origin, limit: 100/s, classes: [{name: all, reserve: 100%%, tenants: {fair: true, named: [%s]}}]}]\n"
 	f := fleet.New(t, "nodes: [{name: a}, {name: b}]\n"+fmt.Sprintf(budgets, "")+
-		`listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, tenant: {header: X-Tenant}, default: {budget: origin, class: all}}]`)
+		`listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, trusted_peers: [127.0.0.0/8], tenant: {header: X-Tenant}, default: {budget: origin, class: all}}]`)
 	nodes := bootstrapList(f, "a", "b")
 	nodes[0].MustRun("apply", "-f", f.File(fmt.Sprintf(budgets, "{name: acme, limit: 10/s}")), "--canary", "a", "--trial", "10m")
 	nodes[1].Kill() // so that all requests reach the canary node

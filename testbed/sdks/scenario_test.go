@@ -70,7 +70,8 @@ const (
 	secondKeyFile = "second.key"
 	// additions continues the file of subak init. A header selects each rule, so that other calls
 	// take the defaults.
-	additions = `    rules:
+	additions = `    trusted_peers: [127.0.0.0/8]
+    rules:
       - {match: {header: {X-Rule: allow}}, allow: true}
       - {match: {header: {X-Rule: body}}, charges: [{budget: sized, measure: llm-tokens, estimate: body, cost: 100}]}
 prices: {file: prices.json}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/frozen"
 )
@@ -54,9 +55,9 @@ listeners: [{name: edge, listen: "127.0.0.1:8080", check: {enabled: true}, defau
 	}
 }
 
-func keepsMeaning(t *testing.T, old release, config string) {
+func keepsMeaning(t *testing.T, old release, text string) {
 	file := filepath.Join(t.TempDir(), "subak.yaml")
-	must(t, os.WriteFile(file, []byte(config), 0o600))
+	must(t, os.WriteFile(file, []byte(text), 0o600))
 	run(t, present, "config", "check", file)
 	args := []string{"config", "print", "--json", file}
 	kept(t, "configuration values", leaves(t, run(t, old.binary, args...)), leaves(t, run(t, present, args...)))
@@ -74,6 +75,11 @@ func TestAPIKeepsTheMeaningOfTheFilesThatTheReleaseTaught(t *testing.T) {
 		}
 		binary, err := filepath.Abs(present)
 		must(t, err)
+		_, err = config.LoadShared([]string{filepath.Join(dir, "subak.yaml")}, []string{frozen.ProviderKey}, nil)
+		must(t, frozen.NameProxies(err))
+		if _, err := printConfig(old.binary, dir); err != nil {
+			t.Fatalf("after the upgrade's edits, a rollback refuses (%v):\n%s", err, read(t, filepath.Join(dir, "subak.yaml")))
+		}
 		after, err := printConfig(binary, dir)
 		if err != nil {
 			t.Fatalf("this tree refuses (%v):\n%s", err, read(t, filepath.Join(dir, "subak.yaml")))

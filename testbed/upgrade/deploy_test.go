@@ -22,7 +22,7 @@ budgets: [{name: origin, limit: %g/s, burst: 500ms}, {name: users, limit: 3000/s
 key_limits: [{name: daily, match: {header: {X-Limit: daily}}, per: {header: X-Key}, limit: 3/day}]
 listeners:
   - {name: web, listen: "$LISTENER", wait: 0s, check: {enabled: true, path: /check}, default: {budget: origin},
-     rules: [{match: {header: {X-Limit: daily}}, budget: users}]}
+     trusted_peers: [127.0.0.0/8], rules: [{match: {header: {X-Limit: daily}}, budget: users}]}
 `
 
 // The limits of origin, in requests/s.

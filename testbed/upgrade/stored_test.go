@@ -41,7 +41,7 @@ budgets:
         reserve: 100%
         tenants: {fair: true, named: [{name: trial, allowances: [60/month]}, {name: acme, limit: 30/s}]}
 listeners:
-  - {name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, tenant: {header: X-Tenant}, default: {budget: origin, class: high}}
+  - {name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, trusted_peers: [127.0.0.0/8], tenant: {header: X-Tenant}, default: {budget: origin, class: high}}
 `
 )
 

@@ -60,7 +60,7 @@ func read(t *testing.T, file string) string {
 // removed lists what the changelog's section "Unreleased" says is gone.
 var removed = []string{
 	"ignoring", "older", ".components.schemas.KeyChange.properties.ignoring", ".components.schemas.Overview.properties.older",
-	`.cluster.data_dir=""`, ".key_limits[].conserved=false", // as defaults
+	`.cluster.data_dir=""`, ".key_limits[].conserved=false", ".listeners[].trusted_hops=0", // as defaults
 }
 
 // kept fails the test for each name that the release has (old) and the current tree lacks (now).

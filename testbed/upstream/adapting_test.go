@@ -77,7 +77,7 @@ func allScenarios() []*scenario {
 			check: func(t *testing.T, s *scenario) { throttled(lowered, 3)(t, s); keepsService(t, s, "high", 99) },
 		},
 		{
-			name: "tenants", limit: limit, budget: "limit: 200/s, tenants: {fair: true}", listener: "budget: tenants, tenant: {header: X-Team}",
+			name: "tenants", limit: limit, budget: "limit: 200/s, tenants: {fair: true}", listener: "budget: tenants, trusted_peers: [127.0.0.0/8], tenant: {header: X-Team}",
 			origin: throttling(nil), streams: []stream{{name: "small", rate: 0.05 * limit}, {name: "greedy", rate: offered}},
 			check: func(t *testing.T, s *scenario) { throttled(lowered, 3)(t, s); keepsService(t, s, "small", 99) },
 		},

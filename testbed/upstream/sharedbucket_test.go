@@ -171,7 +171,7 @@ func TestThreeNodesActAsOneBucket(t *testing.T) {
 		accounts[name] = a
 		budgets += fmt.Sprintf("  - {name: %s-calls, limit: %d/min, adapt: true, tenants: {fair: true}}\n", name, perMinute)
 		budgets += fmt.Sprintf("  - {name: %s, limit: %d tokens/min, adapt: true, tenants: {fair: true}}\n", name, tokensMin)
-		listeners += fmt.Sprintf("  - {name: %[1]s, listen: '$LISTENER(%[1]s)', backends: [{url: 'http://%[2]s'}], tenant: {header: X-Team}, budget: %[1]s-calls,\n"+
+		listeners += fmt.Sprintf("  - {name: %[1]s, listen: '$LISTENER(%[1]s)', backends: [{url: 'http://%[2]s'}], trusted_peers: [127.0.0.0/8], tenant: {header: X-Team}, budget: %[1]s-calls,\n"+
 			"     charges: [{budget: %[1]s, measure: llm-tokens}], rules: [{match: {path: /patient/*}, wait: 5m}]}\n", name, fleet.Origin(t, a.ServeHTTP))
 	}
 	f := fleet.NewCluster(t, budgets+listeners, fleet.Names(nodes)...)

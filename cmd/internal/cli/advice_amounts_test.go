@@ -127,7 +127,7 @@ func TestTheFixesForAnEntryThatNoRequestHasGiveItsKeyTheAmount(t *testing.T) {
 			[]visit{{send: 10, request: "GET /", from: "2001:db8::#", passes: 5}, {send: 10, request: "GET /", passes: 3}},
 		},
 		{
-			"a host that is listed twice", entry("{header: Host}", "<<A.example: 9/hour, |>>a.example: 5/hour"), "only one of the two applies; remove the other",
+			"a host that is listed twice", entry("{header: Host}", "<<A.example: 9/hour, |>>a.example: 5/hour"), "the same host.*keep one of the two",
 			[]visit{{send: 10, request: "GET /|Host: A.example", passes: 5}, {send: 10, request: "GET /|Host: a.example"}},
 		},
 	})

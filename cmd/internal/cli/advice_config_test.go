@@ -167,7 +167,7 @@ func TestNoFixTurnsTheChargesOfAListenerOff(t *testing.T) {
 	twoPass := []visit{{send: 8, request: "GET /?cost=5|X-Key: k", passes: 2}}
 	follow(t, []followed{
 		{"the default is missing", charged + "<<|${1}>>", `write (default: \{.*?\})`, twoPass},
-		{"allow", charged + "<<on_unknown: allow|${1}>>", `subak.yaml:14.*on_unknown.*replace it with (default: \{.*?\})`, twoPass},
+		{"allow", charged + "<<on_unknown: allow|${1}>>", `counts nothing.*on_unknown.*replace it with (default: \{.*?\})`, twoPass},
 		{"allow beside a budget", charged + "budget: work\n    <<on_unknown: allow|${1}>>", `on_unknown.*replace it with (default: \{.*?\})`, twoPass},
 		{"allow beside a rule", charged + "rules: [{match: {path: /a}, budget: work}]\n    <<on_unknown: allow|${1}>>", `on_unknown.*replace it with (default: \{.*?\})`, twoPass},
 	})
@@ -278,6 +278,8 @@ func TestTheWarningsAboutKeyLimitsLeadToTheirGoal(t *testing.T) {
 	}, {
 		"no per", keyLimits("{name: k, limit: 3/hour<<|, per: {client: true}>>}"), `it has no per.*add one of the two`, threePass,
 	}, {
+		"a descriptor without Envoy", keyLimits("{name: k, per: {<<descriptor|header>>: X-Tenant}, limit: 3/hour}"), `write a header in place of each descriptor`, eachTenant,
+	}, {
 		"no tenant for a key", keyLimits("{name: k, per: {tenant: true}, limit: 3/hour}") + "<<|tenant: {header: X-Tenant}>>", `add tenant to a listener`, eachTenant,
 	}, {
 		"a tenant that nothing limits", api + "key_limits: [<<|{name: k, ${1}, limit: 3/hour}>>]" + siteListener + "budget: api\n    tenant: {header: X-Tenant}",
@@ -323,7 +325,7 @@ func TestTheWarningsAboutBudgetsLeadToTheirGoal(t *testing.T) {
 		`add (tenant: \{client: true\})`, []visit{{send: 10, request: "GET /|X-Tenant: invented-#", passes: 3}, {send: 1, request: "GET /", from: otherGuest, passes: 1}},
 	}, {
 		"no name for a tenant", "budgets: [{name: api, limit: 1000/s, tenants: {named: [{name: acme, limit: blocked}]}}]" + web + "<<|${1}>>",
-		`add (tenant: \{.*?\}) to the listener, and let your own proxy set that header`, []visit{{send: 5, request: "GET /|X-Tenant: acme"}, {send: 5, request: "GET /|X-Tenant: b", passes: 5}},
+		`add (tenant: \{.*?\}) to the listener, and list the proxy that overwrites that header`, []visit{{send: 5, request: "GET /|X-Tenant: acme"}, {send: 5, request: "GET /|X-Tenant: b", passes: 5}},
 	}, {
 		"a key that nothing reads", "budgets: [{name: api, limit: 1000/s, tenants: {each: 3/s per node<<|, ${1}>>}}]" + web + "tenant: {client: true, key: X-User}",
 		`add (fair: true) to its tenants`, []visit{flood("GET /|X-User: invented-#", 28, 34)},
@@ -331,8 +333,11 @@ func TestTheWarningsAboutBudgetsLeadToTheirGoal(t *testing.T) {
 		"a pattern as a tenant", "budgets: [{name: api, limit: 1000/s, tenants: {named: [<<{name: 'a*', limit: blocked}|{name: a1, limit: blocked}, {name: a2, limit: blocked}>>]}}]" + web + "tenant: {header: X-Tenant}",
 		"list each tenant", []visit{{send: 4, request: "GET /|X-Tenant: a#", passes: 2}},
 	}, {
+		"spaces around a tenant", "budgets: [{name: api, limit: 1000/s, tenants: {named: [{name: '<< a|a>>', limit: blocked}]}}]" + web + "tenant: {header: X-Tenant}",
+		"remove the spaces", []visit{{send: 4, request: "GET /|X-Tenant: a"}},
+	}, {
 		"an address in another spelling", "budgets: [{name: api, limit: 1000/s, tenants: {named: [{name: '<<2001:db8::1|${1}>>', limit: blocked}]}}]" + web,
-		`the tenant of that address is (\S+)`, []visit{{send: 5, request: "GET /", from: "2001:db8::#"}, {send: 1, request: "GET /", passes: 1}},
+		`as a tenant; fix: write (\S+)`, []visit{{send: 5, request: "GET /", from: "2001:db8::#"}, {send: 1, request: "GET /", passes: 1}},
 	}})
 }
 

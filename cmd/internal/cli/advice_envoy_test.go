@@ -115,7 +115,10 @@ func envoyAdvice(t *testing.T, file string) (snippet, said string) {
 func followAtEnvoy(t *testing.T, ownActions string, cases []followed) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			_, said := envoyAdvice(t, unedited(c.file))
+			said := checked(t, fmt.Sprintf(siteHead, t.TempDir())+unedited(c.file))
+			if !strings.Contains(said, "; fix: ") { // a file with errors has no snippet
+				_, said = envoyAdvice(t, unedited(c.file))
+			}
 			file := edited(t, c.file, c.advice, said)
 			actions, said := envoyAdvice(t, file)
 			if regexp.MustCompile(c.advice).MatchString(said) || strings.Contains(said, "subak.yaml:") {
@@ -184,11 +187,11 @@ const planAndUser = `header_name: "x-plan", descriptor_key: "plan" header_name: 
 
 func TestTheFixesForARateLimitConfigurationApplyItsLimits(t *testing.T) {
 	file := onlyAPI + envoyService + fmt.Sprintf("ratelimit: {dir: %q}\n    <<quota: {enabled: true, ttl: 2s}|>>", rateLimitDir(t))
-	if _, said := envoyAdvice(t, unedited(file)); !strings.Contains(said, "actions that send its keys, in its order") {
+	if _, said := envoyAdvice(t, edits.ReplaceAllString(file, "$2")); !strings.Contains(said, "actions that send its keys, in its order") {
 		t.Errorf("got %s", said)
 	}
 	followAtEnvoy(t, planAndUser, []followed{{
-		"quotas", file, "ratelimit does not apply.*remove quota, and " + toRateLimit,
+		"quotas", file, "ratelimit: does not apply.*remove quota, and " + toRateLimit,
 		[]visit{{send: 10, request: "GET /|X-Plan: a|X-User: ann", passes: 3}, {send: 10, request: "GET /|X-Plan: a|X-User: bob", passes: 3}},
 	}})
 }

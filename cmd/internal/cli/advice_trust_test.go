@@ -3,7 +3,9 @@ package cli
 import (
 	"fmt"
 	"net/http"
+	"net/http/httputil"
 	"os"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -14,7 +16,7 @@ const (
 	asSearch  = "Authorization: Bearer sk-team-0123456789abcdef"
 	asSupport = "Authorization: Bearer sk-team-fedcba9876543210"
 	twoTeams  = "search sk-team-0123456789abcdef\nsupport sk-team-fedcba9876543210\n"
-	// bareListener begins a listener that trusts every peer.
+	// bareListener begins a listener that names no proxy.
 	bareListener = "\nlisteners:\n  - name: web\n    listen: 127.0.0.1:8080\n    "
 	toOrigin     = "backends: [{url: \"http://127.0.0.1:9000\"}]\n    "
 )
@@ -40,11 +42,11 @@ func withProxyElsewhere(file string) string {
 func TestOnlyTheListedProxyChoosesAClassOrATenant(t *testing.T) {
 	const (
 		web    = bareListener + toOrigin + "<<|trusted_peers: [127.0.0.1/32]>>\n    "
-		advice = "let your proxy overwrite it, and only then add trusted_peers"
+		advice = "let your proxy overwrite that header in every request, and list the proxy"
 	)
 	t.Run("a class", func(t *testing.T) {
 		file := followExposed(t, "key_limits: [{name: k, per: {host: true}, limit: 10/s, classes: [{name: paid, reserve: 90%, match: {header: {X-Plan: pro}}}, {name: rest, reserve: 10%}]}]"+web,
-			"choose its class with a header; let your own proxy set it, and name the proxy in trusted_peers")
+			"choose its class in k.*"+advice)
 		judge := func(file string, passes, atMost int) {
 			withSite(t, file, func(s site) {
 				s.duringFlood("GET /", func() {
@@ -63,7 +65,7 @@ func TestOnlyTheListedProxyChoosesAClassOrATenant(t *testing.T) {
 		withSite(t, withProxyElsewhere(file), func(s site) { s.judge(visit{send: 20, request: "GET /|X-Tenant: invented-#", passes: 3}) })
 	})
 	t.Run("a tenant's key", func(t *testing.T) {
-		file := followExposed(t, "budgets: [{name: api, limit: 10/s, tenants: {fair: true}}]"+web+"budget: api\n    trusted_hops: 1\n    tenant: {client: true, key: X-User}", "inventing values.*"+advice)
+		file := followExposed(t, "budgets: [{name: api, limit: 10/s, tenants: {fair: true}}]"+web+"budget: api\n    trusted_hops: 1\n    tenant: {client: true, key: X-User}", "its tenant's share.*list in trusted_peers")
 		judge := func(file string, passes, atMost int) {
 			withSite(t, file, func(s site) {
 				var greedy sync.WaitGroup
@@ -78,7 +80,7 @@ func TestOnlyTheListedProxyChoosesAClassOrATenant(t *testing.T) {
 }
 
 func TestAListedProxyIsFreeOfTheLimitOnConnections(t *testing.T) {
-	file := "key_limits: [{name: k, per: {header: X-Key}, limit: 3/hour}]" + bareListener + "check: {enabled: true}\n    limits: {connections_per_client: 2}\n    <<|trusted_peers: [127.0.0.1/32]>>"
+	file := "key_limits: [{name: k, per: {header: X-Key}, limit: 3/hour}]" + bareListener + "check: {enabled: true}\n    trusted_hops: 0\n    limits: {connections_per_client: 2}\n    <<|trusted_peers: [127.0.0.1/32]>>"
 	file = followExposed(t, file, "list them in trusted_peers")
 	for file, want := range map[string]int{file: 3, withProxyElsewhere(file): 2} {
 		withSite(t, file, func(s site) {
@@ -152,9 +154,9 @@ func (s site) at(listener int) site {
 
 func TestAClearanceInACheckIsBoundToItsVisitorAfterTheFix(t *testing.T) {
 	head := fmt.Sprintf(siteHead, t.TempDir())
-	file := "budgets: [{name: api, limit: 1000/s}, {name: rest, limit: 1/s}]" + bareListener + "check: {enabled: true}\n    clearance: true\n    budget: rest\n    rules: [{match: {cleared: true}, budget: api}]\n    <<|${1}>>\n" +
+	file := "budgets: [{name: api, limit: 1000/s}, {name: rest, limit: 1/s}]" + bareListener + "check: {enabled: true}\n    clearance: true\n    budget: rest\n    rules: [{match: {cleared: true}, budget: api}]\n    <<trusted_hops: 0|${1}>>\n" +
 		`  - {name: login, listen: "127.0.0.1:8081", budget: api, clearance: true, trusted_hops: 1, backends: [{url: "http://127.0.0.1:9000"}]}`
-	file = edited(t, file, `bound to the proxy's address.*set (trusted_hops: 1)`, checked(t, head+unedited(file)))
+	file = edited(t, file, `see a check itself.*set (trusted_hops: 1)`, checked(t, head+unedited(file)))
 	if said := checked(t, head+file); said != "" {
 		t.Fatalf("after the fix: %s", said)
 	}
@@ -163,4 +165,62 @@ func TestAClearanceInACheckIsBoundToItsVisitorAfterTheFix(t *testing.T) {
 		check := "GET /v1/check|X-Forwarded-Method: GET|X-Forwarded-Uri: /|Cookie: " + response.Cookies()[0].Name + "=" + response.Cookies()[0].Value
 		s.judge(visit{send: 20, request: check, from: otherGuest, passes: 20}, visit{send: 20, request: check, from: crowd, passes: 1, atMost: 8})
 	})
+}
+
+func TestEachFixForAMissingTrustedHopsCountsWhatItSays(t *testing.T) {
+	const (
+		listed = "key_limits: [" + threeEach + "}]" + bareListener + toOrigin + "trusted_peers: [127.0.0.0/8]\n    <<|${1}>>"
+		checks = "key_limits: [" + threeEach + ", match: {path: /login}}]" + bareListener + toOrigin + "check: {enabled: true}\n    <<|${1}>>"
+		login  = "GET /v1/check|X-Forwarded-Method: GET|X-Forwarded-Uri: /login"
+	)
+	follow(t, []followed{
+		{"each client", listed, `write (trusted_hops: auto)`, []visit{{send: 6, request: "GET /", passes: 3}, {send: 6, request: "GET /", from: crowd, passes: 6}}},
+		{"each peer", listed, `or write (trusted_hops: 0)`, []visit{{send: 6, request: "GET /", from: crowd, passes: 3}}},
+		{"checks", checks, `write (trusted_hops: 1) if a proxy`, []visit{{send: 6, request: login, passes: 3}, {send: 6, request: login, from: crowd, passes: 6}}},
+	})
+}
+
+func TestAListenerWithoutBackendsLimitsTheRequestThatACheckDescribes(t *testing.T) {
+	const login = "GET /v1/check|X-Forwarded-Method: GET|X-Forwarded-Uri: /login"
+	withSite(t, "key_limits: ["+threeEach+", match: {path: /login}}]"+bareListener, func(s site) {
+		s.judge(visit{send: 6, request: login, passes: 3}, visit{send: 6, request: login, from: crowd, passes: 6})
+	})
+}
+
+func TestAPlanFromSubakApplyCountsOnlyFromAListedPeer(t *testing.T) {
+	const limit = "key_limits: [{name: k, per: {header: X-Key}, limit: 3/hour%s}]"
+	change := fileOf(t, fmt.Sprintf(limit, ", plans: {header: X-Plan, limits: {pro: unlimited}}"))
+	for peers, passes := range map[string]int{"": 3, "trusted_peers: [127.0.0.0/8]": 10} {
+		withSite(t, fmt.Sprintf(limit, "")+bareListener+toOrigin+peers, func(s site) {
+			if said := s.pipe("", "apply", "-f", change, "--yes", "--wait"); !strings.HasPrefix(said, "exit 0") {
+				s.t.Fatal(said)
+			}
+			s.judge(visit{send: 10, request: "GET /|X-Key: k|X-Plan: pro", passes: passes})
+		})
+	}
+}
+
+// The visits come from the node's own machine, as those do that a local proxy passes on.
+func TestOnlyThePrintedHeaderChoosesAClassOrTenantInTheFilesOfInit(t *testing.T) {
+	for _, c := range []struct{ flag, usual, value, old, closed string }{
+		{"--classes=paid=100%,free=0%", "X-Class", "paid", "reserve: 0%", "reserve: 0%, borrow: 0%"},
+		{"--job=fair", "X-Tenant", "acme", "fair: true", "fair: true, each: 1/hour per node, named: [{name: acme, limit: 50/s}]"},
+	} {
+		dir := t.TempDir()
+		t.Chdir(dir)
+		header := regexp.MustCompile(`-H '([\w-]+): `).FindStringSubmatch(subak(t, nil, "init", c.flag).out)[1]
+		file := strings.NewReplacer("requests: refused", "requests: none", "key_file: ", "key_file: "+dir+"/", c.old, c.closed).Replace(contentOf(t, "subak.yaml"))
+		withWholeFile(t, "", file, func(s site) {
+			s.judge(visit{send: 5, request: "GET /|" + c.usual + ": " + c.value, every: time.Second, atMost: 1})
+			s.judge(visit{send: 5, request: "GET /|" + header + ": " + c.value, every: time.Second, passes: 5})
+			refusal, err := (&http.Client{Transport: &http.Transport{DialContext: s.network.Dial, DisableKeepAlives: true}}).Get("http://" + s.cfg.Listeners[0].Listen.String())
+			s.must(err)
+			defer refusal.Body.Close()
+			text, err := httputil.DumpResponse(refusal, true)
+			s.must(err)
+			if refusal.StatusCode != http.StatusTooManyRequests || strings.Contains(strings.ToLower(string(text)), strings.ToLower(header)) {
+				s.t.Errorf("want a refusal without the header's name, got %s", text)
+			}
+		})
+	}
 }

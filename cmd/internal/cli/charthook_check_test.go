@@ -122,13 +122,13 @@ func TestTheCheckJobHasThePodsVariables(t *testing.T) {
 func TestTheCheckJobNamesNewTextsThatHelmMayHaveChanged(t *testing.T) {
 	job := chartJob{InstalledFile: file(t, jobFile+listenerWith("add_headers: {X-Old: 2}"))}
 	for fields, want := range map[string]string{
-		"add_headers: {X-A: false}":                             "add_headers.X-A: needs a text, but is the boolean false",
-		"add_headers: {X-A: 1.1}":                               "the number 1.1",
-		"add_headers: {X-A: -1.2e+23}":                          "the number -1.2e+23",
-		"add_headers: {X-A: 2}":                                 "X-A",
-		"add_headers: {X-Old: 3}":                               "X-Old",
-		`rules: [{match: {query: {"false": a}}, budget: b}]`:    "match.query.false: has the name false",
-		"rules: [{match: {without_header: [true]}, budget: b}]": "without_header[0]",
+		"add_headers: {X-A: false}":                          "add_headers.X-A: needs a text, but is the boolean false",
+		"add_headers: {X-A: 1.1}":                            "the number 1.1",
+		"add_headers: {X-A: -1.2e+23}":                       "the number -1.2e+23",
+		"add_headers: {X-A: 2}":                              "X-A",
+		"add_headers: {X-Old: 3}":                            "X-Old",
+		`rules: [{match: {query: {"false": a}}, budget: b}]`: "match.query.false: has the name false",
+		"trusted_peers: [127.0.0.0/8], rules: [{match: {without_header: [true]}, budget: b}]": "without_header[0]",
 		"add_headers: {X-Old: 2}":                               "",
 		`add_headers: {X-A: "false", X-B: "1.10", X-C: 1.2.3}`:  "",
 		"refusal_page: true, add_headers: {X-A: 1e, X-B: 1e5e}": "",

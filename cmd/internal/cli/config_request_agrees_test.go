@@ -63,7 +63,7 @@ func newComparison(t *testing.T, g generator, seed int, seen map[string]int) *co
 	t.Cleanup(func() { time.Sleep(2 * time.Minute) }) // memberlist's last goroutines end only with their timeouts
 	dir := t.TempDir()
 	keysFile := filepath.Join(dir, "hosts.csv")
-	c := &comparison{file: filepath.Join(dir, "subak.yaml"), text: g.configuration(seed, keysFile), used: map[[2]string]int64{}, seen: seen}
+	c := &comparison{file: filepath.Join(dir, "subak.yaml"), text: g.configuration(t, seed, keysFile), used: map[[2]string]int64{}, seen: seen}
 	for name, text := range map[string]string{c.file: c.text, keysFile: hostsFile} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)

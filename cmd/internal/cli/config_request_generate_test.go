@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"testing"
 
 	"github.com/subak-io/subak/internal/dryrun"
 )
@@ -96,8 +97,9 @@ const firstPort = 8080
 
 func (g generator) listener(i int) string {
 	const balancers = "trusted_peers: [127.0.0.1/32, 10.0.0.0/8]"
-	trust := g.pick("trusted_hops: 1", "trusted_hops: 2, "+balancers, "trusted_hops: auto, "+balancers,
-		"trusted_hops: 1, client_header: CF-Connecting-IP, "+balancers, g.pick("trusted_hops: 0", "trusted_hops: 1, trusted_peers: [10.0.0.0/8]"))
+	const anyPeer = "trusted_peers: [0.0.0.0/0, '::/0']"
+	trust := g.pick("trusted_hops: 1, "+anyPeer, "trusted_hops: 2, "+balancers, "trusted_hops: auto, "+balancers,
+		"trusted_hops: 1, client_header: CF-Connecting-IP, "+balancers, g.pick("trusted_hops: 0, "+anyPeer, "trusted_hops: 1, trusted_peers: [10.0.0.0/8]"))
 	var fields string
 	switch frontends[i] {
 	case dryrun.Proxy: // with the PROXY protocol, the test can connect from any address
@@ -105,7 +107,7 @@ func (g generator) listener(i int) string {
 	case dryrun.Check:
 		fields = "check: {refusal_status: 429}, " + trust
 	case dryrun.Quota:
-		fields = "quota: {enabled: true}"
+		fields = "quota: {enabled: true}, trusted_peers: [127.0.0.1/32]"
 	}
 	fields += ", " + g.pick("default: {budget: api, class: low}", "default: {budget: search}", "on_unknown: allow", g.pick("on_unknown: deny", "on_unknown: allow")) +
 		g.sometimes(3, ", free_preflights: true") + g.sometimes(2, ", tenant: {header: X-Api-Key}")
@@ -113,7 +115,16 @@ func (g generator) listener(i int) string {
 }
 
 // configuration has budgets that refuse nothing. Those of consecutive numbers have all kinds of key limit.
-func (g generator) configuration(number int, keysFile string) string {
+func (g generator) configuration(t *testing.T, number int, keysFile string) string {
+	for { // some drafts have a limit that can never apply
+		text := g.draft(number, keysFile)
+		if said := checked(t, text); !strings.Contains(said, "never decides") && !strings.Contains(said, "all requests are one key") && !strings.Contains(said, "counts nothing") {
+			return text
+		}
+	}
+}
+
+func (g generator) draft(number int, keysFile string) string {
 	text := `cluster: {name: c, single: true}
 node: {name: a, key_table: 10000}
 nodes: [{name: a}]

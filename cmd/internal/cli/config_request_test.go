@@ -104,14 +104,14 @@ listeners: [{name: web, listen: "127.0.0.1:8080", backends: [{url: "http://b"}],
 		},
 		{"a tunnel", shopFile, []string{"CONNECT a:8080"}, "405 Method Not Allowed", ""},
 		{"a missing keys_file", strings.Replace(shopFile, "hosts.csv", "gone.csv", 1), []string{"/"}, "gone.csv is missing here", ""},
-		{"checks without trusted_hops", listener("debug: false"), []string{"/x"}, "GET localhost/v1/check", ""},
+		{"checks without trusted_hops", listener("trusted_hops: 0"), []string{"/x"}, "GET localhost/v1/check", ""},
 		{"checks from an unlisted proxy", listener("trusted_hops: 1, trusted_peers: [10.0.0.0/8]"), []string{"/x"}, "because 127.0.0.1 is not in trusted_peers", ""},
 		{"nothing that limits", requestHead + "key_limits: [{name: l, per: {client: true}, limit: 5/min, match: {path: /a}}]", []string{"/x"}, "unlimited  no budget and no key limit applies", "rule"},
 		{"a client without a listener", requestHead + keyLimit, []string{"/x"}, "without a listener\n  request    GET localhost/x\n  client     203.0.113.1, the address of the connection", "unlimited"},
 		{"a client at a proxy with quotas", listener("quota: {enabled: true}"), []string{"/x"}, "203.0.113.1, as the proxy reports it\n", "default applies"},
 		{"a client behind a balancer", listener("trusted_hops: 1, backends: [{url: 'http://b'}]"), []string{"/x", "-H", "X-Forwarded-For: 192.0.2.1"}, "192.0.2.1, from the header X-Forwarded-For", ""},
 		{"a client at a forward-auth proxy", listener("trusted_hops: 1"), []string{"/x"}, "203.0.113.1, as the proxy reports it in X-Forwarded-For", "default applies"},
-		{"a limit for programs", requestHead + "key_limits: [{name: l, limit: 5/min}]", []string{"/x"}, "key limit l: it has no per", ""},
+		{"a limit for programs", requestHead + "key_limits: [{name: l, limit: 5/min}]\nlimit_api: {listen: '127.0.0.1:7900'}", []string{"/x"}, "key limit l: it has no per", ""},
 		{"the default", shopFile, []string{"a:8080/x"}, "rule       none, so the listener's default applies", ""},
 		{"only a budget", bytes, []string{"/x"}, "class default, for the bytes of the response", "unlimited"},
 		{"a refusal by default", gateway, []string{chat, "-H", teamKey, "--data", `{"model": "o3"}`}, "team       search\n  model      o3\n  refused    403", "default applies"},
@@ -157,7 +157,7 @@ func TestConfigCheckRejectsWhatIsNoRequest(t *testing.T) {
 func TestConfigCheckWritesARequestsTextAsText(t *testing.T) {
 	file := requestHead + `key_limits:
   - {name: q, per: [{query: k}, {header: K}], limit: 5/min, plans: {header: P, limits: {pro: 9/min}}}
-  - {name: other, per: {client: true}, limit: 5/min, match: {path: "/\e[2J\nforged/", query: {"\nforged": "^\u202e"}}}
+  - {name: other, per: {client: true}, limit: 5/min, match: {path: "/\e[2J/", query: {"\e[2J\nforged": "^\u202e"}}}
 listeners: [{name: web, listen: "127.0.0.1:80", backends: [{url: "http://b"}], trusted_hops: 1, trusted_peers: [203.0.113.0/24]}]
 `
 	args := []string{"--request", "/\u202e\u009b?k=%1B%5B2J%0Aforged%7F", "-H", "K: \u009b31m\xff", "-H", "P: \u2066"}

@@ -14,7 +14,7 @@ import (
 
 const allowanceNode = countingNode + `budgets:
   - {name: api, limit: 100/s, allowances: [1M/month], tenants: {named: [{name: acme, limit: 50/s, allowances: [1000/day]}]}}
-listeners: [{name: web, listen: "127.0.0.1:800%[2]d", budget: api, tenant: {header: X-Tenant}, check: {enabled: true}}]
+listeners: [{name: web, listen: "127.0.0.1:800%[2]d", budget: api, trusted_peers: [127.0.0.0/8], tenant: {header: X-Tenant}, check: {enabled: true}}]
 `
 
 func TestACountCanBeLoweredAsSoonAsTheNodesServe(t *testing.T) {

@@ -86,8 +86,8 @@ func TestInitAddsItsSecretsAndDataToGitignoreOnce(t *testing.T) {
 func TestInitEndsWithWhatItsFileLeavesOpen(t *testing.T) {
 	t.Chdir(t.TempDir())
 	var out bytes.Buffer
-	(&program{out: &out, err: &out}).main(t.Context(), []string{"init", "--nodes", machines, "--classes", "paid,free"})
-	if _, end, _ := strings.Cut(out.String(), "subak status"); !strings.HasPrefix(out.String(), "Wrote ") || !strings.Contains(end, "trusted_peers") {
+	(&program{out: &out, err: &out}).main(t.Context(), []string{"init", "--nodes", machines, "--job", "per-client", "--each", "500/s"})
+	if _, end, _ := strings.Cut(out.String(), "subak status"); !strings.HasPrefix(out.String(), "Wrote ") || !strings.Contains(end, "budget api") {
 		t.Errorf("want the files first, and the warning after the steps:\n%s", &out)
 	}
 }

@@ -31,7 +31,7 @@ key_limits:
     plans: {header: X-Plan, limits: {pro: [2/hour, 900/month]}}
   - {name: pair, per: [{header: Authorization}, {path: true}], match: {path: /api/*}, limit: [100/s, 50/month]}
   - {name: office, per: {client: true}, match: {network: [10.0.0.0/8]}, limit: 5/min}
-listeners: [{name: edge, listen: "127.0.0.1:0", check: {enabled: true}}]
+listeners: [{name: edge, listen: "127.0.0.1:0", check: {enabled: true}, trusted_peers: [127.0.0.0/8]}]
 `
 )
 

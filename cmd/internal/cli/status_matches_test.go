@@ -36,7 +36,7 @@ const countingListener = `listeners:
   - name: web
     listen: "127.0.0.1:800%d"
     check: {enabled: true}
-    trusted_hops: 1
+    trusted_peers: [127.0.0.0/8]
     default: {budget: api}
     rules:
       - {match: {path: /static/}, allow: true}
@@ -225,6 +225,7 @@ func TestRulesThatDifferOnlyInAHiddenValueShowTheirClasses(t *testing.T) {
   - name: web
     listen: "127.0.0.1:8000"
     check: {enabled: true}
+    trusted_peers: [127.0.0.0/8]
     default: {budget: api, class: iron}
     rules:
 ` + rules

@@ -23,7 +23,7 @@ budgets:
   - name: api
     limit: 520/s
     tenants: {named: [{name: limited, limit: 20/s}, {name: trial, allowances: [3000/month]}]}
-listeners: [{name: edge, listen: %q, check: {enabled: true}, default: {budget: api}, tenant: {header: X-Key}}]
+listeners: [{name: edge, listen: %q, check: {enabled: true}, default: {budget: api}, trusted_peers: [127.0.0.0/8], tenant: {header: X-Key}}]
 `
 
 type tenantLoad struct {

@@ -21,7 +21,7 @@ budgets:
   - name: api
     limit: 1000/s
     tenants: {named: [{name: sk-secret, limit: 500/s, allowances: [40/month]}]}
-listeners: [{name: edge, listen: "127.0.0.1:0", check: {enabled: true}, default: {budget: api}, tenant: {header: X-Key}}]
+listeners: [{name: edge, listen: "127.0.0.1:0", check: {enabled: true}, default: {budget: api}, trusted_peers: [127.0.0.0/8], tenant: {header: X-Key}}]
 `
 
 // call sends one request of a tenant and reports whether it was admitted.

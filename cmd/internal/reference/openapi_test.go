@@ -46,7 +46,7 @@ gossip: {listen: %q, seeds: [%q, %q], term: 2s}
 admin: {listen: %q}
 limit_api: {listen: %q}
 listeners:
-  - {name: web, listen: %q, budget: api, tenant: {header: X-Tenant}, steering: price, backends: [{name: a, url: %q, capacity: 1000/s}]}`+budgets,
+  - {name: web, listen: %q, budget: api, trusted_peers: [127.0.0.0/8], tenant: {header: X-Tenant}, steering: price, backends: [{name: a, url: %q, capacity: 1000/s}]}`+budgets,
 			name, own[0], at[0], at[4], own[1], own[3], own[2], service.URL, 100))
 		must(t, err)
 		ended := make(chan error)

@@ -49,7 +49,7 @@ type Request struct {
 	overridesRead bool
 }
 
-// Trust says which peers' headers are trusted; see TrustedHops, TrustedPeers, ClientHeader and BehindCache in gate.Config.
+// Trust says which peers' headers are trusted; see the fields from TrustedHops to BehindCache in gate.Config.
 type Trust struct {
 	Hops  int
 	Auto  bool // instead of Hops, skip all hops whose addresses are in Peers
@@ -57,6 +57,8 @@ type Trust struct {
 
 	ClientHeader string // in canonical form; may be empty
 	BehindCache  bool
+	// OnlyForwarding limits the trust to the forwarding headers.
+	OnlyForwarding bool
 }
 
 // Read fills a zero Request from r.
@@ -76,8 +78,9 @@ func (f *Request) identify(r *http.Request, t *Trust, hops string) {
 	if ap, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 		f.Client = ap.Addr().Unmap().WithZone("")
 	}
-	f.vouched = len(t.Peers) == 0 || within(t.Peers, f.Client)
-	if f.Trusted = f.vouched && (t.Hops > 0 || t.Auto); f.Trusted {
+	isProxy := len(t.Peers) == 0 || within(t.Peers, f.Client)
+	f.vouched = isProxy && !t.OnlyForwarding
+	if f.Trusted = isProxy && (t.Hops > 0 || t.Auto); f.Trusted {
 		f.Client = t.fromRight(r.Header[hops], f.Client)
 	}
 }

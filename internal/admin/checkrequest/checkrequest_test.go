@@ -129,7 +129,7 @@ func TestTheNotesSayWhatAResultAssumesAndIgnores(t *testing.T) {
 	}{
 		{proxy, request{}, nil},
 		{proxy, forwarded, []string{"because trusted_hops is 0"}},
-		{proxy + peers, forwarded, []string{"because trusted_hops is 0"}},
+		{proxy + peers + ", trusted_hops: 0", forwarded, []string{"because trusted_hops is 0"}},
 		{proxy + ", trusted_hops: 1", forwarded, nil},
 		{proxy + ", trusted_hops: 1" + peers, request{}, nil},
 		{proxy + ", trusted_hops: 1" + peers, forwarded, []string{"because 203.0.113.1 is not in trusted_peers"}},
@@ -151,7 +151,7 @@ func TestTheNotesSayWhatAResultAssumesAndIgnores(t *testing.T) {
 		{"trusted_hops: 1" + peers, request{}, []string{"because 127.0.0.1 is not in trusted_peers"}},
 		{"trusted_hops: 1, listen: '[::1]:80'", request{}, []string{"assumes a proxy at ::1 with"}},
 		{"trusted_hops: 1, listen: '127.0.0.2:80'", request{}, []string{loopback}},
-		{"trusted_hops: 1, listen: '[::]:80'", request{}, []string{loopback}},
+		{"trusted_hops: 1, listen: '[::]:80', trusted_peers: [0.0.0.0/0]", request{}, []string{loopback}},
 		{"trusted_hops: 1, listen: '0.0.0.0:80', trusted_peers: [10.0.0.5/32]", request{}, []string{"assumes a proxy at 10.0.0.5 with"}},
 		{"trusted_hops: 1, listen: '0.0.0.0:80', trusted_peers: [10.0.0.5/32, 127.0.0.0/8]", request{}, []string{loopback}},
 

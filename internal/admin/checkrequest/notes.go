@@ -17,7 +17,8 @@ func notesOn(result *dryrun.Result, l *config.Listener, r *Request) (notes []str
 			notes = append(notes, fmt.Sprintf(format, args...))
 		}
 	}
-	forwarded, trusted := r.header["X-Forwarded-For"] != nil, result.Client.Trusted
+	forwarded := r.header["X-Forwarded-For"] != nil
+	trusted := result.Client.Trusted || len(l.TrustedPeers) == 0 // without the list, only a listener on loopback has hops
 	switch {
 	case l.Name == "":
 		note(true, "The configuration has no listener, so this shows only key limits. Envoy or your program must pass on the parts of the request that they read.")

@@ -49,7 +49,7 @@ func Jobs() []Job {
 }
 
 const (
-	bareListener  = "listeners:\n  - name: web\n    listen: {{.listen}}"
+	bareListener  = "listeners:\n  - name: web\n    listen: {{.listen}}{{.trust}}"
 	listener      = bareListener + "\n    budget: api"
 	bareEnvoy     = "envoy:\n  - name: envoys\n    listen: {{.listen}}\n    rls: true"
 	envoyFrontend = bareEnvoy + `
@@ -89,7 +89,9 @@ func fair() Job {
 		listener: listener + "\n    tenant: {header: {{.header}}}",
 		envoy:    envoyFrontend + "\n        rules: [{match: { {{- .tenantKey}}: \"*\"}, tenant: {{.tenantKey}}}]",
 	}
-	return proxy("fair", "one limit, shared fairly among tenants that a header names", file, Limit, Header)
+	job := proxy("fair", "one limit, shared fairly among tenants that a header names", file, Limit, Header)
+	job.command = "curl -i -H {{.tenantSample}} {{.url}}"
+	return job
 }
 
 func perKey() Job {

@@ -14,11 +14,11 @@ const budgetWithClasses = `budgets:
 `
 
 const classRules = `
-    rules:     # any client can send this header: let a proxy overwrite it and list that proxy in trusted_peers, or match a path{{.classRules}}
+    rules:     # your proxy sets this header; a rule can also match a path{{.classRules}}
     default: {class: {{.lastClass}}}`
 
 const envoyClassRules = `
-        rules:   # any client can send this header: let an earlier filter overwrite it, or match a path{{.envoyClassRules}}`
+        rules:   # an earlier filter sets this header; a rule can also match a path{{.envoyClassRules}}`
 
 // limit returns the default job, whose classes and limit for each key are optional.
 func limit() Job {

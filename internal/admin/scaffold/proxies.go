@@ -68,7 +68,7 @@ func (p *plan) planProxy() (err error) {
 	// Loading Envoy's file would not find this mistake, because a descriptor key can be any text.
 	for _, question := range []string{ClassHeader, Header} {
 		if name := p.answers.get(question); !httpguts.ValidHeaderFieldName(name) {
-			return &AnswerError{question, quote(name) + " is not a header name", "write a name such as " + p.answers.Default(question)}
+			return &AnswerError{question, quote(name) + " is not a header name", "write a name such as X-Plan, or " + random}
 		}
 	}
 	job := &p.job
@@ -83,7 +83,6 @@ func (p *plan) planProxy() (err error) {
 	job.port = besideProxyPort
 	job.public = false
 	job.purpose, job.command = p.proxy.snippetStep()
-	job.purpose = p.headerAdvice() + job.purpose
 	return nil
 }
 
@@ -98,23 +97,6 @@ func (x externalProxy) snippetStep() (purpose, commands string) {
 	purpose = "Write the Lua module, which the proxy's user must be able to read, and the proxy's side.\n" +
 		"The first lines of " + x.output + " say how to include it"
 	return purpose, command + " --lua > " + module + "\n" + command + " -c " + SharedFile + " --module " + module + " > " + x.output
-}
-
-// headerAdvice says how to keep clients from choosing their class or tenant, or is empty if no header
-// names one.
-func (p *plan) headerAdvice() string {
-	var header, chosen string
-	switch {
-	case p.answers.wants(Classes):
-		header, chosen = p.answers.get(ClassHeader), "class"
-	case slices.Contains(p.job.Asks, Header):
-		header, chosen = p.answers.get(Header), "tenant"
-	default:
-		return ""
-	}
-	advice := "A client can choose its " + chosen + " by sending HEADER, until your proxy overwrites that header in every request.\n" +
-		"To do so, " + p.proxy.setHeader + ".\n\n"
-	return strings.ReplaceAll(advice, "HEADER", header)
 }
 
 // descriptorKey returns the key under which Envoy sends the header that a question names.

@@ -44,8 +44,8 @@ func TestTheStepsSayHowToOverwriteAHeaderThatClientsMustNotChoose(t *testing.T) 
 
 func TestAProxyAsTheJobMeansTheDefaultJobAtThatProxy(t *testing.T) {
 	for _, proxy := range snippet.Proxies() {
-		got, err := New(Options{Answers{JobName: proxy, Classes: "a,b"}, false, allFree})
-		want, _ := New(Options{Answers{Proxy: proxy, Classes: "a,b"}, false, allFree})
+		got, err := New(Options{Answers{JobName: proxy, Classes: "a,b", ClassHeader: "X-Plan"}, false, allFree})
+		want, _ := New(Options{Answers{Proxy: proxy, Classes: "a,b", ClassHeader: "X-Plan"}, false, allFree})
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v, %v; want %+v", proxy, got, err, want)
 		}
@@ -59,4 +59,14 @@ func TestACacheAsTheProxyLeadsToItsGuide(t *testing.T) {
 			t.Errorf("%s: got %v", cache, err)
 		}
 	}
+}
+
+func TestEachSetupGetsHeaderNamesOfItsOwn(t *testing.T) {
+	eachJobAtEachProxy(t, func(t *testing.T, a Answers) {
+		first, _ := New(Options{a, false, allFree})
+		second, _ := New(Options{a, false, allFree})
+		if hasHeader := a[JobName] == limitJob || a[JobName] == "fair"; (first.Files[0] != second.Files[0]) != hasHeader {
+			t.Errorf("two runs wrote\n%s\nand\n%s", first.Files[0].Text, second.Files[0].Text)
+		}
+	})
 }

@@ -1,7 +1,10 @@
 package scaffold
 
 import (
+	"crypto/rand"
 	"fmt"
+	"maps"
+	"net/http"
 	"regexp"
 	"slices"
 	"strconv"
@@ -34,6 +37,22 @@ const (
 // none is the answer that leaves out an optional part of a job.
 const none = "none"
 
+// random is the answer that gives a header a name that no client can guess. A proxy on the node's machine passes on
+// its clients' headers, so trusted_peers alone would not keep them from sending it.
+const random = "random"
+
+// withHeaderNames returns the answers with a name in place of each random.
+func (a Answers) withHeaderNames() Answers {
+	named := Answers{}
+	maps.Copy(named, a)
+	for question, prefix := range map[string]string{ClassHeader: "X-Class-", Header: "X-Tenant-"} {
+		if strings.EqualFold(a.get(question), random) {
+			named[question] = http.CanonicalHeaderKey(prefix + rand.Text()[:16]) // 80 bits
+		}
+	}
+	return named
+}
+
 // Question is one setting of subak init, given as a flag or at an interactive prompt.
 type Question struct {
 	Name, Default string
@@ -60,13 +79,15 @@ func Questions() []Question {
 		{Limit, "100/s", "The limit of all nodes together, such as 100/s or 600/min", "the `RATE` that all nodes together admit", `^budgets\[0\](\.limit|$)`},
 		{Classes, none, "Classes that divide the limit, highest priority first, such as paid=70%,free=30%",
 			"for limit, the `CLASSES` that divide it, highest priority first, each as NAME or NAME=PERCENT", `^budgets\[0\]\.classes|\.class$`},
-		{ClassHeader, "X-Class", "The header that names a request's class", "with --classes, the `HEADER` that names a request's class; without it, a request is in the last class", `\.rules\[\d+\]\.match`},
+		{ClassHeader, random, "The header with which your proxy names a request's class. No client can guess a random name",
+			"with --classes, the `HEADER` with which your proxy names a request's class; a request without it is in the last class; no client can guess a random name", `\.rules\[\d+\]\.match`},
 		{Tokens, "200k/min", "The provider's limit in tokens", "for gateway, the provider's `RATE` limit in tokens, which anthropic and gemini apply only to input; --limit is its limit in calls, by default 500/min", `^budgets\[1\]`},
 		{OutputTokens, "", "Its separate limit in output tokens", "for gateway with anthropic, its `RATE` limit in output tokens (default: a fifth of --tokens)", `^budgets\[2\]`},
 		{Teams, "search,support", "The teams, each of which gets a key", "for gateway, the `NAMES` of the teams, each of which gets a key", ""},
 		{Each, "10/s", "The limit for each client or key, over all nodes, such as 10/s or 100k/month", "for per-client, per-key and api, the `AMOUNT` that each address or key may use, across all nodes; for limit, that of each key, by default none", `^key_limits\[0\]\.limit`},
 		{KeyHeader, "X-Api-Key", "The header that has the key", "for per-key, and for limit with --each, the `HEADER` that has the key", `^key_limits\[0\]\.per`},
-		{Header, "X-Tenant", "The header that names the tenant", "for fair, the `HEADER` that names the tenant", `\.tenant\b`},
+		{Header, random, "The header with which your proxy names the tenant. No client can guess a random name",
+			"for fair, the `HEADER` with which your proxy names the tenant; no client can guess a random name", `\.tenant\b`},
 		{Backend, "http://127.0.0.1:9000", "The address of your service", "the `URL` of your service; for gateway, by default the provider's", `\.backends\b`},
 		{Listen, "", "", "`IP:PORT` at which the first node takes requests (default: port 8080, or 8081 beside a proxy, or the next free one)", `^(listeners|envoy)\[0\]`},
 		{Cluster, "subak", "", "the cluster's `NAME`", `^cluster\.`},

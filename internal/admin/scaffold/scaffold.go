@@ -100,7 +100,7 @@ type plan struct {
 
 // New generates the setup of a cluster. If an answer is invalid, the error is an [*AnswerError].
 func New(o Options) (*Setup, error) {
-	p := &plan{answers: o.Answers, auto: o.Auto}
+	p := &plan{answers: o.Answers.withHeaderNames(), auto: o.Auto}
 	var err error
 	if p.job, err = findJob(o.Answers.get(JobName)); err != nil {
 		return nil, err
@@ -306,8 +306,10 @@ func (p *plan) fill(text, frontend string) string {
 		v["defaultEach"] = "yes"
 	}
 	v["behindProxy"] = p.proxy.name
+	v["tenantSample"] = singleQuote(p.answers.get(Header) + ": acme")
 	v["tenantKey"] = p.descriptorKey(Header)
 	p.addClasses(v)
+	v["trust"] = p.trustFields()
 	p.addGateway(v)
 	var b strings.Builder
 	if err := template.Must(template.New("").Option("missingkey=error").Parse(text)).Execute(&b, v); err != nil {
@@ -329,7 +331,7 @@ func (p *plan) steps() []Step {
 	}
 	return append(start,
 		Step{"Wait until it is ready", []string{"subak health --wait" + find}},
-		Step{p.job.prepare + p.job.purpose, strings.Split(p.fill(p.job.command, ""), "\n")},
+		Step{p.job.prepare + p.headerAdvice() + p.job.purpose, strings.Split(p.fill(p.job.command, ""), "\n")},
 		Step{"See what the cluster does", []string{"subak status" + find}})
 }
 

@@ -260,8 +260,7 @@ func TestFivePoPsWithTwoClassesAndAMonthlyQuota(t *testing.T) {
 	if l.Rules[0].Class != "paid" || l.Default.Class != "free" || cfg.KeyPolicy()[0].Default.String() != "100000/month" {
 		t.Errorf("rules %+v, default %v, key limit %v", l.Rules, l.Default, cfg.KeyPolicy()[0].Default)
 	}
-	// Only the user can decide whose headers to trust.
-	if w := cfg.Warnings(); len(w) != 1 || !strings.Contains(w[0], "add trusted_peers") {
+	if w := cfg.Warnings(); len(w) > 0 {
 		t.Errorf("warnings: %q", w)
 	}
 

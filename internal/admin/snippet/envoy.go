@@ -129,20 +129,14 @@ func (w *writer) envoyAddress(e *config.Envoy) (string, error) {
 }
 
 // headerOf guesses which header a descriptor key stands for.
-func (w *writer) headerOf(key string) string {
+func headerOf(key string) string {
 	switch name := strings.ToLower(strings.TrimPrefix(key, ":")); name {
 	case "path", "method", "authority", "scheme":
 		return ":" + name
 	case "host":
 		return ":authority"
 	default:
-		name = strings.ReplaceAll(name, "_", "-")
-		// A method override header needs no warning: a client that sets it can only be charged
-		// more.
-		if !methodoverride.IsHeader(name) {
-			w.warn("descriptor key %s is read from the header %s, which clients can set; edit the snippet if it has another source", key, name)
-		}
-		return name
+		return strings.ReplaceAll(name, "_", "-")
 	}
 }
 
@@ -169,7 +163,7 @@ func (w *writer) envoyActions(e *config.Envoy, d *config.Domain) (actions []stri
 				actions = append(actions, headerAction(hopsKey, hopsKey))
 			}
 		default:
-			actions = append(actions, headerAction(w.headerOf(key), key))
+			actions = append(actions, headerAction(headerOf(key), key))
 		}
 	}
 	return actions
@@ -199,7 +193,7 @@ func (w *writer) predicate(match map[string]string) string {
 	for _, key := range slices.Sorted(maps.Keys(match)) {
 		input := object{"@type": "type.googleapis.com/envoy.extensions.matching.common_inputs.network.v3.SourceIPInput"}
 		if key != clientKey {
-			input = object{"@type": "type.googleapis.com/envoy.type.matcher.v3.HttpRequestHeaderMatchInput", "header_name": w.headerOf(key)}
+			input = object{"@type": "type.googleapis.com/envoy.type.matcher.v3.HttpRequestHeaderMatchInput", "header_name": headerOf(key)}
 		}
 		pattern := re2(match[key], ".*")
 		if hostname.IsDescriptorKey(key) {

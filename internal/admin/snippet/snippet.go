@@ -237,10 +237,5 @@ func (w *writer) listener(lacks func(*config.Listener) string) (*config.Listener
 		}
 		w.warn("%v is not in trusted_peers of listener %s; %s", from, l.Name, fix)
 	}
-	for _, r := range l.Rules {
-		if len(r.Match.Header) > 0 {
-			w.warn("a rule matches a header: clients can send it too, unless it is removed before Subak decides")
-		}
-	}
 	return l, at, err
 }

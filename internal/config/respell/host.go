@@ -22,8 +22,10 @@ func Host(text string) *Mistake {
 		return nil
 	}
 	var r reader
-	return settled(r.mistake(r.host(text)), false)
+	return settled(r.mistake(r.host(text)), false).certainIf(r.what != hostWithTwoStars)
 }
+
+const hostWithTwoStars = "has **, but one * already matches any text, dots included"
 
 func (r *reader) host(text string) []Conditions {
 	text = r.trim(text)
@@ -48,7 +50,7 @@ func (r *reader) oneHost(text string) []Conditions {
 		return r.hostAndPath(name, "/"+path)
 	}
 	text = r.replace(text, port, "$1", "matches no host, because hosts are compared without their ports")
-	text = r.replace(text, stars, "*", "has **, but one * already matches any text, dots included")
+	text = r.replace(text, stars, "*", hostWithTwoStars)
 	text = r.replace(text, extraDots, ".", "matches no host, because it has an empty label")
 	switch domain, dotted := strings.CutPrefix(text, "."); {
 	case text == "_":

@@ -18,13 +18,15 @@ func Methods(entries []string) *Mistake {
 	var r reader
 	if len(entries) == 1 && withMethod().MatchString(entries[0]) {
 		r.note("has a path, which has a field of its own")
-		return settled(r.mistake(r.path(entries[0])), false)
+		return settled(r.mistake(r.path(entries[0])), false).certainIf(true)
 	}
 	if len(entries) == 1 && traefikCall().MatchString(entries[0]) {
-		return settled(r.mistake(r.traefik(entries[0])), false)
+		return settled(r.mistake(r.traefik(entries[0])), false).certainIf(true)
 	}
-	return r.mistake([]Conditions{{Methods: r.methods(entries)}})
+	return r.mistake([]Conditions{{Methods: r.methods(entries)}}).certainIf(r.what != nearMethod)
 }
+
+const nearMethod = "has a method that is probably misspelled"
 
 // methods returns nil for all methods.
 func (r *reader) methods(entries []string) (methods []string) {
@@ -57,6 +59,6 @@ func (r *reader) method(name string) string {
 	if meant == "" || meant == name {
 		return name
 	}
-	r.note("has a method that is probably misspelled")
+	r.note(nearMethod)
 	return meant
 }

@@ -30,6 +30,9 @@ var (
 	// pathRegexp matches what only a regular expression has. "/login.*" and "*/.*" are likely patterns.
 	pathRegexp = compile(`[\\^|\[\]{}]|[$?]$|\.\+|\(\.\*|\(\?|[)/]\?|(?:^|^/|[^*]/)\.\*`)
 	escape     = compile(`%[[:xdigit:]]{2}`)
+	// notInURLs matches the characters that a URL's path cannot have (RFC 3986), and a segment such as :id.
+	// Browsers do send brackets and |.
+	notInURLs = compile(`[\s?#%\\^{}<>]|/:\w+(?:/|$)`)
 )
 
 const (
@@ -62,7 +65,7 @@ func Path(text string, literal bool) *Mistake {
 			{Meaning: "for all paths below it", Write: write}, {Meaning: alone, Write: r.finishPath(text, whole)},
 		}}, literal)
 	}
-	return settled(r.mistake(write), literal)
+	return settled(r.mistake(write), literal).certainIf(notInURLs().MatchString(text))
 }
 
 // settled replaces a fix by advice if a path in it would be taken for a mistake again.

@@ -32,6 +32,16 @@ type Mistake struct {
 	Fixes []Fix
 	// Advice takes the place of Fixes.
 	Advice string
+	// Certain is set if no client sends what the condition literally says.
+	Certain bool
+}
+
+// certainIf sets Certain. m may be nil.
+func (m *Mistake) certainIf(certain bool) *Mistake {
+	if m != nil {
+		m.Certain = certain
+	}
+	return m
 }
 
 // Fix replaces the mistaken condition.

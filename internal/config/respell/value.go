@@ -79,7 +79,7 @@ func WithoutHeader(names []string) *Mistake {
 	if !slices.Equal(meant, names) {
 		r.note(IsVariable)
 	}
-	return r.mistake([]Conditions{{WithoutHeaders: meant}})
+	return r.mistake([]Conditions{{WithoutHeaders: meant}}).certainIf(true)
 }
 
 // Header translates the condition on one header.
@@ -102,7 +102,7 @@ func Header(written, text string) *Mistake {
 		if text == "" {
 			return nil
 		}
-		return settled(r.mistake(r.host(text)), false)
+		return settled(r.mistake(r.host(text)), false).certainIf(r.what != hostWithTwoStars)
 	case "X-Forwarded-For", "X-Real-Ip":
 		if m := r.network(text); m != nil {
 			return m
@@ -124,7 +124,7 @@ func Header(written, text string) *Mistake {
 			text += "*"
 		}
 	}
-	return r.mistake(each(r.value(text, at), entry))
+	return r.mistake(each(r.value(text, at), entry)).certainIf(name != written)
 }
 
 // network returns nil unless text is a network in CIDR form.
@@ -152,7 +152,7 @@ func named(written, name, text string, conditions func(map[string]string) Condit
 	if name != written {
 		r.note(IsVariable)
 	}
-	return r.mistake(each(r.value(text, anchors{true, true}), func(p string) Conditions { return conditions(map[string]string{name: p}) }))
+	return r.mistake(each(r.value(text, anchors{true, true}), func(p string) Conditions { return conditions(map[string]string{name: p}) })).certainIf(name != written)
 }
 
 // Descriptor translates the condition on one entry of an Envoy descriptor. Its fixes have only such conditions.
@@ -163,7 +163,7 @@ func Descriptor(key, text string) *Mistake {
 	case "path":
 		// Such an entry may also be a name that the operator chose, and Envoy's own includes the query.
 		if strings.Contains(text, "/") && text != "/" && !withQuery().MatchString(text) && !escape().MatchString(text) {
-			m = Path(text, true)
+			m = Path(text, true).certainIf(false)
 		}
 	case "remote_address":
 		if m := new(reader).network(text); m != nil {

@@ -15,6 +15,7 @@ budgets:
 listeners:
   - name: a
     listen: 127.0.0.1:1
+    trusted_peers: [127.0.0.1/32]
     on_unknown: deny
     tls: {key_file: k.pem}                              # FAULT listeners[0].tls.cert_file: is missing; PEM
     limits: {header_bytes: 1023B, body_bytes: 5, in_flight: -1, connections: -1, refusals: 5kB/s, connections_per_client: -1} # FAULT listeners[0].limits.refusals: is in bytes; 20/s # FAULT listeners[0].limits.connections_per_client: not between; 0 for no limit # FAULT listeners[0].limits.header_bytes: not between; 64KiB # FAULT listeners[0].limits.body_bytes: no unit; 64KB # FAULT listeners[0].limits.in_flight: not between; 0 # FAULT listeners[0].limits.connections: not between; 0
@@ -23,6 +24,7 @@ listeners:
     egress: {budget: origin, class: hi}                 # FAULT listeners[0].egress.budget: in requests; in bytes
   - name: b
     listen: 127.0.0.1:2
+    trusted_peers: [127.0.0.1/32]
     on_unknown: deny
     tls: {cert_file: c.pem, min_version: 1.1}           # FAULT listeners[1].tls.key_file: is missing; private key # FAULT listeners[1].tls.min_version: unknown value; 1.2
     limits: {header_bytes: 17MiB, body_bytes: 0.5B, header_timeout: 99ms, body_stall: 1ms, write_stall: 25h, idle_timeout: 0s, refusals: 0/s} # FAULT listeners[1].limits.refusals: not between 1/s; 20/s # FAULT listeners[1].limits.header_bytes: not between; 64KiB # FAULT listeners[1].limits.body_bytes: not a whole number; 64KB # FAULT listeners[1].limits.header_timeout: not between; 10s # FAULT listeners[1].limits.body_stall: neither 0s nor; 30s # FAULT listeners[1].limits.write_stall: neither 0s nor; 30s # FAULT listeners[1].limits.idle_timeout: not between; 2m

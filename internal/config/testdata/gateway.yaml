@@ -9,6 +9,7 @@ listeners:
     auth: {key_file: teams.txt}    # FAULT listeners[0].auth: cannot work with checks; backends and no check
   - name: b
     listen: 127.0.0.1:8081
+    trusted_peers: [127.0.0.1/32]
     budget: calls
     auth: {key_file: teams.txt}
     tenant: {header: X-Team}       # FAULT listeners[1].tenant: the tenant is the team; remove it

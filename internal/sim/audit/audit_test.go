@@ -29,8 +29,14 @@ const (
 	three = "{name: a}, {name: b}, {name: c}"
 )
 
+// parse lets the listener believe every peer and count its own address, unless the text says otherwise.
 func parse(t *testing.T, text string) *config.Config {
 	t.Helper()
+	for field, value := range map[string]string{"trusted_peers": "[0.0.0.0/0]", "trusted_hops": "0"} {
+		if !strings.Contains(text, field) {
+			text = strings.Replace(text, `"0.0.0.0:8080"`, `"0.0.0.0:8080", `+field+": "+value, 1)
+		}
+	}
 	cfg, err := config.Parse("test", []byte(text))
 	if err != nil {
 		t.Fatal(err)

@@ -71,7 +71,7 @@ func (g *classAudit) readRule(l *config.Listener, r config.ClassRule) {
 	if !slices.ContainsFunc(charges, func(c config.Charge) bool { return c.Budget == own.Budget && c.Class == own.Class }) {
 		charges = append(slices.Clone(charges), own)
 	}
-	open := len(l.TrustedPeers) == 0 && !l.Listen.Addr().IsLoopback()
+	open := l.NamesNoProxy() && !l.Listen.Addr().IsLoopback()
 	source := cmp.Or(r.Tenant, l.Tenant, &config.TenantSource{})
 	for _, c := range charges {
 		if k := g.classOf(c.Budget, c.Class); open && len(r.Match.Header)+len(r.Match.WithoutHeader) > 0 && len(r.Match.Network) == 0 && k != noClass && k < g.class {

@@ -43,7 +43,7 @@ func newKeyAudit(cfg *config.Config, l policy.Limit, seed uint64) keyAudit {
 	}
 	byAddress := !slices.ContainsFunc(l.Per, func(s policy.Source) bool { return s.From != policy.Client })
 	for _, d := range cfg.Listeners {
-		if len(d.TrustedPeers) == 0 && !d.Listen.Addr().IsLoopback() {
+		if d.NamesNoProxy() && !d.Listen.Addr().IsLoopback() {
 			g.open = g.open || !byAddress || d.TrustedHops > 0
 		}
 	}

@@ -34,6 +34,7 @@ listeners:
   - name: gateway
     listen: %q
     backends: [{url: "http://%s"}]
+    trusted_peers: [127.0.0.0/8]
     tenant: {header: X-Team}
     budget: calls
     charges:

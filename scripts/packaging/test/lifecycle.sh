@@ -83,6 +83,7 @@ budgets:
 listeners:
   - name: web
     listen: 0.0.0.0:80
+    trusted_peers: [10.0.0.0/8]
     default: {budget: api, class: high}
 YAML
 echo SUBAK_NODE=ams >>/etc/subak/subak.env

@@ -10,6 +10,7 @@ config:
     - name: web
       listen: "[::]:8443"
       tls: {cert_file: /etc/tls/tls.crt, key_file: /etc/tls/tls.key, min_version: 1.3}
+      trusted_peers: [10.0.0.0/8]
       headers: off
       retry_by: off
       default: {budget: origin}

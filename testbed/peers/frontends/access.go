@@ -25,5 +25,5 @@ func (b *Bench) accessLog() measure.Case {
 }
 
 func loggingListener(backend, requests, file string) string {
-	return proxyListener(backend) + fmt.Sprintf("    tenant: {header: X-Api-Key}\naccess_log: {requests: %s, file: %q}\n", requests, file)
+	return proxyListener(backend) + fmt.Sprintf("    trusted_peers: [127.0.0.0/8]\n    tenant: {header: X-Api-Key}\naccess_log: {requests: %s, file: %q}\n", requests, file)
 }

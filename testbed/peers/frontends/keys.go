@@ -67,7 +67,7 @@ func (s server) size() (memory int64, series int, err error) {
 // refused.
 const keyTenants = "{each: 1/s per node}"
 
-const tenantListener = checkListener + "    tenant: {header: X-Api-Key}\n"
+const tenantListener = checkListener + "    trusted_peers: [127.0.0.0/8]\n    tenant: {header: X-Api-Key}\n"
 
 func (b *Bench) keyCases() []measure.Case {
 	t := checkTarget()
