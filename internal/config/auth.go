@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -77,6 +78,7 @@ func (k frontendChecker) gateway(path string, l *Listener) {
 	for at, b := range l.eachBackend(path) {
 		hasKey = k.setHeaders(at, b) || hasKey
 		b.keySource = k.keySource(at, b)
+		k.keyWithoutTLS(at, b)
 	}
 	k.warnTwins(path, l)
 	if at := path + ".rewrite_host"; hasKey && k.Given(at) && !l.RewriteHost {
@@ -88,9 +90,9 @@ func (k frontendChecker) gateway(path string, l *Listener) {
 	}
 	teamsShareAccount := l.Auth != nil && (hasKey || l.callsModels()) // at the model provider
 	if teamsShareAccount && !k.Given(path+".auth.isolate") {
-		k.Warn(path+".auth", "lets every team read and delete the others' files, responses and batches, and call all that the provider's key permits; "+
-			"add isolate: true once all nodes are upgraded, or isolate: false to accept this")
+		l.Auth.Isolate = true
 	}
+	k.exposedKeys(path, l, hasKey)
 }
 
 // callsModels reports whether the listener proxies requests whose tokens or models it reads.
@@ -131,36 +133,59 @@ func (k frontendChecker) auth(path string, l *Listener) {
 	if l.Check.Enabled {
 		k.Fault(path+".auth", "cannot work with checks: the other proxy would pass the team's key on", "give this listener backends and no check, or let the other proxy check the keys")
 	}
-	const gone = "reads a header that auth removes, because it holds the team's key"
 	for i, r := range l.Rules {
 		at := fmt.Sprintf("%s.rules[%d]", path, i)
 		k.tenantOfTeam(at+".tenant", r.Tenant)
 		if slices.ContainsFunc(slices.Collect(maps.Keys(r.Match.Header)), credential.IsKeyHeader) {
-			k.Fault(at+".match.header", gone, "give the team its own limit: in tenants.named, or in the keys of a key limit")
+			k.Fault(at+".match.header", readsTeamKey, "give the team its own limit: in tenants.named, or in the keys of a key limit")
 		}
 		if slices.ContainsFunc(r.Match.WithoutHeader, credential.IsKeyHeader) {
-			k.Fault(at+".match.without_header", gone, "remove it; a request without a key gets 401")
+			k.Fault(at+".match.without_header", readsTeamKey, "remove it; a request without a key gets 401")
 		}
 	}
 	k.tenantOfTeam(path+".tenant", l.Tenant)
 	if l.Sticky != nil && credential.IsKeyHeader(l.Sticky.Header) {
-		k.Fault(path+".sticky.header", gone, "name another header")
+		k.Fault(path+".sticky.header", readsTeamKey, "name another header")
 	}
-	onlyFrontend := len(k.c.Listeners)+len(k.c.Envoy) == 1
-	for i, limit := range k.c.KeyLimits {
-		if slices.ContainsFunc(limit.Match, func(m Match) bool { return slices.ContainsFunc(m.WithoutHeader, credential.IsKeyHeader) }) {
-			k.Warn(fmt.Sprintf("key_limits[%d].match", i), fmt.Sprintf("%s; so without_header matches every request at listener %s", gone, l.Name))
-		}
-		if !slices.ContainsFunc(limit.Per.parts(), func(s policy.Source) bool { return s.From == policy.Header && credential.IsKeyHeader(s.Name) }) {
-			continue
-		}
-		at := fmt.Sprintf("key_limits[%d].per", i)
-		if onlyFrontend {
-			k.Fault(at, gone, perTeamFix)
-		} else if !slices.Contains(limit.Per.parts(), policy.Source{From: policy.Tenant}) {
-			k.Warn(at, fmt.Sprintf("%s; so all teams are one key at listener %s; %s", gone, l.Name, k.c.countTeamsFix()))
-		}
+	for i := range k.c.KeyLimits {
+		k.keyLimitAtGateway(fmt.Sprintf("key_limits[%d]", i), &k.c.KeyLimits[i], l)
 	}
+}
+
+const readsTeamKey = "reads a header that auth removes, because it holds the team's key"
+
+// keyLimitAtGateway reports a key limit that reads the header with a team's key. That is no error if
+// the limit's other conditions may leave out the listener's requests.
+func (k frontendChecker) keyLimitAtGateway(path string, limit *KeyLimit, l *Listener) {
+	lacksKey := func(m Match) bool { return slices.ContainsFunc(m.WithoutHeader, credential.IsKeyHeader) }
+	onlyLacksKey := func(m Match) bool { return lacksKey(m) && reflect.DeepEqual(m, Match{WithoutHeader: m.WithoutHeader}) }
+	everyRequest := fmt.Sprintf("%s; so without_header matches every request at listener %s", readsTeamKey, l.Name)
+	if slices.ContainsFunc(limit.Match, onlyLacksKey) {
+		k.Fault(path+".match", everyRequest, k.c.anonymousLimitFix())
+	} else if slices.ContainsFunc(limit.Match, lacksKey) && k.c.onlyGateways() {
+		k.Warn(path+".match", everyRequest)
+	}
+	if !slices.ContainsFunc(limit.Per.parts(), func(s policy.Source) bool { return s.From == policy.Header && credential.IsKeyHeader(s.Name) }) {
+		return
+	}
+	oneKey := fmt.Sprintf("%s; so all teams are one key at listener %s", readsTeamKey, l.Name)
+	switch {
+	case len(k.c.Listeners)+len(k.c.Envoy) == 1:
+		k.Fault(path+".per", readsTeamKey, perTeamFix)
+	case slices.Contains(limit.Per.parts(), policy.Source{From: policy.Tenant}):
+	case len(limit.Match) == 0:
+		k.Fault(path+".per", oneKey, k.c.countTeamsFix())
+	default:
+		k.Warn(path+".per", oneKey+"; "+k.c.countTeamsFix())
+	}
+}
+
+// anonymousLimitFix returns how to keep a limit on the requests without a key from counting those of teams.
+func (c *Config) anonymousLimitFix() string {
+	if c.onlyGateways() {
+		return "remove this limit; a request without a key gets 401"
+	}
+	return "add the host or path of the other frontends' requests to this match, or move the listener to a cluster of its own"
 }
 
 const perTeamFix = "write per: {tenant: true}, which is the team"
@@ -229,21 +254,9 @@ func (k frontendChecker) backendPath(path string, u *url.URL) {
 	}
 }
 
-// warnGateway warns about insecure or missing API keys on a listener.
+// warnGateway warns about the teams' key file.
 func (c *Config) warnGateway(l *Listener, warnf func(string, ...any)) {
-	open := !l.Listen.Addr().Unmap().IsLoopback()
-	for _, b := range l.eachBackend("") {
-		if u, err := url.Parse(b.URL); err == nil && u.Scheme == "http" && strings.HasPrefix(u.Host, "api.") && u.Port() == "" && len(b.SetHeaders) > 0 {
-			warnf("listener %s sends the set_headers of %s without TLS, where others can read them: write https://", l.Name, u.Host)
-		}
-	}
 	if l.Auth == nil {
-		for _, b := range l.eachBackend("") {
-			if open && l.TLS.ClientCAFile == "" && slices.ContainsFunc(slices.Collect(maps.Keys(b.SetHeaders)), credential.IsKeyHeader) {
-				warnf("listener %s: anyone who reaches %v can use the key in set_headers: add auth: {key_file: teams.txt}", l.Name, l.Listen)
-				break
-			}
-		}
 		return
 	}
 	if _, err := os.Stat(l.Auth.KeyFile); err != nil {

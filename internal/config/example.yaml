@@ -366,8 +366,9 @@ listeners:
         # class: default
         # charges: [{budget: tokens-eu, measure: llm-tokens}]
     # Require a team's API key, from a file with lines of "TEAM KEY". The team is then the tenant.
-    # Cannot be combined with check. Default none.
-    # isolate confines a team to inference and its own objects at a model provider. Default false.
+    # Cannot be combined with check. Off loopback, it needs tls or trusted_peers. Default none.
+    # isolate confines a team to inference and its own objects at a model provider.
+    # Default true if the listener has a provider's key, measures tokens or matches models.
     # spent_status: 402 makes the coding agents of a team that has spent its limit stop. Default 429.
     # auth: {key_file: teams.txt, isolate: true, spent_status: 402}
     # Send requests where they are served fastest: off, price or market. Default off.

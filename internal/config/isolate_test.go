@@ -1,22 +1,61 @@
 package config
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
 
-func TestAGatewayWarnsUnlessItSaysWhetherItIsolates(t *testing.T) {
-	for field, warns := range map[string]bool{"": true, ", isolate: true": false, ", isolate: false": false} {
-		c, err := Parse("f", []byte(`cluster: {name: c, single: true}
-node: {name: a}
-nodes: [{name: a}]
-budgets: [{name: tokens, limit: 100k tokens/min}]
-listeners: [{name: g, budget: tokens, listen: "127.0.0.1:8080", auth: {key_file: teams.txt`+field+`}, backends: [{url: "http://127.0.0.1:1"}], charges: [{budget: tokens, measure: llm-tokens}]}]`))
+func TestTeamsThatShareAProviderAreIsolatedUnlessTheFileSaysOtherwise(t *testing.T) {
+	const (
+		plain    = `backends: [{url: "http://127.0.0.1:1"}]`
+		withKey  = `backends: [{url: "http://127.0.0.1:1", set_headers: {x-api-key: sk-0123456789}}]`
+		measured = plain + ", charges: [{budget: tokens, measure: llm-tokens}]"
+	)
+	for _, tc := range []struct {
+		auth, rest string
+		want       bool
+	}{{"", withKey, true}, {"", measured, true}, {", isolate: false", measured, false}, {"", plain, false}, {", isolate: true", plain, true}} {
+		text := []byte(pricedBase + `listeners: [{name: g, budget: calls, listen: "127.0.0.1:8080", auth: {key_file: teams.txt` + tc.auth + "}, " + tc.rest + "}]")
+		c, err := Parse("f", text)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.Join(c.Warnings(), "\n"); strings.Contains(got, "add isolate: true") != warns || !c.TagsObjects() {
-			t.Errorf("with %q, TagsObjects is %v, and the warnings are %s", field, c.TagsObjects(), got)
+		printed, _ := c.YAML()
+		if got := c.Listeners[0].Auth.Isolate; got != tc.want || !strings.Contains(string(printed), fmt.Sprint("isolate: ", tc.want)) {
+			t.Errorf("%+v: got %v, and printed\n%s", tc, got, printed)
+		}
+	}
+}
+
+func TestKeysAreNotExposedToANetwork(t *testing.T) {
+	const (
+		key    = "set_headers: {Authorization: Bearer sk-0123456789}"
+		secure = "backends: [{url: 'https://api.example.com', " + key + "}]"
+		teams  = "listen: 0.0.0.0:8080, auth: {key_file: teams.txt}, " + secure
+		cert   = "cert_file: a.crt, key_file: a.key"
+	)
+	local := func(url, headers string) string {
+		return "listen: 127.0.0.1:8080, backends: [{url: '" + url + "', " + headers + "}]"
+	}
+	for fields, want := range map[string]string{
+		"listen: 0.0.0.0:8080, " + secure:                                                            "add auth",
+		"listen: '[::]:8080', tls: {" + cert + "}, " + secure:                                        "add auth",
+		"listen: 0.0.0.0:8080, tls: {client_ca_file: ca.crt, " + cert + "}, " + secure:               "",
+		"listen: 0.0.0.0:8080, backends: [{url: 'http://origin', set_headers: {Authorization: ''}}]": "",
+		teams:                                    "add tls",
+		teams + ", tls: {" + cert + "}":          "",
+		teams + ", trusted_peers: [10.0.0.1/32]": "",
+
+		local("http://api.example.com/v1", key):                            "write https://api.example.com/v1;",
+		local("http://shop.openai.azure.com", "set_headers: {api-key: k}"): "write https://shop.openai.azure.com;",
+		local("http://api.example.com:80", key):                            "",
+		local("http://api.models.svc", key):                                "",
+		local("http://api.example.com", "set_headers: {Forwarded: ''}"):    "",
+	} {
+		_, err := Parse("f", []byte(pricedBase+"listeners: [{name: g, budget: calls, "+fields+"}]"))
+		if (err != nil) != (want != "") || !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %q", fields, err, want)
 		}
 	}
 }

@@ -14,8 +14,8 @@ type Listener struct {
 	// Backends receive the admitted requests. Default none: the listener only serves another
 	// proxy's forward-auth checks. See docs/reference/backends.md.
 	Backends []Backend `yaml:"backends"`
-	// Auth requires a team's API key on every request, and makes the team the tenant. Default none.
-	// See docs/reference/teams.md.
+	// Auth requires a team's API key on every request, and makes the team the tenant. Off loopback, it
+	// needs tls or trusted_peers. Default none. See docs/reference/teams.md.
 	Auth *Auth `yaml:"auth,omitempty"`
 	// Steering routes requests by the backends' latency, load and capacity. Default off: routing by
 	// weight. See docs/reference/backends.md.
@@ -137,8 +137,8 @@ type Auth struct {
 	KeyFile string `yaml:"key_file"`
 	// Isolate confines each team to inference and to its own files, responses, batches and other
 	// objects at the model provider. Other routes are closed until a rule names their path. Default
-	// false, with a warning unless it is written.
-	Isolate bool `yaml:"isolate,omitempty"`
+	// true if set_headers has a provider's key, a charge measures tokens or a rule matches a model.
+	Isolate bool `yaml:"isolate"`
 	// SpentStatus is the status for a team whose limit is spent: 429 or 402. After a 429, coding agents
 	// sleep or retry without showing the reason. Default 429. See docs/reference/teams.md.
 	SpentStatus int `yaml:"spent_status,omitempty"`

@@ -113,14 +113,42 @@ func TestTheFixesForAGatewayKeepStrangersAndOtherTeamsOut(t *testing.T) {
 	calls := func(request string, passes int) visit { return visit{send: 3, request: request, passes: passes} }
 	const call = "POST /v1/chat/completions"
 	open := fmt.Sprintf(siteHead, t.TempDir()) + strings.Replace(gateway, "127.0.0.1:8080", "0.0.0.0:8080", 1)
-	auth := edited(t, "<<|${1}>>", `anyone who reaches.*add (auth: \{.*)\}`, checked(t, open))
+	auth := edited(t, "<<|${1}>>", `anyone who reaches(?s:.*)add (auth: \{.*?)\}`, checked(t, open))
 	auth = strings.Replace(auth, "teams.txt", teams, 1)
-	withSite(t, followExposed(t, gateway+auth+"<<|, ${1}>>}", `add (isolate: true)`), func(s site) {
+	const behindProxy, addProxy = "\n    <<|trusted_peers: [127.0.0.1/32]>>", "list your proxy that terminates TLS in trusted_peers"
+	withSite(t, followExposed(t, gateway+auth+"}"+behindProxy, addProxy), func(s site) {
 		s.judge(calls(call+"|"+asSearch, 3), calls(call, 0), calls(call+"|Authorization: Bearer sk-team-#", 0))
 		s.judge(calls("GET /v1/files|"+asSearch, 0), calls("DELETE /v1/files/file-of-support|"+asSearch, 0), calls("GET /v1/organization/users|"+asSearch, 0))
 	})
-	withSite(t, followExposed(t, gateway+auth+"<<|, ${1}>>}", `or (isolate: false) to accept`), func(s site) {
+	withSite(t, followExposed(t, gateway+auth+", isolate: false}"+behindProxy, addProxy), func(s site) {
 		s.judge(calls("GET /v1/files|"+asSearch, 3), calls("GET /v1/files", 0))
+	})
+}
+
+func TestAnObjectFromBeforeIsolationIsReachableOnceARuleSharesIt(t *testing.T) {
+	file := "budgets: [{name: api, limit: 1000/s}]" + bareListener + "budget: api\n    auth: {key_file: " + fileOf(t, twoTeams) + "}\n    " +
+		"backends: [{url: 'http://127.0.0.1:9000', set_headers: {Authorization: 'Bearer sk-0a1b2c3d4e5f6a7b'}}]\n    "
+	fetch := func(id string, passes int) visit {
+		return visit{send: 1, request: "GET /v1/files/" + id + "/content|" + asSearch, passes: passes}
+	}
+	withSite(t, file, func(s site) { s.judge(fetch("file-old", 0)) })
+	withSite(t, file+"rules: [{match: {path: /v1/files/file-old}, budget: api}]", func(s site) { s.judge(fetch("file-old", 1), fetch("file-other", 0)) })
+}
+
+func TestTheFixForAKeyWithoutTLSReachesTheProvider(t *testing.T) {
+	const file = "budgets: [{name: api, limit: 1000/s}]" + bareListener + "budget: api\n    " +
+		"backends: [{url: '<<http://api.example.com/v1|${1}>>', set_headers: {Authorization: 'Bearer sk-0a1b2c3d4e5f6a7b'}}]"
+	follow(t, []followed{{"https", file, `write (https://\S+);`, []visit{{send: 3, request: "GET /models", passes: 3}}}})
+}
+
+func TestTheFixesForALimitOnRequestsWithoutAKeyLetTeamsPass(t *testing.T) {
+	const other = "\n  - {name: other, listen: '127.0.0.1:8081', backends: [{url: 'http://127.0.0.1:9000'}]}"
+	const perTeam, anonymous = "{name: k, per: {tenant: true}, limit: 8/hour}", "{name: anonymous, per: {client: true}, limit: 3/hour, match: {without_header: [Authorization]"
+	auth := "auth: {key_file: " + fileOf(t, twoTeams) + "}"
+	eight := []visit{{send: 10, request: "GET /|" + asSearch, passes: 8}}
+	follow(t, []followed{
+		{"only a gateway", keyLimits(perTeam+"<<, "+anonymous+"}}|>>") + auth, "remove this limit", eight},
+		{"another frontend", keyLimits(perTeam, anonymous+"<<|, path: /site/*>>}}") + auth + other, "add the host or path", eight},
 	})
 }
 
@@ -130,7 +158,7 @@ func TestTheFixForAKeyThatAuthRemovesLimitsEachTeamAndEachOtherKey(t *testing.T)
 	limit := keyLimits("{name: k, <<per: {header: Authorization}|${1}>>, limit: 3/hour}")
 	eachTeam := []visit{{send: 5, request: "GET /|" + asSearch, passes: 3}, {send: 5, request: "GET /|" + asSupport, passes: 3}}
 	follow(t, []followed{
-		{"two gateways", limit + auth + other + ", " + auth + "}", `listener web; write (per: \{tenant: true\})`, eachTeam},
+		{"two gateways", limit + auth + other + ", " + auth + "}", `listener web(?s:.*)write (per: \{tenant: true\})`, eachTeam},
 		{"the new cluster", limit + auth + "<<" + other + "}|>>", `move the listener to a cluster of its own, and there write (per: \{tenant: true\})`, eachTeam},
 		{
 			"the old cluster", unedited(limit) + "<<" + auth + other + "}|>>", "move the listener",

@@ -16,6 +16,8 @@ func TestInitDoesNotMisreadTeamsOrMoney(t *testing.T) {
 		{"--teams", "search, support,", exitOK, ""},
 		{"--tokens", "$500/month", exitUsage, "only key_limits count"},
 		{"--limit", "$500/m", exitUsage, "only key_limits count"},
+		{"--listen", "0.0.0.0:8080", exitUsage, "together with tls"},
+		{"--listen", ":8085", exitOK, ""},
 		{"--tokens", "200k/m", exitOK, "m means a minute"},
 	} {
 		t.Chdir(t.TempDir())

@@ -29,7 +29,7 @@ const (
 func gateway() Job {
 	return Job{
 		Name: gatewayJob, About: "one account at a provider of language models, shared by teams with keys of their own",
-		Asks: []string{Provider, Limit, Tokens, OutputTokens, Teams, Backend}, port: 8080, public: true, gateway: true,
+		Asks: []string{Provider, Limit, Tokens, OutputTokens, Teams, Backend}, port: 8080, gateway: true,
 		file: `budgets: [{name: calls, limit: {{.limit}}, adapt: true, tenants: {fair: true}},
 {{- if index . "output-tokens"}}
           {name: input, limit: {{.tokens}}, adapt: true, tenants: {fair: true}}, {name: output, limit: {{index . "output-tokens"}}, adapt: true, tenants: {fair: true}}]
@@ -38,7 +38,7 @@ func gateway() Job {
 listeners:
   - name: gateway
     listen: {{.listen}}
-    auth: {key_file: ` + TeamFile + `, isolate: true, spent_status: 402}
+    auth: {key_file: ` + TeamFile + `, spent_status: 402}
     backends: [{url: {{.backend}}, set_headers: { {{- .credential -}} , ` + withoutCaller + `}}]
     wait: ` + gatewayWait + `
     budget: calls
@@ -101,8 +101,14 @@ func (p *plan) planGateway() error {
 	if p.answers.get(Backend) == "" {
 		return &AnswerError{Backend, "is missing", "write the provider's URL, such as https://NAME.openai.azure.com"}
 	}
+	if a, err := yamlfile.ParseAddrPort(p.answers.get(Listen)); err == nil && !onlyPort.MatchString(p.answers.get(Listen)) && !a.Addr().Unmap().IsLoopback() {
+		return &AnswerError{Listen, "would have teams send their keys over a network without TLS", "leave it out, and then set listen in " + SharedFile + " together with tls"}
+	}
 	if p.answers.provider().name == "gemini" {
 		p.job.purpose += ".\nA call may queue for " + gatewayWait + ", so Gemini CLI also needs " + geminiPatience
+	}
+	if !p.local() {
+		p.job.purpose += ".\nFor teams on other machines, add tls to the listener, and let it listen on 0.0.0.0"
 	}
 	const fix = "write names of letters, digits and dashes, such as search,support"
 	names := p.answers.get(Teams)

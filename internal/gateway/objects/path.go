@@ -144,7 +144,7 @@ func (c *Call) checkRoute(method, path string, segments []string, stop int, patt
 		return c.Refuse(http.StatusForbidden, "this listing would show the objects of all teams; keep the IDs of your objects, and ask for each by its ID")
 	case c.route.action != unknown:
 	case stop == len(segments):
-		return c.Refuse(http.StatusForbidden, "%.20s is not among the methods that teams may use at %.200s; it needs a listener without auth.isolate", method, path)
+		return c.Refuse(http.StatusForbidden, "%.20s is not among the methods that teams may use at %.200s; it needs a listener with auth.isolate: false", method, path)
 	case !slices.ContainsFunc(patterns(), func(p string) bool { return spellsOut(p, stop, segments[stop]) }):
 		pattern := "/" + strings.Join(segments[:stop+1], "/")
 		if stop+1 < len(segments) {
