@@ -23,7 +23,9 @@ type BackendSet struct {
 	// Accounts is set if the listener is a gateway, and several backends bring their own headers,
 	// which hold their API keys.
 	Accounts bool
-	Tenant   TenantSource // the rule's tenant setting, or else the listener's
+	// Deployments are the models that the backends' URLs select.
+	Deployments []string
+	Tenant      TenantSource // the rule's tenant setting, or else the listener's
 	// Charges holds the charges of each backend. It is nil if no backend has budgets.
 	Charges [][]Charge
 	// Eligible lists the indices of the backends whose budgets all exist on this node. Requests

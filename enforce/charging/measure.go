@@ -317,15 +317,16 @@ func (m *Measurement) settleLocked(e cost.Ending) {
 		spent[i] = m.tickets[i].Request.Cost
 	}
 	var used llm.Usage
+	var unseen int64
 	for _, one := range m.meters {
 		outcome := m.endMeter(now, one, e)
 		for i := range m.tickets {
 			if one.ticket == &m.tickets[i] {
-				spent[i] = one.call.Spent
+				spent[i] = one.spentByKey()
 			}
 		}
 		if countsTokens(&one.variable.terms) {
-			used, outage = one.call.Usage, one.call.Outage
+			used, unseen, outage = one.call.Usage, one.call.Unseen, one.call.Outage
 			m.updateUsageSupport(one.variable, outcome)
 		}
 	}
@@ -340,7 +341,7 @@ func (m *Measurement) settleLocked(e cost.Ending) {
 	}
 	eachBudget(m.charges, func(i int) int64 { return spent[i] }, m.keys.Meter().Settle)
 	if m.pricer != nil {
-		m.pricer.Settle(m.keys, m.tickets[0].Request.Name, used)
+		m.pricer.Settle(m.keys, m.tickets[0].Request.Name, used, unseen)
 	}
 }
 

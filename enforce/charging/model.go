@@ -28,8 +28,8 @@ type Pricer interface {
 	// PriceOf returns the price of a usage in microdollars.
 	PriceOf(u llm.Usage) int64
 	// Settle adds the usage of a call to the monthly bill, and replaces the estimate on its key
-	// limits with the actual cost.
-	Settle(keys *keycheck.Check, tenant string, u llm.Usage)
+	// limits with the actual cost. Only the limits count the unseen output; see cost.Call.Unseen.
+	Settle(keys *keycheck.Check, tenant string, u llm.Usage, unseen int64)
 }
 
 // CountsTokens reports whether the charge is for the tokens of a language model.
@@ -50,6 +50,15 @@ func (m *ModelCall) payable(charges []Charge) []Charge {
 		return slices.DeleteFunc(slices.Clone(charges), Charge.byModel)
 	}
 	return charges
+}
+
+// spentByKey returns what the meter's charge costs in key limits. The meter must just have ended.
+func (one chargeMeter) spentByKey() int64 {
+	terms := &one.variable.terms
+	if !countsTokens(terms) || terms.Measure == cost.InputTokens {
+		return one.call.Spent
+	}
+	return min(one.call.Spent+one.call.Unseen, max(terms.Max, one.call.Spent))
 }
 
 var errSpent = &proxy.Cut{Counts: proxy.CutByCharge, Why: "the session has spent what its key had left"}

@@ -35,6 +35,9 @@ type Call struct {
 	Spent  int64 // the part of the meter's charge that the caller actually used
 	Usage  llm.Usage
 	Outage bool // the backend failed before producing any output
+	// Unseen is the output beyond that in Usage which the request allows, if its client has left before the
+	// output was stated. Key limits count it, because no estimate can see how fast a model has reasoned.
+	Unseen int64
 }
 
 // Admit charges the estimated costs to all budgets or to none, and reports whether the request is

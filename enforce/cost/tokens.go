@@ -49,6 +49,7 @@ func (m *Meter) endTokens(now int64, e Ending) (paid, spent int64, o Outcome) {
 	rule := &m.tariff.rule
 	a := m.response
 	call := &m.bill.Call
+	call.Unseen = 0
 	a.Trailer(e.Trailer)
 	complete := e.Whole || a.Ended() && m.status != 0
 	if unserved, outage := m.unserved(e.Sent, complete); unserved {
@@ -69,6 +70,9 @@ func (m *Meter) endTokens(now int64, e Ending) (paid, spent int64, o Outcome) {
 	}
 	t.Usage.Tier = a.Tier()
 	call.Usage = t.Usage
+	if !complete && m.mayHideOutput() && !call.Request.Background {
+		call.Unseen = max(call.Request.MostOutput()-t.Output, 0)
+	}
 	call.Outage = false // clear any outage recorded for an earlier backend
 	spent = paid
 	if req != nil {
@@ -127,7 +131,7 @@ func (m *Meter) estimateUsage(now int64, e Ending, complete bool) llm.Tally {
 		t.Raise(0, req.Output(m.likelyOutput(now, req, complete)))
 	}
 	if !complete {
-		t.Raise(0, req.Output(m.hiddenOutput(req, &t)))
+		t.Raise(0, req.Output(m.hiddenOutput(&t)))
 	}
 	t.Usage.Estimated = true
 	return t
@@ -168,17 +172,20 @@ const (
 	paceSpanMin = time.Second
 )
 
+// mayHideOutput reports whether an incomplete response was left by its client before the output was stated.
+func (m *Meter) mayHideOutput() bool {
+	call := &m.bill.Call
+	if call.Request == nil || call.Request.API == llm.Session { // a session is charged turn by turn
+		return false
+	}
+	return !call.Interrupted && !m.response.HasStatedOutput()
+}
+
 // hiddenOutput returns the least output to assume if a client has disconnected before the output was
 // stated, whatever its earlier calls were like. A client could otherwise let a model reason for
 // minutes, read the short answer, and leave before the usage arrives.
-func (m *Meter) hiddenOutput(req *llm.Request, t *llm.Tally) (tokens int64) {
-	_, stated, _ := m.response.Reports()
-	switch {
-	case req.API == llm.Session: // a session is charged turn by turn
-		return 0
-	case m.bill.Call.Interrupted: // the response broke off, and the client did not leave
-		return 0
-	case stated && m.response.HasText(): // the usage arrived in time, so no output is hidden
+func (m *Meter) hiddenOutput(t *llm.Tally) (tokens int64) {
+	if !m.mayHideOutput() {
 		return 0
 	}
 	if m.response.HasText() {

@@ -44,6 +44,7 @@ func (s *ruleSet) compileBackendSets() error {
 		backends, tenant := s.cfg.backendsOf(&r), cmp.Or(r.Tenant, s.cfg.Tenant)
 		w := charging.BackendSet{Several: len(backends) > 1, Tenant: tenant.Canonical()}
 		w.Accounts = w.Several && s.cfg.style() == answer.WithError && slices.ContainsFunc(backends, func(b Backend) bool { return b.SetHeaders != nil })
+		w.Deployments = deploymentsOf(backends)
 		for i := 0; haveBudgets(backends) && i < len(backends); i++ {
 			b := cmp.Or(backends[i].Budgets, &BackendBudgets{})
 			own, err := s.compileCharges(b.Target, b.Charges, tenant)

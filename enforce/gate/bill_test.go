@@ -228,7 +228,7 @@ func TestAdmissionReservesThePriceOfTheRequestedMode(t *testing.T) {
 		want          int
 	}{
 		{"/v1/responses", `"model":"lark","service_tier":"very_fast"`, 429},
-		{"/v1/responses", `"model":"lark","service_tier":"turbo"`, 429},
+		{"/v1/responses", `"model":"lark","service_tier":"turbo"`, 403},
 		{"/v1/messages", `"model":"wren","speed":"fast"`, 429},
 		{"/v1/videos", `"model":"film","seconds":"12"`, 429},
 		{"/v1/images/generations", `"model":"pen","n":30`, 429},

@@ -22,7 +22,7 @@ func TestAJobIsBilledOnceAtItsStatedUsage(t *testing.T) {
 	created, completed := jobEvent("created", jobResponse("queued", 0)), jobEvent("completed", jobResponse("completed", 900))
 	queued, done := startBackground(jobResponse("queued", 0)), pollBackground("completed", 900)
 	stated, estimated := jobTotals{10_000, 0, 0, 10_000, 1000}, jobTotals{160_000, 1, 0, 160_000, 16_000}
-	byFile := jobCall{route: "POST /v1/batches", body: `{"input_file_id":"file-1"}`, response: fileBatch}
+	byFile := startBatch()
 	file := jobCall{route: "GET /v1/files/file-2/content", response: fileLine + `{"response":{"status_code":400,"body":{"error":{"message":"no"}}}}` + "\n" + fileLine}
 	inline := jobCall{route: "POST /v1/messages/batches", body: messageBatch, response: `{"id":"msgbatch_1","type":"message_batch","processing_status":"in_progress"}`}
 	ended := func(n int) jobCall {
@@ -57,7 +57,7 @@ func TestAJobIsBilledOnceAtItsStatedUsage(t *testing.T) {
 			jobCall{route: byFile.route, body: `{"input_file_id":"file-1","model":"wren"}`, response: fileBatch},
 			[]jobCall{{route: "GET /v1/batches/batch_1", response: doneBatch + batchUsage}}, jobTotals{5000, 0, 0, 5000, 1000},
 		},
-		"batch never fetched": {byFile, nil, jobTotals{0, 1, 1, 1_000_000, 0}},
+		"batch never fetched": {byFile, nil, jobTotals{10_000, 2, 0, 10_000, 2000}},
 
 		"messages":                {inline, []jobCall{ended(2), half, results}, jobTotals{3000, 0, 0, 3000, 1000}},
 		"messages partly fetched": {inline, []jobCall{ended(2), half}, jobTotals{6000, 2, 0, 6000, 2000}},
@@ -67,6 +67,7 @@ func TestAJobIsBilledOnceAtItsStatedUsage(t *testing.T) {
 			t.Run(name+"/"+limits, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					c := newJobCluster(t, o)
+					c.send(1, uploadBatch("lark", 2, 1000), 200)
 					c.send(0, row.start, cmp.Or(row.start.status, 200))
 					for _, call := range row.then {
 						c.sendEverywhere(call)
@@ -143,7 +144,8 @@ func TestABatchThatIsPolledAtANodeThatIsCutOffIsSettledByItsDownload(t *testing.
 	const line = `{"response":{"status_code":200,"body":{"model":"lark","usage":{"prompt_tokens":600,"completion_tokens":400}}}}` + "\n"
 	synctest.Test(t, func(t *testing.T) {
 		c := newJobCluster(t, jobOptions{})
-		c.send(0, jobCall{route: "POST /v1/batches", body: `{"input_file_id":"file-1"}`, response: fileBatch}, 200)
+		c.send(0, uploadBatch("lark", 2, 1000), 200)
+		c.send(0, startBatch(), 200)
 		time.Sleep(time.Second)
 		c.members[0].Kill()
 		time.Sleep(2 * time.Second)

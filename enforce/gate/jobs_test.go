@@ -50,6 +50,8 @@ type jobCall struct {
 	route, body, response string
 	team                  string // search by default
 	status                int    // of the provider; 200 by default
+	contentType           string // of the request
+	leaves                bool   // the client disconnects once it has the response so far
 	cut                   bool   // the response breaks off after its last byte
 	takes                 time.Duration
 }
@@ -65,7 +67,7 @@ func newJobCluster(t *testing.T, o jobOptions) *jobCluster {
 		}
 	}
 	prices, list := new(pricing.Prices), &pricing.List{Own: map[string]*pricing.Price{}}
-	for name, micro := range map[string]pricing.Rate{"lark": 10, "wren": 2} {
+	for name, micro := range map[string]pricing.Rate{"lark": 10, "wren": 2, "free": 0} {
 		list.Own[name] = pricing.NewPrice(name, map[pricing.Kind]pricing.Rate{pricing.Input: micro * 1e6, pricing.Output: micro * 1e6})
 	}
 	prices.Store(list)
@@ -112,21 +114,39 @@ func (c *jobCluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	if strings.HasPrefix(call.response, "data:") {
 		h.Set("Content-Type", "text/event-stream")
 	}
+	if call.leaves {
+		body = io.MultiReader(body, leaver{r.Context()})
+	}
 	if call.cut {
 		body = io.MultiReader(body, iotest.ErrReader(io.ErrUnexpectedEOF))
 	}
 	return &http.Response{StatusCode: cmp.Or(call.status, 200), Header: h, Body: io.NopCloser(body), ContentLength: -1, Request: r}, nil
 }
 
+type leaveKey struct{}
+
+// leaver ends a body by disconnecting the client of the request that has the context.
+type leaver struct{ request context.Context }
+
+func (l leaver) Read([]byte) (int, error) {
+	l.request.Value(leaveKey{}).(context.CancelFunc)()
+	return 0, context.Canceled
+}
+
 func (c *jobCluster) send(node int, call jobCall, want int) {
 	c.t.Helper()
 	defer func() {
-		if p := recover(); p != nil && !call.cut {
+		if p := recover(); p != nil && !call.cut && !call.leaves {
 			panic(p)
 		}
 	}()
 	method, path, _ := strings.Cut(call.route, " ")
-	r := httptest.NewRequestWithContext(context.WithValue(c.t.Context(), jobCallKey{}, call), method, path, strings.NewReader(call.body))
+	ctx, leave := context.WithCancel(context.WithValue(c.t.Context(), jobCallKey{}, call))
+	defer leave()
+	r := httptest.NewRequestWithContext(context.WithValue(ctx, leaveKey{}, leave), method, path, strings.NewReader(call.body))
+	if call.contentType != "" {
+		r.Header.Set("Content-Type", call.contentType)
+	}
 	r.Header.Set("Authorization", "Bearer sk-"+cmp.Or(call.team, "search")+"-K8D3VZ6HP2J9YF4A")
 	res := httptest.NewRecorder()
 	c.gates[node].ServeHTTP(res, r)
@@ -150,8 +170,16 @@ type jobTotals struct{ billed, pending, unpriced, money, tokens int64 }
 
 func (c *jobCluster) expect(node int, want jobTotals) {
 	c.t.Helper()
+	if c.members[node].Limits() == nil {
+		want.money, want.tokens = 0, 0
+	}
+	if got := c.totals(node); got != want {
+		c.t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func (c *jobCluster) totals(node int) (got jobTotals) {
 	time.Sleep(time.Second)
-	var got jobTotals
 	_, lines := c.bill.Team(time.Now(), "search")
 	for _, l := range lines {
 		got.billed = got.billed + l.Cost().Micro
@@ -159,18 +187,14 @@ func (c *jobCluster) expect(node int, want jobTotals) {
 		got.unpriced = got.unpriced + l.Unpriced
 	}
 	for i, used := range []*int64{&got.money, &got.tokens} {
-		if limits := c.members[node].Limits(); limits == nil {
-			want.money, want.tokens = 0, 0
-		} else {
+		if limits := c.members[node].Limits(); limits != nil {
 			e := limits.Entries[i]
 			charges, _ := e.AppendCharges(nil, e.Hash([]byte("search")), "", 0)
 			limits.Inspect(c.t.Context(), charges)
 			*used = 10_000_000 - charges[0].Remaining
 		}
 	}
-	if got != want {
-		c.t.Errorf("got %+v, want %+v", got, want)
-	}
+	return got
 }
 
 func jobResponse(status string, output int) string {
@@ -197,6 +221,115 @@ const (
 	fileBatch    = `{"id":"batch_1","object":"batch","status":"validating","usage":{"input_tokens":0}}`
 	messageBatch = `{"requests":[{"params":{"model":"lark","max_tokens":1000}},{"params":{"model":"wren","max_tokens":1000}}]}`
 )
+
+// uploadBatch uploads file-1, with some calls that each allow this much output.
+func uploadBatch(model string, calls, output int) jobCall {
+	line := fmt.Sprintf(`{"custom_id":"a","url":"/v1/responses","body":{"model":%q,"max_output_tokens":%d}}`+"\n", model, output)
+	form := "--B\r\nContent-Disposition: form-data; name=purpose\r\n\r\nbatch\r\n" +
+		"--B\r\nContent-Disposition: form-data; name=file; filename=in.jsonl\r\n\r\n" + strings.Repeat(line, calls) + "\r\n--B--\r\n"
+	return jobCall{route: "POST /v1/files", body: form, contentType: "multipart/form-data; boundary=B", response: `{"id":"file-1"}`}
+}
+
+func startBatch() jobCall {
+	return jobCall{route: "POST /v1/batches", body: `{"input_file_id":"file-1"}`, response: fileBatch}
+}
+
+// A token of lark costs 5 microdollars in a batch, so the team's $10 pay for 2M.
+func TestABatchStartsOnlyIfItsInputFileFitsTheMoneyThatIsLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newJobCluster(t, jobOptions{})
+		c.send(0, startBatch(), 403)
+		c.send(0, uploadBatch("lark", 120, 10_000), 200)
+		c.send(1, startBatch(), 200)
+		c.expect(2, jobTotals{6_000_000, 120, 0, 6_000_000, 1_200_000})
+		c.send(2, startBatch(), 429)
+	})
+	for want, upload := range map[int]jobCall{429: uploadBatch("lark", 300, 10_000), 403: uploadBatch("unlisted", 1, 10)} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newJobCluster(t, jobOptions{})
+			c.send(0, upload, 200)
+			c.send(1, startBatch(), want)
+		})
+	}
+}
+
+func TestWorkOfUnknownPriceStartsOnlyOutsideLimitsInDollars(t *testing.T) {
+	for noLimits, want := range map[bool]int{false: 403, true: 200} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newJobCluster(t, jobOptions{noLimits: noLimits, rules: []gate.Rule{{Match: matchspec.Match{Path: "/v1/evals*"}, Allow: true}}})
+			c.send(0, jobCall{route: "POST /v1/fine_tuning/jobs", body: `{"model":"wren"}`, response: `{}`}, want)
+			c.send(0, jobCall{route: "POST /v1/evals/eval_1/runs", body: `{}`, response: `{}`}, want)
+			c.send(0, jobCall{route: "POST /v1/evals/eval_1/runs", body: `{"model":"unlisted"}`, response: `{}`}, want)
+			c.send(0, jobCall{route: "POST /v1/vector_stores", body: `{}`, response: `{}`}, want)
+			c.send(0, startBatch(), want)
+		})
+	}
+}
+
+func TestAClientThatLeavesBeforeTheUsageSpendsAllTheOutputThatItAllowed(t *testing.T) {
+	const text = `data: {"choices":[{"delta":{"content":"yes"}}]}` + "\n\n"
+	allowed := []gate.Rule{{Match: matchspec.Match{Path: "/v1/*"}, Allow: true}}
+	for name, row := range map[string]struct {
+		fields string
+		rules  []gate.Rule
+		leaves bool
+		output int64 // that the limit in dollars counts, or 0 for what the bill has
+	}{
+		"with max_tokens":       {`,"max_tokens":50000`, nil, true, 50_000},
+		"without":               {"", nil, true, 16_000},
+		"under a rule":          {`,"max_tokens":50000`, allowed, true, 50_000},
+		"the provider hangs up": {`,"max_tokens":50000`, nil, false, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newJobCluster(t, jobOptions{rules: row.rules})
+			c.send(0, jobCall{route: "POST " + chatPath, body: `{"model":"lark","stream":true` + row.fields + "}", response: text, leaves: row.leaves, cut: !row.leaves}, 200)
+			got := c.totals(0)
+			if got.billed == 0 || got.billed > 10_000 || got.money/1000 != max(10*row.output, got.billed)/1000 || row.rules == nil && got.tokens < min(row.output, tokenCharge(cost.Tokens).Max) {
+				t.Errorf("%s: got %+v, want a small estimate on the bill, and %d tokens in the limits", name, got, row.output)
+			}
+		})
+	}
+}
+
+// A call of 1,000 tokens costs 10,000 microdollars at lark, and 2,000 at wren.
+func TestACallPaysForTheModelThatServesIt(t *testing.T) {
+	for name, row := range map[string]struct {
+		path, requested, served string
+		want                    int64
+	}{
+		"a deployment":              {"/openai/deployments/big", "wren", "lark-2031-05-06", 10_000},
+		"behind a free model":       {"/openai/deployments/big", "free", "lark", 10_000},
+		"a response without a name": {"/model/lark", "free", "", 10_000},
+		"a cheaper model":           {"", "lark", "wren", 2000},
+		"an unlisted name":          {"", "wren", "behind-an-alias", 2000},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newJobCluster(t, jobOptions{configure: func(cfg *gate.Config) { cfg.Backends[0].URL.Path = row.path }})
+				response := fmt.Sprintf(`{"model":%q,"choices":[],"usage":{"prompt_tokens":100,"completion_tokens":900}}`, row.served)
+				c.send(0, jobCall{route: "POST /chat/completions", body: `{"model":"` + row.requested + `"}`, response: response}, 200)
+				c.expect(1, jobTotals{row.want, 0, 0, row.want, 1000})
+			})
+		})
+	}
+}
+
+func TestAnOptionOrAToolWithoutAPriceIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newJobCluster(t, jobOptions{noLimits: true})
+		for fields, want := range map[string]int{
+			`"service_tier":"priority"`: 403, `"speed":"fast"`: 403, `"inference_geo":"us"`: 403, `"web_search_options":{}`: 403,
+			`"tools":[{"type":"function"},{"type":"web\u005fsearch_20250305"}]`: 403, `"tools":{"googleSearch":{}}`: 403,
+			`"tools":[{"type":"file_search","vector_store_ids":[]}]`: 403, `"tools":[{"type":"code_interpreter"}]`: 403,
+			`"service_tier":"flex"`: 200, `"service_tier":"auto","inference_geo":"global"`: 200, `"tools":null`: 200,
+			`"tools":[{"type":"function","name":"web_search","parameters":{"type":"web_search"}}]`: 200,
+		} {
+			c.send(0, jobCall{route: "POST " + chatPath, body: `{"model":"lark",` + fields + "}", response: chatUsage}, want)
+			c.send(0, jobCall{route: "POST " + chatPath, body: `{"model":"free",` + fields + "}", response: chatUsage}, 200)
+		}
+		c.send(0, jobCall{route: "POST /v1/responses", body: `{"model":"lark","background":true,"tools":[{"type":"web_search"}]}`}, 403)
+	})
+}
 
 func TestABackgroundInteractionIsBilledLikeABackgroundResponse(t *testing.T) {
 	const (
@@ -298,29 +431,25 @@ func TestATeamWithoutMoneyStartsNoPaidWorkUnderAnyRule(t *testing.T) {
 	for _, rules := range [][]gate.Rule{nil, {{Match: matchspec.Match{Path: "/v1/*"}, Allow: true}}} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newJobCluster(t, jobOptions{rules: rules})
-			unknown := jobCall{route: "POST /v1/evals/eval_1/runs", body: `{}`, response: `{}`}
+			c.send(0, uploadBatch("lark", 2, 1000), 200)
 			c.send(0, jobCall{route: "POST /v1/responses", body: `{"model":"lark"}`, response: jobResponse("completed", 900)}, 200)
 			if rules != nil {
-				c.send(0, unknown, 200)
-				c.expect(0, jobTotals{10_000, 0, 1, 10_000, 0})
+				c.expect(0, jobTotals{10_000, 0, 0, 10_000, 0})
 			} else {
 				c.send(0, jobCall{route: "POST /v1/messages/batches", body: strings.Replace(messageBatch, "wren", "unlisted", 1)}, 403)
 				c.send(0, jobCall{route: "POST /v1/conversations/conv_1", body: `{"inputs":"hi"}`}, 403)
-				c.send(0, jobCall{route: "POST /v1/vector_stores", body: `{}`, response: `{}`}, 200)
-				c.expect(0, jobTotals{10_000, 0, 1, 10_000, 1000})
+				c.expect(0, jobTotals{10_000, 0, 0, 10_000, 1000})
 			}
 			c.send(0, startBackground(jobResponse("completed", 998_500)), 200) // leaves $0.004
 
 			c.send(1, jobCall{route: "POST /v1/conversations/conv_1/items", body: `{"items":[]}`}, 200)
 			c.send(1, jobCall{route: "POST /v1/chat/completions/chatcmpl-1", body: `{"metadata":{}}`}, 200)
-			c.send(1, jobCall{route: "POST /v1/videos/video_1/remix", body: `{"prompt":"hi"}`}, 429)
+			c.send(1, jobCall{route: "POST /v1/videos/video_1/remix", body: `{"prompt":"hi"}`}, 403)
 			c.send(1, startBackground(""), 429)
 			c.send(1, jobCall{route: "POST /v1/batches", body: `{"input_file_id":"file-1"}`}, 429)
 			c.send(1, jobCall{route: "POST /v1/messages/batches", body: messageBatch}, 429)
-			c.send(1, jobCall{route: "POST /v1/fine_tuning/jobs", body: `{"model":"wren"}`}, 429)
 			if rules != nil {
-				c.send(1, unknown, 429)
-				c.send(1, jobCall{route: "POST /v1/videos", body: `{"model":"unlisted"}`}, 429)
+				c.send(1, jobCall{route: "POST /v1/videos", body: `{"model":"unlisted"}`}, 403)
 			}
 			for _, route := range []string{
 				"GET /v1/batches/batch_1", "GET /v1/files/file-2/content", "POST /v1/batches/batch_1/cancel",

@@ -13,6 +13,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/modelcall"
 	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/internal/base/methodoverride"
+	"github.com/subak-io/subak/internal/gateway/llm"
 	"github.com/subak-io/subak/internal/gateway/objects"
 	"github.com/subak-io/subak/internal/gateway/teams"
 )
@@ -80,6 +81,16 @@ func (c *Config) objectPolicy() *objects.Policy {
 	}
 	p.Several = backends > 1 && (c.Isolate || c.callsModels())
 	return p
+}
+
+// deploymentsOf returns the models that the backends' URLs select.
+func deploymentsOf(backends []Backend) (names []string) {
+	for _, b := range backends {
+		if name := llm.ModelInPath(b.URL.Path); name != "" {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // authenticate sends a 401, and returns false, if the request is not authorized.

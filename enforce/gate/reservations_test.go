@@ -18,6 +18,7 @@ func TestPaidWorkCannotUseTheMoneyThatCallsHold(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newJobCluster(t, jobOptions{})
+			c.send(0, uploadBatch("lark", 20, 10_000), 200)
 			for i := range 9 {
 				go c.send(i%3, jobCall{route: "POST " + chatPath, body: oneDollarChat, response: chatUsage, takes: 2 * time.Second}, 200)
 			}

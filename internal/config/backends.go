@@ -6,19 +6,11 @@ import (
 	"iter"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/subak-io/subak/enforce/gate"
 )
 
 func (b Backend) hasBudgets() bool { return b.Budget != "" || len(b.Charges) > 0 }
-
-// fixesModel reports whether the backend's URL already selects the model, as Azure and Bedrock
-// paths do.
-func (b Backend) fixesModel() bool {
-	u, err := url.Parse(b.URL)
-	return err == nil && (strings.Contains(u.Path+"/", "/openai/deployments/") || strings.Contains(u.Path+"/", "/model/"))
-}
 
 // ownCharges lists the budgets and classes charged for requests sent to this backend.
 func (b *Backend) ownCharges() []Charge {

@@ -330,9 +330,9 @@ key_limits:
 #   file: model_prices.json
 #   # Prefixes under which a model is looked up in that table first. Default by the backends' domains.
 #   providers: [azure]
-#   # These override the table. cached_input and cache_write default to the input price.
+#   # These override their fields in the table. searches is for a thousand web searches.
 #   models:
-#     my-model: {input: 2.50, cached_input: 1.25, cache_write: 3, output: 10}
+#     my-model: {input: 2.50, cached_input: 1.25, cache_write: 3, output: 10, searches: 10}
 #     my-deployment: {like: gpt-4o}
 #   # For all other models. Default none: their calls are refused.
 #   default: {input: 15, output: 75}

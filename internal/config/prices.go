@@ -54,6 +54,7 @@ func (c *Config) PriceList(table *pricing.Table) *pricing.List {
 	if len(p.Providers) == 0 && table != nil {
 		l.Providers = c.providersIn(table)
 	}
+	l.MergeOwn()
 	if d := p.Default; d != nil && d.Like == "" {
 		l.Default = d.named("")
 	} else if d != nil {
@@ -96,6 +97,9 @@ func (p *Price) rates() map[pricing.Kind]pricing.Rate {
 		if d != nil {
 			rates[kind] = d.Rate
 		}
+	}
+	if p.Searches != nil {
+		rates[pricing.Searches] = p.Searches.Rate * 1000 // a Rate is for a million
 	}
 	return rates
 }
@@ -147,16 +151,18 @@ func (k *checker) prices() {
 			k.Fault(at, "is there twice, in different letter case", "keep one of the two")
 		}
 		seen[strings.ToLower(name)] = true
-		k.price(at, &price, list)
+		mayBeListed := p.File != "" && (list == nil || tablePrice(list, name) != nil)
+		k.price(at, &price, list, mayBeListed)
 		k.comparePrice(at, name, &price, list)
 	}
 	if p.Default != nil {
-		k.price("prices.default", p.Default, list)
+		k.price("prices.default", p.Default, list, false)
 	}
 }
 
-// price validates one model's prices. list is nil if the price table cannot be read.
-func (k *checker) price(path string, p *Price, list *pricing.List) {
+// price validates one model's prices. list is nil if the price table cannot be read. mayBeListed is set
+// if the table can supply the rates that p omits.
+func (k *checker) price(path string, p *Price, list *pricing.List, mayBeListed bool) {
 	switch {
 	case !(keyChecker{k}).noErrorsBelow(path):
 	case p.Like != "" && len(p.rates()) > 0:
@@ -168,6 +174,7 @@ func (k *checker) price(path string, p *Price, list *pricing.List) {
 			k.Fault(path+".like", fmt.Sprintf("%q has no price of its own", p.Like), "write its name as prices.file or prices.models does")
 		}
 	case p.Like != "":
+	case mayBeListed && (p.Input == nil || p.Output == nil):
 	case p.Input == nil:
 		k.Fault(path+".input", "is missing", "write the dollars for a million tokens, such as 2.50")
 	case p.Output == nil:
@@ -200,13 +207,18 @@ func (k *checker) comparePrice(path, model string, p *Price, list *pricing.List)
 	if list == nil || p.Input == nil || p.Input.Rate == 0 {
 		return
 	}
-	listed := (&pricing.List{Table: list.Table, Providers: list.Providers}).Lookup(model)
+	listed := tablePrice(list, model)
 	if listed == nil {
 		return
 	}
 	if own, other := p.Input.Rate, listed.Standard(pricing.Input); other > 0 && (own >= factor*other || other >= factor*own) {
 		k.Warn(path+".input", fmt.Sprintf("differs %d times or more from the %s in prices.file; write the dollars for a million tokens", factor, decimal(int64(other), 6)))
 	}
+}
+
+// tablePrice returns a model's entry in prices.file, or nil.
+func tablePrice(list *pricing.List, model string) *pricing.Price {
+	return (&pricing.List{Table: list.Table, Providers: list.Providers}).Lookup(model)
 }
 
 // priceWords describes where prices come from, or returns "" if there are none.
@@ -250,20 +262,24 @@ func (k *checker) unmeasured(path string, l *Listener) {
 		case countTokens(c.charges):
 		case some && slices.ContainsFunc(c.backends, func(b Backend) bool { return !measures(b) }):
 			k.Fault(c.path+".backends", "measure tokens only at some, so a call would be free at the others", "give each a charge with measure: llm-tokens")
-		case !some && l.measuresTokens():
+		case some || !l.measuresTokens():
+		case l.Auth != nil: // a team's calls are billed under any rule
+		case c.model != "" || c.path == path && l.measuresByModelAt(c.backends):
+			k.Fault(c.path, "measures no tokens, so its calls cost no money and are on no bill", k.c.tokenChargeFix())
+		default: // its requests may call no model
 			k.Warn(c.path, "measures no tokens, so its calls cost no money and are on no bill")
 		}
-		i := slices.IndexFunc(c.backends, Backend.fixesModel)
-		if i < 0 {
-			continue
-		}
-		matchesAnyModel := c.model == ""
-		paysForTokens := countTokens(c.charges) || measures(c.backends[i])
-		if matchesAnyModel && paysForTokens {
-			k.Warn(c.path, fmt.Sprintf("has backend %s, whose URL chooses the model, so a call could name a cheaper model and pay for that; "+
-				"end the URL before /deployments or /model, or list the backend in a rule whose match.model is that model's whole name, and let no other call reach it, as with on_unknown: deny", c.backends[i].Address()))
-		}
 	}
+}
+
+// measuresByModelAt reports whether a rule measures only some of the models that one of backends serves.
+func (l *Listener) measuresByModelAt(backends []Backend) bool {
+	isAmong := func(b Backend) bool {
+		return slices.ContainsFunc(backends, func(other Backend) bool { return other.URL == b.URL })
+	}
+	return slices.ContainsFunc(l.resolvedRules(""), func(c resolvedRule) bool {
+		return c.model != "" && countTokens(c.charges) && slices.ContainsFunc(c.backends, isAmong)
+	})
 }
 
 // dollars checks that the file has prices, and a charge that measures tokens, for every key limit
@@ -273,7 +289,12 @@ func (k *checker) dollars() {
 	measuring := k.c.MeasuresTokens()
 	chargeFix := k.c.tokenChargeFix()
 	if k.c.Prices != nil && !measuring && len(k.c.Listeners)+len(k.c.Envoy) > 0 {
-		k.Warn("prices", "has no effect: no listener measures tokens; "+chargeFix)
+		const unused = "has no effect: no listener measures tokens"
+		if k.c.Cluster.Single {
+			k.Fault("prices", unused, chargeFix)
+		} else { // the nodes that share this section may have other listeners
+			k.Warn("prices", unused+"; "+chargeFix)
+		}
 	}
 	for i := 0; k.c.Prices != nil && i < len(k.c.Listeners); i++ {
 		k.unmeasured(fmt.Sprintf("listeners[%d]", i), &k.c.Listeners[i])
@@ -290,11 +311,18 @@ func (k *checker) dollars() {
 			k.Fault(path+".limit", "is in dollars and reads a descriptor, but Envoy shows neither the model nor the answer", "remove the descriptor, and "+chargeFix)
 		case !measuring && (k.c.standalone || len(k.c.Listeners)+len(k.c.Envoy) > 0):
 			k.Fault(path+".limit", "is in dollars, but no listener measures tokens", chargeFix)
-		case len(k.c.Envoy) > 0 || slices.ContainsFunc(k.c.Listeners, func(l Listener) bool { return l.Check.Enabled || l.Quota.Enabled }):
+		case len(k.c.KeyLimits[i].Match) == 0 && slices.ContainsFunc(k.c.Listeners, checksModelCalls):
+			k.Fault(path, "counts nothing for the model calls that a listener admits in checks and quotas: they see no responses",
+				"send those calls through a listener with backends, and remove check and quota from it")
+		case len(k.c.Envoy) > 0 || slices.ContainsFunc(k.c.Listeners, decidesForProxy): // their requests may call no model
 			k.Warn(path, "counts nothing at checks, quotas and Envoy services: they see no responses")
 		}
 	}
 }
+
+func decidesForProxy(l Listener) bool { return l.Check.Enabled || l.Quota.Enabled }
+
+func checksModelCalls(l Listener) bool { return decidesForProxy(l) && l.measuresTokens() }
 
 // MeasuresTokens reports whether any listener counts model tokens, in which case the node keeps a
 // bill.

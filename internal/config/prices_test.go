@@ -78,19 +78,36 @@ func TestTheDomainOfABackendNamesItsProvider(t *testing.T) {
 	}
 }
 
-func TestAURLThatFixesTheModelNeedsARuleForItsPrice(t *testing.T) {
-	const fixed = "http://127.0.0.1:1/openai/deployments/big"
-	for frontend, want := range map[string]bool{
-		strings.Replace(pricedDoor, "http://127.0.0.1:1", fixed, 1):                                                                    true,
-		strings.Replace(pricedDoor, "127.0.0.1:1", "127.0.0.1:1/openai", 1):                                                            false,
-		strings.Replace(pricedDoor, "budget: calls", "budget: calls, rules: [{match: {model: m}, backends: [{url: '"+fixed+"'}]}]", 1): false,
+func TestAModelsOwnPriceOverridesOnlyItsFieldsInTheTable(t *testing.T) {
+	const entry = `{"input_cost_per_token": 2e-6, "output_cost_per_token": 8e-6, "input_cost_per_token_priority": 4e-6, "cache_creation_input_token_cost": 3e-6,
+		"search_context_cost_per_query": {"search_context_size_medium": 0.01}}`
+	table := write(t, fmt.Sprintf(`{"m": %s, "m-2031-05-06": %[1]s, "m-mini": {"input_cost_per_token": 1e-6, "output_cost_per_token": 1e-6}}`, entry))
+	used := pricing.Tokens{pricing.Input: 1e6, pricing.CacheWrite: 1e6, pricing.Output: 1e6, pricing.Searches: 1000}
+	for _, tc := range []struct {
+		models, requested, served string
+		tier                      pricing.Tier
+		want                      string
+	}{
+		{"m: {input: 1, output: 4}", "m", "m", "", "18.00"},
+		{"m: {input: 1, output: 4}", "m", "m-2031-05-06", "", "18.00"},
+		{"m: {input: 1, output: 4}", "m-mini", "m", "", "18.00"},
+		{"m: {input: 10}", "m", "", pricing.Priority, "44.00"},
+		{"m: {searches: 25}", "m", "", "", "38.00"},
+		{"m: {input: 0, output: 0}", "m", "m-2031-05-06", "", "0.00"},
+		{"own: {input: 4, output: 4, searches: 10}", "own", "", "", "23.00"},
 	} {
-		c, err := Parse("f", []byte(pricedBase+pricedModels+frontend))
+		c, err := Parse("f", []byte(pricedBase+pricedDoor+fmt.Sprintf("prices: {file: %q, models: {%s}}", table, tc.models)))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.Join(c.Warnings(), "\n"); strings.Contains(got, "a cheaper model") != want {
-			t.Errorf("%s has the warnings %q", frontend, got)
+		read, _ := c.Prices.ReadTable()
+		list := c.PriceList(read)
+		q := list.Served(list.Lookup(tc.requested), tc.served).Quote(&used, 1, &pricing.Mode{Tier: tc.tier})
+		if got := q.Costs.Total().String(); got != tc.want {
+			t.Errorf("%+v: got $%s", tc, got)
+		}
+		if p := c.PriceList(nil).Lookup("m"); p != nil && !strings.Contains(tc.models, "output") {
+			t.Errorf("%s: without the table, the price is %+v", tc.models, p)
 		}
 	}
 }
@@ -107,6 +124,7 @@ func TestDollarsThatNothingCanCountAreRefusedWithTheCause(t *testing.T) {
 		{strings.Replace(pricedBase, "500/min", "$5/min", 1), "only key_limits count"},
 		{strings.Replace(pricedBase, "500/min", "500/min, allowances: [500 USD/month]", 1), "only key_limits count"},
 		{prices("{}"), "has no price"},
+		{pricedBase + pricedModels + "listeners: [{name: g, listen: 127.0.0.1:8080, budget: calls, backends: [{url: 'http://127.0.0.1:1'}]}]", "has no effect"},
 		{prices("{models: {m: {input: 1}}}"), "output: is missing"},
 		{prices("{models: {m: {input: -1, output: 1}}}"), "not a decimal number"},
 		{prices("{models: {m: {like: n}}}"), `"n" has no price`},

@@ -17,8 +17,8 @@ type Prices struct {
 	// Providers are prefixes to try first when looking up a model, such as azure for azure/gpt-4o.
 	// Default derived from the backends' domains, such as groq for api.groq.com.
 	Providers []string `yaml:"providers,omitempty"`
-	// Models maps model names to prices that override the table, with the same fields as
-	// prices.default. Default none.
+	// Models maps model names to prices, with the same fields as prices.default. Each field that
+	// is written overrides the table's, and the table supplies the rest. Default none.
 	Models map[string]Price `yaml:"models,omitempty"`
 	// Default prices all other models. Default none: calls to them are refused.
 	Default *Price `yaml:"default,omitempty"`
@@ -27,15 +27,17 @@ type Prices struct {
 // Price is what a million tokens of one model cost, in dollars.
 type Price struct {
 	// Input is the dollar price of a million prompt tokens, such as 2.50. Required unless like is
-	// set.
+	// set, or the table has the model.
 	Input *Dollars `yaml:"input,omitempty"`
 	// CachedInput prices tokens read from the provider's cache. Default the input price.
 	CachedInput *Dollars `yaml:"cached_input,omitempty"`
-	// CacheWrite prices tokens written to the provider's cache. Default the input price.
+	// CacheWrite prices tokens written to the provider's cache. Default a quarter more than input.
 	CacheWrite *Dollars `yaml:"cache_write,omitempty"`
-	// Output prices generated tokens, including reasoning; 0 for embeddings. Required unless like
-	// is set.
+	// Output prices generated tokens, including reasoning; 0 for embeddings. Required like input.
 	Output *Dollars `yaml:"output,omitempty"`
+	// Searches is the dollar price of a thousand web searches, such as 10. Default none: calls that
+	// allow the provider to search are refused.
+	Searches *Dollars `yaml:"searches,omitempty"`
 	// Like names another model whose prices apply. Default none.
 	Like string `yaml:"like,omitempty"`
 }

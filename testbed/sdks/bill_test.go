@@ -131,15 +131,11 @@ func (m *team) awaitUsed(least float64) {
 	}
 }
 
-func useUnpriced(first *team) {
-	for _, fields := range []object{first.webSearch, first.dearerModes[0]} {
-		m := first.newTeam(first.t)
-		m.must(m.apis[0].create(m.question(with(fields, object{"model": "model-without-fees"}))))
-		m.awaitBill("the tokens, and an unpriced call", func(b bill) bool { return b.unpriced == 1 && b.usd > 0 })
-		m.eventually(func() (bool, string) {
-			unpriced := encode(m.query(m.calls%len(m.admins), "/v1/status")["unpriced"])
-			return strings.Contains(unpriced, "model-without-fees"), "the status lists as unpriced: " + unpriced
-		})
+func useUnpriced(m *team) {
+	for _, fields := range []object{m.webSearch, m.dearerModes[0]} {
+		if status := m.refused(m.apis[0].create(m.question(with(fields, object{"model": "model-without-fees"})))); status != http.StatusForbidden {
+			m.t.Errorf("%v: status %d", fields, status)
+		}
 	}
 }
 

@@ -49,7 +49,7 @@ func TestTeamsAtTwoDeployments(t *testing.T) {
 			{runBatch, "", "a batch is billed once"},
 			{useAudio, "openai", "speech and transcription are billed"},
 			{overspend, "", "a team without money starts no paid work"},
-			{useUnpriced, "", "what has no price is marked"},
+			{useUnpriced, "", "what has no price is refused"},
 			{escapePrompt, "", "escapes do not change an estimate"},
 			{loseProviderKey(revoked), "", "a revoked provider key fails no call and raises an alarm"},
 			{loseProviderKey(outOfCredit), "", "a provider key without credit fails no call and raises an alarm"},

@@ -83,21 +83,32 @@ func TestTheFixesForImplausibleMoneyLimitTheRightDollars(t *testing.T) {
 	})
 }
 
-func TestBothFixesForAURLThatChoosesTheModelChargeItsPrice(t *testing.T) {
-	const (
-		backend = `"http://127.0.0.1:9000"`
-		advice  = "end the URL before /deployments or /model, or list the backend in a rule whose match.model is that model's whole name.*(on_unknown: deny)"
-	)
+func TestAURLThatChoosesTheModelChargesItsPrice(t *testing.T) {
 	// Every call names the free model m in its body.
 	file := withDollars("{models: {m: {input: 0, output: 0}, large: {input: 2.50, output: 10}}}", "3USD/day")
-	withURL := func(path string) string { return strings.Replace(file, backend, `"http://127.0.0.1:9000`+path+`"`, 1) }
+	for _, path := range []string{"/openai/deployments/large", "/model/large"} {
+		withSite(t, strings.Replace(file, "127.0.0.1:9000", "127.0.0.1:9000"+path, 1), func(s site) { s.judge(dollarCalls("", 3)) })
+	}
+}
+
+func TestWorkOfUnknownPricePassesOnceItsPathIsLeftOutOfTheLimit(t *testing.T) {
+	const prices = "{models: {m: {input: 2.50, output: 10}}}"
+	training := func(passes int) visit { return visit{send: 1, request: "POST /v1/fine_tuning/jobs", passes: passes} }
+	withSite(t, withDollars(prices, "3USD/day"), func(s site) { s.judge(training(0)) })
+	withSite(t, withDollars(prices, "3USD/day, match: {except: {path: /v1/fine_tuning/jobs}}"), func(s site) { s.judge(training(1), dollarCalls("/v1", 3)) })
+	withSite(t, withDollars(prices, "3USD/day, keys: {198.51.100.1: unlimited}"), func(s site) { s.judge(training(1)) })
+}
+
+func TestTheFixesForModelCallsThatCostNothingLimitTheirDollars(t *testing.T) {
+	const charges = "charges: [{budget: tokens, measure: llm-tokens}]"
+	file := withDollars("{models: {m: {input: 2.50, output: 10}}}", "3USD/day")
+	withRules := func(rules string) string { return strings.Replace(file, charges, rules, 1) }
+	const paste = `measures no tokens(?s:.*)(charges: \[.*?\])`
+	visits := []visit{dollarCalls("/v1", 3)}
 	follow(t, []followed{
-		{"Azure", withURL("/openai<</deployments/large|>>"), advice, []visit{dollarCalls("/deployments/large", 3)}},
-		{"Bedrock", withURL("<</model/large|>>"), advice, []visit{{send: 8, request: "POST /model/large/invoke?tokens=100001", every: time.Second, passes: 3}}},
-		{
-			"a rule", withURL("/openai/deployments/large") + "\n    <<|${1}\n    rules: [{match: {model: large}, backends: [{url: 'http://127.0.0.1:9000/openai/deployments/large'}]}]>>",
-			advice, []visit{dollarCalls("", 0), dollarCalls("/deployments/large", 3)},
-		},
+		{"the other models", withRules("rules: [{match: {model: large}, budget: api, " + charges + "}]\n    <<|${1}>>"), paste, visits},
+		{"a rule for a model", withRules("on_unknown: deny\n    rules: [{match: {model: large}, " + charges + "}, {match: {model: m}, budget: api<<|, ${1}>>}]"), paste, visits},
+		{"checks", file + "\n    <<check: {enabled: true}|>>", "remove check and quota", visits},
 	})
 }
 

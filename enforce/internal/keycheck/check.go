@@ -174,7 +174,9 @@ func (h *Check) addCharges(it *item) {
 		// Cap the estimate at the limit. A larger estimate would never be admitted, although the
 		// actual cost may fit.
 		c := &h.charges[i]
-		c.Cost = min(c.Cost+min(it.cost.OutputMargin, c.Rule.Capacity()/marginDivisor), c.Rule.Capacity())
+		if !it.cost.MustFit {
+			c.Cost = min(c.Cost+min(it.cost.OutputMargin, c.Rule.Capacity()/marginDivisor), c.Rule.Capacity())
+		}
 		c.Rule.Estimated = true
 	}
 	if it.Concurrent > 0 || h.holdsAmounts(it) {

@@ -33,6 +33,8 @@ type Cost struct {
 	// capped at 1/marginDivisor of the key's limit, or a single high estimate would use up a small
 	// limit.
 	OutputMargin int64
+	// MustFit is set if an estimate that exceeds the key's whole limit is refused, and not capped.
+	MustFit bool
 	// Done is the cost of work that is already complete. See [Meter.ChargeCompleted].
 	Done int64
 }
@@ -59,10 +61,16 @@ type item struct {
 
 type span struct{ from, to int }
 
-// Enforces reports whether the check has a limit that takes its costs from the named budget and is
-// not in shadow mode.
+// Enforces reports whether the check has a limit that takes its costs from the named budget, is not in
+// shadow mode, and does not leave the request's key unlimited.
 func (ks *keySet) Enforces(budget string) bool {
-	return slices.ContainsFunc(ks.items, func(it item) bool { return it.CostOf == budget && !it.Shadow })
+	return slices.ContainsFunc(ks.items, func(it item) bool {
+		if it.CostOf != budget || it.Shadow {
+			return false
+		}
+		allowed, _ := it.AllowedFor(it.key, it.plan)
+		return allowed.Blocked || len(allowed.Amounts) > 0
+	})
 }
 
 // AddCost records the request's cost in a budget, for the limits whose cost_of names that budget.
@@ -109,7 +117,7 @@ func (ks *keySet) itemOf(l *limit, hits int64) item {
 	it := item{limit: l, free: true}
 	for _, c := range ks.costs {
 		if c.Budget == l.CostOf {
-			it.cost, it.free = Cost{c.Budget, it.cost.Units + c.Units, it.cost.Varies || c.Varies, it.cost.OutputMargin + c.OutputMargin, it.cost.Done + c.Done}, false
+			it.cost, it.free = Cost{c.Budget, it.cost.Units + c.Units, it.cost.Varies || c.Varies, it.cost.OutputMargin + c.OutputMargin, it.cost.MustFit || c.MustFit, it.cost.Done + c.Done}, false
 		}
 	}
 	return it

@@ -17,6 +17,10 @@ import (
 const (
 	chat  = "POST /v1/chat/completions"
 	usage = `"usage":{"input_tokens":100,"output_tokens":900}`
+
+	batchLine = `{"custom_id":"a","url":"/v1/responses","body":{"model":"lark","max_output_tokens":2000}}` + "\n"
+	batchForm = "--B\r\nContent-Disposition: form-data; name=purpose\r\n\r\nbatch\r\n" +
+		"--B\r\nContent-Disposition: form-data; name=file; filename=in.jsonl\r\n\r\n" + batchLine + batchLine + "\r\n--B--\r\n"
 )
 
 func state(status, more string) string {
@@ -41,6 +45,7 @@ func TestWorkIsBilledOnceAtItsStatedUsageOrElseAtItsEstimate(t *testing.T) {
 		return exchange{route: "POST /v1/responses", body: body, exempt: true, status: status, response: response}
 	}
 	const batch = `{"id":"batch_1","object":"batch","status":`
+	upload := exchange{route: "POST /v1/files", body: batchForm, header: http.Header{"Content-Type": {"multipart/form-data; boundary=B"}}, response: `{"id":"file-1"}`}
 	byFile := exchange{route: "POST /v1/batches", body: `{"input_file_id":"file-1"}`, response: batch + `"validating"}`}
 	finished := exchange{route: "GET /v1/batches/batch_1", response: batch + `"completed","output_file_id":"file-2","request_counts":{"completed":1}}`}
 	file := exchange{route: "GET /v1/files/file-2/content", response: `{"response":{"status_code":200,"body":{"model":"lark",` + usage + "}}}\n"}
@@ -68,18 +73,15 @@ func TestWorkIsBilledOnceAtItsStatedUsageOrElseAtItsEstimate(t *testing.T) {
 		"unreachable":         {[]exchange{background(-1, "")}, totals{}},
 		"an unknown job":      {[]exchange{poll(200, completed)}, totals{}},
 
-		"a batch in a file":    {[]exchange{byFile}, totals{0, 1, 1, 1_000_000, 0}},
-		"and its output":       {[]exchange{byFile, finished, file, file}, totals{5000, 0, 0, 5000, 1000}},
+		"a batch in a file":    {[]exchange{upload, byFile}, totals{20_000, 2, 0, 20_000, 4000}},
+		"and its output":       {[]exchange{upload, byFile, finished, file, file}, totals{5000, 0, 0, 5000, 1000}},
 		"an inline batch":      {[]exchange{inline, results("lark", 5)}, totals{20_000, 1, 0, 20_000, 4000}},
 		"and its results":      {[]exchange{inline, results("lark", 0)}, totals{5000, 0, 0, 5000, 1000}},
 		"of an unlisted model": {[]exchange{inline, results("other", 0)}, totals{0, 0, 1, 0, 1000}},
 
-		"an allowed call":       {[]exchange{allowed(`{"model":"lark"}`, 200, completed)}, totals{10_000, 0, 0, 10_000, 0}},
-		"that fails":            {[]exchange{allowed(`{"model":"lark"}`, 400, completed)}, totals{}},
-		"that is never sent":    {[]exchange{allowed(`{"model":"lark"}`, -1, "")}, totals{}},
-		"of an unknown price":   {[]exchange{allowed(`{"model":"other"}`, 200, completed)}, totals{0, 0, 1, 0, 0}},
-		"without usage":         {[]exchange{allowed(`{}`, 200, `{}`)}, totals{0, 0, 1, 0, 0}},
-		"paid, without a model": {[]exchange{{route: "POST /v1/vector_stores", body: `{}`, response: `{}`}}, totals{0, 0, 1, 0, 0}},
+		"an allowed call":    {[]exchange{allowed(`{"model":"lark"}`, 200, completed)}, totals{10_000, 0, 0, 10_000, 0}},
+		"that fails":         {[]exchange{allowed(`{"model":"lark"}`, 400, completed)}, totals{}},
+		"that is never sent": {[]exchange{allowed(`{"model":"lark"}`, -1, "")}, totals{}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newGateway(t)
@@ -116,22 +118,24 @@ func TestACallNeedsAPriceAndTheMoneyForItsEstimate(t *testing.T) {
 		exchange                     exchange
 		usually, limitSpent, noPrice int
 	}{
-		"a priced model":       {exchange{route: chat, body: `{"model":"lark"}`}, 200, 429, 403},
-		"a free model":         {exchange{route: chat, body: `{"model":"free"}`}, 200, 200, 403},
-		"an unlisted model":    {exchange{route: chat, body: `{"model":"other"}`}, 403, 403, 403},
-		"an unreadable body":   {exchange{route: chat, body: `{"model":"free","model":"lark"}`}, 400, 400, 403},
-		"too large to read":    {exchange{route: chat, body: "a", length: large, header: upload}, 413, 413, 403},
-		"a large upload":       {exchange{route: "POST /v1/files", body: "a", length: large, header: upload}, 200, 200, 200},
-		"counting tokens":      {exchange{route: "POST /v1/messages/count_tokens", body: `{"model":"other"}`}, 200, 200, 200},
-		"allowed":              {exchange{route: chat, body: `{"model":"other"}`, exempt: true}, 200, 429, 200},
-		"allowed and free":     {exchange{route: "POST /v1/files", body: "a", exempt: true}, 200, 200, 200},
-		"allowed and large":    {exchange{route: chat, body: "a", length: large, exempt: true}, 200, 429, 200},
-		"denied":               {exchange{route: chat, body: "a", denied: true}, 200, 200, 200},
-		"training":             {exchange{route: "POST /v1/fine_tuning/jobs", body: `{"model":"lark"}`}, 200, 429, 403},
-		"an unlisted job":      {exchange{route: "POST /v1/responses", body: `{"model":"other","background":true}`}, 403, 403, 403},
-		"a batch":              {exchange{route: "POST /v1/batches", body: `{}`}, 200, 429, 403},
-		"a poll":               {exchange{route: "GET /v1/responses/resp_1"}, 200, 200, 200},
-		"a poll with a prompt": {exchange{route: "GET /v1/responses/resp_1", body: `{"model":"free"}`}, 400, 400, 403},
+		"a priced model":        {exchange{route: chat, body: `{"model":"lark"}`}, 200, 429, 403},
+		"a free model":          {exchange{route: chat, body: `{"model":"free"}`}, 200, 200, 403},
+		"an unlisted model":     {exchange{route: chat, body: `{"model":"other"}`}, 403, 403, 403},
+		"an unreadable body":    {exchange{route: chat, body: `{"model":"free","model":"lark"}`}, 400, 400, 403},
+		"too large to read":     {exchange{route: chat, body: "a", length: large, header: upload}, 413, 413, 403},
+		"a large upload":        {exchange{route: "POST /v1/files", body: "a", length: large, header: upload}, 200, 200, 200},
+		"counting tokens":       {exchange{route: "POST /v1/messages/count_tokens", body: `{"model":"other"}`}, 200, 200, 200},
+		"allowed":               {exchange{route: chat, body: `{"model":"lark"}`, exempt: true}, 200, 429, 200},
+		"allowed and unlisted":  {exchange{route: chat, body: `{"model":"other"}`, exempt: true}, 403, 403, 200},
+		"paid, without a model": {exchange{route: "POST /v1/vector_stores", body: `{}`}, 403, 403, 403},
+		"allowed and free":      {exchange{route: "POST /v1/files", body: "a", exempt: true}, 200, 200, 200},
+		"allowed and large":     {exchange{route: chat, body: "a", length: large, exempt: true}, 403, 403, 200},
+		"denied":                {exchange{route: chat, body: "a", denied: true}, 200, 200, 200},
+		"training":              {exchange{route: "POST /v1/fine_tuning/jobs", body: `{"model":"lark"}`}, 403, 403, 403},
+		"an unlisted job":       {exchange{route: "POST /v1/responses", body: `{"model":"other","background":true}`}, 403, 403, 403},
+		"an unknown batch":      {exchange{route: "POST /v1/batches", body: `{"input_file_id":"file-9"}`}, 403, 403, 403},
+		"a poll":                {exchange{route: "GET /v1/responses/resp_1"}, 200, 200, 200},
+		"a poll with a prompt":  {exchange{route: "GET /v1/responses/resp_1", body: `{"model":"free"}`}, 400, 400, 403},
 	} {
 		for i, want := range []int{c.usually, c.limitSpent, c.noPrice} {
 			g, x := newGateway(t), c.exchange
@@ -156,7 +160,7 @@ func TestAMeasuredCallIsSettledAtThePricesOfItsArrival(t *testing.T) {
 		var used llm.Tally
 		used.Raise(100, 900)
 		bill := x.call.ForBill()
-		bill.Pricer.Settle(x.keys, "", used.Usage)
+		bill.Pricer.Settle(x.keys, "", used.Usage, 0)
 		if got := g.totals(); got.billed != 10_000 || got.money != 10_000 || bill.Pricer.PriceOf(used.Usage) != 10_000 || bill.Forecast == nil || bill.NoTokens {
 			t.Errorf("got %+v and %+v", got, bill)
 		}

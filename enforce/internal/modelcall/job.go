@@ -31,15 +31,16 @@ import (
 //
 // A background response is estimated at its prompt plus max_output_tokens, or 16,000 tokens if that is unset, and
 // is settled by any response with its final usage. An Anthropic batch is estimated at the prompt plus max_tokens of
-// each request, and is settled by a complete download of its results. An OpenAI batch has no estimate. It is settled
-// by a poll that shows its usage, or else by a complete download of its output after that poll. A job that started
-// at a partitioned node may never be settled.
+// each request, and is settled by a complete download of its results. An OpenAI batch is estimated likewise, from a
+// note that the upload of its input file has left. It is settled by a poll that shows its usage, or else by a
+// complete download of its output after that poll. A job that started at a partitioned node may never be settled.
 //
 // A batch's output file does not name its batch. A node that sees a finished batch without usage
 // therefore leaves a second note, under the file's ID, that holds the batch's ID.
 
-func jobNoteName(id string) string  { return "job " + id }
-func fileNoteName(id string) string { return "file " + id }
+func jobNoteName(id string) string   { return "job " + id }
+func fileNoteName(id string) string  { return "file " + id }
+func inputNoteName(id string) string { return "input " + id }
 
 // jobUsage sums the estimated or the stated usage of a job.
 type jobUsage struct {

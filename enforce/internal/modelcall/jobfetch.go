@@ -23,6 +23,8 @@ func (a Accounts) FetchJob(route jobs.Route) Tracker { return &jobFetch{accounts
 
 func (f *jobFetch) Costs() []keycheck.Cost { return nil }
 
+func (f *jobFetch) Unpriced() error { return nil }
+
 func (f *jobFetch) Begin(client context.Context, h http.Header, keys *keycheck.Check) {
 	switch f.route.Action {
 	case jobs.Results:

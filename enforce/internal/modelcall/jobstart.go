@@ -2,6 +2,7 @@ package modelcall
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"net/http"
 	"slices"
@@ -11,11 +12,9 @@ import (
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/internal/incoming"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
-	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/gateway/jobs"
 	"github.com/subak-io/subak/internal/gateway/llm"
 	"github.com/subak-io/subak/internal/gateway/spending"
-	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
@@ -27,8 +26,9 @@ type JobStart struct {
 	budgets  map[string]jobs.Weights // those from which key limits may take the job's cost
 
 	estimate             jobUsage
-	forPrompt, forOutput int64 // the microdollars that admission requires
-	unpriced             bool  // a part of the job has no estimate in money
+	forPrompt, forOutput int64 // the microdollars that the admission of a background response requires
+	isBatch              bool
+	unpriced             error // why a part of the job has no estimate in money, or nil
 
 	id              string // set once the estimate is booked
 	stored, settled bool
@@ -67,44 +67,61 @@ func (a Accounts) StartJob(in *incoming.Request, charges []charging.Charge) *Job
 // price. The job is usable even then.
 func (j *JobStart) AddResponse(req *llm.Request) error {
 	j.estimate.note.Model = req.Model
-	return j.add(req)
+	return j.add(req, 1)
 }
 
 // AddBatch is like AddResponse, for the calls in a batch. body is nil if it has not been read. One of
-// OpenAI's batches only names a file, and so has no estimate.
-func (j *JobStart) AddBatch(body []byte) error {
+// OpenAI's batches only names a file, whose requests were summed up when it was uploaded.
+func (j *JobStart) AddBatch(ctx context.Context, body []byte) error {
+	j.isBatch = true
 	empty := true
-	err := llm.ReadBatch(body, func(req *llm.Request) error {
+	add := func(req *llm.Request, calls int64) error {
 		empty = false
 		req.Tier = jobs.BatchTier
-		return j.add(req)
-	})
+		return j.add(req, calls)
+	}
+	err := llm.ReadBatch(body, func(req *llm.Request) error { return add(req, 1) })
+	if id, named := llm.InputFileOf(body); named && err == nil {
+		if input := j.accounts.findInput(ctx, id); input != nil {
+			err = add(input.Mean(), input.Calls)
+		} else {
+			empty = true // whatever else the body has
+		}
+	}
 	if empty || err != nil {
-		j.unpriced = true
+		j.unpriced = cmp.Or(err, errUnknownBatch)
 		j.estimate.add(spending.Call{Unpriced: []string{"usage:batch"}}, &llm.Tally{})
 	}
 	return err
 }
 
-func (j *JobStart) add(req *llm.Request) error {
+// add adds a number of equal calls.
+func (j *JobStart) add(req *llm.Request, calls int64) error {
 	t := llm.Tally{Usage: llm.Usage{Estimated: true}}
-	t.Raise(req.Prompt, cmp.Or(req.MaxOutput, llm.BackgroundOutput))
-	j.estimate.add(j.accounts.callOf(*req, &t.Usage), &t)
-	price, err := j.accounts.priceOf(req)
+	t.Raise(calls*req.Prompt, calls*req.Output(cmp.Or(req.MaxOutput, llm.BackgroundOutput)))
+	c := j.accounts.callOf(*req, &t.Usage)
+	c.Calls = calls
+	j.estimate.add(c, &t)
+	price, err := j.accounts.admit(req)
 	if price == nil {
-		j.unpriced = true
+		j.unpriced = cmp.Or(err, errNoPrices)
 		return err
 	}
-	forPrompt, forOutput := spending.Estimate(price, req)
-	j.forPrompt, j.forOutput = money.Add(j.forPrompt, forPrompt), money.Add(j.forOutput, forOutput)
+	if !j.isBatch {
+		j.forPrompt, j.forOutput = spending.Estimate(price, req)
+	}
 	return nil
 }
 
-// Costs implements [Tracker].
+// Unpriced implements [Tracker].
+func (j *JobStart) Unpriced() error { return j.unpriced }
+
+// Costs implements [Tracker]. A batch needs all of its estimate, because nothing refuses its later calls
+// once the money is spent.
 func (j *JobStart) Costs() []keycheck.Cost {
 	costs := appendPrice(nil, j.forPrompt, j.forOutput)
-	if j.unpriced {
-		costs = append(costs, unknownPrice())
+	if micro := j.estimate.units(jobs.Weights{}); j.isBatch && micro > 0 {
+		costs = append(costs, keycheck.Cost{Budget: policy.Priced, Units: micro, Varies: true, MustFit: true})
 	}
 	for budget := range j.budgets {
 		if budget != policy.Priced {
@@ -145,9 +162,6 @@ func (j *JobStart) book(id string) {
 	j.accounts.record(j.id, &j.estimate)
 	for budget, w := range j.budgets {
 		units := j.estimate.units(w)
-		if budget == policy.Priced && j.unpriced {
-			units = keylimit.KeepCost // bounds the number of such jobs that a key can leave unfetched
-		}
 		if charges := j.keys.Meter().BookEstimate(j.detached(), budget, units); charges != nil {
 			j.estimate.note.Estimates = append(j.estimate.note.Estimates, jobs.Estimate{Weights: w, Charges: string(charges)})
 		}

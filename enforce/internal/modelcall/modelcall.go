@@ -97,7 +97,7 @@ func (c *Call) Matched(w http.ResponseWriter, r *http.Request, in *incoming.Requ
 	if !c.openCostMeter(in, charges) {
 		return false
 	}
-	c.PaidWork = c.tracker != nil && len(c.tracker.Costs()) > 0
+	c.PaidWork = c.tracker != nil && (len(c.tracker.Costs()) > 0 || c.tracker.Unpriced() != nil)
 	return true
 }
 

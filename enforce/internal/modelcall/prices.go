@@ -16,7 +16,13 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-var errNoPrices = errors.New("a limit in dollars applies, but this node has no prices; the operator can configure prices")
+var (
+	errNoPrices     = errors.New("a limit in dollars applies, but this node has no prices; the operator can configure prices")
+	errUnknownPrice = errors.New("a limit in dollars applies, but the cost of this request cannot be estimated; " +
+		"the operator can leave its path out of that limit, with match: {except: {path: ...}}")
+	errUnknownBatch = errors.New("a limit in dollars applies, but the batch's input file has no estimate; " +
+		"upload it again through this gateway, in one call to /files with the purpose batch, as at most 64 MiB of requests for text from one model")
+)
 
 // openTracker sets c.tracker if the request needs one; see [Tracker]. It returns false if it
 // has set in.Problem.
@@ -29,13 +35,18 @@ func (c *Call) openTracker(w http.ResponseWriter, r *http.Request, in *incoming.
 	noModel := c.request != nil && c.request.Model == "" && llm.PaidWithoutModel(r.URL.Path)
 	pricedByTokens := measured && !noModel
 	unmeasured := !pricedByTokens && in.Parsed.Team != "" && c.prices() != nil // a team's call still goes on its bill
+	accounts := Accounts{Spending: c.Spending, Prices: c.prices(), Keys: c.Keys, Log: c.Log}
+	if input := c.batchInput(in); input != nil {
+		c.tracker, c.noTokens = accounts.UploadBatch(input), true
+		return true
+	}
 	if route.Action == jobs.None && !unmeasured {
 		return true
 	}
 	if !measured && c.request == nil && !c.readUnmeasured(w, r, in) {
 		return false
 	}
-	accounts := Accounts{Spending: c.Spending, Prices: c.prices(), Keys: c.Keys, Log: c.Log}
+	c.applyDeployments(in)
 	billed := measured || unmeasured
 	var missing error
 	switch req := c.request; {
@@ -57,11 +68,26 @@ func (c *Call) openTracker(w http.ResponseWriter, r *http.Request, in *incoming.
 		job := accounts.StartJob(in, charges)
 		c.tracker = job
 		c.noTokens = true
-		missing = job.AddBatch(in.Body.Bytes())
+		missing = job.AddBatch(r.Context(), in.Body.Bytes())
 	case unmeasured:
 		c.tracker, c.noTokens = accounts.Unmeasured(in.Parsed.Team, req), true
 	}
 	return !measured || accounts.Prices == nil || checkPrice(in, missing)
+}
+
+// batchInput returns the summary of the batch whose input file the request uploads, or nil.
+func (c *Call) batchInput(in *incoming.Request) *jobs.Input {
+	if c.objects == nil {
+		return nil
+	}
+	return jobs.ReadInput(c.objects.BatchFile(in.Parsed.Header, in.Body.Bytes()))
+}
+
+// applyDeployments lets the backends' URLs decide the price of a request that has been parsed.
+func (c *Call) applyDeployments(in *incoming.Request) {
+	if list := c.prices(); list != nil && c.request != nil && !c.request.Free {
+		spending.ApplyDeployments(list, c.request, in.Backends.Deployments)
+	}
 }
 
 // readUnmeasured parses a request that its rule lets pass unparsed, unless buffering the body would
@@ -83,8 +109,6 @@ func (c *Call) ReportTo(keys *keycheck.Check) {
 	case c.tracker != nil:
 		costs = c.tracker.Costs()
 	case t == nil || t.price == nil:
-	case t.llmRequest.Trains && !t.price.Free():
-		costs = append(costs, unknownPrice())
 	default:
 		forPrompt, forOutput := spending.Estimate(t.price, &t.llmRequest)
 		costs = appendPrice(costs, forPrompt, forOutput)
@@ -94,16 +118,22 @@ func (c *Call) ReportTo(keys *keycheck.Check) {
 	}
 }
 
-// HasPrices returns false, and sets in.Problem, if a limit in dollars applies to the call, but this
-// node has no prices. That can happen if the limit was configured in another node's file.
+// HasPrices returns false, and sets in.Problem, if a limit in dollars applies to the call, but its cost
+// cannot be estimated. This node may even lack prices, if the limit is from another node's file.
 func (c *Call) HasPrices(in *incoming.Request, keys *keycheck.Check) bool {
 	var err error
-	if c.PaidWork && c.prices() == nil && keys.Enforces(policy.Priced) {
+	switch t := c.costMeter; {
+	case c.PaidWork && c.prices() == nil:
 		err = errNoPrices
-	} else if t := c.costMeter; t != nil && t.price == nil && keys.Enforces(policy.Priced) {
-		_, err = t.list.Find(t.llmRequest.Model)
+	case c.PaidWork:
+		err = c.tracker.Unpriced()
+	case t == nil:
+	case t.price == nil:
+		err = errNoPrices
+	case t.llmRequest.Trains && !t.price.Free():
+		err = errUnknownPrice
 	}
-	return checkPrice(in, err)
+	return err == nil || !keys.Enforces(policy.Priced) || checkPrice(in, err)
 }
 
 // prices returns the current price list, or nil.
@@ -126,12 +156,13 @@ func (c *Call) openCostMeter(in *incoming.Request, charges []charging.Charge) bo
 	t := &costMeter{store: c.Spending, list: c.prices(), team: in.Parsed.Team}
 	c.costMeter = t
 	if c.request != nil {
+		c.applyDeployments(in)
 		t.llmRequest = *c.request
 	}
 	var err error
 	t.store.Expect()
 	if t.list != nil {
-		t.price, err = spending.PriceOf(t.list, &t.llmRequest)
+		t.price, err = spending.Admit(t.list, &t.llmRequest)
 	}
 	return checkPrice(in, err)
 }
@@ -156,10 +187,15 @@ type costMeter struct {
 }
 
 // Settle implements [charging.Pricer].
-func (t *costMeter) Settle(keys *keycheck.Check, tenant string, u llm.Usage) {
+func (t *costMeter) Settle(keys *keycheck.Check, tenant string, u llm.Usage, unseen int64) {
 	c := spending.CallOf(t.list, t.price, &t.llmRequest, &u)
 	c.Team, c.Tenant = t.team, tenant
-	keys.Meter().Settle(policy.Priced, t.store.Add(time.Now(), &c))
+	micro := t.store.Add(time.Now(), &c)
+	if unseen > 0 {
+		u.Output += unseen
+		micro = t.PriceOf(u)
+	}
+	keys.Meter().Settle(policy.Priced, micro)
 }
 
 // SentTo implements [charging.Pricer].

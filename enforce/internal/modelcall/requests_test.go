@@ -135,7 +135,7 @@ func TestOnlyAMeasuredCallHasAForecastAndAPricer(t *testing.T) {
 }
 
 // A key with a cent left can pay for a short call, but not for work whose price is unknown.
-func TestWorkWithoutAnEstimateNeedsADollar(t *testing.T) {
+func TestWorkWithoutAnEstimateIsRefused(t *testing.T) {
 	const short = `{"model":"lark","max_tokens":10}`
 	for name, c := range map[string]struct {
 		exchange exchange
@@ -143,8 +143,8 @@ func TestWorkWithoutAnEstimateNeedsADollar(t *testing.T) {
 	}{
 		"a short call":          {exchange{route: chat, body: short}, 200},
 		"allowed":               {exchange{route: chat, body: short, exempt: true}, 200},
-		"training":              {exchange{route: "POST /v1/fine_tuning/jobs", body: short}, 429},
-		"allowed training":      {exchange{route: "POST /v1/fine_tuning/jobs", body: short, exempt: true}, 429},
+		"training":              {exchange{route: "POST /v1/fine_tuning/jobs", body: short}, 403},
+		"allowed training":      {exchange{route: "POST /v1/fine_tuning/jobs", body: short, exempt: true}, 403},
 		"training a free model": {exchange{route: "POST /v1/fine_tuning/jobs", body: `{"model":"free"}`}, 200},
 	} {
 		g := newGateway(t)

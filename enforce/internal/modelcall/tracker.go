@@ -10,7 +10,6 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/internal/base/jsonscan"
-	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/gateway/llm"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 	"github.com/subak-io/subak/internal/gateway/spending"
@@ -19,11 +18,15 @@ import (
 )
 
 // Tracker replaces the costMeter of a request whose price a charging.Measurement cannot supply:
-// one that starts a job (jobstart.go), fetches a job (jobfetch.go), or has no charge that measures
-// tokens (unmeasured.go). Its methods run on the handler's goroutine, in this order.
+// one that starts a job (jobstart.go), fetches a job (jobfetch.go), uploads a batch's input (jobinput.go), or
+// has no charge that measures tokens (unmeasured.go).
+// Its methods run on the handler's goroutine, in this order.
 type Tracker interface {
 	// Costs returns the estimates that the caller's key limits must cover. It is empty for a free request.
 	Costs() []keycheck.Cost
+	// Unpriced returns nil if Costs covers all of the work, and otherwise the reason for which a limit in
+	// dollars refuses it.
+	Unpriced() error
 	// Begin is called once the request is admitted. keys may be nil. It may edit the request's headers.
 	Begin(client context.Context, h http.Header, keys *keycheck.Check)
 	// OnResponse may wrap the body of the response from the given host.
@@ -40,12 +43,6 @@ type Accounts struct {
 	Log      *slog.Logger
 }
 
-// unknownPrice is what work without an estimate reserves. A key is usually refused with a few cents
-// left, so a nominal amount would let a key that has spent its money start such work.
-func unknownPrice() keycheck.Cost {
-	return keycheck.Cost{Budget: policy.Priced, Units: 1, OutputMargin: money.Dollar - 1, Varies: true}
-}
-
 // appendPrice appends an estimate in microdollars, unless the work is free.
 func appendPrice(to []keycheck.Cost, forPrompt, forOutput int64) []keycheck.Cost {
 	if forPrompt == 0 && forOutput == 0 {
@@ -54,18 +51,25 @@ func appendPrice(to []keycheck.Cost, forPrompt, forOutput int64) []keycheck.Cost
 	return append(to, keycheck.Cost{Budget: policy.Priced, Units: max(forPrompt, 1), OutputMargin: forOutput, Varies: true})
 }
 
-// priceOf returns nil without an error if no prices are configured.
-func (a *Accounts) priceOf(req *llm.Request) (*pricing.Price, error) {
+// admit returns the price of a request that can still be refused. It returns nil without an error if no
+// prices are configured.
+func (a *Accounts) admit(req *llm.Request) (*pricing.Price, error) {
 	if a.Prices == nil {
 		return nil, nil
 	}
-	return spending.PriceOf(a.Prices, req)
+	return spending.Admit(a.Prices, req)
 }
 
 // callOf prices work that can no longer be refused. Without a price, it is marked as unpriced.
 func (a *Accounts) callOf(req llm.Request, u *llm.Usage) spending.Call {
 	req.Model = cmp.Or(req.Model, u.Model)
-	price, err := a.priceOf(&req)
+	if a.Prices == nil {
+		return spending.CallOf(nil, nil, &req, u)
+	}
+	price, err := spending.PriceOf(a.Prices, &req)
+	if err != nil && a.Prices.Lookup(u.Model) != nil {
+		price, err = a.Prices.Lookup(u.Model), nil
+	}
 	c := spending.CallOf(a.Prices, price, &req, u)
 	if err != nil && !c.Empty() {
 		c.Unpriced = append(c.Unpriced, "model:"+cmp.Or(req.Model, "unnamed"))

@@ -28,11 +28,11 @@ type unmeasuredCall struct {
 // request could not be parsed.
 func (a Accounts) Unmeasured(team string, req *llm.Request) Tracker {
 	a.Spending.Expect()
-	u := &unmeasuredCall{accounts: a, team: team, response: llm.NewResponseReader(llm.LettersPerToken), costs: []keycheck.Cost{unknownPrice()}}
+	u := &unmeasuredCall{accounts: a, team: team, response: llm.NewResponseReader(llm.LettersPerToken)}
 	if req != nil {
 		u.request = *req
 	}
-	if price, _ := a.priceOf(&u.request); price != nil && u.request.Model != "" && !u.request.Trains {
+	if price, _ := a.admit(&u.request); price != nil && u.request.Model != "" && !u.request.Trains {
 		forPrompt, forOutput := spending.Estimate(price, req)
 		u.priced, u.costs = true, appendPrice(nil, forPrompt, forOutput)
 	}
@@ -40,6 +40,16 @@ func (a Accounts) Unmeasured(team string, req *llm.Request) Tracker {
 }
 
 func (u *unmeasuredCall) Costs() []keycheck.Cost { return u.costs }
+
+func (u *unmeasuredCall) Unpriced() error {
+	if u.priced {
+		return nil
+	}
+	if _, err := u.accounts.admit(&u.request); err != nil && u.request.Model != "" {
+		return err
+	}
+	return errUnknownPrice
+}
 
 func (u *unmeasuredCall) Begin(client context.Context, h http.Header, keys *keycheck.Check) {
 	u.exchange.Begin(client, h, keys)
@@ -61,7 +71,7 @@ func (u *unmeasuredCall) End(sent bool) {
 	if u.mayHaveWorked(sent) && !u.response.Failed() {
 		c := u.call()
 		c.Team = u.team
-		micro = u.accounts.Spending.Add(time.Now(), &c)
+		micro = max(u.accounts.Spending.Add(time.Now(), &c), u.mostCost())
 	}
 	u.keys.Meter().Settle(policy.Priced, micro)
 }
@@ -76,4 +86,17 @@ func (u *unmeasuredCall) call() spending.Call {
 		t.Usage.Estimated = true
 	}
 	return u.accounts.callOf(u.request, &t.Usage)
+}
+
+// mostCost returns the microdollars that the call may have cost if its client has left before the output
+// was stated, and otherwise 0.
+func (u *unmeasuredCall) mostCost() int64 {
+	if u.client.Err() == nil || u.request.API == llm.Session || u.response.HasStatedOutput() {
+		return 0
+	}
+	t := u.response.Estimate(max(u.request.Prompt, 1))
+	t.Raise(0, u.request.MostOutput())
+	t.Usage.Estimated = true
+	c := u.accounts.callOf(u.request, &t.Usage)
+	return c.Cost().CeilMicro()
 }

@@ -3,7 +3,7 @@
 // interactions, which count as responses.
 //
 // [RouteOf] finds what a request does with a job. [NewStateReader] finds the state of jobs in a
-// response, and a [ResultReader] the usage in a batch's results.
+// response, and a [ResultReader] the usage in a batch's results. [ReadInput] sums up a batch's input file.
 // enforce/internal/modelcall/job.go explains how jobs are billed.
 //
 // The package reads no clock and has no global state. Its readers use constant memory, and are not

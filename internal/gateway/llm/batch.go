@@ -34,6 +34,49 @@ func ReadBatch(body []byte, visit func(*Request) error) (err error) {
 	return err
 }
 
+// InputFileOf returns the ID of the file that has the requests of one of OpenAI's batches. named is set if the
+// body may name such a file, and id is then empty unless it names exactly one.
+func InputFileOf(body []byte) (id string, named bool) {
+	p, count := parser{text: body}, 0
+	p.space()
+	p.eachMember("input_file_id", '"', func() {
+		written, _ := p.quoted()
+		id, count = string(unescaped(written)), count+1
+	})
+	if count != 1 || p.failed {
+		return "", count > 0
+	}
+	return id, true
+}
+
+// ReadBatchFile calls visit for each request in the input file of one of OpenAI's batches. It reports
+// whether it could read all of them.
+func ReadBatchFile(content []byte, visit func(*Request)) bool {
+	for line := range bytes.Lines(bytes.TrimPrefix(content, []byte("\ufeff"))) {
+		if line = bytes.TrimSpace(line); len(line) == 0 {
+			continue
+		}
+		var req Request
+		p := parser{text: line}
+		p.eachMember("url", '"', func() {
+			path, _ := p.quoted()
+			req.API = routeAsWritten(string(unescaped(path))).api
+		})
+		p, bodies := parser{text: line}, 0
+		p.eachMember("body", '{', func() {
+			from := p.at
+			p.value(nil, 1)
+			p.need(readJSON(&req, line[from:p.at]) == nil)
+			bodies++
+		})
+		if p.failed || p.at < len(line) || bodies != 1 {
+			return false
+		}
+		visit(&req)
+	}
+	return true
+}
+
 // eachMember consumes an object. read must consume the values that have the given key and first byte.
 func (p *parser) eachMember(key string, first byte, read func()) {
 	p.need(p.next() == '{')

@@ -34,6 +34,7 @@ const (
 	fSpeed
 	fGeo
 	fSearchOptions
+	fTools
 	fParameters
 	fText
 	fCount
@@ -94,6 +95,8 @@ func fieldOf(at scope, key []byte) field {
 			return fGeo
 		case "web_search_options":
 			return fSearchOptions
+		case "tools":
+			return fTools
 		}
 	case inSettings:
 		switch string(key) {
@@ -224,6 +227,9 @@ func (r *requestParser) member(f field, key []byte) (err error) {
 		return r.members(inParameters)
 	case f == fStreamOptions && r.next() == '{':
 		err = r.members(inStreamOptions)
+	case f == fTools:
+		r.tools(key)
+		return r.syntaxError()
 	default:
 		r.value(key, 1)
 		err = r.syntaxError()

@@ -64,6 +64,17 @@ func routeAsWritten(path string) route {
 	return r
 }
 
+// ModelInPath returns the deployment or model that the path of a backend's URL selects, as those of
+// Azure and Bedrock can, or "".
+func ModelInPath(path string) string {
+	if _, rest, ok := strings.Cut(path, "/openai/deployments/"); ok {
+		name, _, _ := strings.Cut(rest, "/")
+		return name
+	}
+	_, id, _ := strings.Cut(path, "/model/") // an ARN has slashes
+	return strings.TrimSuffix(id, "/")
+}
+
 // isGoogleModelCall reports whether NAME is a model in a path that ends in parent/NAME:method.
 func isGoogleModelCall(parent, method string) bool {
 	return parent == "models" || parent == "tunedModels" || apiOf(method) == Gemini

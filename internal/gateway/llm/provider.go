@@ -56,6 +56,15 @@ func (a *Request) Output(typical int64) int64 {
 	return typical
 }
 
+// MostOutput returns the output that the request allows, or [BackgroundOutput] if a request for text
+// sets no limit.
+func (a *Request) MostOutput() int64 {
+	if a.MaxOutput == 0 && a.API != Other {
+		return a.Output(BackgroundOutput)
+	}
+	return a.Output(a.MaxOutput)
+}
+
 // Input returns the tokens of the prompt that are expected to count against the rate limit.
 func (a *Request) Input() int64 {
 	if a.SparesCacheReads() {

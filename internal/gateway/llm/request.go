@@ -46,9 +46,14 @@ type Request struct {
 	Tier, Speed, Geo string
 	// SearchSize is the context size of the web search that a chat request asks for, or "".
 	SearchSize string
+	// Tools are those of the provider's tools with a fee that the request lets the model use.
+	Tools Tools
 	// Region is not set by Read, because it depends on the backend; see [RegionOf].
 	Region string
-	Media  Media
+	// Deployment is not set by Read either. It is a name without a price by which a backend's URL
+	// selects the model, whatever Model says; see [ModelInPath].
+	Deployment string
+	Media      Media
 	// Forecast is not set by Read either, but by package forecast.
 	Forecast Forecast
 }

@@ -196,6 +196,13 @@ func (a *ResponseReader) Reports() (input, output, sum bool) {
 	return input, output, output && (input || a.values[total] > 0)
 }
 
+// HasStatedOutput reports whether the stated usage covers the output so far. The count with which a
+// stream opens does not, because reasoning may follow it unseen.
+func (a *ResponseReader) HasStatedOutput() bool {
+	_, stated, _ := a.Reports()
+	return stated && a.HasText()
+}
+
 // Ended reports whether a stream has sent its last event, or a WebSocket session is between two
 // model responses.
 func (a *ResponseReader) Ended() bool {

@@ -75,15 +75,13 @@ func (c *Call) readForm(e *editor, boundary string) (refusal *Refusal) {
 	if !ok {
 		return c.Refuse(http.StatusBadRequest, "the form cannot be checked: it is damaged, has an encoded part, or has more than %d parts", partsMax)
 	}
-	isBatch := c.route == route{upload, kindFile} && slices.ContainsFunc(parts, func(p formPart) bool {
-		return p.name == "purpose" && string(e.data[p.from:p.to]) == "batch"
-	})
+	isBatch := c.uploadsBatch(parts, e.data)
 	for _, p := range parts {
 		f, in := c.fieldOfName(inRequest, p.name)
 		switch content := e.data[p.from:p.to]; {
-		case isBatch && (p.isFile || strings.EqualFold(p.name, "file")):
+		case isBatch && p.mayBeFile():
 			c.hasBatch, refusal = true, c.readBatch(e, p.from, p.to)
-		case p.name == "prompt", p.isFile && (f.role == plain || in == inReference):
+		case p.name == "prompt", p.isFile && (f.role == plain || f.role == optional), p.isFile && in == inReference:
 		case beginsAsJSON(content):
 			refusal = c.readJSON(e, p.from, p.to, f, in)
 		case f.role != plain:
@@ -95,6 +93,31 @@ func (c *Call) readForm(e *editor, boundary string) (refusal *Refusal) {
 		if refusal != nil {
 			return refusal
 		}
+	}
+	return nil
+}
+
+func (p *formPart) mayBeFile() bool { return p.isFile || strings.EqualFold(p.name, "file") }
+
+func (c *Call) uploadsBatch(parts []formPart, body []byte) bool {
+	return c.route == route{upload, kindFile} && slices.ContainsFunc(parts, func(p formPart) bool {
+		return p.name == "purpose" && string(body[p.from:p.to]) == "batch"
+	})
+}
+
+// BatchFile returns the content of the batch's input file that a request uploads. It returns nil for any
+// other request, and for a form in which the provider might take another part for that file.
+func (c *Call) BatchFile(h http.Header, body []byte) []byte {
+	if !c.IsUpload() || len(h["Content-Type"]) != 1 || h["Content-Encoding"] != nil {
+		return nil
+	}
+	_, params, _ := mime.ParseMediaType(h["Content-Type"][0])
+	parts, _ := splitForm(body, params["boundary"])
+	if !c.uploadsBatch(parts, body) {
+		return nil
+	}
+	if files := slices.DeleteFunc(parts, func(p formPart) bool { return !p.mayBeFile() }); len(files) == 1 {
+		return body[files[0].from:files[0].to]
 	}
 	return nil
 }

@@ -142,7 +142,8 @@ func (c *Call) read(text string, f field) (string, *Refusal) {
 	if f.role == sessionName {
 		return c.alias(text)
 	}
-	if !f.namesObject(text) {
+	isUntaggedID := c.Isolate && f.role == optional && hasIDForm(text)
+	if !isUntaggedID && !f.namesObject(text) {
 		return text, nil
 	}
 	r := c.Keys.parse(c.Team, text)

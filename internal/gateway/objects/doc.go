@@ -6,7 +6,8 @@
 //
 //   - A request is searched at any depth for the names of fields that hold IDs, because an ID that
 //     is missed would reach the provider unchecked. Only the positions at which the providers
-//     accept a client's own data are left out.
+//     accept a client's own data are left out. In a field of any other name, a value with the form of
+//     an ID needs a tag too.
 //   - A response is tagged only at listed positions, because a tag on text that a client or a model
 //     chose would hand over someone else's object. At each of those positions, the provider has
 //     either created the ID, or repeats a field that is checked in requests.

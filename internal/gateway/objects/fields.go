@@ -15,7 +15,7 @@ const (
 	plain    role = iota
 	toolType      // the type of a tool; the provider's own tools may create a container
 	storeFlag
-	optional // may be a tagged ID; any other value gives no access to an object
+	optional // may be an ID, if it has a tag or the form of one; this is the role of any unknown field
 	required // the ID of an object
 	link     // a URL, which may lead to the account's storage
 	fileLink // like link, but anything other than a public URL is an ID
@@ -142,7 +142,9 @@ func (c *Call) topField(key []byte) (field, scope) {
 // anyField is fieldOf for the keys that mean the same at any depth.
 func anyField(key []byte) (field, scope) {
 	switch string(key) {
-	case "role", "type", "text", "name", "customid", "userid", "callid", "toolcallid", "tooluseid", "videoid", "streamid", "continuationid":
+	case "role", "type", "text", "name", "customid", "userid", "callid", "toolcallid", "tooluseid", "videoid", "streamid", "continuationid",
+		"user", "safetyidentifier", "promptcachekey", "system", "description", "title", "filename", "path", "query", "queries", "stop", "stopsequences",
+		"input", "output", "data", "value", "thinking", "signature", "encryptedcontent":
 		return field{}, inOther
 	case "labels", "attributes", "filters", "headers", "env", "configs", "customconfig", "customconfigs", "error", "documents",
 		"arguments", "args", "parsed", "parsedarguments", "parsedoutput", "json", "inputexamples", "chattemplatekwargs",
@@ -199,7 +201,6 @@ func fieldBySuffix(key []byte) field {
 	ends := func(word string) bool { return bytes.HasSuffix(noun, []byte(word)) }
 	switch {
 	case !isID:
-		return field{}
 	case ends("file") && !ends("profile"):
 		return field{required, kindFile}
 	case ends("skill"):

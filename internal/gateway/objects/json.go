@@ -208,7 +208,9 @@ func unquote(quoted []byte) (_ []byte, ok bool) {
 
 func (r *jsonReader) text(f field) bool {
 	quoted := r.quoted()
-	if f.role == plain || f.role == link && bytes.HasPrefix(quoted, []byte(`"data:`)) {
+	isInlineData := f.role == link && bytes.HasPrefix(quoted, []byte(`"data:`))
+	isTooLong := f.role == optional && len(quoted) > 2*idMax
+	if f.role == plain || isInlineData || isTooLong {
 		return quoted != nil
 	}
 	value, ok := unquote(quoted)
@@ -219,7 +221,7 @@ func (r *jsonReader) text(f field) bool {
 		r.call.stores = r.call.stores || string(value) != "function" && string(value) != "custom"
 	case f.role == batchURL:
 		r.refusal = r.call.checkBatchURL(string(value))
-	case f.role != optional || bytes.HasSuffix(value, []byte(tagMark)):
+	case f.role != optional || bytes.HasSuffix(value, []byte(tagMark)) || idForm.Match(value):
 		var id string
 		if id, r.refusal = r.call.read(string(value), f); len(id) < len(value) {
 			r.edit.replace(r.at-len(quoted)+1, r.at-1, id)

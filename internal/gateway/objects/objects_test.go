@@ -356,3 +356,21 @@ func TestAnIDThatNeedsEscapesIsNotPlain(t *testing.T) {
 		}
 	}
 }
+
+func TestAnIDInAnUnknownFieldNeedsTheTeamsOwnTag(t *testing.T) {
+	for _, request := range []string{
+		`POST /v1/responses {"style_reference":"<file-7Kq2mZ9xW4vB8nR3tY6pL1>","options":[{"memory_id":["<vs_68a1f0c2d3e4b5a6>"]}]}`,
+		`POST /v1beta/models/g:generateContent {"styleGuide":"<files/abcdefghijkl>"}`,
+		`POST /v1/images/edits ` + form("prompt", "a cat", "style", "<file-7Kq2mZ9xW4vB8nR3tY6pL1>"),
+		`GET /v1/models?like=<resp_68a1f0c2d3e4b5a6>`,
+	} {
+		checkReferences(t, request)
+	}
+	if _, status := newCall().run(`POST /v1/responses {"style":"\u0066ile-7Kq2mZ9xW4vB8nR3tY6pL1"}`); status != 404 {
+		t.Errorf("an ID with an escape gets %d", status)
+	}
+	const words = `POST /v1/responses {"mode":"file_descriptions","note":"see file-7Kq2mZ9xW4vB8nR3tY6pL1","prompt_cache_key":"conv_68a1f0c2d3e4b5a6"}`
+	if got, status := newCall().run(words); got != words {
+		t.Errorf("words are forwarded as %s (%d)", got, status)
+	}
+}

@@ -19,6 +19,16 @@ func (f field) namesObject(value string) bool {
 	return false
 }
 
+// idForm matches the IDs of stored objects at OpenAI, Azure, Anthropic and Gemini.
+var idForm = regexp.MustCompile(`^((c?file|assistant|resp|conv|vs|vsfb|cntr|container|batch|msgbatch|upload|video|skill|ftjob|pmpt)[-_]|(files|cachedContents)/)([[:alnum:]]{12,})$`)
+
+// hasIDForm reports whether a value in an unknown field could name an object. The digit or capital letter
+// tells a random suffix from a word, as in file_descriptions.
+func hasIDForm(value string) bool {
+	match := idForm.FindStringSubmatch(value)
+	return match != nil && (match[3] != "" || strings.ContainsFunc(match[4], func(c rune) bool { return c < 'a' }))
+}
+
 // isPublic reports whether a value in the place of an ID is a keyword, or a name that every account has.
 func isPublic(kind kind, value string) bool {
 	switch kind {

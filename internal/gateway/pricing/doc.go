@@ -5,13 +5,14 @@
 // [List.Find] (list.go) maps a model name to a [Price]. It converts the name to lower case,
 // resolves an alias (the field like in prices.models), and uses the first match among:
 //
-//   - the operator's own prices (prices.models in the configuration);
+//   - the operator's own prices (prices.models in the configuration), completed from the table (merge.go);
 //   - the price table, a file in LiteLLM's format (table.go), under each prefix in
 //     prices.providers;
 //   - the price table, under the bare name.
 //
 // Without a match it repeats the search without the name's date or fine-tuning suffix, and then
-// falls back to prices.default. If there is no default either, the request is refused.
+// falls back to prices.default. If there is no default either, the request is refused. [List.Served]
+// then prefers the model that the response names.
 //
 // Package config builds the [List] (internal/config/prices.go). entry.go maps the table's fields to
 // kinds of usage (kind.go), and records the price fields that have no effect. [Price.Quote]
@@ -23,8 +24,9 @@
 //
 // A special kind of token without a rate costs the same as its general kind: cached audio and images count
 // as cached input, other input as plain input, and reasoning and generated media as output. A write to the cache
-// for an hour costs twice the input. Other writes without a rate cost the input price, or for 12 hours that of a plain
-// write, and are reported as unpriced. The other reasons for which a call is unpriced are:
+// for an hour or more costs twice the input. A plain write without a rate costs a quarter more than input, and is
+// reported as unpriced. [Price.CheckOptions] refuses the modes and tools that a request asks for and that have no
+// price. What only the response shows is reported as unpriced, for these reasons:
 //
 //	tier:NAME             charged at the most expensive tier, or at the standard price for flex and prepaid tiers
 //	speed:NAME, geo:NAME  charged without the multiplier

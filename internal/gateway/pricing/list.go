@@ -21,6 +21,8 @@ type List struct {
 	Providers []string
 	// Default is the price of all models without an entry. It may be nil.
 	Default *Price
+
+	merged map[string]*Price // see MergeOwn
 }
 
 // Prices holds the current price list, which a reload replaces atomically. The zero value holds no
@@ -63,6 +65,9 @@ func (l *List) LookupExact(name string) *Price {
 	if other, ok := l.Like[name]; ok {
 		name = other
 	}
+	if p, ok := l.merged[name]; ok {
+		return p
+	}
 	if p := l.Own[name]; p != nil || l.Table == nil {
 		return p
 	}
@@ -72,6 +77,27 @@ func (l *List) LookupExact(name string) *Price {
 		}
 	}
 	return l.Table.prices[name]
+}
+
+// Served returns the price of the model that a response names, for a call that was admitted at the price
+// requested. A deployment or a router may serve another model than the request has named.
+//
+// A response omits what else the request's entry stands for, such as a region or the size of an image, and
+// adds a date. So the request's price stays if it is the operator's for the same model, or if its name
+// extends the response's and it is no lower.
+func (l *List) Served(requested *Price, model string) *Price {
+	served := l.Lookup(model)
+	if served == nil || served == requested {
+		return requested
+	}
+	name, base := strings.ToLower(requested.Name), baseName(strings.TrimPrefix(strings.ToLower(model), "models/"))
+	if l.Own[name] != nil && baseName(name) == base && l.Own[strings.ToLower(served.Name)] == nil {
+		return requested
+	}
+	if strings.Contains(name, base) && (!requested.ByTokens || !served.Exceeds(requested)) {
+		return requested
+	}
+	return served
 }
 
 // Variant returns the entry for a model's name with a prefix and a suffix, or nil. The prefix

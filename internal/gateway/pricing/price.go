@@ -92,6 +92,11 @@ func (p *Price) Free() bool {
 	return !slices.ContainsFunc(p.rates, func(r rate) bool { return r.Rate > 0 })
 }
 
+// Exceeds reports whether a token of input and one of output cost more than at the other price.
+func (p *Price) Exceeds(other *Price) bool {
+	return p.Standard(Input)+p.Standard(Output) > other.Standard(Input)+other.Standard(Output)
+}
+
 // find returns the rate of exactly this kind and tier that has the highest threshold below prompt.
 func (p *Price) find(k Kind, tier Tier, prompt int64) (best rate, found bool) {
 	for _, r := range p.rates {
@@ -129,6 +134,12 @@ func (p *Price) tokenRate(k Kind, tier Tier, prompt int64) (r Rate, exact bool) 
 		return own.Rate, true
 	case !listed && k == plain:
 		return 0, true
+	case !listed && k == CacheWrite: // providers state writes only if they charge for them, and Anthropic adds a quarter
+		r, _ = p.tokenRate(Input, tier, prompt)
+		return r.scaled(5, 4), false
+	case !listed && k == CacheWrite12Hours:
+		r, _ = p.tokenRate(CacheWriteHour, tier, prompt)
+		return r, false
 	case !listed && k == k.General():
 		// A provider that reports cache reads nearly always discounts them, so the table has a gap.
 		r, exact = p.tokenRate(plain, tier, prompt)

@@ -1,6 +1,7 @@
 package pricing
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/subak-io/subak/internal/base/money"
@@ -72,13 +73,39 @@ func (p *Price) Quote(t *Tokens, calls int64, m *Mode) Quote {
 	return q
 }
 
+// CheckOptions returns an error, meant for the client, if a mode or one of the fees has no price, so that
+// a call with it would be billed too low.
+func (p *Price) CheckOptions(m *Mode, fees KindSet) error {
+	if p.Free() {
+		return nil
+	}
+	surcharged := *m
+	if slices.Contains(tiersWithoutSurcharge, m.Tier) {
+		surcharged.Tier = Standard
+	}
+	if _, _, unknown := p.resolve(&surcharged); unknown != nil {
+		return fmt.Errorf("this model has no price for %.80q; remove that option, or the operator can add its price to prices.file", unknown[0])
+	}
+	for k := range Kinds {
+		if !fees.Has(k) || p.Lists(k, Standard) {
+			continue
+		}
+		where := "prices.file"
+		if k == Searches {
+			where = "the model in prices.models"
+		}
+		return fmt.Errorf("this model has no price for %v; remove that tool, or the operator can add its price to %s", k, where)
+	}
+	return nil
+}
+
 // pricesSeparately reports whether k's standard rate differs from that of its general kind. p may be nil.
 func (p *Price) pricesSeparately(k Kind) bool {
 	return p != nil && p.Standard(k) != p.Standard(k.General())
 }
 
-// lacksWriteRate reports whether k is a write to the cache that has to be charged at another kind's
-// rate. That is too low, because providers state writes only if they charge more for them.
+// lacksWriteRate reports whether k is a write to the cache whose rate has to be derived from that
+// of the input.
 func (p *Price) lacksWriteRate(k Kind) bool {
 	switch k {
 	case CacheWrite12Hours:

@@ -37,9 +37,8 @@ type Call struct {
 // CallOf returns what to bill for a request and the usage in its response. price is the result of
 // [PriceOf], and is nil, like list, if no prices are configured. The caller sets Team and Tenant.
 func CallOf(list *pricing.List, price *pricing.Price, req *llm.Request, u *llm.Usage) Call {
-	// Only the default price matched, but the response may name the real model behind an alias.
-	if price != nil && price.Name == "" {
-		price = cmp.Or(list.Lookup(u.Model), price)
+	if price != nil {
+		price = list.Served(price, u.Model)
 	}
 	c := Call{Model: cmp.Or(req.Model, u.Model), Price: price, Mode: modeOf(req, u), Tokens: tokensOf(u), Estimated: u.Estimated}
 	switch {
@@ -60,6 +59,9 @@ func CallOf(list *pricing.List, price *pricing.Price, req *llm.Request, u *llm.U
 		c.addUnits(req, u)
 		c.addFees(req, u)
 	}
+	if price != nil && req.Deployment != "" && list.Lookup(u.Model) == nil { // only the caller has named this price
+		c.Unpriced = append(c.Unpriced, "model:"+cmp.Or(u.Model, req.Deployment))
+	}
 	return c
 }
 
@@ -67,7 +69,7 @@ func CallOf(list *pricing.List, price *pricing.Price, req *llm.Request, u *llm.U
 // determines, and for its output tokens. Both follow the request's forecast.
 func Estimate(price *pricing.Price, req *llm.Request) (forPrompt, forOutput int64) {
 	inference := *req
-	inference.Trains = false // the cost is unknown, but a key without money must still be refused
+	inference.Trains = false // limits in dollars refuse such a call, but one in shadow mode counts it
 	var t llm.Tally
 	t.Raise(max(req.Prompt, 1), req.Output(heldOutput(req)))
 	t.AssumeCached(req)
@@ -79,7 +81,11 @@ func Estimate(price *pricing.Price, req *llm.Request) (forPrompt, forOutput int6
 	u.Geo = req.Geo
 	c := CallOf(nil, price, &inference, &u)
 	q := c.quote()
-	return q.Costs.Of(^pricing.OutputKinds).CeilMicro(), q.Costs.Of(pricing.OutputKinds).CeilMicro()
+	forPrompt = q.Costs.Of(^pricing.OutputKinds).CeilMicro()
+	if req.Deployment != "" { // even if the request names a free model, its limits must count the one that responds
+		forPrompt = max(forPrompt, 1)
+	}
+	return forPrompt, q.Costs.Of(pricing.OutputKinds).CeilMicro()
 }
 
 // heldOutput returns the output for which money is reserved. That is the call's own limit, because one
@@ -199,7 +205,7 @@ func (c *Call) addFees(req *llm.Request, u *llm.Usage) {
 	if c.Price.Charges(pricing.Requests) {
 		t[pricing.Requests] = 1
 	}
-	if req.API == llm.Chat && (req.SearchSize != "" || strings.Contains(c.Price.Name, "-search-")) { // OpenAI's search models always search, and do not say so
+	if alwaysSearches(c.Price, req) {
 		t[pricing.Searches] = max(t[pricing.Searches], 1)
 	}
 	if unit := c.Price.SearchUnit; unit == "per_prompt" || unit == "" && u.Grounded {
