@@ -180,3 +180,31 @@ func (g *gateway) checkJobs(dollars, pending int) {
 		}
 	}
 }
+
+// The release issues IDs without a tag unless its file has isolate. The manual's steps keep them valid.
+func TestUpgradeKeepsTheObjectsOfAGatewayWithoutIsolation(t *testing.T) {
+	old := lastRelease(t)
+	g := &gateway{Fleet: newFleet(t, listed), t: t}
+	teams := g.File("search " + teamKey("search") + "\nother " + teamKey("other") + "\n")
+	const off = "auth: {isolate: false, "
+	g.Config = listed + strings.Replace(fmt.Sprintf(gatewayFile, teams, newJobProvider(t)), "auth: {", off, 1)
+	g.startListed(old.binary, first...)
+	fetch := func() string {
+		return "GET /v1/responses/" + g.responseID(g.Node("ams"), "POST /v1/responses", `{"model":"m","background":true}`)
+	}
+	kept, dropped := fetch(), fetch()
+	for _, n := range g.Running() {
+		g.stop(n)
+		n.Start(fleet.Options{Disk: true, Binary: present})
+		g.awaitReady()
+		for _, at := range g.Running() {
+			g.responseID(at, kept, "")
+		}
+	}
+	g.Config = strings.Replace(g.Config, off, "rules: [{match: {path: "+strings.TrimPrefix(kept, "GET ")+"}, budget: origin}], auth: {", 1)
+	byDisks(g, present)
+	g.responseID(g.Node("fra"), kept, "")
+	if code, body := send(t, g.Node("fra"), dropped, teamKey("other"), ""); code != http.StatusNotFound {
+		t.Errorf("an object that no rule shares: %d %s", code, body)
+	}
+}
