@@ -71,11 +71,12 @@ func TestAKilledNodeLeavesOnlyWhatItsCallsHadCost(t *testing.T) {
 	wg.Wait()
 }
 
+// The limit in dollars is not conserved, or the killed node would keep a third of the money for the new streams.
 func killWithOpenStreams(t *testing.T, nodes int) {
 	g := startPlainNodes(t, nodes, "http://"+fleet.Origin(t, endlessStream), "{budget: tokens, measure: llm-tokens}", `budgets: [{name: tokens, limit: 100000000 tokens/min}]
 prices: {models: {lark: {input: 100, output: 100}}}
 key_limits:
-  - {name: spend, per: {tenant: true}, limit: $20/week}
+  - {name: spend, per: {tenant: true}, limit: $20/week, conserved: false}
   - {name: volume, per: {tenant: true}, limit: 1000000 tokens/week, cost_of: tokens}
 `)
 	last := nodes - 1
