@@ -97,7 +97,7 @@ type Gossip struct {
 	Listen    string   // IP:PORT, UDP and TCP. "" means 0.0.0.0:7946
 	Advertise string   // host:port at which peers reach this node, if it differs from Listen
 	Seeds     []string // host:port of some other nodes. Required unless Single
-	Keys      []string // base64 of 32 bytes each; the first encrypts. Empty means unencrypted
+	Keys      []string // base64 of 32 bytes each; the first encrypts. Required with Seeds
 	Profile   string   // wan, lan or local. "" means wan
 	// Term is how long a loan of capacity lasts unless its lender renews it, and how long a node
 	// waits after a first start. 0 means 3 s.

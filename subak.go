@@ -111,6 +111,9 @@ type Node struct {
 func Open(ctx context.Context, src Source, o Options) (*Node, error) {
 	load := func() (*config.Config, error) {
 		cfg, err := src.load()
+		if err == nil {
+			err = cfg.CheckPorts(os.Environ())
+		}
 		if err != nil {
 			return nil, fmt.Errorf("subak: %w", err)
 		}

@@ -9,6 +9,11 @@
 # partitions them. Each PoP has a site network of its own with its node, the origin
 # and the clients: a node that is cut off from its peers goes on serving.
 
+x-files:
+  - &config ./subak.yaml:/etc/subak/subak.yaml:ro
+  - &admin-token ./admin.token:/etc/subak/admin.token:ro
+  - &read-token ./read.token:/etc/subak/read.token:ro
+
 x-node: &node
   image: ${SUBAK_IMAGE:-subak-cluster}
   command: ["run"]
@@ -20,31 +25,31 @@ services:
   ams:
     <<: *node
     environment: {SUBAK_NODE: ams, SUBAK_GOSSIP_ADVERTISE: "10.207.7.11:7946"}
-    volumes: ["./subak.yaml:/etc/subak/subak.yaml:ro", "ams:/var/lib/subak"]
+    volumes: [*config, *admin-token, *read-token, "ams:/var/lib/subak"]
     networks: {site-ams: {}, wan: {ipv4_address: 10.207.7.11, aliases: [ams.wan]}}
     ports: ["127.0.0.1:8081:8080", "127.0.0.1:7951:7947"]
   fra:
     <<: *node
     environment: {SUBAK_NODE: fra, SUBAK_GOSSIP_ADVERTISE: "10.207.7.12:7946"}
-    volumes: ["./subak.yaml:/etc/subak/subak.yaml:ro", "fra:/var/lib/subak"]
+    volumes: [*config, *admin-token, *read-token, "fra:/var/lib/subak"]
     networks: {site-fra: {}, wan: {ipv4_address: 10.207.7.12, aliases: [fra.wan]}}
     ports: ["127.0.0.1:8082:8080", "127.0.0.1:7952:7947"]
   iad:
     <<: *node
     environment: {SUBAK_NODE: iad, SUBAK_GOSSIP_ADVERTISE: "10.207.7.13:7946"}
-    volumes: ["./subak.yaml:/etc/subak/subak.yaml:ro", "iad:/var/lib/subak"]
+    volumes: [*config, *admin-token, *read-token, "iad:/var/lib/subak"]
     networks: {site-iad: {}, wan: {ipv4_address: 10.207.7.13, aliases: [iad.wan]}}
     ports: ["127.0.0.1:8083:8080", "127.0.0.1:7953:7947"]
   gru:
     <<: *node
     environment: {SUBAK_NODE: gru, SUBAK_GOSSIP_ADVERTISE: "10.207.7.14:7946"}
-    volumes: ["./subak.yaml:/etc/subak/subak.yaml:ro", "gru:/var/lib/subak"]
+    volumes: [*config, *admin-token, *read-token, "gru:/var/lib/subak"]
     networks: {site-gru: {}, wan: {ipv4_address: 10.207.7.14, aliases: [gru.wan]}}
     ports: ["127.0.0.1:8084:8080", "127.0.0.1:7954:7947"]
   sin:
     <<: *node
     environment: {SUBAK_NODE: sin, SUBAK_GOSSIP_ADVERTISE: "10.207.7.15:7946"}
-    volumes: ["./subak.yaml:/etc/subak/subak.yaml:ro", "sin:/var/lib/subak"]
+    volumes: [*config, *admin-token, *read-token, "sin:/var/lib/subak"]
     networks: {site-sin: {}, wan: {ipv4_address: 10.207.7.15, aliases: [sin.wan]}}
     ports: ["127.0.0.1:8085:8080", "127.0.0.1:7955:7947"]
 
@@ -59,7 +64,7 @@ services:
     entrypoint: ["/usr/bin/traffic"]
     command: ["origin"]
     healthcheck: {disable: true}
-    volumes: ["./subak.yaml:/etc/subak/subak.yaml:ro"]
+    volumes: [*config, *admin-token, *read-token]
     networks: [site-ams, site-fra, site-iad, site-gru, site-sin]
     ports: ["127.0.0.1:7961:8081"]
 
@@ -70,7 +75,7 @@ services:
     command: ["load", "--cycle", "${SUBAK_CYCLE:-1m}"]
     healthcheck: {disable: true}
     depends_on: [ams, fra, iad, gru, sin, origin]
-    volumes: ["./subak.yaml:/etc/subak/subak.yaml:ro"]
+    volumes: [*config, *admin-token, *read-token]
     networks: [site-ams, site-fra, site-iad, site-gru, site-sin]
     ports: ["127.0.0.1:7962:8081"]
 

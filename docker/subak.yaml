@@ -6,9 +6,8 @@ gossip:
   # This key is public. For anything but a demo, generate one with subak keygen.
   keys: ["ZG9ja2VyL2NvbXBvc2UueWFtbCBkZW1vIGtleSAhISE="]
   profile: lan
-# Open within the networks of the compose file, so that Prometheus and a browser on
-# this machine need no token. Anywhere else: a token_file instead of insecure.
-admin: {listen: "0.0.0.0:7947", insecure: true}
+# These tokens are public too.
+admin: {listen: "0.0.0.0:7947", token_file: admin.token, read_token_file: read.token}
 nodes:
   - {name: ams, weight: 55}
   - {name: fra, weight: 80}

@@ -107,6 +107,8 @@ type Config struct {
 	// encrypts with the first key that all live peers also have. Empty means unencrypted. SetKeys
 	// replaces the keys.
 	Keys [][]byte
+	// Plaintext allows unencrypted gossip beside Keys, or forbids it without them.
+	Plaintext Plaintext
 	// Profile selects memberlist's timing. The zero value is LAN.
 	Profile Profile
 	// RejoinInterval is the mean time between contacts to a random seed; each
@@ -192,6 +194,7 @@ func (c *Config) memberlist() *memberlist.Config {
 	}
 	m.Name = c.Name
 	m.Label = c.Cluster
+	m.GossipVerifyIncoming, m.GossipVerifyOutgoing = !c.Plaintext.besideKeys(), c.Plaintext != SendPlaintext
 	m.UDPBufferSize = packedBytes
 	m.EnableCompression = false // rows are small and already dense
 	// Allow a node that died to rejoin under the same name at another address.

@@ -138,10 +138,7 @@ func (e *express) sendDirect(t target, kind expressKind, packet []byte) bool {
 }
 
 func (e *express) sealLocked(kind expressKind, packet []byte) []byte {
-	var key []byte
-	if keys := e.keys.inUse(); len(keys) > 0 {
-		key = keys[0]
-	}
+	key := e.keys.sending()
 	if e.number%packetsPerSalt == 0 || !bytes.Equal(key, e.sealer.from) {
 		generation := e.salt[sessionBytes:]
 		binary.BigEndian.PutUint32(generation, binary.BigEndian.Uint32(generation)+1)

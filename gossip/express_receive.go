@@ -100,7 +100,7 @@ func (e *express) deriveLoop() {
 // the datagram.
 func (e *express) derive(b []byte) bool {
 	s := salt(b[1:])
-	for _, key := range e.keys.orPlaintext() {
+	for _, key := range e.keys.accepted() {
 		l := newExpressKey(key, s, e.cfg.Cluster)
 		if _, ok := l.unseal(nil, b); !ok {
 			continue

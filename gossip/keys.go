@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"bytes"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -21,6 +22,24 @@ import (
 
 // ErrEncryption means that encryption cannot be turned on or off while the node runs.
 var ErrEncryption = errors.New("gossip: encryption is turned on or off only at the start")
+
+// Plaintext says what a node does about gossip that is not encrypted. A running cluster gains its first
+// key without a partition if all nodes pass through SendPlaintext, and then through AcceptPlaintext.
+type Plaintext string
+
+// The values of Plaintext.
+const (
+	// PlaintextWithoutKeys sends and accepts plaintext if and only if there are no keys.
+	PlaintextWithoutKeys Plaintext = ""
+	// SendPlaintext sends plaintext, and accepts both kinds.
+	SendPlaintext Plaintext = "send"
+	// AcceptPlaintext encrypts if there are keys, and accepts both kinds.
+	AcceptPlaintext Plaintext = "accept"
+	// NoPlaintext accepts none. Without keys, the node therefore accepts no gossip at all.
+	NoPlaintext Plaintext = "refuse"
+)
+
+func (p Plaintext) besideKeys() bool { return p == SendPlaintext || p == AcceptPlaintext }
 
 // idBytes is the length of the hash (ID) by which a node announces a gossip key or another secret.
 // It is long enough to distinguish a few secrets, and too short to help in guessing a random
@@ -91,6 +110,8 @@ func (h keyMeta) export() (w Held) {
 // address changes.
 type keyring struct {
 	ring      *memberlist.Keyring // nil without encryption
+	plaintext Plaintext
+	closed    bool // the ring has only a random key, which nobody else can have
 	announced atomic.Pointer[keyMeta]
 	review    chan struct{} // capacity 1: the peers or the keys have changed
 
@@ -99,8 +120,12 @@ type keyring struct {
 	stamp keyID
 }
 
-func (k *keyring) open(keys [][]byte) (err error) {
-	k.keys, k.review = keys, make(chan struct{}, 1)
+func (k *keyring) open(keys [][]byte, plaintext Plaintext) (err error) {
+	k.keys, k.plaintext, k.review = keys, plaintext, make(chan struct{}, 1)
+	if k.closed = len(keys) == 0 && plaintext == NoPlaintext; k.closed {
+		keys = [][]byte{make([]byte, keyBytes)}
+		_, _ = rand.Read(keys[0]) // it never fails
+	}
 	if len(keys) > 0 {
 		if k.ring, err = memberlist.NewKeyring(keys, keys[0]); err != nil {
 			return fmt.Errorf("gossip keys: %w", err)
@@ -118,12 +143,28 @@ func (k *keyring) inUse() [][]byte {
 	return k.ring.GetKeys()
 }
 
-// orPlaintext is inUse, or one nil key if gossip is not encrypted.
-func (k *keyring) orPlaintext() [][]byte {
-	if k.ring == nil {
-		return [][]byte{nil}
+// configured is inUse without the random key of a closed ring.
+func (k *keyring) configured() [][]byte {
+	if k.closed {
+		return nil
 	}
-	return k.ring.GetKeys()
+	return k.inUse()
+}
+
+// sending returns the key that encrypts, or nil if the node sends plaintext.
+func (k *keyring) sending() []byte {
+	if k.ring == nil || k.plaintext == SendPlaintext {
+		return nil
+	}
+	return k.ring.GetPrimaryKey()
+}
+
+// accepted returns the keys to try on what arrives. A nil key stands for plaintext. It fits anything, so it is the last.
+func (k *keyring) accepted() [][]byte {
+	if k.ring == nil || k.plaintext.besideKeys() {
+		return append(slices.Clone(k.inUse()), nil)
+	}
+	return k.inUse()
 }
 
 func (k *keyring) has(key []byte) bool {
@@ -132,7 +173,7 @@ func (k *keyring) has(key []byte) bool {
 
 func (k *keyring) metaLocked() *keyMeta {
 	h := &keyMeta{stamp: k.stamp}
-	for _, key := range k.inUse() {
+	for _, key := range k.configured() {
 		h.keys = append(h.keys, idOf(key))
 	}
 	return h
@@ -209,14 +250,14 @@ type rotation struct {
 // Keys returns the current gossip keys, which the caller must not modify. Decrypt with any of them.
 // Encrypt with the first, which is the key that the live peers also have. Call Keys for each use,
 // because a configuration reload replaces the keys.
-func (r *rotation) Keys() [][]byte { return r.keys.inUse() }
+func (r *rotation) Keys() [][]byte { return r.keys.configured() }
 
 // SetKeys replaces Config.Keys at a running node.
 func (r *rotation) SetKeys(keys [][]byte) error {
 	if err := errors.Join(keyErrors(keys)...); err != nil {
 		return err
 	}
-	if (len(keys) == 0) != (r.keys.ring == nil) {
+	if (len(keys) == 0) != (len(r.Keys()) == 0) {
 		return ErrEncryption
 	}
 	if len(keys) > 0 {

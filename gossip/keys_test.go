@@ -139,3 +139,46 @@ func TestAPartitionHealsWhileOnlyOneSideHasTheNewKey(t *testing.T) {
 		c.within(time.Minute, "one cluster", c.see(3))
 	})
 }
+
+func TestAClusterGainsItsFirstKeyNodeByNodeAndThenRefusesPlaintext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		defer c.stop()
+		c.startAll(3)
+		round := uint64(0)
+		for _, step := range []Plaintext{SendPlaintext, AcceptPlaintext, NoPlaintext} {
+			for i := range 3 {
+				c.kill(i)
+				c.start(i, func(cfg *Config) { cfg.Keys, cfg.Plaintext = keysOf("k"), step })
+				c.within(time.Minute, "all meet", c.see(2))
+				round += 10
+				c.tick(5, round)
+				for to, n := range c.nodes {
+					if from := nameOf((to + 1) % 3); n.newest(from) != [2]uint64{1, round + 4} {
+						t.Fatalf("%s at node %d: node %d has row %v of %s", step, i, to, n.newest(from), from)
+					}
+				}
+			}
+		}
+		stranger := c.start(3, nil)
+		time.Sleep(time.Minute)
+		if got := stranger.Joined().Live; got != 0 {
+			t.Errorf("a node without the key has %d peers", got)
+		}
+	})
+}
+
+func TestANodeWithoutAKeyThatRefusesPlaintextAcceptsNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		defer c.stop()
+		refuse := func(cfg *Config) { cfg.Plaintext = NoPlaintext }
+		closed := c.start(0, refuse)
+		c.start(1, refuse)
+		c.start(2, nil)
+		time.Sleep(time.Minute)
+		if !c.see(0)() || closed.Keys() != nil || closed.Held() != (Held{}) || closed.SetKeys(nil) != nil {
+			t.Errorf("%d peers, %d keys, announces %v", closed.Joined().Live, len(closed.Keys()), closed.Held())
+		}
+	})
+}

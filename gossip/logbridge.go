@@ -69,7 +69,7 @@ func reportKinds() []reportKind {
 		{"Push/Pull with", "pushpull_failed", "", "", slog.LevelInfo, reportEvery},
 		{"fallback TCP ping", "ping_failed", "", "", slog.LevelInfo, reportEvery},
 		{"over TCP but UDP probes failed", "udp_blocked", "", udpHint, w, reportEvery},
-		{"without encryption", "unencrypted", "", "", d, reportEvery}, // New logs its own warning
+		{"without encryption", "unencrypted", "", "", d, reportEvery}, // the caller has chosen that
 		{"", "other", "", "", w, reportEvery},
 	}
 }

@@ -85,20 +85,7 @@ func TestRealSocketsWithEncryption(t *testing.T) {
 			nodes[1].newest("reliable") == [2]uint64{1, 1}
 	})
 	eventually(t, "round trips are measured", func() bool { _, ok := nodes[0].RTTMillis("n02"); return ok })
-	for _, n := range nodes {
-		if got := n.logs.count("NOT ENCRYPTED"); got != 0 {
-			t.Error("warned about encryption although there are keys")
-		}
-	}
 	stopReal(t, nodes...)
-}
-
-func TestUnencryptedPublicAddressIsWarnedAbout(t *testing.T) {
-	n := runReal(t, Config{Cluster: "c", Name: "n", Listen: "0.0.0.0:0", Advertise: "127.0.0.1", Key: rowKey, Profile: Local}, systemLookup)
-	if n.logs.count("NOT ENCRYPTED") != 1 {
-		t.Error("no warning")
-	}
-	stopReal(t, n)
 }
 
 func TestListenErrorsAreClear(t *testing.T) {

@@ -36,16 +36,12 @@ type network struct {
 
 // listen opens the network and memberlist for the first time.
 func (n *network) listen() (err error) {
-	if err := n.keys.open(n.cfg.Keys); err != nil {
+	if err := n.keys.open(n.cfg.Keys, n.cfg.Plaintext); err != nil {
 		return err
 	}
 	if n.cfg.Transport == nil {
 		if n.bound, err = bindAddress(n.ctx, n.lookup, n.cfg.Listen); err != nil {
 			return err
-		}
-		if len(n.cfg.Keys) == 0 && !n.bound.Addr().IsLoopback() {
-			n.log.Warn("GOSSIP IS NOT ENCRYPTED: anyone who reaches this address can read and change the shares; set gossip.keys",
-				"listen", n.bound.String())
 		}
 	}
 	return n.start()

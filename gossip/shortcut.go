@@ -46,13 +46,13 @@ func newShortcut(s *sharedState) *shortcut {
 
 // aead returns the cipher of the key in use, or nil without encryption.
 func (s *shortcut) aead() cipher.AEAD {
-	keys := s.keys.inUse()
-	if len(keys) == 0 {
+	key := s.keys.sending()
+	if key == nil {
 		return nil
 	}
 	l := s.cipher.Load()
-	if l == nil || !bytes.Equal(l.from, keys[0]) {
-		l = newCipher(keys[0], keys[0])
+	if l == nil || !bytes.Equal(l.from, key) {
+		l = newCipher(key, key)
 		s.cipher.Store(l)
 	}
 	return l.aead

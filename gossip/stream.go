@@ -124,7 +124,7 @@ func (x *streams) introduce(conn io.ReadWriteCloser, callee, suffix string) (*se
 	if theirs == ours { // both directions would use the same key, so this node's own records could be reflected back to it
 		return nil, errOwnSalt
 	}
-	s := x.newStream(conn, x.keys.orPlaintext()[0], ours, theirs)
+	s := x.newStream(conn, x.keys.sending(), ours, theirs)
 	_, err := s.Write(append(x.introductionTo(callee, s.fingerprint), x.cfg.Name+suffix...))
 	return s, err
 }
@@ -199,7 +199,7 @@ func (x *streams) authenticate(conn net.Conn) (s *secureStream, names, reason st
 	if err != nil {
 		return nil, "", reasonMalformed
 	}
-	for _, key := range x.keys.orPlaintext() {
+	for _, key := range x.keys.accepted() {
 		s = x.newStream(conn, key, ours, theirs)
 		introduction, err := s.in.open(slices.Clone(record))
 		if err != nil {

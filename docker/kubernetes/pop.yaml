@@ -75,7 +75,8 @@ spec:
   ports:
     - {name: tcp-gossip, port: 7946, protocol: TCP, appProtocol: tcp}
     - {name: udp-gossip, port: 7946, protocol: UDP}
-    - {name: http-admin, port: 7947}
+    # The admin port serves both HTTP and TLS, so a service mesh must not parse it.
+    - {name: http-admin, port: 7947, appProtocol: tcp}
 ---
 apiVersion: v1
 kind: Service
@@ -91,7 +92,7 @@ spec:
     app.kubernetes.io/instance: "subak"
     app.kubernetes.io/component: node
   ports:
-    - {name: http-admin, port: 7947}
+    - {name: http-admin, port: 7947, appProtocol: tcp}
 ---
 apiVersion: v1
 kind: Service

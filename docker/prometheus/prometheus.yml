@@ -1,5 +1,5 @@
-# Prometheus of docker/compose.yaml (--profile observe). Its nodes need no token.
-# For your own cluster, start from scripts/packaging/prometheus.yml, which sends one.
+# Prometheus of docker/compose.yaml (--profile observe).
+# For your own cluster, start from scripts/packaging/prometheus.yml.
 global:
   # Shares move within a second, so a sum over nodes needs frequent scrapes.
   scrape_interval: 2s
@@ -7,6 +7,7 @@ global:
 rule_files: [alerts.yml]
 scrape_configs:
   - job_name: subak
+    authorization: {credentials: compose-cluster-may-only-read} # from docker/read.token
     static_configs:
       - {targets: ["ams:7947"], labels: {pop: ams}}
       - {targets: ["fra:7947"], labels: {pop: fra}}

@@ -54,6 +54,7 @@ type cluster struct {
 	burst   time.Duration
 	classes []string // highest priority first
 	nodes   []config.Node
+	token   string // only reads
 }
 
 // slots returns how many requests the origin may receive in addition to the budget's rate and
@@ -78,8 +79,12 @@ func loadCluster() (*cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	token, err := config.ReadToken(cfg.Admin.ReadTokenFile)
+	if err != nil {
+		return nil, err
+	}
 	b := cfg.Budgets[0]
-	s := &cluster{limit: int64(b.Limit.Rate / allocator.Unit), burst: b.Burst, nodes: cfg.Nodes}
+	s := &cluster{limit: int64(b.Limit.Rate / allocator.Unit), burst: b.Burst, nodes: cfg.Nodes, token: token}
 	for _, c := range b.Classes {
 		s.classes = append(s.classes, c.Name)
 	}

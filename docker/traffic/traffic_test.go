@@ -55,6 +55,14 @@ func TestEveryFileNamesTheSameNodes(t *testing.T) {
 	}
 }
 
+func TestPrometheusAndTheReadmeHaveTheReadToken(t *testing.T) {
+	for _, file := range []string{"../prometheus/prometheus.yml", "../README.md"} {
+		if text, err := os.ReadFile(file); err != nil || !strings.Contains(string(text), compose(t).token) {
+			t.Errorf("%s lacks the token: %v", file, err)
+		}
+	}
+}
+
 func TestTheFloodIsOneAndAHalfTimesTheLimitAtTheFirstNodeOnly(t *testing.T) {
 	s := compose(t)
 	cfg := plan(s, 1, time.Minute)

@@ -24,12 +24,12 @@ type reply struct {
 }
 
 // fetchStatuses requests the status of all nodes concurrently.
-func fetchStatuses(ctx context.Context, names []string) map[string]reply {
+func (s *cluster) fetchStatuses(ctx context.Context, names []string) map[string]reply {
 	replies := make([]reply, len(names))
 	var wg sync.WaitGroup
 	for i, name := range names {
 		wg.Go(func() {
-			c, err := api.NewClient(api.ClientConfig{Address: at(name, adminPort), Timeout: statusTimeout})
+			c, err := api.NewClient(api.ClientConfig{Address: at(name, adminPort), Token: s.token, Timeout: statusTimeout})
 			if err != nil {
 				replies[i].err = err
 				return
@@ -70,7 +70,7 @@ func admitted(s *api.Status) (n uint64) {
 }
 
 func printStatus(ctx context.Context, s *cluster) error {
-	replies := fetchStatuses(ctx, s.names())
+	replies := s.fetchStatuses(ctx, s.names())
 	var t report.Table
 	whole := func(v float64) string { return fmt.Sprintf("%.0f", v) }
 	var total api.ShareTotal
@@ -136,7 +136,7 @@ func (a *awaitCommand) run(ctx context.Context, s *cluster) error {
 	var before map[string]reply
 	var problems []string
 	err = rig.Await(ctx, 200*time.Millisecond, func() bool {
-		now := fetchStatuses(ctx, slices.Concat(groups...))
+		now := s.fetchStatuses(ctx, slices.Concat(groups...))
 		if ctx.Err() != nil {
 			return false
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"reflect"
 	"regexp"
 	"slices"
@@ -228,6 +229,9 @@ func (k *checker) known(path, what, name string, names []string) bool {
 
 func (k *checker) gossip() {
 	g := &k.c.Gossip
+	if alone := k.c.Cluster.Single && len(g.Seeds) == 0; alone && g.Advertise == "" && !k.Given("gossip.listen") {
+		g.Listen = netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), g.Listen.Port())
+	}
 	if g.Advertise != "" {
 		k.hostPort("gossip.advertise", g.Advertise)
 	}
@@ -311,14 +315,14 @@ func minEps(drift Percent) Percent {
 
 func (k *checker) admin() {
 	a := &k.c.Admin
-	if !a.Listen.Loopback() && a.TokenFile == "" && !a.Insecure {
+	if !a.Listen.Loopback() && a.TokenFile == "" {
 		k.Fault("admin.listen", fmt.Sprintf("%s is open to the network without a token", a.Listen), "set admin.token_file, or listen on 127.0.0.1:7947 or unix:/run/subak.sock")
 	}
 	if a.ReadTokenFile != "" && a.TokenFile == "" {
-		k.Fault("admin.read_token_file", "has no effect: without admin.token_file, everybody may change everything", "set admin.token_file too")
+		k.Fault("admin.read_token_file", "has no effect: without admin.token_file, no token is checked", "set admin.token_file too")
 	}
 	if a.KeysTokenFile != "" && a.TokenFile == "" {
-		k.Fault("admin.keys_token_file", "has no effect: without admin.token_file, everybody may change everything", "set admin.token_file too")
+		k.Fault("admin.keys_token_file", "has no effect: without admin.token_file, no token is checked", "set admin.token_file too")
 	}
 	for i, host := range a.Hosts {
 		if host == "" || strings.ContainsAny(host, ":/*, ") {

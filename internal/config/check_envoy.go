@@ -36,6 +36,7 @@ func (k frontendChecker) envoy(path string, e *Envoy) {
 		k.Fault(path+".listen", "is missing", "write an IP address and a port, such as 127.0.0.1:8081, or unix:/run/subak/envoy.sock")
 	}
 	k.tls(path+".tls", &e.TLS)
+	k.masked(path+".trusted_peers", e.TrustedPeers)
 	if e.RateLimit != nil {
 		k.rateLimit(path, e)
 	}

@@ -105,7 +105,7 @@ func TestTheExampleSetsDefaults(t *testing.T) {
 	}
 	d := Default()
 	d.Cluster.Name, d.Cluster.DataDir, d.Node.Name = c.Cluster.Name, c.Cluster.DataDir, c.Node.Name
-	d.Gossip.Seeds, d.Gossip.Keys = c.Gossip.Seeds, c.Gossip.Keys
+	d.Gossip.Seeds, d.Gossip.Keys, d.Gossip.KeyFile = c.Gossip.Seeds, c.Gossip.Keys, c.Gossip.KeyFile
 	d.Admin.Hosts = []string{} // none, written as []
 	d.KeyLimits, d.secretSources = c.KeyLimits, c.secretSources
 	d.Nodes = c.Nodes

@@ -55,18 +55,18 @@ node:
 
 # ---- gossip between the nodes -----------------------------------------------
 gossip:
-  # IP:PORT, UDP and TCP. Default 0.0.0.0:7946.
+  # IP:PORT, UDP and TCP. Default 0.0.0.0:7946, or loopback for a single node.
   listen: 0.0.0.0:7946
   # host:port at which peers reach this node when it is behind NAT. Default
   # empty: the listen address.
   advertise: ""
   # Addresses of a few nodes; the node keeps retrying them. Required unless cluster.single.
   seeds: [ams.example:7946, fra.example:7946]
-  # AES-256 keys from "subak keygen"; the first one encrypts. Replace this one!
-  # Default none: anyone on the network can read and forge gossip.
-  keys: ["c3ViYWsgZXhhbXBsZSBrZXk6IHJlcGxhY2UgdGhpcyE="]
+  # AES-256 keys from "subak keygen"; the first one encrypts. A node with seeds
+  # needs a key. Default none.
+  keys: []
   # Or a file with one key on each line, instead of keys. Default empty.
-  key_file: ""
+  key_file: gossip.keys
   # Failure detection for wan, lan or local networks. Default wan.
   profile: wan
   # How often a node reports to its peers; large changes are sent at once. 20ms to 5s.
@@ -96,15 +96,14 @@ admin:
   # IP:PORT or unix:/path. Any address but loopback needs a token. Default
   # 127.0.0.1:7947.
   listen: 127.0.0.1:7947
-  # File with bearer tokens, one on each line; requests must send one. Default empty: none.
+  # File with bearer tokens, one on each line; requests must send one. Default empty:
+  # only the node's user and root may change anything.
   token_file: ""
   # File with read-only tokens, such as for Prometheus. Default empty: none.
   read_token_file: ""
   # File with tokens that can also change, block and reset single keys of key limits,
   # such as for support staff. Default empty: none.
   keys_token_file: ""
-  # true allows a non-loopback address without a token. Default false.
-  insecure: false
   # Host names accepted without a token, in addition to IP addresses
   # and localhost. Default none.
   hosts: []
@@ -341,8 +340,11 @@ key_limits:
 # limit_api:
 #   # IP:PORT or unix:/path. Other than on loopback it needs a token. Default 127.0.0.1:7900.
 #   listen: 127.0.0.1:7900
-#   # Bearer tokens, one per line; not those of admin. Default empty: no authentication.
+#   # Bearer tokens, one per line; not those of admin. Default empty: only the node's
+#   # user and root may call.
 #   token_file: limit-api.token
+#   # The networks that may connect. Off loopback, this or tls is required. Default none.
+#   trusted_peers: [10.0.1.0/24]
 #   # As for a listener. Default no TLS.
 #   tls: {cert_file: "", key_file: "", dir: "", client_ca_file: "", min_version: "1.2"}
 
@@ -570,6 +572,9 @@ envoy:
     # As for a listener; with client_ca_file, Envoys must present certificates. Default
     # no TLS.
     tls: {cert_file: "", key_file: "", dir: "", client_ca_file: "", min_version: "1.2"}
+    # The networks that may connect, besides this machine. Off loopback, this or
+    # client_ca_file is required. Default none.
+    trusted_peers: [10.0.1.0/24]
     # true counts refusals but responds OK to every call. Default false.
     shadow: false
     # When no rule of a domain matches: default (the class below), deny or allow.

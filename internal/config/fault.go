@@ -13,5 +13,6 @@ func newReport(main string) *yamlfile.Report {
 	r := yamlfile.New(main, "start from the output of subak config example")
 	r.RedactPath, r.TooLargeHint = withoutKey, "; for many keys, use plans or subak key set"
 	r.Misplaced, r.Misshapen = misplaced, misshapen
+	r.Retired = []string{"admin.insecure"} // subak config print wrote it into every file
 	return r
 }

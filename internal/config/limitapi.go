@@ -19,6 +19,11 @@ func (a *LimitAPI) tokenFile() string {
 	return a.TokenFile
 }
 
+// OnlyOwnUser reports whether nothing but the caller's user could keep the machine's other users out.
+func (a *LimitAPI) OnlyOwnUser() bool {
+	return a.TokenFile == "" && a.TLS.ClientCAFile == "" && a.Listen.Network != "unix"
+}
+
 // HasFrontendLimits reports whether a frontend has limits that are not part of the cluster's
 // configuration: those of envoyproxy/ratelimit, or those that callers of the limit API state.
 func (c *Config) HasFrontendLimits() bool {
@@ -31,6 +36,7 @@ func (k frontendChecker) limitAPI() {
 		return
 	}
 	k.tls("limit_api.tls", &a.TLS)
+	k.masked("limit_api.trusted_peers", a.TrustedPeers)
 	switch {
 	case a.TokenFile == "" && !a.Listen.Loopback() && !k.Bad("limit_api.listen"):
 		k.Fault("limit_api.listen", fmt.Sprintf("%s is open to the network without a token, so anyone could spend or reset any limit", a.Listen),
@@ -84,6 +90,8 @@ func (a *LimitAPI) summary() *LimitAPISummary {
 	}
 	if a.TokenFile != "" {
 		callers = "programs with a token from " + a.TokenFile
+	} else if a.OnlyOwnUser() {
+		callers = "programs of the node's user and root; those of other users need limit_api.token_file"
 	}
 	return &LimitAPISummary{a.Listen.String(), protocol + ", for " + callers}
 }

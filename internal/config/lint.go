@@ -90,14 +90,8 @@ func (d *linter) node() {
 	if c.standalone {
 		d.unused("node", c.Node, "in the subak command, only in a Go program that embeds the node", "coarse_clock")
 	}
-	switch a := c.Admin; {
-	case a.TokenFile != "":
-		d.unused("admin", a, "with admin.token_file: the token is required anyway", "insecure")
-	case a.Listen.Loopback():
-		d.unused("admin", a, "while only this machine reaches admin.listen", "insecure")
-	}
 	quotas := slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.Quota.Enabled })
-	if !quotas && (c.Admin.TokenFile != "" || c.Admin.Listen.Network == "unix") {
+	if anyHost := c.Admin.TokenFile != "" || c.Admin.Listen.Network == "unix"; anyHost && !quotas && c.Admin.Listen.Loopback() {
 		d.unused("admin", c.Admin, "with a token or a unix socket: any host name works then", "hosts")
 	}
 	if c.Cluster.Single {

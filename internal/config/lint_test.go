@@ -76,7 +76,6 @@ func TestASettingWithoutEffectOrWithALikelierMeaningIsNamed(t *testing.T) {
 		{limit, proxy + "rules: [{match: {path: '/users/:id'}}]", "only * stands for other text"},
 		{limit, "add_headers: {A: '${ORIGIN}'}", "write ${env:ORIGIN}"},
 		{limit, "debug: false}]\nusage: {names: true}\nx-: [{", "usage.names: has no effect"},
-		{limit, "debug: false}]\nadmin: {insecure: true}\nx-: [{", "admin.insecure: has no effect"},
 		{limit, "debug: false}]\nenvoy: [{name: e, listen: '127.0.0.1:81', on_unknown: deny, quota: {ttl: 1s}", "ttl: has no effect"},
 	} {
 		cfg, err := loadListener(t, c.budget, c.listener)

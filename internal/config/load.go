@@ -28,23 +28,42 @@ func Default() *Config {
 // [Faults] listing every problem. If env is nil, the process environment is used only for
 // ${env:NAME} references.
 func Load(files, env []string, flags *pflag.FlagSet) (*Config, error) {
-	return load(files, env, flags, true)
+	return load(files, env, flags, true, false)
 }
 
 // LoadShared is [Load] for a file that all nodes share: node.name may be
 // missing.
 func LoadShared(files, env []string, flags *pflag.FlagSet) (*Config, error) {
-	return load(files, env, flags, false)
+	return load(files, env, flags, false, false)
 }
 
-func load(files, env []string, flags *pflag.FlagSet, self bool) (*Config, error) {
+// LoadToRun is [Load], but also returns the errors of [Config.CheckPorts].
+func LoadToRun(files, env []string, flags *pflag.FlagSet) (*Config, error) {
+	return load(files, env, flags, true, true)
+}
+
+// LoadToCheck is [LoadShared], but also returns the errors of [Config.CheckPorts].
+func LoadToCheck(files, env []string, flags *pflag.FlagSet) (*Config, error) {
+	return load(files, env, flags, false, true)
+}
+
+func load(files, env []string, flags *pflag.FlagSet, self, opensPorts bool) (*Config, error) {
 	r, c := read(files, env, flags)
 	c.defaultDataDir = c.standalone && !r.Given(dataDirField)
-	c, err := checked(r, c, self)
-	if err == nil && self && c.defaultDataDir {
+	_, err := checked(r, c, self)
+	if opensPorts && !r.Bad("") { // reported together with the other errors, so that one run names every step
+		(&checker{r, c, self}).strangers(env)
+		if !r.OK() {
+			err = r.Faults()
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if self && c.defaultDataDir {
 		c.Cluster.DataDir = defaultDataDir(c.Node.Name, files, env)
 	}
-	return c, err
+	return c, nil
 }
 
 // read decodes all sources, without cross-field validation.
@@ -97,6 +116,7 @@ func Complete(c *Config, env []string) error {
 	for i := range c.Envoy {
 		r.Override(fmt.Sprintf("envoy[%d].listen", i), yamlfile.Origin{File: "environment"})
 	}
+	r.Override("gossip.listen", yamlfile.Origin{File: "environment"})
 	applyEnv(r, c, env)
 	warnings := c.warnings
 	_, err := checked(r, c, true)
@@ -129,7 +149,7 @@ func unreadable(err error, otherwise string) (what, fix string) {
 // Kubernetes injects such names for a service called subak.
 func applyEnv(r *yamlfile.Report, c *Config, env []string) {
 	known := map[string]setting{}
-	names := []string{EnvAdmin, EnvTokenFile, EnvConfig}
+	names := []string{EnvAdmin, EnvTokenFile, EnvConfig, EnvInsecureGossip}
 	ours := len(names)
 	for _, s := range settings() {
 		known[s.env] = s

@@ -145,7 +145,7 @@ func TestGuardAndEpsMustCoverTheClocks(t *testing.T) {
 	}
 }
 
-func TestAdminIsLoopbackUnlessATokenOrInsecureIsGiven(t *testing.T) {
+func TestAdminIsLoopbackUnlessATokenIsGiven(t *testing.T) {
 	cases := []struct {
 		admin string
 		ok    bool
@@ -159,7 +159,8 @@ func TestAdminIsLoopbackUnlessATokenOrInsecureIsGiven(t *testing.T) {
 		{`{listen: "[::]:1"}`, false},
 		{`{listen: "192.168.1.1:1"}`, false},
 		{`{listen: "192.168.1.1:1", token_file: /etc/t}`, true},
-		{`{listen: "192.168.1.1:1", insecure: true}`, true},
+		{`{listen: "192.168.1.1:1", insecure: true}`, false},
+		{`{insecure: false}`, true},
 	}
 	for _, tc := range cases {
 		_, err := Parse("x", []byte(small+"admin: "+tc.admin+"\n"))
@@ -198,7 +199,7 @@ listeners:
 
 func TestWarningsNameWhatWillSurprise(t *testing.T) {
 	text := strings.NewReplacer("name: origin, limit: 10/s", "name: origin, limit: 9/s, shadow: true", "name: edge", "name: edge, state: new").Replace(small) +
-		"admin: {listen: \"0.0.0.0:1\", insecure: true}\nlisteners: [{name: l, listen: \"0.0.0.0:2\", trusted_peers: [10.0.0.0/8], on_unknown: allow, rules: [{match: {path: /x}, budget: origin, class: hi, cost: 10}]},\n" +
+		"listeners: [{name: l, listen: \"0.0.0.0:2\", trusted_peers: [10.0.0.0/8], on_unknown: allow, rules: [{match: {path: /x}, budget: origin, class: hi, cost: 10}]},\n" +
 		"  {name: m, listen: \"0.0.0.0:3\", trusted_peers: [10.0.0.0/8], trusted_hops: 0, default: {budget: origin, class: lo}, rules: [{match: {method: [PUT], header: {X-V: \"1\"}}, budget: origin, class: hi}]}]\n"
 	c, err := Parse("x", []byte(text))
 	if err != nil {
@@ -206,7 +207,7 @@ func TestWarningsNameWhatWillSurprise(t *testing.T) {
 	}
 	said := strings.Join(c.Warnings(), "\n")
 	for _, want := range []string{
-		"under one request per tick", "not encrypted", "cluster.state is new", "shadow mode", "without limit", "admin.insecure", "cost 10 is more",
+		"under one request per tick", "cluster.state is new", "shadow mode", "without limit", "cost 10 is more",
 		"listener m: with trusted_hops 0",
 	} {
 		if !strings.Contains(said, want) {
@@ -219,14 +220,14 @@ func TestWarningsNameWhatWillSurprise(t *testing.T) {
 		t.Errorf("a single node is warned of %q, %v; it has nobody to lend to", alone.Warnings(), err)
 	}
 	example, err := Parse("x", []byte(Example()))
-	if err != nil || len(example.Warnings()) != 1 || !strings.Contains(example.Warnings()[0], "everybody knows") {
-		t.Errorf("the example warns of %q, %v; want its key only", example.Warnings(), err)
+	if err != nil || len(example.Warnings()) != 1 || !strings.Contains(example.Warnings()[0], "gossip.keys is not there yet") {
+		t.Errorf("the example warns of %q, %v; want its key file only", example.Warnings(), err)
 	}
 }
 
 func TestTheEffectiveConfigurationLoadsAgainAndHidesSecrets(t *testing.T) {
 	for name, text := range map[string]string{
-		"example": strings.Replace(Example(), `["c3ViYWsgZXhhbXBsZSBrZXk6IHJlcGxhY2UgdGhpcyE="]`, "[]", 1),
+		"example": Example(),
 		"small":   small,
 		"zeros":   strings.Replace(small, "name: lo,", "name: lo, lend: 0%, borrow: 0%, protect: 0%,", 1) + "admin: {ready_when_isolated: false}\n",
 		"deny":    small + "listeners: [{name: l, listen: \"127.0.0.1:1\", on_unknown: deny}]\n",
@@ -247,7 +248,7 @@ func TestTheEffectiveConfigurationLoadsAgainAndHidesSecrets(t *testing.T) {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}
-	c, err := Parse("example", []byte(Example()))
+	c, err := Parse("keys", []byte(strings.Replace(small, "gossip: {", "gossip: {keys: ["+strings.Repeat("k", 43)+"=], ", 1)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -316,7 +317,6 @@ func TestRiskyFrontendSettingsGetWarnings(t *testing.T) {
 	for _, tc := range []struct{ name, text, want string }{
 		{"tenants nobody tells apart", base, "class hi bounds its tenants, but no frontend"},
 		{"a listener without a tenant", base + fmt.Sprintf(frontend, ""), "class hi bounds its tenants, but no frontend"},
-		{"an unauthenticated Envoy service", small + "envoy: [{name: e, listen: 0.0.0.0:2, on_unknown: allow, shadow: true}]", "anyone who reaches 0.0.0.0:2 can spend"},
 		{"everything allowed", small + "envoy: [{name: e, listen: 0.0.0.0:2, on_unknown: allow}]", "lets descriptors that no rule matches pass"},
 		{"shadow", small + "envoy: [{name: e, listen: 127.0.0.1:2, on_unknown: deny, shadow: true}]", "Envoy service e is in shadow mode"},
 		{"no certificate there", small + "envoy: [{name: e, listen: 127.0.0.1:2, on_unknown: deny, tls: {cert_file: /nonexistent/c, key_file: /nonexistent/k}}]", "/nonexistent/c is not there yet"},

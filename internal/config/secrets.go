@@ -13,7 +13,7 @@ import (
 
 // Secrets holds the keys and tokens that the configuration refers to. They must never be printed.
 type Secrets struct {
-	Keys           [][]byte // gossip keys of 32 bytes, in the operator's order; none = unencrypted
+	Keys           [][]byte // gossip keys of 32 bytes, in the operator's order
 	Tokens         []string // admin tokens; empty if none is required
 	ReadTokens     []string // read-only admin tokens
 	KeysTokens     []string // admin tokens that read, and change only single keys

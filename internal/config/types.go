@@ -76,6 +76,7 @@ type Config struct {
 	// embedded in a Go program.
 	standalone     bool
 	defaultDataDir bool          // cluster.data_dir is not mentioned, so the node chooses one
+	plaintext      string        // see GossipPlaintext
 	strayState     Faults        // see CheckDataDir
 	secretSources  []GuardedFile // the files that contain secret field values
 	// droppedRateLimit is set if a frontend that ParseChange dropped had a ratelimit section.
@@ -159,7 +160,7 @@ type Self struct {
 // Gossip configures the traffic between nodes.
 type Gossip struct {
 	// Listen is the IP:PORT for gossip over UDP and TCP. Port 0 picks a free port. Default
-	// 0.0.0.0:7946.
+	// 0.0.0.0:7946, or 127.0.0.1:7946 for a single node without seeds.
 	Listen netip.AddrPort `yaml:"listen" default:"0.0.0.0:7946"`
 	// Advertise is the host:port at which peers reach this node behind NAT or in a container.
 	// Default empty: the listen address, or if that is 0.0.0.0, the address from which the machine
@@ -169,8 +170,8 @@ type Gossip struct {
 	// this node; reloadable. Names are resolved again at every retry. Required unless cluster.single is set.
 	Seeds []string `yaml:"seeds"`
 	// Keys are base64 AES-256 keys from subak keygen; reloadable. Every key decrypts, and the first
-	// key that all live peers have encrypts. Default none: anyone who reaches the port can read and
-	// forge gossip.
+	// key that all live peers have encrypts. Default none, with which a node accepts no gossip.
+	// A node that has seeds needs a key.
 	Keys []string `yaml:"keys" secret:"true"`
 	// KeyFile replaces gossip.keys with a file of one key per line. Default empty.
 	KeyFile string `yaml:"key_file"`
@@ -224,7 +225,8 @@ type Admin struct {
 	// loopback and unix sockets require a token. Default 127.0.0.1:7947.
 	Listen Endpoint `yaml:"listen" default:"127.0.0.1:7947"`
 	// TokenFile lists bearer tokens, one per line; reloadable. Every admin request must carry one.
-	// Default empty: no authentication, allowed only on loopback and unix sockets.
+	// Default empty, allowed only on loopback and unix sockets: the node's user and root may do
+	// everything, and other users may only read.
 	TokenFile string `yaml:"token_file"`
 	// ReadTokenFile lists read-only tokens for metrics and status. It requires token_file. Default
 	// empty.
@@ -232,11 +234,8 @@ type Admin struct {
 	// KeysTokenFile lists tokens for support staff. They allow what read-only tokens do, and also to
 	// set, block, unset and reset single keys of key limits. It requires token_file. Default empty.
 	KeysTokenFile string `yaml:"keys_token_file"`
-	// Insecure allows serving the admin interface to the network without a token, so anyone can
-	// freeze the node. Default false.
-	Insecure bool `yaml:"insecure" default:"false"`
 	// Hosts are the host names accepted by a tokenless admin interface and by a listener's
-	// /v1/quota. Default none: only IP addresses and localhost, which prevents DNS rebinding
+	// /v1/quota. They are also in the admin port's TLS certificate. Default none: only IP addresses and localhost, which prevents DNS rebinding
 	// attacks.
 	Hosts []string `yaml:"hosts"`
 	// ReadyWhenIsolated keeps the readiness probe passing after the node loses its peers; it still

@@ -1,6 +1,9 @@
 package config
 
-import "time"
+import (
+	"net/netip"
+	"time"
+)
 
 // Envoy is a gRPC frontend for Envoy proxies. It serves version 3 of the rate limit service (RLS)
 // and the rate limit quota service (RLQS).
@@ -12,6 +15,10 @@ type Envoy struct {
 	Listen Endpoint `yaml:"listen"`
 	// TLS enables TLS, or mutual TLS with client_ca_file.
 	TLS TLS `yaml:"tls,omitempty"`
+	// TrustedPeers are the networks that may connect to listen and ratelimit.http, besides this
+	// machine. Off loopback, it is required for ratelimit.http, and for listen without
+	// tls.client_ca_file. Default none: any address may connect.
+	TrustedPeers []netip.Prefix `yaml:"trusted_peers,omitempty"`
 	// Shadow counts refusals but responds OK to every call. Default false.
 	Shadow bool `yaml:"shadow" default:"false"`
 	// OnUnknown handles descriptors that match no domain or rule: charge the default class, deny

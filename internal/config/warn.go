@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"math/big"
-	"slices"
 	"strings"
 	"time"
 
@@ -23,22 +22,11 @@ func (k *checker) warn() {
 	if c.standalone && c.Node.Name == "" {
 		warnf("node.name is not set: give it by --node or SUBAK_NODE when running")
 	}
-	if keyless := len(c.Gossip.Keys) == 0 && c.Gossip.KeyFile == ""; keyless && c.Nodes.Auto() {
-		warnf("nodes: auto has no gossip key: any process that reaches %v can join, take nearly all of every limit from the others, and change the limits; add gossip.key_file (subak keygen)", c.Gossip.Listen)
-	} else if keyless && !c.Gossip.Listen.Addr().Unmap().IsLoopback() {
-		warnf("gossip on %v is not encrypted: anyone who reaches the port can read and forge it; add gossip.keys (subak keygen)", c.Gossip.Listen)
-	}
 	for i := range c.Gossip.Keys {
 		k.noteSecret(fmt.Sprintf("gossip.keys[%d]", i), "a gossip key")
 	}
-	if slices.ContainsFunc(c.Gossip.Keys, func(key string) bool { return strings.Contains(example, key) }) {
-		warnf("gossip.keys has the key of the example, which everybody knows: make one with subak keygen")
-	}
 	if c.Cluster.State == New && !strings.HasPrefix(k.Place("cluster.state").File, "flag ") {
 		warnf("cluster.state is new: remove it; listed nodes form a cluster without it, and other first starts take --bootstrap once")
-	}
-	if a := c.Admin; !a.Listen.Loopback() && a.TokenFile == "" {
-		warnf("admin.listen %v is open without a token (admin.insecure): anybody who reaches it can freeze this node and change the limits; replace admin.insecure with admin.token_file", a.Listen)
 	}
 	c.warnEdge(warnf)
 	if len(c.Nodes) > manyNodes {
@@ -88,12 +76,6 @@ func (c *Config) warnEnvoy(e *Envoy, warnf func(string, ...any)) {
 	}
 	if e.Shadow {
 		warnf("Envoy service %s is in shadow mode: nothing is refused there", e.Name)
-	}
-	if !e.Listen.Loopback() && e.TLS.ClientCAFile == "" {
-		warnf("Envoy service %s: anyone who reaches %v can spend its budgets: add tls with cert_file, key_file and client_ca_file, and give Envoy a certificate of that authority; or listen on loopback or unix:", e.Name, e.Listen)
-	}
-	if r := e.RateLimit; r != nil && r.HTTP != nil && !r.HTTP.Loopback() && e.TLS.ClientCAFile != "" {
-		warnf("Envoy service %s: anyone who reaches %v can use /json without a certificate: let ratelimit.http listen on loopback or unix:", e.Name, r.HTTP)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 
 	"github.com/subak-io/subak/enforce/envoy"
@@ -71,12 +72,13 @@ func (d *envoyFrontend) prepare(c *config.Envoy, at int) (r renewal, err error) 
 		return r, config.FieldError(fmt.Sprintf("envoy[%d]", at), errors.New("neither rls nor quota is served"), "enable one of them, or remove the frontend")
 	}
 	rates := d.rates
-	if d.cfg.TLS != c.TLS || (rates == nil) != (service == nil) || d.quota != quotas || d.limits != limits { // a new server is needed, as it always is for a new frontend
+	sameAccess := d.cfg.TLS == c.TLS && slices.Equal(d.cfg.TrustedPeers, c.TrustedPeers)
+	if !sameAccess || (rates == nil) != (service == nil) || d.quota != quotas || d.limits != limits { // a new server is needed, as it always is for a new frontend
 		rates = nil
 		if service != nil {
 			rates = envoy.NewDoor(service)
 		}
-		r.restart = "TLS or services"
+		r.restart = "TLS, trusted_peers or services"
 		r.server, err = d.newServer(c, at, rates, quotas)
 	}
 	r.commit = func() {
@@ -151,7 +153,7 @@ func (d *envoyFrontend) newServer(c *config.Envoy, at int, rates *envoy.Door, qu
 		parts = append(parts, quotas)
 	}
 	s.Server = envoy.NewServer(sc, parts...)
-	return s, nil
+	return callers{networks: c.TrustedPeers}.restrict(s), nil
 }
 
 // grpcServer adapts an envoy.Server to the server interface.

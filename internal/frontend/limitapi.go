@@ -15,7 +15,8 @@ import (
 )
 
 // limitAPI is the frontend at which programs ask for decisions. Its handler reads the current
-// limits for each call, so a renewal replaces only the settings, and the server if TLS changes.
+// limits for each call, so a renewal replaces only the settings, and the server if TLS or the
+// allowed callers change.
 type limitAPI struct {
 	deps    Deps
 	tokens  *atomic.Pointer[bearer.Tokens]
@@ -70,12 +71,22 @@ func (d *limitAPI) listen(address string, _ int, _ string) (net.Listener, error)
 func (d *limitAPI) prepare(c *config.LimitAPI, _ int) (r renewal, err error) {
 	r = renewal{restart: "TLS", commit: func() { d.cfg.Store(c) }}
 	if before := d.cfg.Load(); before != nil && before.TLS == c.TLS {
-		return r, nil
+		if d.callers(before).equal(d.callers(c)) {
+			return r, nil
+		}
+		r.restart = "callers"
 	}
-	if r.server, err = gate.NewServer(gate.Config{Name: config.LimitAPIName, TLS: c.TLS.Files()}, d.handler, d.deps.Log); err != nil {
-		err = config.TLSError("limit_api.tls", err)
+	s, err := gate.NewServer(gate.Config{Name: config.LimitAPIName, TLS: c.TLS.Files()}, d.handler, d.deps.Log)
+	if err != nil {
+		return r, config.TLSError("limit_api.tls", err)
 	}
-	return r, err
+	r.server = d.callers(c).restrict(s)
+	return r, nil
+}
+
+func (d *limitAPI) callers(c *config.LimitAPI) callers {
+	isVirtual := d.deps.Listen != nil // no other user can reach a network inside this process
+	return callers{networks: c.TrustedPeers, onlyOwnUser: c.OnlyOwnUser() && !isVirtual}
 }
 
 func (*limitAPI) planner() *planner { return nil }

@@ -174,6 +174,7 @@ type jsonFrontend struct {
 	deps    Deps
 	at      int // index of the Envoy frontend in the configuration file
 	started bool
+	callers callers
 	rates   atomic.Pointer[envoy.Door]
 }
 
@@ -182,6 +183,7 @@ type jsonEntry struct {
 	name, address string
 	at            int
 	parent        *envoyFrontend
+	callers       callers
 }
 
 // planJSON plans the JSON frontends. Call it after planning the Envoy frontends, so that those are
@@ -190,7 +192,7 @@ func (m *Manager) planJSON(e *changeSet, cfg *config.Config, envoys []*frontend[
 	var entries []jsonEntry
 	for i := range cfg.Envoy {
 		if c := &cfg.Envoy[i]; c.RateLimit != nil && c.RateLimit.HTTP != nil {
-			entries = append(entries, jsonEntry{c.Name + "/http", c.RateLimit.HTTP.String(), i, envoys[i].kind})
+			entries = append(entries, jsonEntry{c.Name + "/http", c.RateLimit.HTTP.String(), i, envoys[i].kind, callers{networks: c.TrustedPeers}})
 		}
 	}
 	return plan(e, m.jsons, entries, func() *jsonFrontend { return &jsonFrontend{deps: m.deps} },
@@ -212,13 +214,14 @@ const jsonTimeout = 10 * time.Second
 
 func (d *jsonFrontend) prepare(j *jsonEntry, _ int) (r renewal, err error) {
 	d.at = j.at
-	if !d.started {
-		r.server = jsonServer{&http.Server{
+	if !d.started || !d.callers.equal(j.callers) {
+		r.restart = "trusted_peers"
+		r.server = j.callers.restrict(jsonServer{&http.Server{
 			Handler: ratelimit.Handler(d.check, d.deps.Ready), ErrorLog: slog.NewLogLogger(d.deps.Log.Handler(), slog.LevelDebug),
 			ReadTimeout: jsonTimeout, WriteTimeout: jsonTimeout, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
-		}}
+		}})
 	}
-	r.commit = func() { d.started = true; d.rates.Store(j.parent.rates) }
+	r.commit = func() { d.started, d.callers = true, j.callers; d.rates.Store(j.parent.rates) }
 	return r, nil
 }
 

@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"hash/maphash"
+	"net"
 	"strconv"
 	"time"
 
@@ -142,7 +143,8 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	}
 	if !n.opts.NoAdmin {
 		server, err := web.New(web.Config{
-			Listen: n.cfg.Admin.Listen.String(), Tokens: adminTokens(secrets), Insecure: n.cfg.Admin.Insecure, Hosts: n.cfg.Admin.Hosts, Open: n.opts.Host.Listen,
+			Listen: n.cfg.Admin.Listen.String(), Tokens: adminTokens(secrets), Hosts: n.cfg.Admin.Hosts, Open: n.opts.Host.Listen,
+			GossipKeys: n.gossip.Keys, Names: n.hostNames(),
 			Gatherer: metrics, Registerer: n.reg, Log: n.log, Brief: n.cachedStatus, Keys: n.keyAdmin.Manager, Overload: n.overload.Collect,
 			Overview: n.refusals.Overview, Matches: n.refusals.Matches, Usage: n.usage, Losses: losses{n}, Snapshots: n.backups,
 		}, admin{n, n.changes, n.accounts})
@@ -163,6 +165,13 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	// unsupported.
 	n.rpc.Connect(n.gossip)
 	return nil
+}
+
+// hostNames returns the names and addresses under which other machines probably reach this one.
+func (n *Node) hostNames() []string {
+	advertised, _, _ := net.SplitHostPort(n.cfg.Gossip.Advertise) // empty if none is configured
+	address, _, _ := net.SplitHostPort(n.gossip.Addr())
+	return []string{n.cfg.Node.Name, advertised, address}
 }
 
 // withProcessMetrics registers the metrics of the process, and returns the source of the admin interface's
@@ -191,6 +200,7 @@ func (n *Node) openGossip(keys [][]byte) error {
 	gc := gossip.Config{
 		Cluster: n.cfg.Cluster.Name, Name: n.cfg.Node.Name, Listen: c.Listen.String(), Advertise: c.Advertise,
 		Seeds: c.Seeds, Keys: keys, Profile: profile, Fingerprint: root, Key: rowKey, Transport: n.opts.Host.Gossip, Lookup: n.opts.Host.Lookup,
+		Plaintext: gossip.Plaintext(n.cfg.GossipPlaintext()),
 	}
 	if r := n.opts.Replica; r != nil {
 		gc.Fingerprint, gc.Lookup = replicaLineage, r.Lookup

@@ -18,7 +18,7 @@ func (n *Node) setSecrets(s config.Secrets) error {
 	n.frontends.SetLimitAPITokens(s.LimitAPITokens)
 	err := n.gossip.SetKeys(s.Keys)
 	if errors.Is(err, gossip.ErrEncryption) {
-		err = errors.New("gossip.keys: encryption is turned on or off only at the start; fix: restart all nodes")
+		err = errors.New("gossip.keys: encryption is turned on or off only at the start; fix: restart the nodes as \"Add the first gossip key\" in docs/operate/security.md describes")
 	}
 	if n.web == nil {
 		return err

@@ -143,7 +143,13 @@ func loadUpgraded(load func() (*config.Config, error)) (*config.Config, error) {
 }
 
 func checkValues(t *testing.T, file string, want any) {
-	cfg, err := loadUpgraded(func() (*config.Config, error) { return config.LoadShared([]string{file}, []string{ProviderKey}, nil) })
+	env := []string{ProviderKey}
+	admin, _ := want.(map[string]any)["admin"].(map[string]any)
+	if admin["insecure"] == true { // the upgrade's step for such a file
+		env = append(env, "SUBAK_ADMIN_TOKEN_FILE=admin.token")
+	}
+	delete(admin, "insecure")
+	cfg, err := loadUpgraded(func() (*config.Config, error) { return config.LoadShared([]string{file}, env, nil) })
 	must(t, err)
 	listeners, _ := want.(map[string]any)["listeners"].([]any)
 	for i, l := range listeners {

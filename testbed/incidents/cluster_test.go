@@ -33,14 +33,15 @@ const (
 )
 
 const (
-	token    = "a-token-for-this-test-only"
-	patience = 2 * time.Minute
+	token     = "a-token-for-this-test-only"
+	readToken = "a-token-that-only-reads"
+	patience  = 2 * time.Minute
 )
 
 const config = `
 cluster: {name: incidents}
 gossip: {keys: [%q], seeds: [%s]}
-admin: {listen: "0.0.0.0:7947", token_file: %q}
+admin: {listen: "0.0.0.0:7947", token_file: %q, read_token_file: %q}
 node: {key_wait: 1s}
 nodes: [{name: ams}, {name: fra}, {name: iad}, {name: gru}, {name: sin}]
 budgets: [{name: api, limit: 5000/s, takeover: 50%%}]
@@ -87,7 +88,7 @@ func newCluster(t *testing.T) *cluster {
 		seeds = append(seeds, fmt.Sprintf(`"%s:7946"`, h.V4))
 		targets = append(targets, fmt.Sprintf(`{targets: ["%s:7947"], labels: {pop: %s}}`, h.V4, h.Name))
 	}
-	c.write("subak.yaml", fmt.Sprintf(config, rig.NewKey(), strings.Join(seeds, ", "), c.write("token", token)))
+	c.write("subak.yaml", fmt.Sprintf(config, rig.NewKey(), strings.Join(seeds, ", "), c.write("token", token), c.write("read.token", readToken)))
 	c.bootstrap()
 	c.startPrometheus(targets)
 	return c
@@ -125,7 +126,7 @@ func (c *cluster) startPrometheus(targets []string) {
 global: {scrape_interval: 3s, evaluation_interval: 3s}
 rule_files: [%q]
 scrape_configs: [{job_name: subak, authorization: {credentials: %s}, static_configs: [%s]}]
-`, rules, token, strings.Join(targets, ", ")))
+`, rules, readToken, strings.Join(targets, ", ")))
 	c.files.Start(c.t, "prometheus", "--config.file", file, "--storage.tsdb.path", "tsdb", "--web.listen-address", "127.0.0.1:9090")
 	c.await("Prometheus scrapes all nodes", func() bool { return len(c.get("query?query=budget_node_ready").Result) == monitor })
 }

@@ -118,11 +118,11 @@ func (u *user) runCluster(programs []program) {
 	for _, n := range nodes {
 		args := []string{n.File, n.Name, n.Listener}
 		text := fmt.Sprintf(`cluster: {name: install, state: new}
-gossip: {listen: %q, seeds: ["%s"], profile: local, tick: 100ms, term: 1s}
+gossip: {listen: %q, seeds: ["%s"], keys: [%q], profile: local, tick: 100ms, term: 1s}
 admin: {listen: %q}
 nodes: [%s]
 budgets: [{name: origin, limit: 10/s, classes: [{name: high, reserve: 90%%}, {name: low, reserve: 10%%}]}]
-`, n.Gossip, strings.Join(seeds, `", "`), n.AdminAddress, strings.Join(roster, ", "))
+`, n.Gossip, strings.Join(seeds, `", "`), f.Key, n.AdminAddress, strings.Join(roster, ", "))
 		if n.Name == "subak" {
 			args = []string{"run", "--config", n.File, "--node", n.Name}
 			text += fmt.Sprintf("listeners: [{name: edge, listen: $LISTENER, backends: [{url: 'http://%s'}], default: {budget: origin, class: high}}]", fleet.Origin(u.t, nil))

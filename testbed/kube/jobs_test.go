@@ -139,7 +139,7 @@ func TestAParentChartMayCreateWhatThePodsNeed(t *testing.T) {
 	r.awaitShared(3, 3, 30)
 
 	// One upgrade adds an entry to the Secret and begins to use it.
-	r.helm("upgrade", append(flags, "--set=limitAPIToken=a-token-for-the-limit-api,subak.config.limit_api.listen=0.0.0.0:7900")...)
+	r.helm("upgrade", append(flags, "--set=limitAPIToken=a-token-for-the-limit-api,subak.config.limit_api.listen=0.0.0.0:7900,subak.config.limit_api.trusted_peers={10.0.0.0/8}")...)
 	r.refused([]string{"/etc/pagse/"}, "upgrade", append(flags, "--set=subak.config.admin.keys_token_file=/etc/pagse/token")...)
 }
 

@@ -33,7 +33,8 @@ func TestGatewaysFollowTheirConfigMapAndSurviveALostVolume(t *testing.T) {
 		_, err := status.Ended()
 		return err == nil
 	})
-	for token, want := range map[string]int{"": http.StatusUnauthorized, adminToken: http.StatusOK} {
+	// From another pod, the admin token needs TLS, which the Jobs use.
+	for token, want := range map[string]int{"": http.StatusUnauthorized, adminToken: http.StatusForbidden} {
 		got := 0
 		r.await("the admin port answers another pod", func() bool {
 			got, _ = first[0].get(fmt.Sprintf("http://%s:7947/metrics", first[1].host.V4), token)

@@ -22,7 +22,7 @@ func releasedChart(t *testing.T) string {
 func TestHelmTemplateRendersWhatTheLastReleaseDid(t *testing.T) {
 	t.Parallel()
 	r, old := release{t, "default"}, releasedChart(t)
-	harmless := regexp.MustCompile(`(?m)^ *#.*\n`)
+	harmless := regexp.MustCompile(`(?m)^ *#.*\n|, appProtocol: tcp`)
 	for _, name := range []string{"gateway", "pop", "autoscaled", "sidecar"} {
 		was, is := r.helm("template", old, example(name), "--no-hooks"), r.helm("template", chart, example(name), "--no-hooks")
 		if harmless.ReplaceAllString(was, "") != harmless.ReplaceAllString(is, "") {

@@ -12,6 +12,7 @@ import (
 	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
@@ -90,7 +91,7 @@ func TestANodeThatIsNotReadySaysSoByGRPCToo(t *testing.T) {
 	// use its share, so it stays unready.
 	r.configure(func(text string) string {
 		text = replaceOnce(t, text, "single: true, ", "")
-		text = replaceOnce(t, text, "profile: local", fmt.Sprintf("profile: local, seeds: [%q]", fleet.FreeAddress(t)))
+		text = replaceOnce(t, text, "profile: local", fmt.Sprintf("profile: local, seeds: [%q], keys: [%q]", fleet.FreeAddress(t), rig.NewKey()))
 		return replaceOnce(t, text, "nodes: [{name: here, weight: 1}]", "nodes: [{name: here, weight: 1}, {name: there, weight: 1}]")
 	})
 	r.launchNode()

@@ -75,7 +75,7 @@ func TestTheStatusOfAHugeClusterComesInPages(t *testing.T) {
 	t.Parallel()
 	f := fleet.New(t, sized(300, 1000, ""))
 	n := f.Node("n0").Start(fleet.Options{})
-	if out, _ := n.Run("config", "check", n.File, "--cluster-name", "fleet", "--node", "n0", "--gossip-seeds", n.Gossip); !strings.Contains(out, "300 nodes times 1000 budgets") {
+	if out, _ := n.Run("config", "check", n.File, "--cluster-name", "fleet", "--node", "n0", "--gossip-seeds", n.Gossip, "--gossip-key-file", f.File(f.Key)); !strings.Contains(out, "300 nodes times 1000 budgets") {
 		t.Errorf("config check does not warn of the size:\n%.1000s", out)
 	}
 	for want, args := range map[string][]string{"Page 1 of 50": nil, "Page 50 of 50": {"--page", "50"}, "BUDGET b777: 300/s": {"b777"}} {

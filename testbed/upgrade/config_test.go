@@ -45,7 +45,8 @@ func leaves(t *testing.T, text string) (all []string) {
 // defaults.
 func TestAPIKeepsTheMeaningOfConfigurationFiles(t *testing.T) {
 	old := lastRelease(t)
-	for _, text := range []string{run(t, old.binary, "config", "example"), `
+	example := regexp.MustCompile(`[\w+/]{43}=`).ReplaceAllString(run(t, old.binary, "config", "example"), rig.NewKey()) // as its comment demands
+	for _, text := range []string{example, `
 cluster: {name: edge, single: true}
 nodes: [{name: ams}]
 budgets: [{name: origin, limit: 1.500/s, classes: [{name: high, reserve: 60%}, {name: low, reserve: 40%}]}]
@@ -97,6 +98,9 @@ func TestAPIKeepsTheMeaningOfTheFilesThatTheReleaseTaught(t *testing.T) {
 func printConfig(binary, dir string) (string, error) {
 	cmd := exec.Command(binary, "config", "print", "--json", "subak.yaml")
 	cmd.Dir, cmd.Env = dir, append(rig.CleanEnv(), frozen.ProviderKey)
+	if text, _ := os.ReadFile(filepath.Join(dir, "subak.yaml")); strings.Contains(string(text), "insecure: true") {
+		cmd.Env = append(cmd.Env, "SUBAK_ADMIN_TOKEN_FILE=/admin.token") // the upgrade's step for such a file
+	}
 	out, err := cmd.Output()
 	return string(out), err
 }

@@ -268,7 +268,7 @@ func replacesAllNodes(t *testing.T, disk bool, founding, other string) {
 func TestAPIKeepsWhatTenantsAndMembershipShow(t *testing.T) {
 	old := lastRelease(t)
 	keepsMeaning(t, old, "cluster: {name: edge}\nnode: {name: a}\n"+auto+strings.NewReplacer(
-		"$LISTENER", "127.0.0.1:8080", "gossip: {", `gossip: {listen: "127.0.0.1:7946", seeds: ["127.0.0.1:7948"], `).Replace(rest))
+		"$LISTENER", "127.0.0.1:8080", "gossip: {", `gossip: {listen: "127.0.0.1:7946", seeds: ["127.0.0.1:7948"], key_file: /gossip.keys, `).Replace(rest))
 	f := newFleet(t, auto)
 	a := f.Node("a").Start(fleet.Options{Disk: true, Binary: old.binary, Flags: founderIsA})
 	b := f.Node("b").Start(fleet.Options{Disk: true, Binary: present})

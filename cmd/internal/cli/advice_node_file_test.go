@@ -5,7 +5,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -33,19 +32,14 @@ func examined(t *testing.T, file, check string) (said string) {
 
 func TestEachFixForGossipKeepsOtherNodesOut(t *testing.T) {
 	const ownKey = `keys: ["SECRET"]`
-	ofExample := regexp.MustCompile(`[A-Za-z0-9+/]{43}=`).FindString(subak(t, nil, "config", "example").out)
+	const ofExample = "c3ViYWsgZXhhbXBsZSBrZXk6IHJlcGxhY2UgdGhpcyE="
+	const addFile = "write the output of subak keygen to a file, and name that in gossip.key_file"
 	key := strings.TrimSpace(subak(t, nil, "keygen").out)
-	byDoctor := func(t *testing.T, file string) string {
-		return examined(t, strings.Replace(file, `listen: "10.0.0.0:7946"`, `listen: "0.0.0.0:7946", advertise: "203.0.113.7:7946"`, 1), "encryption")
-	}
-	for name, c := range map[string]struct {
-		keys, roster, advice string
-		check                func(*testing.T, string) string
-	}{
-		"an automatic roster": {fmt.Sprintf("<<keys: []|key_file: %q>>", fileOf(t, key)), automatic + "n0}\n", `add gossip.key_file \(subak keygen\)`, checked},
-		"a list":              {"keys: [<<|" + key + ">>]", threeNodes, `add gossip.keys \(subak keygen\)`, checked},
-		"the example's key":   {"keys: [<<" + ofExample + "|" + key + ">>]", threeNodes, "make one with subak keygen", checked},
-		"a public address":    {"keys: [<<|" + key + ">>]", threeNodes, `give all nodes the same gossip.keys \(subak keygen\)`, byDoctor},
+	withFile := fmt.Sprintf("<<keys: []|key_file: %q>>", fileOf(t, key))
+	for name, c := range map[string]struct{ keys, roster, advice string }{
+		"an automatic roster": {withFile, automatic + "n0}\n", addFile},
+		"a list":              {withFile, threeNodes, addFile},
+		"the example's key":   {"keys: [<<" + ofExample + "|" + key + ">>]", threeNodes, "make one with subak keygen"},
 	} {
 		if !tier.Full() && name != "a list" {
 			continue
@@ -53,8 +47,8 @@ func TestEachFixForGossipKeepsOtherNodesOut(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withMembers(t, func(m *members) {
 				file := strings.Replace(memberHead, ownKey, c.keys, 1) + c.roster + tenASecond
-				fixed := edited(m.t, file, c.advice, c.check(m.t, m.fileFor(0, unedited(file))))
-				if said := c.check(m.t, m.fileFor(0, fixed)); strings.Contains(said, "gossip") {
+				fixed := edited(m.t, file, c.advice, checked(m.t, m.fileFor(0, unedited(file))))
+				if said := checked(m.t, m.fileFor(0, fixed)); strings.Contains(said, "gossip") {
 					m.t.Errorf("after the fix: %s", said)
 				}
 				m.found(fixed, 0, 1, 2)
@@ -73,7 +67,7 @@ func TestTheFixForAnOpenAdminAPIKeepsTheLimits(t *testing.T) {
 	open := fmt.Sprintf(`"0.0.0.0:7947", <<insecure: true|token_file: %q>>`, fileOf(t, teamKey))
 	file := strings.NewReplacer(`"127.0.0.1:900NODE"`, open, "cluster: {", "cluster: {single: true, ").Replace(memberHead) + "nodes: [{name: n0}]\n" + tenASecond
 	withMembers(t, func(m *members) {
-		file = edited(m.t, file, "open without a token.*replace admin.insecure with admin.token_file", checked(m.t, m.fileFor(0, unedited(file))))
+		file = edited(m.t, file, "open to the network without a token.*set admin.token_file", checked(m.t, m.fileFor(0, unedited(file))))
 		if said := checked(m.t, m.fileFor(0, file)); said != "" {
 			m.t.Error(said)
 		}

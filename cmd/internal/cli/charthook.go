@@ -121,6 +121,8 @@ func (c *changeRunner) leaveRoster(ctx context.Context, job *chartJob, nodes []c
 		fix := "let the Job reach port 7947 of the pods, which a service mesh or a NetworkPolicy may prevent; see hooks in the chart's values.yaml"
 		if job.pending(c.getenv(config.EnvTokenFile)) {
 			fix = "change the Secret and replicas in separate upgrades"
+		} else if errors.Is(cause, http.ErrSchemeMismatch) {
+			fix = "change the image and replicas in separate upgrades"
 		}
 		return &failure{exitUnreachable, fmt.Errorf("%s ready, but this Job cannot query them, and so cannot remove %s from the roster: %w",
 			count(ready, "pod is", "pods are"), count(surplus, "node", "nodes"), cause), fix}

@@ -22,7 +22,7 @@ const (
 // check loads the configuration and opens its files as a starting pod does. It leaves out what the
 // pods may have although the Job does not.
 func (j *chartJob) check(file string, draft config.Draft) error {
-	cfg, err := config.Load([]string{file}, j.env, nil)
+	cfg, err := config.LoadToRun([]string{file}, j.env, nil)
 	if faults, ok := errors.AsType[config.Faults](err); ok {
 		faults = slices.DeleteFunc(faults, func(f config.Fault) bool { return slices.ContainsFunc(draft.Sources(f.Field), j.pendingSource) })
 		if len(faults) == 0 {

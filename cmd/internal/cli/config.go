@@ -65,7 +65,7 @@ frontend's ratelimit.dir if that exists on this machine.`,
 			if isRateLimit(files[0]) {
 				result.addRateLimit(rateLimitDir, files)
 			} else {
-				cfg, loadErr := config.LoadShared(files, p.env, cmd.Flags())
+				cfg, loadErr := config.LoadToCheck(files, p.env, cmd.Flags())
 				if err = result.addConfig(cfg, loadErr); request != nil && err == nil && len(result.Faults) == 0 {
 					err = result.addRequest(cfg, request)
 				}

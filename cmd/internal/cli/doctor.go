@@ -36,7 +36,7 @@ first start, or no requests at a running node, is only a warning.`,
 		Example: `  subak doctor --config /etc/subak.yaml --node ams`,
 		Args:    p.needsFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			cfg, err := config.Load(p.files(args), p.env, cmd.Flags())
+			cfg, err := config.LoadToRun(p.files(args), p.env, cmd.Flags())
 			if err != nil {
 				return a.printChecks(doctor.Faults(err))
 			}

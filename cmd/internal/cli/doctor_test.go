@@ -16,7 +16,7 @@ func TestDoctorReportsEachProblemWithItsFix(t *testing.T) {
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	args := []string{"doctor", "-c", file, "--node", "ams", "--admin", "unix:/nonexistent/s", "--cluster-data-dir", t.TempDir()}
+	args := []string{"doctor", "-c", file, "--node", "ams", "--gossip-key-file", newKeyFile(t), "--admin", "unix:/nonexistent/s", "--cluster-data-dir", t.TempDir()}
 	got := subak(t, nil, args...)
 	if got.code != 0 || got.err != "" {
 		t.Errorf("exit code %d, stderr %q", got.code, got.err)
@@ -41,4 +41,12 @@ func TestDoctorNamesTheErrorsOfTheFile(t *testing.T) {
 	if got := subak(t, nil, "doctor"); got.code != exitUsage || !strings.Contains(got.err, "fix: pass --config") {
 		t.Errorf("got %+v", got)
 	}
+}
+
+func newKeyFile(t *testing.T) string {
+	file := filepath.Join(t.TempDir(), "gossip.keys")
+	if err := os.WriteFile(file, []byte(subak(t, nil, "keygen").out), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file
 }

@@ -79,8 +79,7 @@ func TestHealthFindsTheNodeByItsConfiguration(t *testing.T) {
 	file := func(listen string) string {
 		text := subak(t, nil, "config", "example").out
 		name := filepath.Join(t.TempDir(), "subak.yaml")
-		text = strings.Replace(text, "listen: 127.0.0.1:7947", "listen: "+listen+"\n  insecure: true", 1)
-		text = strings.Replace(text, "  insecure: false\n", "", 1)
+		text = strings.Replace(text, "listen: 127.0.0.1:7947", "listen: "+listen, 1)
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -152,7 +152,7 @@ func (p *program) failure(ran *cobra.Command, err error) *failure {
 func refusalFailure(err *api.Refused) *failure {
 	f := &failure{exitRefused, err, ""}
 	switch err.Status {
-	case http.StatusUnauthorized, http.StatusForbidden:
+	case http.StatusUnauthorized: // the message of a 403 has its own fix
 		f.fix = "pass the node's token with --token-file or " + config.EnvTokenFile + ", or give all of the node's files with --config"
 	case http.StatusNotFound:
 		f.fix = "see subak status --all and subak members for the names"

@@ -362,7 +362,7 @@ func TestConfigCommands(t *testing.T) {
 	if err := os.WriteFile(file, []byte(example.out), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	named := func(r result) string { return strings.ReplaceAll(r.out, file, "subak.yaml") }
+	named := func(r result) string { return strings.ReplaceAll(r.out, filepath.Dir(file)+"/", "") }
 	check := subak(t, nil, "config", "check", file)
 	golden(t, "config-check", named(check))
 	print := subak(t, []string{"SUBAK_NODE=fra"}, "config", "print", file, "--gossip-tick=100ms")

@@ -45,7 +45,7 @@ Replicas share their counts over port 7946, TCP and UDP. Subak adds these variab
   SUBAK_PEERS        a name that resolves to all replicas, a list of them, or none.
                      If unset, a pod queries Kubernetes, and needs "list" on pods.
   SUBAK_GOSSIP_KEYS  the shared key, from "subak keygen". If unset, the key is
-                     derived from GRPC_SERVER_TLS_KEY; without that, no key is used.`,
+                     derived from GRPC_SERVER_TLS_KEY. Replicas with peers need one.`,
 		Example: `  RUNTIME_ROOT=/data RUNTIME_SUBDIRECTORY=ratelimit SUBAK_PEERS=ratelimit-peers subak ratelimit`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

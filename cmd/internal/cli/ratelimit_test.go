@@ -26,7 +26,7 @@ type replicaProcess struct {
 // replicaLauncher returns a function that starts the i-th of n replicas. Every replica gets the
 // first three as its peers. Variables in more override the defaults.
 func replicaLauncher(t *testing.T, n int, more ...string) func(i int) replicaProcess {
-	root := t.TempDir()
+	root, key := t.TempDir(), rig.NewKey()
 	files := &process{t: t, dir: root}
 	const limits = "{domain: shop, descriptors: [{key: user, rate_limit: {unit: year, requests_per_unit: 1000000}}]}"
 	files.must(os.Mkdir(filepath.Join(root, "config"), 0o700))
@@ -43,7 +43,7 @@ func replicaLauncher(t *testing.T, n int, more ...string) func(i int) replicaPro
 		r.cmd.Env = []string{
 			envMain + "=1", "RUNTIME_ROOT=" + root, "USE_STATSD=false", "REDIS_AUTH=hush",
 			"HOST=127.0.0.1", "PORT=" + port(r.http), "DEBUG_HOST=127.0.0.1", "DEBUG_PORT=" + port(r.debug), "GRPC_HOST=127.0.0.1", "GRPC_PORT=0",
-			"SUBAK_PEERS=" + strings.Join(free[:3], ","), "SUBAK_GOSSIP_LISTEN=" + free[i], "SUBAK_ADMIN_LISTEN=127.0.0.1:0",
+			"SUBAK_PEERS=" + strings.Join(free[:3], ","), "SUBAK_GOSSIP_LISTEN=" + free[i], "SUBAK_ADMIN_LISTEN=127.0.0.1:0", "SUBAK_GOSSIP_KEYS=" + key,
 		}
 		r.cmd.Env = append(r.cmd.Env, more...)
 		r.must(r.cmd.Start())
@@ -109,8 +109,8 @@ func TestReplicasStartFromTheEnvironmentAndKeepOneCountThroughADeploy(t *testing
 	for _, r := range next {
 		r.await(r.hit("0"), spent)
 	}
-	if log := spender.log(); strings.Count(log, "REDIS_AUTH") != 1 || strings.Contains(log, "hush") || !strings.Contains(log, "have no key") {
-		t.Errorf("the log must name REDIS_AUTH once, without its value, and say that there is no key:\n%s", log)
+	if log := spender.log(); strings.Count(log, "REDIS_AUTH") != 1 || strings.Contains(log, "hush") {
+		t.Errorf("the log must name REDIS_AUTH once, without its value:\n%s", log)
 	}
 }
 

@@ -40,7 +40,7 @@ These fields have no flag and, unless stated, no variable:
 		Args:    p.needsFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			names := p.files(args)
-			load := func() (*config.Config, error) { return config.Load(names, p.env, cmd.Flags()) }
+			load := func() (*config.Config, error) { return config.LoadToRun(names, p.env, cmd.Flags()) }
 			cfg, err := load()
 			// These variables belong to envoyproxy/ratelimit, so the user probably replaced that
 			// service's image with Subak's, but did not set the container's command.

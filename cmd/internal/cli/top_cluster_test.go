@@ -16,7 +16,7 @@ import (
 )
 
 const tenantNode = `cluster: {name: tenants, data_dir: %q}
-gossip: {listen: %q, seeds: [%s]}
+gossip: {listen: %q, seeds: [%s], keys: [%q]}
 usage: {names: true}
 nodes: [{name: n0}, {name: n1}, {name: n2}, {name: n3}, {name: n4}]
 budgets:
@@ -76,10 +76,11 @@ func TestTenantsOverFiveProcesses(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir, listeners, nodes := t.TempDir(), ports[5:], make([]*process, 5)
+	key := rig.NewKey()
 	start := func(flags ...string) {
 		var all sync.WaitGroup
 		for i := range nodes {
-			text := fmt.Sprintf(tenantNode, fmt.Sprint(dir, "/", i), ports[i], `"`+strings.Join(ports[:5], `","`)+`"`, listeners[i])
+			text := fmt.Sprintf(tenantNode, fmt.Sprint(dir, "/", i), ports[i], `"`+strings.Join(ports[:5], `","`)+`"`, key, listeners[i])
 			all.Go(func() { nodes[i] = launch(t, text, append([]string{"--node", fmt.Sprint("n", i)}, flags...)...) })
 		}
 		all.Wait()

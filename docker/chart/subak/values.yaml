@@ -32,7 +32,7 @@ secretName: ""
 
 # Subak's configuration, as `subak config example` explains it. It needs budgets, key_limits
 # or limit_api. A limit_api that is not on loopback gets the Service NAME-limit-api, and needs the
-# Secret's entry limit-api-token.
+# Secret's entry limit-api-token, and tls or trusted_peers.
 # The chart fills in the node's name, addresses and paths and, unless this is a PoP,
 # the roster and the seeds. Quote a text such as "no", "1.10" or "0123", which Helm would change.
 #

@@ -199,14 +199,6 @@ func TestAddressesThatCannotWorkAreFound(t *testing.T) {
 	}
 }
 
-func TestAPublicAddressWithoutAKeyFails(t *testing.T) {
-	x := &examination{cfg: parsed(t, `listen: "0.0.0.0:7946", advertise: "203.0.113.7:7946", seeds: ["203.0.113.8:7946"]`, nobody, "")}
-	x.checkAddresses(t.Context())
-	if bad := verdicts(x.checks, false); fmt.Sprint(bad) != "[FAIL encryption]" {
-		t.Errorf("got %v", bad)
-	}
-}
-
 func TestTheDataDirectoryIsTried(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {

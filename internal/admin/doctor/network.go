@@ -53,21 +53,19 @@ func (x *examination) checkAddresses(ctx context.Context) bool {
 	if len(x.checks) == before {
 		x.ok(name, "listens on %v, advertises %v", bound, adv)
 	}
-	x.checkEncryption(adv.Addr())
+	x.checkEncryption()
 	return true
 }
 
-func (x *examination) checkEncryption(adv netip.Addr) {
+func (x *examination) checkEncryption() {
 	const name = "encryption"
-	switch keys := len(x.secrets.Keys); {
+	switch plaintext, keys := gossip.Plaintext(x.cfg.GossipPlaintext()), len(x.secrets.Keys); {
+	case plaintext == gossip.SendPlaintext, plaintext == gossip.AcceptPlaintext: // config.Warnings has that
 	case keys > 0:
 		x.ok(name, "AES-256, keys: %d", keys)
-	case public(adv):
-		x.fail(name, "give all nodes the same gossip.keys (subak keygen), and open the port only to them",
-			"there is no key, and the node advertises the public address %v: anyone who reaches it can forge shares", adv)
-	case adv.IsLoopback():
-		x.ok(name, "none; gossip stays on this machine")
-	} // config.Warnings already covers the other cases
+	case len(x.cfg.Gossip.Seeds) == 0 && x.cfg.Gossip.KeyFile == "":
+		x.ok(name, "none; a node without a key accepts no gossip")
+	}
 }
 
 func port(a netip.AddrPort) string { return strconv.Itoa(int(a.Port())) }
@@ -113,7 +111,7 @@ func (x *examination) checkFromTemporaryMember(ctx context.Context) {
 	name := x.cfg.Node.Name
 	member, err := gossip.New(gossip.Config{
 		Cluster: x.cfg.Cluster.Name, Name: name[:min(len(name), gossip.MaxName-len(suffix))] + suffix,
-		Listen: g.Listen.String(), Advertise: g.Advertise, Seeds: g.Seeds, Keys: x.secrets.Keys, Profile: profile,
+		Listen: g.Listen.String(), Advertise: g.Advertise, Seeds: g.Seeds, Keys: x.secrets.Keys, Plaintext: gossip.Plaintext(x.cfg.GossipPlaintext()), Profile: profile,
 		Key: func([]byte) (string, [2]uint64, bool) { return "", [2]uint64{}, false },
 	}, x.opts.Log, nil)
 	switch {

@@ -220,6 +220,21 @@ func (p *plan) assignAddresses(free func(netip.AddrPort) bool) error {
 	return nil
 }
 
+// callers returns the trusted_peers of an Envoy service or a limit API, or "" if it listens on loopback. Only the
+// nodes' own machines are known to be the user's.
+func (p *plan) callers() string {
+	if p.nodes[0].frontend.Addr().IsLoopback() {
+		return ""
+	}
+	networks := []string{quote("127.0.0.1/32")}
+	for _, n := range p.nodes {
+		if ip, err := netip.ParseAddr(n.host); err == nil {
+			networks = append(networks, quote(netip.PrefixFrom(ip, ip.BitLen()).String()))
+		}
+	}
+	return "[" + strings.Join(networks, ", ") + "]"
+}
+
 // servicePort is the port of a backend on the node's own machine, or 0.
 func (p *plan) servicePort() uint16 {
 	u, err := url.Parse(backendURL(p.answers.get(Backend)))

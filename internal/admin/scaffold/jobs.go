@@ -51,7 +51,7 @@ func Jobs() []Job {
 const (
 	bareListener  = "listeners:\n  - name: web\n    listen: {{.listen}}{{.trust}}"
 	listener      = bareListener + "\n    budget: api"
-	bareEnvoy     = "envoy:\n  - name: envoys\n    listen: {{.listen}}\n    rls: true"
+	bareEnvoy     = "envoy:\n  - name: envoys\n    listen: {{.listen}}{{with .callers}}\n    trusted_peers: {{.}}   # add the networks of your other Envoys{{end}}\n    rls: true"
 	envoyFrontend = bareEnvoy + `
     default: {budget: api, class: {{.lastClass}}}
     domains:
@@ -103,7 +103,8 @@ func perKey() Job {
 func limitAPI() Job {
 	return Job{
 		Name: "api", About: "limits in your own code, which asks the node over HTTP", Asks: []string{Each}, port: 7900, public: true, limitAPI: true,
-		file:    "key_limits:\n  - {name: per-user, limit: {{.each}}}\nlimit_api:\n  listen: {{.listen}}{{with .apiToken}}\n  token_file: {{.}}{{end}}",
+		file: "key_limits:\n  - {name: per-user, limit: {{.each}}}\nlimit_api:\n  listen: {{.listen}}{{with .apiToken}}\n  token_file: {{.}}{{end}}" +
+			"{{with .callers}}\n  trusted_peers: {{.}}   # the token travels in clear text: add your servers' private networks, or replace this by tls{{end}}",
 		purpose: `Ask for a decision. Over the limit, the answer has "allowed":false`,
 		command: `curl {{.apiURL}}{{with .apiToken}} -H "Authorization: Bearer $(cat {{.}})"{{end}} -H 'Content-Type: application/json' -d '{"name": "per-user", "key": "alice"}'`,
 	}

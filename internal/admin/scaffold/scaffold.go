@@ -301,6 +301,7 @@ func (p *plan) fill(text, frontend string) string {
 	if p.needsAPIToken() {
 		v["apiToken"] = APITokenFile
 	}
+	v["callers"] = p.callers()
 	v["defaultEach"] = ""
 	if _, given := p.answers[Each]; !given {
 		v["defaultEach"] = "yes"

@@ -59,13 +59,13 @@ func refusalText(t *testing.T, body string) string {
 	return e.Error
 }
 
-func TestAnOpenAddressNeedsATokenOrAnExplicitInsecure(t *testing.T) {
+func TestAnOpenAddressNeedsAToken(t *testing.T) {
 	for _, listen := range []string{":0", "0.0.0.0:0", "[::]:0", "192.0.2.1:7947"} {
 		_, err := New(Config{Listen: listen}, &scripted{})
 		if err == nil {
 			t.Fatalf("%s without a token was accepted", listen)
 		}
-		for _, fix := range []string{listen, "admin.token_file", "127.0.0.1", "admin.insecure"} {
+		for _, fix := range []string{listen, "admin.token_file", "127.0.0.1"} {
 			if !strings.Contains(err.Error(), fix) {
 				t.Errorf("%s: the error %q does not name %s", listen, err, fix)
 			}
@@ -76,7 +76,6 @@ func TestAnOpenAddressNeedsATokenOrAnExplicitInsecure(t *testing.T) {
 		"loopback6": {Listen: "[::1]:0"},
 		"localhost": {Listen: "localhost:0"},
 		"token":     {Listen: "0.0.0.0:0", Tokens: Tokens{Admin: []string{"t"}}},
-		"insecure":  {Listen: "0.0.0.0:0", Insecure: true},
 	} {
 		s, err := New(cfg, &scripted{scene: fiveCities()})
 		if err != nil {
@@ -121,7 +120,7 @@ func concrete(path string) string {
 
 func TestEveryRouteButProbesAndThePageNeedsTheToken(t *testing.T) {
 	s := serve(t, Config{Tokens: Tokens{Admin: []string{"full"}}, Gatherer: prometheus.NewRegistry()}, &scripted{scene: fiveCities()})
-	free := map[string]bool{"/": true, "/ui/app.js": true, "/nothing-here": true, "/healthz": true, "/readyz": true}
+	free := map[string]bool{"/": true, "/ui/app.js": true, "/nothing-here": true, rootPath: true, "/healthz": true, "/readyz": true}
 	for _, rt := range s.routes() {
 		path := concrete(rt.path)
 		status := func(header ...string) int {
@@ -196,7 +195,6 @@ func TestReadsForAnotherSiteAreRefusedButLinksWork(t *testing.T) {
 
 func TestAReboundHostNameIsRefusedWithoutAToken(t *testing.T) {
 	open := serve(t, Config{Hosts: []string{"Admin.Example"}}, &scripted{scene: fiveCities()})
-	insecure := serve(t, Config{Listen: "0.0.0.0:0", Insecure: true}, &scripted{scene: fiveCities()})
 	token := serve(t, Config{Tokens: Tokens{Admin: []string{"t"}}}, &scripted{scene: fiveCities()})
 	for _, c := range []struct {
 		name string
@@ -215,8 +213,6 @@ func TestAReboundHostNameIsRefusedWithoutAToken(t *testing.T) {
 		{"address 6", open, "/v1/status", "[::1]:7947", 200},
 		{"configured", open, "/v1/status", "admin.example.", 200},
 		{"service name", open, "/v1/status", "ams:7947", 421},
-		{"service name on an insecure one", insecure, "/v1/status", "ams:7947", 200},
-		{"rebound on an insecure one", insecure, "/v1/status", "evil.example", 421},
 		{"probe", open, "/healthz", "evil.example", 200},
 		{"any name with a token", token, "/", "evil.example", 200},
 	} {

@@ -75,11 +75,7 @@ func TestAReadTokenShowsEverythingAndChangesNothing(t *testing.T) {
 }
 
 func TestTokensOverlapAndAnOpenAddressKeepsOne(t *testing.T) {
-	s, err := New(Config{Listen: "0.0.0.0:0", Tokens: Tokens{Admin: []string{"old"}}}, &scripted{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Close()
+	s := serve(t, Config{Listen: "0.0.0.0:0", Tokens: Tokens{Admin: []string{"old"}}}, &scripted{scene: fiveCities()})
 	for _, step := range []struct {
 		set, valid string
 	}{{"old new", "old new"}, {"new", "new"}, {"", "new"}} {
@@ -87,8 +83,8 @@ func TestTokensOverlapAndAnOpenAddressKeepsOne(t *testing.T) {
 			t.Errorf("%q: got %v", step.set, err)
 		}
 		for _, token := range []string{"old", "new"} {
-			r := &http.Request{Method: http.MethodPost, Header: http.Header{"Authorization": {"Bearer " + token}}}
-			if got := s.guard.check(r, privileged) == nil; got != strings.Contains(step.valid, token) {
+			resp, _ := call(t, s, http.MethodPost, "/v1/freeze", "Authorization: Bearer "+token)
+			if got := resp.StatusCode == http.StatusOK; got != strings.Contains(step.valid, token) {
 				t.Errorf("after %q, %s is valid: %v", step.set, token, got)
 			}
 		}

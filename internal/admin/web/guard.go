@@ -54,7 +54,7 @@ type guard struct {
 }
 
 func newGuard(cfg *Config, addr address) *guard {
-	g := &guard{socket: addr.path != "", site: samesite.New(append([]string{addr.host}, cfg.Hosts...), cfg.Insecure)}
+	g := &guard{socket: addr.path != "", site: samesite.New(append([]string{addr.host}, cfg.Hosts...), false)}
 	g.tokens.Store(cfg.Tokens.hashes())
 	return g
 }
@@ -75,7 +75,18 @@ func (g *guard) check(r *http.Request, s scope) *refusal {
 	if g.site.IsCrossOrigin(r) {
 		return &refusal{http.StatusForbidden, "origin", "requests made by another web site are refused; a proxy in front must pass the Host header on unchanged (nginx: proxy_set_header Host $http_host)"}
 	}
+	if tokens.open() {
+		return authorizeLocal(r, s)
+	}
 	return tokens.authorize(r, s)
+}
+
+// authorizeLocal is for a port without tokens, which only this machine reaches.
+func authorizeLocal(r *http.Request, s scope) *refusal {
+	if s == private || callerOf(r).isOwner() {
+		return nil
+	}
+	return &refusal{http.StatusForbidden, "user", "only the node's user and root may do this: run the command as one of them, or set admin.token_file and send its token"}
 }
 
 // contentSecurityPolicy allows only the dashboard's own files. Scripts may still set styles on

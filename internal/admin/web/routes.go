@@ -27,6 +27,7 @@ func (s *Server) routes() []route {
 	list := []route{
 		{"/{$}", http.MethodGet, public, serveFile("index.html")},
 		{"/ui/{file}", http.MethodGet, public, func(w http.ResponseWriter, r *http.Request) { serveFile(r.PathValue("file"))(w, r) }},
+		{rootPath, http.MethodGet, public, s.serveRoot},
 		{"/v1/status", http.MethodGet, private, s.serveStatus},
 		{api.AccessPath, http.MethodGet, private, s.serveAccess},
 		{"/v1/shares", http.MethodGet, private, s.serveShares},

@@ -2,7 +2,9 @@ package web
 
 import (
 	"net/http"
+	"slices"
 
+	"github.com/subak-io/subak/internal/base/authority"
 	"github.com/subak-io/subak/internal/base/bearer"
 	"github.com/subak-io/subak/internal/model/api"
 )
@@ -11,7 +13,7 @@ import (
 // clients can move to a new one.
 type Tokens struct {
 	// Admin tokens grant access to all routes. The list may be empty only on a loopback address or
-	// a unix socket, or with Config.Insecure.
+	// a unix socket.
 	Admin []string
 	// Read tokens grant access to the read-only routes.
 	Read []string
@@ -20,18 +22,28 @@ type Tokens struct {
 }
 
 // tokenHashes holds the tokens in the form in which they are compared.
-type tokenHashes struct{ admin, keys, read bearer.Tokens }
+type tokenHashes struct {
+	admin, keys, read bearer.Tokens
+	authorityKeys     [][]byte // one for each token; see authority.TokenKey
+}
 
 func (t Tokens) hashes() *tokenHashes {
-	return &tokenHashes{bearer.New(t.Admin), bearer.New(t.Keys), bearer.New(t.Read)}
+	h := &tokenHashes{admin: bearer.New(t.Admin), keys: bearer.New(t.Keys), read: bearer.New(t.Read)}
+	for _, token := range slices.Concat(t.Admin, t.Keys, t.Read) {
+		h.authorityKeys = append(h.authorityKeys, authority.TokenKey(token))
+	}
+	return h
 }
 
 // open reports whether no token is needed.
 func (t *tokenHashes) open() bool { return len(t.admin) == 0 }
 
-// roleOf returns the role of the request's token, or "" if it has no valid one.
+// roleOf returns the role of the request's token, or "" if it has no valid one. If no token is needed,
+// the role is that of the caller's user.
 func (t *tokenHashes) roleOf(r *http.Request) api.Role {
 	switch {
+	case t.open() && !callerOf(r).isOwner():
+		return api.RoleRead
 	case t.open() || t.admin.Authorize(r):
 		return api.RoleAdmin
 	case t.keys.Authorize(r):
@@ -47,6 +59,9 @@ func (t *tokenHashes) authorize(r *http.Request, s scope) *refusal {
 	switch role := t.roleOf(r); {
 	case role == "":
 		return &refusal{http.StatusUnauthorized, "token", "a valid token is needed: send Authorization: Bearer TOKEN"}
+	case role != api.RoleRead && callerOf(r).isReadable():
+		return &refusal{http.StatusForbidden, "plaintext", "this token can change the cluster, so it needs TLS from another machine: " +
+			"put https:// before the address, or use a token from admin.read_token_file"}
 	case role == api.RoleRead && s == changesKey:
 		return &refusal{http.StatusForbidden, "read-only", "this token only reads: use one from admin.keys_token_file or admin.token_file"}
 	case role == api.RoleRead && s == privileged:
@@ -64,7 +79,7 @@ func (s *Server) serveAccess(w http.ResponseWriter, r *http.Request) {
 // SetTokens replaces the tokens, which ends the event streams that use a removed token. It fails if
 // a non-loopback address would be left without an admin token.
 func (s *Server) SetTokens(t Tokens) error {
-	if s.address.exposed() && len(t.Admin) == 0 && !s.cfg.Insecure {
+	if s.address.exposed() && len(t.Admin) == 0 {
 		return errExposed(s.address)
 	}
 	s.guard.tokens.Store(t.hashes())

@@ -7,10 +7,11 @@
 // (routes.go) call the Backend on demand. describe.go documents the routes for the OpenAPI
 // description.
 //
-// The server must listen on loopback or a unix socket unless a token or Insecure is set. With a
-// token, every route requires it in an Authorization header, except the probes and the dashboard's
-// static files. Without a token, the Host header must be a name that an attacker cannot control by
-// DNS rebinding. Cross-site browser requests are refused. See guard.go.
+// The server must listen on loopback or a unix socket unless it has a token. With a token, every
+// route requires it in an Authorization header, except the probes and the dashboard's static files.
+// From another machine, only read-only tokens work without TLS. Without a token, only the node's user
+// and root may do more than read, and the Host header must be a name that an attacker cannot control
+// by DNS rebinding. Cross-site browser requests are refused. See guard.go.
 //
 // The constants below bound the connections, header and body sizes, event streams and the length
 // of a profile. A stream that does not keep up is closed and counted.
@@ -21,6 +22,7 @@ package web
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -110,13 +112,16 @@ type Config struct {
 	// Listen is host:port, or unix:/path of a socket. "" means DefaultListen.
 	// Port 0 picks a free one; see Server.Addr.
 	Listen string
-	// Open, if set, is called instead of net.Listen to open the listen address.
+	// Open, if set, is called instead of net.Listen to open the listen address. Its network must be
+	// inside this process, because all of its callers count as the node's user.
 	Open func(address string) (net.Listener, error)
 	// Tokens are the initial tokens; see Server.SetTokens.
 	Tokens Tokens
-	// Insecure accepts a non-loopback address without a token: anyone who reaches
-	// the port can then freeze the node.
-	Insecure bool
+	// GossipKeys returns the present gossip keys, from the first of which the default TLS certificate is derived.
+	// If it is nil or returns none, that certificate lasts until the server stops.
+	GossipKeys func() [][]byte
+	// Names are host names and IP addresses for the certificate, besides Hosts and the host in Listen.
+	Names []string
 	// Hosts lists additional names that are accepted in the Host header if the server has no token.
 	// IP addresses, localhost and the name in Listen are always accepted.
 	Hosts []string
@@ -163,10 +168,12 @@ type Server struct {
 	metrics   metrics
 	hub       *hub
 	http      *http.Server
+
+	temporaryKey []byte // stands for the gossip key of a node that has none
 }
 
 // New binds the address and returns the server. It fails if other machines can reach the address
-// and neither a token nor Insecure is set.
+// and there is no token.
 func New(cfg Config, b Backend) (*Server, error) {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	cfg.SampleEvery = cmp.Or(cfg.SampleEvery, 500*time.Millisecond)
@@ -174,8 +181,8 @@ func New(cfg Config, b Backend) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := cfg.allow(addr); err != nil {
-		return nil, err
+	if addr.exposed() && len(cfg.Tokens.Admin) == 0 {
+		return nil, errExposed(addr)
 	}
 	listener, err := addr.listen(cfg.Open)
 	if err != nil {
@@ -186,7 +193,7 @@ func New(cfg Config, b Backend) (*Server, error) {
 		listener.Close()
 		return nil, fmt.Errorf("admin: register metrics: %w", err)
 	}
-	s.guard = newGuard(&s.cfg, addr)
+	s.guard, s.temporaryKey = newGuard(&s.cfg, addr), []byte(rand.Text())
 	s.conns, s.changing = newConnLimiter(s.metrics.refused.WithLabelValues("connections").Inc), make(chan struct{}, changesMax)
 	s.hub = newHub(source{b, cfg.Brief}, cfg.SampleEvery, &s.metrics)
 	s.http = &http.Server{
@@ -203,24 +210,9 @@ func New(cfg Config, b Backend) (*Server, error) {
 	return s, nil
 }
 
-// allow rejects a non-loopback address unless a token or Insecure is set. If it accepts such an
-// address, it logs a warning.
-func (c *Config) allow(addr address) error {
-	switch {
-	case !addr.exposed():
-	case len(c.Tokens.Admin) > 0:
-		c.Log.Warn("the admin token travels unencrypted: put TLS in front of the admin address", "address", addr.String())
-	case c.Insecure:
-		c.Log.Warn("the admin interface is open to everyone who reaches it", "address", addr.String())
-	default:
-		return errExposed(addr)
-	}
-	return nil
-}
-
 func errExposed(addr address) error {
 	return fmt.Errorf("admin: %s can be reached by other machines and there is no token: "+
-		"set admin.token_file, or listen on 127.0.0.1 or unix:/path, or set admin.insecure: true", addr)
+		"set admin.token_file, or listen on 127.0.0.1 or unix:/path", addr)
 }
 
 // Addr is where the server listens: host:port with the port in use, or
@@ -254,7 +246,9 @@ func (s *Server) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	running.Go(func() { s.hub.run(ctx) })
 	served := make(chan error, 1)
-	running.Go(func() { served <- s.http.Serve(s.listener) })
+	running.Go(func() {
+		served <- s.http.Serve(callerListener{s.listener, s.newTLS(), s.cfg.Open != nil, s.address.exposed()})
+	})
 
 	var err error
 	select {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -132,7 +133,7 @@ func (d *decoder) structure(path string, n ast.Node, v reflect.Value) {
 				return
 			}
 		}
-		if path == "" && strings.HasPrefix(key, "x-") {
+		if path == "" && strings.HasPrefix(key, "x-") || slices.Contains(d.Retired, Join(path, key)) {
 			return
 		}
 		names := FieldNames(v.Type())

@@ -88,6 +88,8 @@ type Report struct {
 	// RedactPath, if set, returns the form of a field path to show in messages, for maps whose keys
 	// are secrets.
 	RedactPath func(path string) string
+	// Retired lists the paths of fields that no longer exist, but that older files have. They are skipped.
+	Retired []string
 	// Misplaced, if set, may return the fix for an unknown field below path.
 	Misplaced func(path, key string) (fix string)
 	// Misshapen, if set, may return the fix for a field that is a list, a set of fields or a single

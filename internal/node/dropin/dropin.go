@@ -151,7 +151,7 @@ func outOfService(getenv func(string) string) func(context.Context, []netip.Addr
 // Start logs warnings about the settings, and starts peer discovery, the statsd reports and the
 // HTTP ports. They run until Close.
 func (r *Replica) Start(n *node.Node, log *slog.Logger) {
-	s, g := r.settings, r.Config.Gossip
+	s := r.settings
 	if len(s.Ignored) > 0 {
 		log.Warn("these variables are set and have no effect here", "names", strings.Join(s.Ignored, " "))
 	}
@@ -161,13 +161,8 @@ func (r *Replica) Start(n *node.Node, log *slog.Logger) {
 	if r.ports.unmapped {
 		log.Warn("the file of PROMETHEUS_MAPPER_YAML does not exist, so metrics have their default names")
 	}
-	switch {
-	case s.Peers == discoveryUnknown || s.Peers == discoveryNone:
-	case s.KeyFrom != "":
+	if s.KeyFrom != "" && s.Peers != discoveryUnknown && s.Peers != discoveryNone {
 		log.Info("the gossip key is derived from GRPC_SERVER_TLS_KEY, so all replicas need the same file, or else SUBAK_GOSSIP_KEYS")
-	case len(g.Keys) == 0 && g.KeyFile == "":
-		log.Warn("the replicas have no key: whoever reaches this address can read and change the counts; "+
-			"fix: set SUBAK_GOSSIP_KEYS to one output of subak keygen on all of them", "address", n.GossipAddr())
 	}
 	var ctx context.Context
 	ctx, r.stop = context.WithCancel(context.Background())

@@ -60,11 +60,12 @@ func readSettings(environ []string, host hostInfo) (*envSettings, error) {
 		return nil, err
 	}
 	v.seeds(c, s.Peers)
-	if len(v.faults) > 0 {
-		return nil, v.faults
-	}
 	if len(c.Gossip.Keys) == 0 && c.Gossip.KeyFile == "" {
 		s.KeyFrom = c.Envoy[0].TLS.KeyFile
+	}
+	v.gossipKey(c, s.KeyFrom != "")
+	if len(v.faults) > 0 {
+		return nil, v.faults
 	}
 	return s, nil
 }

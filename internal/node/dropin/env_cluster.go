@@ -2,6 +2,7 @@ package dropin
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -98,5 +99,22 @@ func (v *variables) seeds(c *config.Config, peers discovery) {
 			return
 		}
 		c.Gossip.Seeds = append(c.Gossip.Seeds, net.JoinHostPort(host, port))
+	}
+}
+
+// gossipKey reports what [config.Config.CheckPorts] does about gossip, with a fix in terms of variables. derived is set if the
+// replica will derive its key from the TLS key.
+func (v *variables) gossipKey(c *config.Config, derived bool) {
+	faults, _ := errors.AsType[config.Faults](c.CheckPorts(v.subakVariables()))
+	for _, f := range faults {
+		switch {
+		case strings.HasPrefix(f.Field, "envoy"): // these ports are as open as those of envoyproxy/ratelimit
+		case c.Gossip.KeyFile != "", f.Field != "gossip.key_file":
+			v.faults = append(v.faults, f)
+		case !derived:
+			v.addError("SUBAK_GOSSIP_KEYS", "is not set, so anyone who reaches the gossip port could read and change the counts",
+				"set it to one output of subak keygen on all replicas, or set "+peersName+"=none if this is the only one; if replicas are running, deploy the key with "+
+					config.EnvInsecureGossip+"=send, then deploy "+config.EnvInsecureGossip+"=accept, then remove that variable")
+		}
 	}
 }

@@ -58,8 +58,8 @@ func TestVariablesBecomeSettings(t *testing.T) {
 		{"LOG_LEVEL=TRACE LOG_FORMAT=JSON", log, "{Level:debug Format:json}"},
 		{"", peers, "[0 127.0.0.1:0 []]"},
 		{"SUBAK_PEERS=none KUBERNETES_SERVICE_HOST=h", peers, "[1 127.0.0.1:0 []]"},
-		{"SUBAK_PEERS=rl,b:1,fd00::1 SUBAK_GOSSIP_LISTEN=10.0.0.1:9", peers, "[2 10.0.0.1:9 [rl:9 b:1 [fd00::1]:9]]"},
-		{"KUBERNETES_SERVICE_HOST=h", peers, "[3 0.0.0.0:7946 [pods:7946]]"},
+		{"SUBAK_PEERS=rl,b:1,fd00::1 SUBAK_GOSSIP_LISTEN=10.0.0.1:9 SUBAK_GOSSIP_KEYS=" + aKey, peers, "[2 10.0.0.1:9 [rl:9 b:1 [fd00::1]:9]]"},
+		{withTLS + "KUBERNETES_SERVICE_HOST=h", peers, "[3 0.0.0.0:7946 [pods:7946]]"},
 		{"STATSD_PORT=udp://10.0.0.1:1", metrics, "[<nil> &{Address:localhost:8125 Network:tcp Every:10s"},
 		{"USE_PROMETHEUS=true", metrics, "[&{Address::9090 Path:/metrics MapperFile: Millis:false} <nil>]"},
 		{"USE_PROMETHEUS=true DISABLE_STATS=true", metrics, "[<nil> <nil>]"},
@@ -96,6 +96,8 @@ func TestBadValuesNameTheirVariablesAndAreNotRepeated(t *testing.T) {
 		"USE_DOG_STATSD=1 USE_DOG_STATSD_MOGRIFIERS=a":               "DOG_STATSD_MOGRIFIER_A_PATTERN DOG_STATSD_MOGRIFIER_A_NAME",
 		"SUBAK_PEERS=dns://hush":                                     "SUBAK_PEERS",
 		"SUBAK_PEERS=hush/peers":                                     "SUBAK_PEERS",
+		"SUBAK_PEERS=rl":                                             "SUBAK_GOSSIP_KEYS",
+		"KUBERNETES_SERVICE_HOST=h":                                  "SUBAK_GOSSIP_KEYS",
 		"SUBAK_GOSSIP_KEYS=hush":                                     "SUBAK_GOSSIP_KEYS",
 	} {
 		_, err := readSettings(strings.Fields(env), hostInfo{})

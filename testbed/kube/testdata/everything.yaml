@@ -15,7 +15,7 @@ config:
       retry_by: off
       default: {budget: origin}
       rules: [{match: {path: /all}, budget: origin, cost: 10000000}]
-  envoy: [{name: envoys, listen: "0.0.0.0:8081", default: {budget: origin}}]
+  envoy: [{name: envoys, listen: "0.0.0.0:8081", trusted_peers: [10.0.0.0/8], default: {budget: origin}}]
 pop:
   splitProtocols: true
   annotations: {example.com/shared-ip: subak}

@@ -121,6 +121,7 @@
     {{- fail (printf "Secret %s is missing: run kubectl -n %s create secret generic %s --from-literal=gossip-keys=$(openssl rand -base64 32) --from-literal=admin-token=$(openssl rand -base64 32) --from-literal=read-token=$(openssl rand -base64 32)%s" $secretName .Release.Namespace $secretName (ternary "" " --from-literal=limit-api-token=$(openssl rand -base64 32)" (empty (include "subak.limitAPIToken" .)))) }}
   {{- end }}
   {{- $entries := list "gossip-keys" "admin-token" }}
+  {{- if .Values.serviceMonitor.enabled }}{{ $entries = append $entries "read-token" }}{{ end }}
   {{- if include "subak.limitAPIToken" . }}{{ $entries = append $entries "limit-api-token" }}{{ end }}
   {{- range $entries }}
     {{- if not (dig "data" . "" $secret) }}

@@ -122,18 +122,6 @@ would be a crash.
 {{- $seconds }}
 {{- end }}
 
-{{/*
-The Secret's entry that Prometheus sends. An existing Secret without read-token predates
-that entry, and scraping must keep working with it.
-*/}}
-{{- define "subak.scrapeToken" -}}
-{{- if .Values.serviceMonitor.enabled }}
-  {{- $secret := dict }}
-  {{- if .Values.hooks.enabled }}{{ $secret = lookup "v1" "Secret" .Release.Namespace (include "subak.secret" .) }}{{ end }}
-  {{- if and $secret (not (dig "data" "read-token" "" $secret)) }}admin-token{{ else }}read-token{{ end }}
-{{- end }}
-{{- end }}
-
 {{/* The port of the limit API, if other pods can reach it. */}}
 {{- define "subak.limitAPIPort" -}}
 {{- with .Values.config.limit_api }}

@@ -18,7 +18,7 @@ terminationMessagePolicy: FallbackToLogsOnError
 - {name: SUBAK_CONFIG, value: /etc/subak/subak.yaml}
 # For commands run by kubectl exec.
 - {name: SUBAK_TOKEN_FILE, value: /etc/subak-secret/admin-token}
-{{- if eq (include "subak.scrapeToken" .) "read-token" }}
+{{- if .Values.serviceMonitor.enabled }}
 - {name: SUBAK_ADMIN_READ_TOKEN_FILE, value: /etc/subak-secret/read-token}
 {{- end }}
 {{- if .Values.pop.name }}

@@ -26,7 +26,7 @@ spec:
   selector:
     {{- include "subak.selector" $ | nindent 4 }}
   ports:
-    - {name: http-admin, port: 7947}
+    - {name: http-admin, port: 7947, appProtocol: tcp}
 {{- end }}
 {{- range $step, $events := $steps }}
 {{- $pod := include "subak.pod" $ | fromYaml }}

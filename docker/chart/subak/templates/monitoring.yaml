@@ -13,7 +13,7 @@ spec:
     - port: http-admin
       interval: {{ .Values.serviceMonitor.interval }}
       authorization:
-        credentials: {name: {{ include "subak.secret" . | quote }}, key: {{ include "subak.scrapeToken" . }}}
+        credentials: {name: {{ include "subak.secret" . | quote }}, key: read-token}
       # The dashboard and the alerts select by these labels.
       relabelings:
         - {action: replace, targetLabel: job, replacement: subak}

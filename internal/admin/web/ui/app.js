@@ -132,6 +132,10 @@ function showRole(role) {
 }
 
 function askToken(message) {
+  if (!isSecureContext) { // the token would cross the network in clear text
+    location.protocol = 'https:';
+    return;
+  }
   stream.close();
   token.clear();
   key.close();
