@@ -116,7 +116,7 @@ func (c *Config) warnBudget(b *Budget, size epoch.Size, warnf func(string, ...an
 	if b.Mode == PoolFirst && len(b.Classes) > 1 {
 		warnf("budget %s: with mode pool-first, the classes after %s are not guaranteed their reserves: while a higher class is overloaded, they keep only each node's own part; remove the mode to guarantee them", b.Name, b.Classes[0].Name)
 	}
-	if size.SharedBucket || c.warnStoredTokens(b, size.Typical, warnf) {
+	if size.SharedBucket {
 		return
 	}
 	mean := Amount{b.Limit.Rate / allocator.Rate(len(c.Nodes)), b.Limit.Unit}
@@ -127,25 +127,6 @@ func (c *Config) warnBudget(b *Budget, size epoch.Size, warnf func(string, ...an
 		}
 		warnf("budget %s: %v over %d nodes is %v each, under one request per tick of %v; busy nodes work on loans, and each bucket may admit one request more than its share", b.Name, b.Limit, len(c.Nodes), mean, c.Gossip.Tick)
 	}
-}
-
-// warnStoredTokens warns, and returns true, if the nodes' buckets for a budget with charges can
-// together store more than the limit allows in one period. A provider would refuse such a burst.
-func (c *Config) warnStoredTokens(b *Budget, typicalCost int64, warnf func(string, ...any)) bool {
-	if typicalCost == 0 || b.Limit.Period == 0 || b.Burst != 0 {
-		return false
-	}
-	nodes, each := len(c.Nodes), bucket.DeepRequests*typicalCost
-	if c.Nodes.Auto() {
-		nodes = c.Membership.MaxNodes
-	}
-	fit := (unitsIn(b.Limit.Rate, b.Limit.Period) + 1) / each // +1 because parsing rounded the rate down
-	if int64(nodes) <= fit {
-		return false
-	}
-	warnf("budget %s: each node saves up %d requests of cost %d, so %d or more nodes can send more at once than %v allows in a whole period; write burst: %v in the budget",
-		b.Name, bucket.DeepRequests, typicalCost, fit+1, b.Limit, b.BurstInForce())
-	return true
 }
 
 // unitsIn returns the whole units that rate yields in d.

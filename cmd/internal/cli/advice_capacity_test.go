@@ -71,12 +71,17 @@ nodes: [{name: n0}, {name: n1}, {name: n2}]
 
 // followAtThreeNodes follows the advice, and starts three nodes with the result.
 func followAtThreeNodes(t *testing.T, file, advice string, test func([]site)) {
-	key := rig.NewKey()
-	head := func(i int) string { return fmt.Sprintf(trioHead, t.TempDir(), i, key) }
-	file = edited(t, file, advice, checked(t, head(0)+unedited(file)))
-	if said := checked(t, head(0)+file); regexp.MustCompile(advice).MatchString(said) {
+	head := fmt.Sprintf(trioHead, t.TempDir(), 0, rig.NewKey())
+	file = edited(t, file, advice, checked(t, head+unedited(file)))
+	if said := checked(t, head+file); regexp.MustCompile(advice).MatchString(said) {
 		t.Fatalf("after the fix: %s", said)
 	}
+	withThreeNodes(t, file, test)
+}
+
+func withThreeNodes(t *testing.T, file string, test func([]site)) {
+	key := rig.NewKey()
+	head := func(i int) string { return fmt.Sprintf(trioHead, t.TempDir(), i, key) }
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(2 * time.Minute) }) // memberlist's last goroutines end only with their timeouts
 		network, booted, nodes := memnet.New(1), time.Now().Add(-time.Hour), make([]site, 3)
@@ -118,30 +123,27 @@ func TestALowerClassKeepsItsReserveWithoutPoolFirst(t *testing.T) {
 	})
 }
 
-func TestAWrittenBurstBoundsWhatNodesSaveUp(t *testing.T) {
-	const web = siteListener + "budget: api\n    "
-	for name, c := range map[string]struct {
-		file, advice string
-		atMost       int // the burst, and one request at each node that is idle
-	}{
-		"requests": {"budgets: [{name: api, limit: 180/min<<|, burst: 1s>>}]" + web, "write a burst to rule that out", 5},
-		"tokens": {
-			"budgets: [{name: api, limit: 1000/s}, {name: tokens, limit: 20k tokens/min<<|, ${1}>>}]" + web + "charges: [{budget: tokens, measure: llm-tokens, cost: 1000}]",
-			`in a whole period; write (burst: \S+) in the budget`, 3,
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			followAtThreeNodes(t, c.file, c.advice, func(nodes []site) {
-				calls := visit{send: 12, request: "POST /v1/chat/completions?tokens=1000&ms=1000", from: crowd, every: time.Millisecond}
-				// A bucket grows only after a refusal, and while another node still refuses.
-				sendToAll(nodes, calls)
-				nodes[0].send(visit{send: 75, request: calls.request, from: crowd, every: 20 * soon})
-				if got := sendToAll(nodes, calls); got == 0 || got > c.atMost {
-					t.Errorf("%d passed at once, want 1 to %d", got, c.atMost)
-				}
-			})
-		})
+// wantSavedUp checks how many calls pass at once after the buckets have had a reason to grow. atMost is the burst,
+// and one request at each node that is idle.
+func wantSavedUp(t *testing.T, atMost int) func([]site) {
+	return func(nodes []site) {
+		calls := visit{send: 12, request: "POST /v1/chat/completions?tokens=1000&ms=1000", from: crowd, every: time.Millisecond}
+		// A bucket grows only after a refusal, and while another node still refuses.
+		sendToAll(nodes, calls)
+		nodes[0].send(visit{send: 75, request: calls.request, from: crowd, every: 20 * soon})
+		if got := sendToAll(nodes, calls); got == 0 || got > atMost {
+			t.Errorf("%d passed at once, want 1 to %d", got, atMost)
+		}
 	}
+}
+
+func TestAWrittenBurstBoundsWhatNodesSaveUp(t *testing.T) {
+	followAtThreeNodes(t, "budgets: [{name: api, limit: 180/min<<|, burst: 1s>>}]"+siteListener+"budget: api", "write a burst to rule that out", wantSavedUp(t, 5))
+}
+
+func TestNodesDoNotSaveUpMoreTokensThanAPeriodHas(t *testing.T) {
+	withThreeNodes(t, "budgets: [{name: api, limit: 1000/s}, {name: tokens, limit: 20k tokens/min}]"+siteListener+
+		"budget: api\n    charges: [{budget: tokens, measure: llm-tokens, cost: 1000}]", wantSavedUp(t, 3))
 }
 
 func TestEachFixForAPlainRateOfTenantsGivesWhatItSays(t *testing.T) {

@@ -1,9 +1,12 @@
 package pace
 
 import (
+	"math/bits"
 	"time"
 
+	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -53,13 +56,11 @@ const turnTicks = 25
 
 // kindOf chooses the kind of a budget whose period is longer than a second.
 func kindOf(doc *epoch.Budget, size epoch.Size, tick time.Duration) Kind {
-	// Demand that follows the bucket level needs larger buckets. Only the documented bound on
-	// admissions for the default burst allows them.
-	defaultBurst := doc.Burst == enforce.DefaultBurst
-	variableCost := defaultBurst && size.Typical > 0
-	fair := defaultBurst && sharesFairly(doc)
+	// Demand that follows the bucket level needs larger buckets.
+	variableCost := mayDeepen(doc, size) && size.Typical > 0
+	fair := mayDeepen(doc, size) && sharesFairly(doc)
 	// Transferred tokens could exceed a class's cap at one node.
-	shared := defaultBurst && size.SharedBucket && doc.Spec.Caps == nil
+	shared := doc.Burst == enforce.DefaultBurst && size.SharedBucket && doc.Spec.Caps == nil
 	// While one node has the entire rate, the others' buckets keep only one request, and no node fetches
 	// tokens. So do not pool if the burst has a request for each node.
 	poolable := burstOf(doc, size) < earn(doc, size, len(doc.Spec.Weights)) && earn(doc, size, 1) >= turnTicks*tick
@@ -77,6 +78,21 @@ func kindOf(doc *epoch.Budget, size epoch.Size, tick time.Duration) Kind {
 		return Pooled
 	}
 	return Slow
+}
+
+// mayDeepen reports whether each node's bucket may grow to [bucket.DeepRequests] requests. Only the documented bound on
+// admissions for the default burst allows that. A budget with charges stands for a provider's limit, so its buckets
+// together must also hold no more than the limit allows in a whole period.
+func mayDeepen(doc *epoch.Budget, size epoch.Size) bool {
+	if doc.Burst != enforce.DefaultBurst {
+		return false
+	}
+	if size.Typical == 0 || size.SharedBucket {
+		return true
+	}
+	stored := int64(len(doc.Spec.Weights)) * bucket.DeepRequests * size.Typical
+	hi, lo := bits.Mul64(uint64(doc.Spec.Budget)+1, uint64(size.Period/time.Second)) // +1 because parsing rounds a rate down
+	return hi > 0 || uint64(stored) <= lo/uint64(allocator.Unit)
 }
 
 func isSlow(doc *epoch.Budget, size epoch.Size) bool {

@@ -29,7 +29,7 @@ type Pace struct {
 	Interval time.Duration  // between two readings of the slow estimate
 	Busy     allocator.Rate // at or above this rate, the fast estimate has enough samples
 	Claim    time.Duration  // how long a node demands its entire base after a refusal
-	Refusing time.Duration  // how long a node reports a refusal; 0 if the burst is configured explicitly
+	Refusing time.Duration  // how long a node reports a refusal; 0 unless the buckets may grow; see mayDeepen
 	Recent   time.Duration  // the minimum time over which displayed traffic is averaged
 	// Enough is the number of tokens at which the bucket of a class with fair sharing counts as
 	// full. The bucket can hold that many however low its refill rate is.
@@ -62,7 +62,7 @@ func Of(doc *epoch.Budget, size epoch.Size, tick time.Duration) Pace {
 	if isScarce(doc, size) && !p.Kind.HoldsPeriod() {
 		p.Turn = earn(doc, size, 1)
 	}
-	if doc.Burst != enforce.DefaultBurst {
+	if !mayDeepen(doc, size) {
 		return p
 	}
 	p.Refusing = max(earn(doc, size, pauseRequests), time.Second)
