@@ -18,7 +18,7 @@ func withFullBuckets(t *testing.T, fields string, test func(apiCluster)) {
 		for machine := range 3 {
 			c.Start(machine, c.file(apiSection(machine)+fmt.Sprintf(`budgets: [{name: origin, limit: 90/s}]
 listeners:
-  - {name: web, listen: "$LISTENER", budget: origin, backends: [{url: %q}], check: {enabled: true}, trusted_peers: [127.0.0.0/8], retry_by: off, %s}
+  - {name: web, listen: "$LISTENER", budget: origin, backends: [{url: %q}], check: {enabled: true}, trusted_peers: [127.0.0.0/8], trusted_hops: 0, retry_by: off, %s}
 key_limits: [{name: user, per: {header: User}, limit: 100000/hour}]
 `, backend, fields)))
 		}

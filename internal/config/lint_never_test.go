@@ -50,6 +50,7 @@ func TestALimitThatCannotApplyIsAnErrorUnlessAnotherNodeOrAProgramCanApplyIt(t *
 		{match("without_header: [$http_a]"), backends, "like a variable", always},
 		{match("path: /api/"), backends, "ends with a slash", onlyWarns},
 		{match("path: '/app/[slug]'"), backends, "router's parameter", onlyWarns},
+		{match(`path: "/it's (a) ]]}"`), backends, "regular expression", onlyWarns},
 		{match("host: '**.example.com'"), backends, "has **", onlyWarns},
 		{match("method: [GOT]"), backends, "probably misspelled", onlyWarns},
 		{match("query: {a: '^b$'}"), backends, "match.query.a", onlyWarns},

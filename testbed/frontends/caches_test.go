@@ -4,6 +4,7 @@ package frontends
 
 import (
 	"cmp"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -81,6 +82,7 @@ func trustTheCache(t *testing.T, file string) string {
 	if start := blockOf(t, cachesGuide, "Start a node beside each cache", 0); !strings.Contains(start, "--listen "+behindCacheAddress+" --backend "+secondListenerAddress) {
 		t.Fatalf("the guide has other addresses: %s", start)
 	}
+	file = regexp.MustCompile(`(?m)^    trusted_.*\n`).ReplaceAllString(file, "") // behind_cache has defaults for them
 	return file + blockOf(t, cachesGuide, "Start a node beside each cache", 1)
 }
 

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -91,6 +92,10 @@ func (c *cluster) install(j job, older string) {
 	workstation := fleet.NewMachine(c.t, "workstation", nil)
 	workstation.Install(c.t, older)
 	printed := workstation.Init(c.t, append([]string{"--nodes", strings.Join(nodes, ","), "--backend", "http://" + c.originAddress()}, j.initFlags...)...)
+	if slices.Contains(j.initFlags, "--classes") { // no proxy stands before the nodes, so the visitors name their class
+		file := regexp.MustCompile(`(?m)^    trusted_peers:.*\n`).ReplaceAllString(workstation.Read(c.t, "subak.yaml"), "")
+		workstation.Write(c.t, "subak.yaml", file+"    trusted_peers: [0.0.0.0/0]\n")
+	}
 	for name, text := range j.files {
 		workstation.Write(c.t, name, text)
 	}

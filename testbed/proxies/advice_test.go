@@ -482,7 +482,8 @@ func TestTheFixesOfConfigCheckForForwardingHeadersServeAllVisitorsAndNoLiar(t *t
 			}
 			said := advice(c.written)
 			t.Log(said)
-			s := follow(said)
+			forAllVisitors, _, _ := strings.Cut(said, "; or write trusted_hops: 0")
+			s := follow(forAllVisitors)
 			s.listener = append(s.listener, c.kept...)
 			if again := advice(s.listener); again != "" {
 				t.Fatalf("with %q, config check says: %s", s.listener, again)

@@ -138,9 +138,10 @@ func filesOfTheManual(t *testing.T, old release) (dirs []string) {
 
 // filesOfInit runs the release's subak init for each job, and returns the output directories.
 func filesOfInit(t *testing.T, old release) (dirs []string) {
-	jobs := []string{"limit", "per-client", "per-key", "fair", "nginx", "haproxy", "caddy", "traefik", "envoy", "gateway", "api", "edge"}
+	const withClasses = "limit --classes=paid,free --each=5rps"
+	jobs := []string{"limit", "per-client", "per-key", "fair", "nginx", "haproxy", "caddy", "traefik", "envoy", "gateway", "api", "edge", withClasses}
 	for _, proxy := range []string{"nginx", "haproxy", "caddy", "traefik", "envoy"} {
-		for _, job := range []string{"per-client", "per-key", "fair"} {
+		for _, job := range []string{"per-client", "per-key", "fair", withClasses} {
 			jobs = append(jobs, job+" --proxy="+proxy)
 		}
 		if proxy != "envoy" { // which cannot send the job's pages

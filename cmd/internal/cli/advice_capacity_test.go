@@ -28,7 +28,7 @@ func probedOrigin(t *testing.T, status int) string {
 }
 
 func TestAListenerWithBackendsLetsABudgetFollowItsOrigin(t *testing.T) {
-	const file = "budgets: [{name: api, limit: 10/s, adapt: true}]" + bareListener + "budget: api\n    check: {enabled: true}\n    "
+	const file = "budgets: [{name: api, limit: 10/s, adapt: true}]" + bareListener + "budget: api\n    check: {enabled: true}\n    trusted_hops: 0\n    "
 	backends := "backends: [{url: " + probedOrigin(t, http.StatusTooManyRequests) + "}]"
 	for name, c := range map[string]struct{ fix, overload string }{
 		"requests": {backends, "GET /?status=429"},

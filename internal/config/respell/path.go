@@ -30,9 +30,9 @@ var (
 	// pathRegexp matches what only a regular expression has. "/login.*" and "*/.*" are likely patterns.
 	pathRegexp = compile(`[\\^|\[\]{}]|[$?]$|\.\+|\(\.\*|\(\?|[)/]\?|(?:^|^/|[^*]/)\.\*`)
 	escape     = compile(`%[[:xdigit:]]{2}`)
-	// notInURLs matches the characters that a URL's path cannot have (RFC 3986), and a segment such as :id.
-	// Browsers do send brackets and |.
-	notInURLs = compile(`[\s?#%\\^{}<>]|/:\w+(?:/|$)`)
+	// foreignSyntax matches the marks of a query, an escape, a regular expression, a route or a list. It leaves out
+	// spaces, brackets and |, which the names of files have.
+	foreignSyntax = compile(`[?%\\^{<]|/:\w+(?:/|$)|,\s+/`)
 )
 
 const (
@@ -65,7 +65,9 @@ func Path(text string, literal bool) *Mistake {
 			{Meaning: "for all paths below it", Write: write}, {Meaning: alone, Write: r.finishPath(text, whole)},
 		}}, literal)
 	}
-	return settled(r.mistake(write), literal).certainIf(notInURLs().MatchString(text))
+	m := settled(r.mistake(write), literal)
+	// A decoded path can have any character, so the whole text must also make sense in the other syntax.
+	return m.certainIf(m != nil && len(m.Fixes) > 0 && foreignSyntax().MatchString(text))
 }
 
 // settled replaces a fix by advice if a path in it would be taken for a mistake again.

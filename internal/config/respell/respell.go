@@ -32,7 +32,7 @@ type Mistake struct {
 	Fixes []Fix
 	// Advice takes the place of Fixes.
 	Advice string
-	// Certain is set if no client sends what the condition literally says.
+	// Certain is set if the condition cannot be meant literally.
 	Certain bool
 }
 

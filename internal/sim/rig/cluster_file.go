@@ -118,7 +118,7 @@ func (c *ClusterConfig) listener(proxy string, routing []string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "listeners:\n  - name: edge\n    listen: %q\n    %s\n", proxy, strings.Join(routing, "\n    "))
 	// trusted_hops is 1, because the load generator sets X-Forwarded-For as a load balancer would.
-	fmt.Fprintf(&b, "    trusted_hops: 1\n    default: {budget: %s, class: %s}\n    rules:\n", BudgetName, c.Classes[len(c.Classes)-1].Name)
+	fmt.Fprintf(&b, "    trusted_hops: 1\n    trusted_peers: [0.0.0.0/0, \"::/0\"]\n    default: {budget: %s, class: %s}\n    rules:\n", BudgetName, c.Classes[len(c.Classes)-1].Name)
 	for _, class := range c.Classes {
 		fmt.Fprintf(&b, "      - {match: {path: \"/%s/*\"}, budget: %s, class: %s}\n", class.Name, BudgetName, class.Name)
 	}
