@@ -96,7 +96,10 @@ var besideLimits = regexp.MustCompile(`^(gossip|admin)\b|\.(trusted_peers|truste
 // limitsAreValid reports whether the limits can be compared with the frontends. Errors in other fields do not
 // prevent that, so that one run names all the edits that a file needs.
 func (k *checker) limitsAreValid() bool {
-	return every(k.Faults(), func(f Fault) bool { return besideLimits.MatchString(f.Field) })
+	return every(k.Faults(), func(f Fault) bool {
+		isValidURL := strings.HasSuffix(f.Field, ".url") && strings.Contains(f.What, "without TLS")
+		return isValidURL || besideLimits.MatchString(f.Field)
+	})
 }
 
 // specs runs the allocator's and the frontends' own validation, so that their errors get a line

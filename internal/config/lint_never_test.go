@@ -98,8 +98,8 @@ func TestALimitThatCannotApplyIsAnErrorUnlessAnotherNodeOrAProgramCanApplyIt(t *
 func TestOneCheckNamesEveryEditThatAnOlderFileNeeds(t *testing.T) {
 	_, err := Load([]string{write(t, fileWith(
 		"budgets: [{name: api, limit: 9/s, tenants: {each: 1/s}}]\nkey_limits: [{name: k, per: {client: true}, limit: 5/s, match: {path: '/users/:id'}}]\nadmin: {listen: '0.0.0.0:1'}",
-		"backends: [{url: 'http://b'}], budget: api, tenant: {header: X-Tenant}, rules: [{match: {path: /a*}}, {match: {path: /ab}}]"))}, []string{}, flagsOf(t))
-	for _, field := range []string{"admin.", "tenants.each", "match.path", "trusted_peers: is missing", "trusted_hops: is missing", "rules[1]"} {
+		"backends: [{url: 'http://api.openai.com', set_headers: {Authorization: Bearer sk-0a1b2c3d4e5f6a7b}}], budget: api, tenant: {header: X-Tenant}, rules: [{match: {path: /a*}}, {match: {path: /ab}}]"))}, []string{}, flagsOf(t))
+	for _, field := range []string{"admin.", "without TLS", "tenants.each", "match.path", "trusted_peers: is missing", "trusted_hops: is missing", "rules[1]"} {
 		if err == nil || !strings.Contains(err.Error(), field) {
 			t.Errorf("want an error about %s, got %v", field, err)
 		}

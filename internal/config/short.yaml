@@ -7,4 +7,4 @@ budgets:
   - {name: api, limit: 500/s, tenants: {fair: true}}
 listeners:
   - {name: web, listen: "127.0.0.1:8080", budget: api, backends: [{url: "http://127.0.0.1:9000"}],
-     tenant: {client: true}} # each client address gets a fair share
+     tenant: {header: X-Tenant, key: X-Api-Key}, trusted_peers: [127.0.0.1/32]} # optional; your proxy must overwrite X-Tenant
