@@ -33,6 +33,9 @@ type call struct {
 	entries  []keycheck.Entry
 	keyed    []keycheck.Descriptor
 
+	found []finding
+	paths pathMatch
+
 	tree treeCall
 }
 
@@ -41,7 +44,7 @@ type result struct {
 	class  *class // nil if the descriptor has no class to charge
 	ticket int    // index into call.tickets, or -1
 	ok     bool   // this descriptor is within its own limits, even if another descriptor fails the call
-	denied bool   // refused by OnUnknown, or for a malformed host
+	denied bool   // refused by OnUnknown, or for a malformed host or path
 	exempt bool   // matched a rule with Allow
 	tenant string // the descriptor key whose value names the tenant
 	reason enforce.Reason
@@ -83,8 +86,8 @@ func (s *Service) evaluate(ctx context.Context, c *call) bool {
 		s.counters.bare.Add(1)
 		c.descriptors = append(c.descriptors, descriptor{})
 	}
-	for i := 0; s.matcher.readsMethods && i < c.count; i++ {
-		s.addOverridden(c, c.descriptors[i])
+	for i := range len(c.descriptors) {
+		s.resolve(c, i)
 	}
 	allowed, afterwards := true, false
 	for i := range c.descriptors {
@@ -111,7 +114,7 @@ func (s *Service) evaluate(ctx context.Context, c *call) bool {
 	s.detectLateCosts(c, ok)
 	s.countCall(c, ok)
 	s.write(c, ok || s.cfg.Shadow)
-	c.descriptors = c.descriptors[:max(c.count, 1)] // drop the descriptors that addOverridden appended
+	c.descriptors = c.descriptors[:max(c.count, 1)] // drop the descriptors that resolve appended
 	return ok
 }
 
@@ -128,13 +131,13 @@ func (s *Service) count(ok bool) {
 
 // classify finds the class that a descriptor is charged to, and adds that charge to the call's list
 // of tickets. The result's ok is false if there is no such class and OnUnknown does not let the
-// descriptor pass, or if its host is malformed.
+// descriptor pass, or if its host or path is malformed.
 func (s *Service) classify(c *call, d *descriptor) result {
 	pairs := c.pairs[d.from:d.to]
-	if s.matcher.hasMalformedHost(c.domain, pairs) {
+	if d.found.malformed || s.matcher.hasMalformedHost(c.domain, pairs) {
 		return result{ticket: -1}
 	}
-	found := s.matcher.find(c.domain, pairs)
+	found := d.found
 	s.countMatch(c, d, &found)
 	to, known, afterwards := found.to, found.known, found.afterwards
 	if to != nil && to.Allow {

@@ -33,12 +33,14 @@ type domain struct {
 	rules      []rule
 	indexKey   string // the descriptor's key, such as host, by whose value index finds the rules
 	index      *match.Index
-	class      *Target // nil: OnUnknown applies if no rule matches
+	paths      *match.Rules // has the path of each rule; nil if no rule has one
+	class      *Target      // nil: OnUnknown applies if no rule matches
 	afterwards bool
 }
 
 type rule struct {
 	match      []keyGlob // by key
+	path       *keyGlob  // is not in match; nil unless the rule has a pattern for a request's path
 	to         *Target
 	afterwards bool
 }
@@ -81,6 +83,7 @@ func NewMatcher(cfg Config) (*Matcher, error) {
 
 func (m *Matcher) compile(d Domain) (*domain, error) {
 	var errs []error
+	var paths []match.Rule
 	c := &domain{afterwards: d.CostsAfterwards}
 	if d.Class != "" {
 		t, err := m.target(Target{Budget: d.Budget, Class: d.Class})
@@ -94,12 +97,20 @@ func (m *Matcher) compile(d Domain) (*domain, error) {
 			errs = append(errs, fmt.Errorf("rules[%d]: %w", i, err))
 			continue
 		}
-		n := rule{to: t, afterwards: d.CostsAfterwards || r.CostsAfterwards}
+		n, path := rule{to: t, afterwards: d.CostsAfterwards || r.CostsAfterwards}, ""
 		for _, key := range slices.Sorted(maps.Keys(r.Match)) {
-			n.match = append(n.match, newKeyGlob(key, r.Match[key]))
+			k := newKeyGlob(key, r.Match[key])
+			if n.path == nil && IsPathPattern(key, r.Match[key]) {
+				n.path, path = &k, r.Match[key]
+			} else {
+				n.match = append(n.match, k)
+			}
 			m.readsMethods = m.readsMethods || isMethod(key)
 		}
-		c.rules = append(c.rules, n)
+		c.rules, paths = append(c.rules, n), append(paths, match.Compile(match.Pattern{Path: path}))
+	}
+	if slices.ContainsFunc(c.rules, func(r rule) bool { return r.path != nil }) {
+		c.paths = match.NewRules(paths)
 	}
 	c.indexKey = mostVariedKey(d.Rules)
 	c.index = match.NewIndex(len(d.Rules), func(i int) []string { return []string{normalValue(c.indexKey, d.Rules[i].Match[c.indexKey])} })
@@ -111,7 +122,7 @@ func mostVariedKey(rules []Rule) (best string) {
 	seen, count := map[Pair]bool{}, map[string]int{}
 	for _, r := range rules {
 		for key, pattern := range r.Match {
-			if match.Indexable(pattern) && !seen[Pair{key, pattern}] {
+			if !isPath(key) && match.Indexable(pattern) && !seen[Pair{key, pattern}] {
 				seen[Pair{key, pattern}] = true
 				count[key]++
 			}
@@ -156,8 +167,8 @@ func (m *Matcher) target(t Target) (*Target, error) {
 // Targets returns every target that Find can return, except those of Allow rules.
 func (m *Matcher) Targets() []*Target { return m.targets }
 
-// Find returns the target that a descriptor is charged to, or nil if there is none and OnUnknown
-// applies. known is true if a rule matched, or if the domain has a class and no rules. Callers
+// Find returns the target of a descriptor whose path is taken as it is spelled, or nil if there is none and
+// OnUnknown applies. known is true if a rule matched, or if the domain has a class and no rules. Callers
 // count the descriptors that are not known, so that a configuration mistake shows in the metrics.
 func (m *Matcher) Find(domain string, pairs []Pair) (t *Target, known bool) {
 	f := m.find(domain, pairs)
@@ -170,6 +181,7 @@ type finding struct {
 	known      bool
 	afterwards bool // CostsAfterwards applies
 	position   int  // in ruleIdentities
+	malformed  bool // a rule would read the path, which is invalid or ambiguous
 }
 
 func (m *Matcher) find(domain string, pairs []Pair) finding {
@@ -177,6 +189,15 @@ func (m *Matcher) find(domain string, pairs []Pair) finding {
 	if d == nil {
 		return finding{to: m.fallback, position: m.others}
 	}
+	for i := range d.candidates(pairs).All {
+		if r := &d.rules[i]; r.matchesRest(pairs) && (r.path == nil || r.path.matches(pairs)) {
+			return d.byRule(i)
+		}
+	}
+	return m.withoutRule(d)
+}
+
+func (d *domain) candidates(pairs []Pair) *match.Candidates {
 	var value string // a rule must match all values of a repeated key, so any of them finds it
 	for i := range pairs {
 		if pairs[i].Key == d.indexKey {
@@ -184,19 +205,23 @@ func (m *Matcher) find(domain string, pairs []Pair) finding {
 			break
 		}
 	}
-	for i := range d.index.Find(value).All {
-		if d.rules[i].matches(pairs) {
-			return finding{d.rules[i].to, true, d.rules[i].afterwards, d.first + i}
-		}
-	}
-	if d.class != nil {
-		return finding{d.class, len(d.rules) == 0, d.afterwards, d.first + len(d.rules)}
-	}
-	// A domain without rules may be listed only to enable CostsAfterwards for key limits.
-	return finding{m.fallback, d.afterwards && len(d.rules) == 0, d.afterwards, d.first + len(d.rules)}
+	return d.index.Find(value)
 }
 
-func (r *rule) matches(pairs []Pair) bool {
+func (d *domain) byRule(i int) finding {
+	return finding{to: d.rules[i].to, known: true, afterwards: d.rules[i].afterwards, position: d.first + i}
+}
+
+func (m *Matcher) withoutRule(d *domain) finding {
+	f := finding{to: d.class, known: len(d.rules) == 0, afterwards: d.afterwards, position: d.first + len(d.rules)}
+	if d.class == nil { // a domain without rules may be listed only to enable CostsAfterwards for key limits
+		f.to, f.known = m.fallback, f.known && d.afterwards
+	}
+	return f
+}
+
+// matchesRest tests the conditions other than the path.
+func (r *rule) matchesRest(pairs []Pair) bool {
 	for i := range r.match {
 		if !r.match[i].matches(pairs) {
 			return false

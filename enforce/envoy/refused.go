@@ -14,8 +14,13 @@ import (
 // descriptor tree has refused. It reports whether one of them requires a longer wait than the tree
 // does. It charges nothing except costs reported for completed work (CostsAfterwards).
 func (s *Service) afterTreeRefusal(ctx context.Context, c *call) (waitsLonger bool) {
+	sent := len(c.descriptors)
+	defer func() { c.descriptors = c.descriptors[:sent] }()
+	for i := range sent {
+		s.resolve(c, i)
+	}
 	hasCosts := slices.ContainsFunc(c.descriptors, func(d descriptor) bool {
-		_, done := c.split(&d, s.matcher.find(c.domain, c.pairs[d.from:d.to]).afterwards)
+		_, done := c.split(&d, d.found.afterwards)
 		return done > 0
 	})
 	if !hasCosts && s.cfg.Shadow {

@@ -31,7 +31,8 @@ func (s *Service) reportUnmatched(c *call) {
 			continue
 		}
 		pairs := c.pairs[c.descriptors[i].from:c.descriptors[i].to]
-		if !s.matcher.find(c.domain, pairs).known {
+		c.found = s.matcher.findAll(c.domain, pairs, &c.paths, c.found[:0])
+		if !c.found[0].known {
 			s.reportUnknown(c.domain, pairs)
 		}
 	}

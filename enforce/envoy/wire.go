@@ -49,6 +49,7 @@ type descriptor struct {
 	limit    bool // the descriptor has a limit override, given by requests and unit
 	unit     uint8
 	requests uint32
+	found    finding // set by resolve
 }
 
 // request is a decoded RateLimitRequest. Its strings point into raw and are not copies.

@@ -144,3 +144,9 @@ func countBelow(sorted []int, limit int) int {
 	n, _ := slices.BinarySearch(sorted, limit)
 	return n
 }
+
+// Reset makes c empty, and keeps its memory.
+func (c *Candidates) Reset() { c.entries, c.wider = c.entries[:0], nil }
+
+// Add adds an entry, which must be above those that c has.
+func (c *Candidates) Add(entry int) { c.entries = append(c.entries, entry) }

@@ -240,6 +240,11 @@ func (rs *Rules) Match(f *Request, found []int) (_ []int, unmatched bool) {
 	return hostRules{rs.list, rs.byHost.Find(f.Hostname)}.match(f, found)
 }
 
+// MatchAmong is Match for only some of the rules.
+func (rs *Rules) MatchAmong(f *Request, among *Candidates, found []int) (_ []int, unmatched bool) {
+	return hostRules{rs.list, among}.match(f, found)
+}
+
 // Matching returns the indices of the rules that would each match the request if it were the only rule.
 func (rs *Rules) Matching(f *Request) (found []int) {
 	for i := range rs.byHost.Find(f.Hostname).All {
