@@ -82,6 +82,7 @@ func (n *network) start() error {
 	mc.Merge = d
 	tr := newTransport(inner, n.adv, n.metrics, n.delegate.g.sender.shortcut.names)
 	tr.serveStream.Store(new(n.streams.serveStream))
+	tr.serveTLS.Store(new(n.streams.serveTLS))
 	n.transport.Store(tr)
 	mc.Transport = tr
 	if custom := n.custom; custom != nil {

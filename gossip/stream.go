@@ -56,6 +56,7 @@ var (
 // streams opens, accepts and relays streams.
 type streams struct {
 	*sharedState
+	proxyPort
 	serve          atomic.Pointer[func(from string, stream io.ReadWriteCloser)]
 	relayedStreams peerSlots // by caller and target
 }

@@ -45,6 +45,8 @@ type transport struct {
 	wg      sync.WaitGroup
 	// serveStream, once set, handles the connections that begin with streamMark.
 	serveStream atomic.Pointer[func(*trackedConn)]
+	// serveTLS does the same for tlsMark.
+	serveTLS atomic.Pointer[func(*trackedConn)]
 
 	mu    sync.Mutex
 	conns map[*trackedConn]struct{} // guarded by mu; nil once closed
@@ -94,7 +96,7 @@ func (t *transport) forward() {
 	})
 }
 
-// dispatch gives a connection to serveStream or to memberlist, depending on its first byte.
+// dispatch gives a connection to serveStream, to serveTLS or to memberlist, depending on its first byte.
 func (t *transport) dispatch(c *trackedConn) {
 	timeout := time.AfterFunc(handshakeTimeout, func() { _ = c.Close() })
 	first := make([]byte, 1)
@@ -109,6 +111,10 @@ func (t *transport) dispatch(c *trackedConn) {
 	}
 	timeout.Stop()
 	if serve := t.serveStream.Load(); serve != nil && first[0] == streamMark {
+		(*serve)(c)
+		return
+	}
+	if serve := t.serveTLS.Load(); serve != nil && first[0] == tlsMark {
 		(*serve)(c)
 		return
 	}
@@ -296,6 +302,14 @@ type trackedConn struct {
 	host   string // the remote IP address of an inbound connection
 	left   int64  // bytes that may still be read; one reader at a time
 	unread []byte // the bytes that dispatch has already read
+	// notGossip keeps a proxy's bytes out of the metrics.
+	notGossip bool
+}
+
+func (c *trackedConn) count(direction string, n int) {
+	if !c.notGossip {
+		c.t.metrics.wireBytes.WithLabelValues(direction, "tcp").Add(float64(n))
+	}
 }
 
 // trust exempts an authenticated stream from maxStreamBytes and maxInbound, which exist to protect
@@ -319,13 +333,13 @@ func (c *trackedConn) Read(b []byte) (int, error) {
 	}
 	n, err := c.Conn.Read(b[:min(int64(len(b)), c.left)])
 	c.left -= int64(n)
-	c.t.metrics.wireBytes.WithLabelValues("in", "tcp").Add(float64(n))
+	c.count("in", n)
 	return n, err
 }
 
 func (c *trackedConn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
-	c.t.metrics.wireBytes.WithLabelValues("out", "tcp").Add(float64(n))
+	c.count("out", n)
 	return n, err
 }
 

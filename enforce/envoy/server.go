@@ -167,6 +167,12 @@ func (s *Server) Serve(l net.Listener) error {
 	return err
 }
 
+// ServeOthers serves a further listener, whose clients the caller has authenticated.
+func (s *Server) ServeOthers(l net.Listener) error {
+	s.build()
+	return s.grpc.Serve(l)
+}
+
 // Shutdown reports not ready, stops accepting connections and calls, and waits for calls in flight.
 // If ctx ends first, it aborts the remaining calls and returns ctx's error.
 func (s *Server) Shutdown(ctx context.Context) error {

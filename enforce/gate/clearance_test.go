@@ -349,7 +349,7 @@ func TestEveryKindOfCheckSeesTheClearanceAndGivesThePage(t *testing.T) {
 	ask := func(header string) response {
 		w, r := httptest.NewRecorder(), httptest.NewRequest("POST", "/", strings.NewReader("192.0.2.7\nGET\n/a\nexample.com\n"+navigation+"\n"+header))
 		r.Header.Set("Content-Type", "application/octet-stream")
-		e.gate.ServeAsk(w, r, true)
+		e.gate.ServeAsk(w, r, gate.OwnProxy, true)
 		return response{w.Result(), w.Body.String()}
 	}
 	a = ask("")

@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/enforce/httpserver"
 )
 
-// A proxy that gets no response to a check in time usually admits the request. So the proxy states its
+// A proxy that gets no response to a check in time takes its node for dead. So the proxy states its
 // timeout in the check's query, and all waits of the check end before it: those for the owners of keys,
 // for the votes on strict keys, and for fetched tokens.
 
@@ -38,7 +38,7 @@ type checkDeadline struct {
 }
 
 // deadlineOf returns the deadline of a check that has just arrived.
-func deadlineOf(check *http.Request) checkDeadline {
+func deadlineOf(check *http.Request, from Origin) checkDeadline {
 	d := checkDeadline{began: time.Now()}
 	parameter, timeout := timeoutIn(check.URL.RawQuery)
 	if timeout <= 0 {
@@ -52,6 +52,9 @@ func deadlineOf(check *http.Request) checkDeadline {
 	d.stated = !slices.ContainsFunc(check.Header["X-Forwarded-Uri"], sentByClient)
 	if d.stated || timeout == generatedTimeout {
 		d.until = d.began.Add(timeout - min(timeout/3, responseTimeMax))
+		if from == RemoteProxy {
+			d.until = d.until.Add(-min(timeout/3, remoteTravel))
+		}
 	}
 	return d
 }

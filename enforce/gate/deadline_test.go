@@ -87,7 +87,7 @@ func TestAnAskedRequestHasTheDeadlineOfACheck(t *testing.T) {
 				described := strings.NewReader("192.0.2.1\nGET\n/?timeout=1ms\nexample.com\nX-Api-Key: " + key)
 				r := httptest.NewRequest(http.MethodPost, "/v1/quota/ask?"+query, described)
 				r.Header.Set("Content-Type", "application/octet-stream")
-				g.ServeAsk(httptest.NewRecorder(), r, false)
+				g.ServeAsk(httptest.NewRecorder(), r, gate.OwnProxy, false)
 			})
 			if got != want {
 				t.Errorf("with the query %q, got a deadline of %s, want %s", query, got, want)

@@ -31,7 +31,8 @@
 //   - Before steps 3 and 4: limits on requests in flight (proxy/concurrency.go, which also
 //     refuses CONNECT and loops, and slots.go).
 //   - Before step 3, and in steps 9 and 12: clearances and the pages for browsers (gate/clearance.go).
-//   - In steps 4 to 8: the deadline of a check from another proxy (gate/deadline.go).
+//   - In steps 4 to 8: the deadline of a check from another proxy (gate/deadline.go), which may belong
+//     to another node (gate/remote.go), or have given up already (gate/stale.go).
 //   - After step 4: a refused request may wait (gate/wait.go). internal/waiting/waiting.go then
 //     repeats steps 4 to 8, through gate/queued.go.
 //   - From step 5 to step 12: costs measured from the response (charging/measure.go).

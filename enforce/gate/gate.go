@@ -50,6 +50,7 @@ type counters struct {
 	waits        waitCounters
 	unauthorized atomic.Int64 // requests without a valid team key
 	clearance    clearanceCounters
+	stalls       stallWatch
 }
 
 // New compiles a configuration against the limiters. It returns every error.

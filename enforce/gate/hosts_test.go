@@ -68,7 +68,7 @@ func statusOfAuthority(t *testing.T, u *url.URL, authority string) int {
 func (k *keyed) statusOfAsk(description string) int {
 	w, r := httptest.NewRecorder(), httptest.NewRequest("POST", "/v1/quota/ask", strings.NewReader(description))
 	r.Header.Set("Content-Type", "application/octet-stream")
-	k.ServeAsk(w, r, false)
+	k.ServeAsk(w, r, gate.OwnProxy, false)
 	return w.Code
 }
 

@@ -352,7 +352,7 @@ func TestAProxyMayKeepOnlyAKeysRefusalAndOnlyBriefly(t *testing.T) {
 		k.Advance(c.after)
 		w, r := httptest.NewRecorder(), httptest.NewRequest("POST", "/v1/quota/ask", strings.NewReader(c.body))
 		r.Header.Set("Content-Type", c.kind)
-		k.ServeAsk(w, r, c.current)
+		k.ServeAsk(w, r, gate.OwnProxy, c.current)
 		if w.Code != c.status || w.Header().Get("X-Subak-Keep") != c.keep {
 			t.Errorf("%.20q: %d %v, want %d and to keep it for %q", c.body, w.Code, w.Header(), c.status, c.keep)
 		}

@@ -72,7 +72,7 @@ func TestTheAdviceOnAnIgnoredProxyNamesTheProgramThatMustTrustIt(t *testing.T) {
 		for i := range 3 {
 			named := fmt.Sprint("CF-Connecting-IP: 192.0.2.", i)
 			if c.request == "" {
-				k.ServeAsk(httptest.NewRecorder(), requestOf("POST /?proxy=haproxy|Content-Type: application/octet-stream|Body: 10.0.0.1\nGET\n/\na\n"+named), false)
+				k.ServeAsk(httptest.NewRecorder(), requestOf("POST /?proxy=haproxy|Content-Type: application/octet-stream|Body: 10.0.0.1\nGET\n/\na\n"+named), gate.OwnProxy, false)
 			} else {
 				k.ServeHTTP(httptest.NewRecorder(), requestOf(c.request+hop+"|"+named))
 			}

@@ -82,7 +82,7 @@ func (q *queueing) start(r *http.Request) *outcome {
 	o, began := &outcome{ResponseRecorder: httptest.NewRecorder()}, time.Now()
 	q.clients.Go(func() {
 		if r.URL.Path == "/ask" {
-			q.ServeAsk(o, r, false)
+			q.ServeAsk(o, r, gate.OwnProxy, false)
 		} else {
 			q.ServeHTTP(o, r)
 		}

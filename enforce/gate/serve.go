@@ -22,6 +22,7 @@ type call struct {
 	failingOver          bool                // the call admits a forwarded request to its next backend, so the request has its slots
 	hypothetical         bool                // the call only asks what a variant of a request would be charged
 
+	origin   Origin
 	deadline checkDeadline
 	visitor  visitor // zero at a listener without clearances
 	closes   bool    // see announceClose
@@ -242,7 +243,11 @@ func (g *Gate) serveCheck(w http.ResponseWriter, r *http.Request, c *call) {
 		g.responder.refuseCheck(w, r, http.StatusForbidden)
 		return
 	}
-	c.viaCheck, c.deadline = true, deadlineOf(r)
+	c.viaCheck, c.deadline = true, deadlineOf(r, c.origin)
+	if g.isStale(r, c) {
+		g.responder.refuseCheck(w, r, http.StatusServiceUnavailable)
+		return
+	}
 	g.match(c)
 	c.verdict = g.admitter.decide(r.Context(), c, nil)
 	g.respondToCheck(w, r, c)

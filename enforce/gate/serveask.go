@@ -58,12 +58,12 @@ const (
 //
 // mayKeep allows the proxy to cache refusals. Set it only if the proxy's snippet matches the
 // current key limits, so that the proxy knows which parts of a request a refusal depends on.
-func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
+func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, from Origin, mayKeep bool) {
 	if r.Method != http.MethodPost || r.Header.Get("Content-Type") != askType {
 		http.Error(w, "send a POST with Content-Type: "+askType, http.StatusUnsupportedMediaType)
 		return
 	}
-	deadline := deadlineOf(r)
+	deadline := deadlineOf(r, from)
 	if !deadline.stated {
 		deadline.until = deadline.began.Add(unstatedAskWait)
 	}
@@ -80,6 +80,10 @@ func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
 	// The proxy would reuse a refusal for visitors with another clearance, or a page for an API client.
 	mayKeep = mayKeep && g.pages == nil
 	described, c := parseDescribedRequest(lines).WithContext(r.Context()), &call{viaServeAsk: true, mayKeep: mayKeep, deadline: deadline}
+	if g.isStale(r, c) {
+		g.responder.style.ProblemTo(w, nil, http.StatusServiceUnavailable, "the proxy has closed the connection")
+		return
+	}
 	query := r.URL.Query()
 	c.wait.proxyHolds = query.Has("holds")
 	c.asker = askerOf(query.Get("proxy"))

@@ -91,7 +91,7 @@ func (c shadowTrial) send(g *gate.Gate) (status int) {
 	r, w := httptest.NewRequest(http.MethodPost, c.path, strings.NewReader("192.0.2.1\nGET\n/\na.example")), httptest.NewRecorder()
 	r.Header.Set("Content-Type", "application/octet-stream")
 	if r.URL.Path == "/v1/quota/ask" {
-		g.ServeAsk(w, r, false)
+		g.ServeAsk(w, r, gate.OwnProxy, false)
 	} else {
 		g.ServeHTTP(w, r)
 	}

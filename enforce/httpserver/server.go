@@ -245,9 +245,13 @@ func (s *Server) handshake(c *conn) *tls.Conn {
 }
 
 // handOver passes a connection to net/http, or closes it if the server is closed.
-func (s *Server) handOver(c net.Conn) {
+func (s *Server) handOver(c net.Conn) { ServeConn(s.http.Serve, c) }
+
+// ServeConn passes one connection to the method Serve of an HTTP or gRPC server, and returns at once. It closes
+// the connection if the server does not take it.
+func ServeConn(serve func(net.Listener) error, c net.Conn) {
 	one := &single{Conn: c}
-	_ = s.http.Serve(one) // returns at once
+	_ = serve(one) // always fails at its second Accept
 	if !one.taken {
 		_ = c.Close()
 	}

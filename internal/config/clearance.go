@@ -103,7 +103,6 @@ func (d *linter) clearances() {
 	for i := range d.c.Listeners {
 		path, l := fmt.Sprintf("listeners[%d]", i), &d.c.Listeners[i]
 		d.listenerClearance(path, l, limitsClear)
-		d.pagesWithQuotas(path, l)
 		if _, err := l.ReadRefusalPage(); err != nil {
 			d.warnf(path+".refusal_page", "a node does not start without this file: %v", err)
 		}

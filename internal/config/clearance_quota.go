@@ -2,14 +2,11 @@ package config
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/subak-io/subak/internal/base/yamlfile"
-	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// A proxy with quotas sees clearances and pages only in the requests that it sends to its node, which
-// are those that a key limit may match. This file reports the settings that need more.
+// This file refuses the settings for clearances and pages that a proxy with quotas cannot follow.
 
 // quotaPageBytesMax keeps a refusal within HAProxy's buffer of 16 kB. A larger response would stall
 // its Lua socket, and HAProxy would then treat the node as down.
@@ -34,22 +31,5 @@ func (k frontendChecker) clearedTenantsWithQuotas(path string, l *Listener) {
 	check(path, l.Tenant)
 	for i, r := range l.Rules {
 		check(fmt.Sprintf("%s.rules[%d]", path, i), r.Tenant)
-	}
-}
-
-func (d *linter) pagesWithQuotas(path string, l *Listener) {
-	if !l.Quota.Enabled || l.Clearance == nil && l.RefusalPage == "" {
-		return
-	}
-	always := func(c policy.ProxyCondition) bool { return len(c.Methods) == 0 && c.Word == "" }
-	if slices.ContainsFunc(policy.PlanForProxy(d.c.KeyPolicy()).When, always) {
-		return
-	}
-	const fix = "add a key limit with per: {client: true} and no match, and run subak snippet again"
-	if l.Clearance != nil {
-		d.warnf(path+".clearance", "a proxy with quotas ignores a backend's Subak-Clear unless a key limit may match the request; %s", fix)
-	}
-	if l.RefusalPage != "" {
-		d.warnf(path+".refusal_page", "a proxy with quotas sends it only if a key limit may match the request; %s", fix)
 	}
 }

@@ -23,6 +23,7 @@
 //	limitapi.go          the limit API and its tokens
 //	quotas.go            quotas for proxies; quota_record.go preserves them across a restart
 //	proxy_checks.go      key limit checks from nginx and HAProxy
+//	remote.go            the proxies of other nodes; credentials.go finds those with old files
 //	steering.go          backend probes and routing tables
 //	weights.go           exporting backend weights to Envoy, nginx and HAProxy
 //	missing_targets.go   rules whose budget or class has gone
@@ -55,6 +56,7 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/httpserver"
 	"github.com/subak-io/subak/internal/accesslog"
+	"github.com/subak-io/subak/internal/base/authority"
 	"github.com/subak-io/subak/internal/base/bearer"
 	"github.com/subak-io/subak/internal/base/capacity"
 	"github.com/subak-io/subak/internal/base/volume"
@@ -96,6 +98,8 @@ type Deps struct {
 	TagKeys *objects.CurrentKeys
 	// ClearanceKeys has the keys for clearance cookies. It may be nil.
 	ClearanceKeys *clearance.CurrentKeys
+	// GossipKeys returns the keys from which proxies have their certificates. It may be nil.
+	GossipKeys func() [][]byte
 	// CountsKeys reports whether the node has its key limits and is able to count against them. It
 	// may be nil.
 	CountsKeys func() bool
@@ -104,6 +108,8 @@ type Deps struct {
 	Ready func() (ok bool, reason string)
 	// RecentlyReady is like Ready, but cheap enough for every call of the limit API.
 	RecentlyReady func() (ok bool, reason string)
+	// Recovering reports whether the node is stalled, or has just been. It may be nil.
+	Recovering func() bool
 	// OnCut is called when a proxy's usage report is implausible and is not accepted in full.
 	OnCut func(quota.Cut)
 	// OnQuotasFull is called when a proxy gets no quota because the node has too many proxies or buckets.
@@ -124,6 +130,8 @@ type Deps struct {
 	slots     *capacity.Pool
 	arrived   *atomic.Int64 // requests at the HTTP listeners
 	renames   *atomic.Pointer[renames]
+
+	credentials *credentialWatch
 }
 
 // Manager owns all frontends of a node.
@@ -132,6 +140,7 @@ type Manager struct {
 	planners  *planners
 	warmUpMin time.Duration
 	steering  steeringWorkers
+	remote    *remoteProxies
 	apiTokens atomic.Pointer[bearer.Tokens]
 
 	mu           sync.Mutex
@@ -142,6 +151,7 @@ type Manager struct {
 	apis         []*frontend[*limitAPI] // at most one
 	start        starter                // nil until Serve
 	ruleProblems []string               // about rules whose budget or class is not in force
+	awaitsLoans  bool                   // see awaitLoans
 	closed       bool                   // the node is stopping
 
 	retiring sync.WaitGroup // counts the removed frontends and replaced servers that are still draining
@@ -160,7 +170,13 @@ func New(cfg *config.Config, deps Deps) *Manager {
 	deps.renames.Store(new(renames))
 	deps.names = cfg.Usage.Names
 	deps.prices = &prices{log: deps.Log, fileNamed: make(chan struct{}, 1)}
-	return &Manager{warmUpMin: shortestWarmUp(cfg), deps: deps, cfg: &config.Config{}, planners: newPlanners(cfg, deps), steering: steeringWorkers{next: make(chan []worker, 1)}}
+	if deps.GossipKeys == nil {
+		deps.GossipKeys = func() [][]byte { return nil }
+	}
+	deps.credentials = &credentialWatch{ring: authority.NewRing(deps.GossipKeys), until: map[oldProxy]int64{}}
+	m := &Manager{warmUpMin: shortestWarmUp(cfg), deps: deps, cfg: &config.Config{}, planners: newPlanners(cfg, deps), steering: steeringWorkers{next: make(chan []worker, 1)}}
+	m.remote = newRemoteProxies(&m.deps, m.awaitLoans)
+	return m
 }
 
 // Set applies a configuration to all frontends, or to none if any cannot be opened. A frontend
@@ -229,6 +245,7 @@ func (m *Manager) apply(cfg *config.Config) error {
 		m.retire(gone)
 	}
 	m.renewQuotaHandlers()
+	m.remote.offer(listeners, envoys)
 	m.setCold(m.deps.waitQueue.Cold())
 	m.ruleProblems = lostTargets(cfg, classesInForce(m.deps.Budgets()), renamed)
 	if m.start != nil {
@@ -344,6 +361,7 @@ func (m *Manager) end() (all []retiree) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.closed = true
+	m.remote.offer(nil, nil)
 	for _, d := range m.listeners {
 		all = append(all, d.leave())
 	}
@@ -410,7 +428,7 @@ func (m *Manager) Close() (err error) {
 		err = errors.Join(err, d.close())
 	}
 	m.deps.access.Close()
-	return err
+	return errors.Join(err, m.remote.http.Close())
 }
 
 // Collectors returns Prometheus collectors that report on the frontends that are open at each

@@ -47,11 +47,18 @@ budgets: [{name: origin, limit: 10/s, classes: [{name: high, reserve: 60%}, {nam
 // functions that it starts.
 func open(t *testing.T, cfg *config.Config) (*Manager, *[]func(context.Context) error) {
 	t.Helper()
+	return openWith(t, cfg, func(*Deps) {})
+}
+
+func openWith(t *testing.T, cfg *config.Config, change func(*Deps)) (*Manager, *[]func(context.Context) error) {
+	t.Helper()
 	fastpathtest.Repeat(t)
 	now := clock.NewBoot().Now
-	m := New(cfg, Deps{Log: slog.New(slog.DiscardHandler), Now: now, Relaxed: now, DrainMax: time.Second, Document: func() *epoch.Document { return new(epoch.Document) }, Budgets: func() gate.Budgets {
+	deps := Deps{Log: slog.New(slog.DiscardHandler), Now: now, Relaxed: now, DrainMax: time.Second, Document: func() *epoch.Document { return new(epoch.Document) }, Budgets: func() gate.Budgets {
 		return gate.Budgets{{Name: "origin", Classes: []string{"high", "low"}, Limiter: enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, now())}}
-	}})
+	}}
+	change(&deps)
+	m := New(cfg, deps)
 	var parts []func(context.Context) error
 	m.start = func(f func(context.Context) error) { parts = append(parts, f) }
 	if err := m.Set(cfg); err != nil {

@@ -7,10 +7,12 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/subak-io/subak/enforce/envoy/quota"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/failover"
 	"github.com/subak-io/subak/internal/config"
 )
 
@@ -30,12 +32,28 @@ type listener struct {
 }
 
 func (d *listener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if q := d.quota.Load(); q != nil && (r.URL.Path == quota.Path || r.URL.Path == checkPath) {
-		d.serveProxies(w, r, q)
+	g := d.gate.Load()
+	if _, id, stated := strings.Cut(r.URL.RawQuery, failover.KeyParameter); stated && g.IsFromOwnProxy(r) {
+		d.deps.credentials.observe(id, g.Name(), r.RemoteAddr, d.deps.Relaxed())
+		// Such a proxy has other nodes. They have its demand already, whereas this one has lost its loans.
+		if d.deps.Recovering != nil && d.deps.Recovering() {
+			panic(http.ErrAbortHandler)
+		}
+	}
+	if q := d.quotaFor(r); q != nil {
+		d.serveProxies(w, r, q, gate.OwnProxy)
 		return
 	}
 	d.deps.arrived.Add(1)
-	d.gate.Load().ServeHTTP(w, r)
+	g.ServeHTTP(w, r)
+}
+
+// quotaFor returns nil unless r is a poll or a question of a proxy with quotas.
+func (d *listener) quotaFor(r *http.Request) *quotaHandler {
+	if r.URL.Path != quota.Path && r.URL.Path != checkPath {
+		return nil
+	}
+	return d.quota.Load()
 }
 
 // FastPathAwaitsBodies gives the listener the server's fast path, on the same terms as a bare gate.

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/subak-io/subak/enforce/envoy/quota"
+	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
@@ -48,7 +49,7 @@ func (s *snippetWatch) isCurrent(r *http.Request, deps *Deps) bool {
 }
 
 // serveProxies serves the quota requests and the questions of nginx and HAProxy.
-func (d *listener) serveProxies(w http.ResponseWriter, r *http.Request, q *quotaHandler) {
+func (d *listener) serveProxies(w http.ResponseWriter, r *http.Request, q *quotaHandler, from gate.Origin) {
 	if !q.authorize(w, r) {
 		return
 	}
@@ -58,7 +59,7 @@ func (d *listener) serveProxies(w http.ResponseWriter, r *http.Request, q *quota
 	}
 	if r.URL.Path == checkPath {
 		d.deps.arrived.Add(1)
-		d.gate.Load().ServeAsk(w, r, current)
+		d.gate.Load().ServeAsk(w, r, from, current)
 		return
 	}
 	if r.Method == http.MethodPost && !r.URL.Query().Has("asks") {

@@ -67,7 +67,7 @@ func (a *snippetAlarm) problems(now int64) (all []fault.Fault) {
 
 // snippetAlarms reports the proxies whose files are outdated. The caller holds the manager's lock.
 func (m *Manager) snippetAlarms() []api.Alarm {
-	var problems []fault.Fault
+	problems := m.deps.credentials.problems(m.deps.Now())
 	for _, d := range m.listeners {
 		for _, f := range d.kind.outdated.problems(d.kind.deps.Now()) {
 			problems = append(problems, f.WithPrefix("at listener %s, ", d.kind.cfg.Name))

@@ -38,8 +38,30 @@ func (m *Manager) warmUp(ctx context.Context) error {
 func (m *Manager) setCold(cold bool) {
 	m.deps.waitQueue.SetCold(cold)
 	for _, b := range m.deps.Budgets() {
-		b.Limiter.Savings().SetCold(cold)
+		b.Limiter.Savings().SetCold(cold || m.awaitsLoans)
 	}
+}
+
+// awaitLoans lets every request wait for tokens during one term, after another node's proxy has turned to this one.
+// That node has probably just died with capacity that this one has lent to it. The capacity returns when the loans
+// expire, which the estimate of the supply cannot foresee.
+func (m *Manager) awaitLoans() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.closed || m.start == nil || m.awaitsLoans {
+		return
+	}
+	m.awaitsLoans = true
+	m.setCold(m.deps.waitQueue.Cold())
+	term := m.cfg.Gossip.Term
+	m.start(func(ctx context.Context) error {
+		pause(ctx, term)
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.awaitsLoans = false
+		m.setCold(m.deps.waitQueue.Cold())
+		return nil
+	})
 }
 
 func (m *Manager) endWarmUp() {
@@ -66,15 +88,15 @@ func shortestWarmUp(cfg *config.Config) time.Duration {
 // the kernel's accept queue.
 func (m *Manager) onceKeysCount(run func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
-		await(ctx, m.countsKeys)
+		await(ctx, m.deps.countsKeys)
 		return run(ctx)
 	}
 }
 
-func (m *Manager) countsKeys() bool { return m.deps.CountsKeys == nil || m.deps.CountsKeys() }
+func (d *Deps) countsKeys() bool { return d.CountsKeys == nil || d.CountsKeys() }
 
 func (m *Manager) isWarm() bool {
-	if !m.countsKeys() {
+	if !m.deps.countsKeys() {
 		return false
 	}
 	now, budgets := m.deps.Now(), m.deps.Budgets()

@@ -77,6 +77,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	n.forecasts = n.newForecasts()
 	n.frontends = frontend.New(cfg, frontend.Deps{
 		Keys: n.keys.Service(), CountsKeys: n.keys.CanCount, Spending: n.bills.Spending, Forecasts: n.forecasts, TagKeys: n.keys.TagKeys(), ClearanceKeys: n.keys.ClearanceKeys(),
+		GossipKeys: func() [][]byte { return n.gossip.Keys() }, Recovering: func() bool { return n.watchdog.isRecovering(n.clock.Now()) },
 		Listen: opts.Host.Listen, Backends: opts.Host.Backends, Volume: n.volume,
 		Log: n.log, Now: n.clock.Now, Relaxed: n.clock.Relaxed, Tenant: tenant, Ready: n.Ready, RecentlyReady: n.recentlyReady, DrainMax: opts.DrainMax,
 		OnCut: n.incidents.Cut, OnQuotasFull: n.incidents.QuotasFull, WholeBursts: &n.wholeBursts,
@@ -211,6 +212,7 @@ func (n *Node) openGossip(keys [][]byte) error {
 	}
 	n.outbox.gossip = n.gossip
 	n.keys.FollowGossipKeys(n.gossip.Keys)
+	n.gossip.OnTLS(n.frontends.RemoteProxies())
 	n.mux.Connect(n.gossip)
 	n.keyAdmin.gossip.Store(n.gossip)
 	n.joining.Connect(n.gossip)

@@ -16,6 +16,7 @@ import (
 type watchdog struct {
 	stallMax time.Duration
 	last     atomic.Int64 // lease clock time of the loop's last iteration
+	resumed  atomic.Int64 // and of the first one after the latest stall; 0 if there was none
 	stalls   atomic.Uint64
 	stalled  atomic.Bool
 
@@ -39,6 +40,9 @@ func (w *watchdog) recentStarvation(now int64) time.Duration {
 // duration. It also counts a stall that [watchdog.check] could not see because the entire process
 // was paused.
 func (w *watchdog) beat(now int64) (stall time.Duration) {
+	if w.isStalled(now) {
+		w.resumed.Store(now) // first, so that isRecovering sees either the stall or its end
+	}
 	last := w.last.Swap(now)
 	seen := w.stalled.Swap(false)
 	if last == 0 || now-last < w.stallMax.Nanoseconds() {
@@ -48,6 +52,22 @@ func (w *watchdog) beat(now int64) (stall time.Duration) {
 		w.stalls.Add(1)
 	}
 	return time.Duration(now - last)
+}
+
+func (w *watchdog) isStalled(now int64) bool {
+	return w.last.Load() != 0 && w.sinceLastBeat(now) >= w.stallMax
+}
+
+// recoveryTime is how long a node needs after a stall until its peers accept it again, and lend to it.
+const recoveryTime = 2 * time.Second
+
+// isRecovering reports whether the main loop is stalled, or has just resumed. Any goroutine may call it.
+func (w *watchdog) isRecovering(now int64) bool {
+	if w.isStalled(now) {
+		return true
+	}
+	resumed := w.resumed.Load()
+	return resumed != 0 && now-resumed < int64(recoveryTime)
 }
 
 // sinceLastBeat returns the time since the main loop's last iteration.

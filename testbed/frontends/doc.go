@@ -16,6 +16,7 @@
 //	make suite NAME=frontends RUN=RealSite                       # a site with a cache, files and access rules
 //	make suite NAME=frontends RUN=Cache                          # the guide to caches: floods, and sites as they were before
 //	make suite NAME=frontends RUN='Recipe|WordPress'             # the other guides' words, on sites with rules of their own
+//	make suite NAME=frontends RUN=Failover                       # a proxy whose node is killed, stopped and hung, and a key rotation
 //	make suite NAME=frontends RUN=Released                       # the proxies' files of the last release
 //	make suite NAME=frontends RUN=Deadline                       # strict keys on four continents
 //	make suite NAME=frontends RUN=Amounts                        # key limits on three continents: cuts, restarts and deploys

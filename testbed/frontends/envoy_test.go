@@ -5,30 +5,36 @@ package frontends
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"net"
+	"errors"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"github.com/goccy/go-yaml"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/subak-io/subak/internal/sim/rig"
 )
 
 // envoy is a mock of Envoy's rate limit filter, which takes all its settings from the generated file.
 type envoy struct {
 	machine *machine
-	service rlsv3.RateLimitServiceClient
+	nodes   []*envoyEndpoint // by priority
+	calls   atomic.Int64
 	filter  struct {
 		Domain          string
 		Timeout         time.Duration
 		FailureModeDeny bool `yaml:"failure_mode_deny"`
+		Service         struct {
+			GRPC struct {
+				Retry *struct{} `yaml:"retry_policy"`
+			} `yaml:"grpc_service"`
+		} `yaml:"rate_limit_service"`
 	}
 	actions []struct {
 		// Header is nil for the only other action that Subak generates, remote_address.
@@ -47,25 +53,11 @@ func newEnvoy(t *testing.T, m *machine) sender {
 		must(t, err)
 		must(t, path.Read(strings.NewReader(snippet), into))
 	}
-	var node struct {
-		Address string
-		Port    int `yaml:"port_value"`
-	}
 	read("$.http_filters[0].typed_config", &e.filter)
 	read("$.rate_limits[0].actions", &e.actions)
-	read("$.clusters[0].load_assignment.endpoints[0].lb_endpoints[0].endpoint.address.socket_address", &node)
-
-	dial := func(ctx context.Context, address string) (net.Conn, error) {
-		return m.dialer.dial(ctx, "tcp", address)
-	}
-	// Envoy connects again for the next request, whereas gRPC would back off for seconds.
-	const reconnect = 20 * time.Millisecond
-	params := grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: reconnect, Multiplier: 1, MaxDelay: reconnect}, MinConnectTimeout: patience}
-	conn, err := grpc.NewClient(fmt.Sprintf("passthrough:%s:%d", node.Address, node.Port),
-		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(dial), grpc.WithConnectParams(params))
-	must(t, err)
-	m.cluster.onClose(func() { conn.Close() })
-	e.service = rlsv3.NewRateLimitServiceClient(conn)
+	var cluster envoyCluster
+	read("$.clusters[0]", &cluster)
+	e.nodes = cluster.connect(t, m)
 	return e.send
 }
 
@@ -73,7 +65,11 @@ func (e *envoy) send(r *request) int {
 	ctx, cancel := context.WithTimeout(context.Background(), e.filter.Timeout)
 	defer cancel()
 	call := &rlsv3.RateLimitRequest{Domain: e.filter.Domain, Descriptors: []*commonv3.RateLimitDescriptor{e.descriptor(r)}}
-	response, err := e.service.ShouldRateLimit(ctx, call)
+	response, err := e.call(ctx, call)
+	for err != nil && e.filter.Service.GRPC.Retry != nil && ctx.Err() == nil {
+		rig.Sleep(ctx, 100*time.Millisecond)
+		response, err = e.call(ctx, call)
+	}
 	if err != nil && e.filter.FailureModeDeny {
 		return http.StatusInternalServerError
 	}
@@ -88,6 +84,22 @@ func (e *envoy) send(r *request) int {
 		r.response.Add(added.GetKey(), added.GetValue())
 	}
 	return status
+}
+
+// call uses the first endpoint if it is healthy, and otherwise the healthy ones of the next priority in turn.
+func (e *envoy) call(ctx context.Context, call *rlsv3.RateLimitRequest) (*rlsv3.RateLimitResponse, error) {
+	nodes := slices.DeleteFunc(slices.Clone(e.nodes), func(n *envoyEndpoint) bool { return (*n.healthy.Load()).Err() != nil })
+	if len(nodes) == 0 {
+		return nil, errors.New("no healthy upstream")
+	}
+	n := nodes[0]
+	if n != e.nodes[0] {
+		n = nodes[int(e.calls.Add(1))%len(nodes)]
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(*n.healthy.Load(), cancel)()
+	return rlsv3.NewRateLimitServiceClient(n.conn).ShouldRateLimit(ctx, call)
 }
 
 func (e *envoy) descriptor(r *request) *commonv3.RateLimitDescriptor {

@@ -33,8 +33,7 @@ type sender func(*request) int
 type fallback string
 
 const (
-	refuses fallback = "refuses"
-	passes  fallback = "passes"
+	asksOthers fallback = "asks other nodes"
 	// With fails, the frontend responds with an error, even while the node only restarts.
 	fails fallback = "fails"
 	// With failsOver, the frontend is down with the node, and clients use the next machine.
@@ -44,17 +43,17 @@ const (
 func frontends() []frontend {
 	return []frontend{
 		{name: "subak", title: "Subak's proxy", address: listenerAddress, withoutNode: failsOver},
-		{name: "nginx-1", title: "nginx, 1 worker", initProxy: "nginx", proxy: nginx{workers: 1}, quotaWorkers: 1, withoutNode: refuses},
-		{name: "nginx-4", title: "nginx, 4 workers", initProxy: "nginx", proxy: nginx{workers: 4}, quotaWorkers: 4, withoutNode: refuses},
-		{name: "auth-request", title: "nginx without Lua", initProxy: "caddy", edit: refuseWith403, proxy: nginxSecondServer{nginx{workers: 1}}, withoutNode: passes},
-		{name: "haproxy-1", title: "HAProxy, 1 thread", initProxy: "haproxy", proxy: haproxy{threads: 1}, quotaWorkers: 1, withoutNode: refuses},
-		{name: "haproxy-4", title: "HAProxy, 4 threads", initProxy: "haproxy", proxy: haproxy{threads: 4}, quotaWorkers: 4, withoutNode: refuses},
-		{name: "caddy", title: "Caddy", initProxy: "caddy", proxy: caddy{}, withoutNode: passes, cost: 2},
-		{name: "traefik", title: "Traefik", initProxy: "traefik", proxy: traefik{}, withoutNode: passes, cost: 2},
+		{name: "nginx-1", title: "nginx, 1 worker", initProxy: "nginx", proxy: nginx{workers: 1}, quotaWorkers: 1, withoutNode: asksOthers},
+		{name: "nginx-4", title: "nginx, 4 workers", initProxy: "nginx", proxy: nginx{workers: 4}, quotaWorkers: 4, withoutNode: asksOthers},
+		{name: "auth-request", title: "nginx without Lua", initProxy: "caddy", edit: refuseWith403, proxy: nginxSecondServer{nginx{workers: 1}}, withoutNode: asksOthers},
+		{name: "haproxy-1", title: "HAProxy, 1 thread", initProxy: "haproxy", proxy: haproxy{threads: 1}, quotaWorkers: 1, withoutNode: asksOthers},
+		{name: "haproxy-4", title: "HAProxy, 4 threads", initProxy: "haproxy", proxy: haproxy{threads: 4}, quotaWorkers: 4, withoutNode: asksOthers},
+		{name: "caddy", title: "Caddy", initProxy: "caddy", proxy: caddy{}, withoutNode: asksOthers, cost: 2},
+		{name: "traefik", title: "Traefik", initProxy: "traefik", proxy: traefik{}, withoutNode: asksOthers, cost: 2},
 		behindCache("nginx-cache", "nginx's cache", nginxCacheSite{}),
 		behindCache("varnish", "Varnish", varnishSite{}),
 		behindCache("trafficserver", "Traffic Server", trafficServerSite{}),
-		{name: "envoy", title: "Envoy's service", initProxy: "envoy", mock: newEnvoy, withoutNode: passes},
+		{name: "envoy", title: "Envoy's service", initProxy: "envoy", mock: newEnvoy, withoutNode: asksOthers},
 		{name: "api", title: "Limit API", edit: addLimitAPI, mock: newLimitAPIClient, withoutNode: failsOver},
 		{name: "httplimit", title: "`httplimit`", embedded: true, withoutNode: failsOver},
 	}

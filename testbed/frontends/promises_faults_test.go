@@ -49,14 +49,11 @@ func deadNodeAffectsOnlyItsClients(t *testing.T, c *cluster) string {
 	pages := schedulePages(r, warmUp, measured, amsterdam, singapore, frankfurt)
 	local := r.steady(caller{machine: chicago, class: "paid"}, 5, warmUp+measured)
 	fallback := c.frontend.withoutNode
-	if fallback == passes {
-		r.unchecked = local.since(warmUp)
-	}
 	r.play(t)
 
 	local = local.since(quotasExpired)
 	want := len(local)
-	if fallback == refuses || fallback == fails {
+	if fallback == fails {
 		want = 0
 	}
 	unanswered := local.where(func(req *request) bool { return req.status == noResponse })

@@ -26,8 +26,6 @@ type run struct {
 	cluster  *cluster
 	requests traffic
 	faults   []fault // in order
-	// unchecked are the requests that a proxy may pass without its node. The bound excludes them.
-	unchecked traffic
 }
 
 // fault is something that happens to a machine. Its clients may then get errors.
@@ -136,9 +134,8 @@ func (r *run) checkResponses(t *testing.T) {
 func (r *run) checkBound(t *testing.T) {
 	t.Helper()
 	limit := r.cluster.policy.limit
-	checked := r.requests.where(func(req *request) bool { return !slices.Contains(r.unchecked, req) })
 	allowed := limit + len(r.cluster.machines)*r.cluster.frontend.quotaWorkers
-	if most, window := excess(checked, limit); most > float64(allowed) {
+	if most, window := excess(r.requests, limit); most > float64(allowed) {
 		t.Errorf("the bound is broken: in %s the origin got %.0f requests beyond %d/s, and %d are allowed", window, most, limit, allowed)
 	}
 }

@@ -78,32 +78,17 @@ func (d *quotaProxy) wantPassed(want int, request string) {
 	}
 }
 
-// The proxy must have tokens for the other requests, because it otherwise leaves the decision to its node.
-func TestTheFixesForARuleOfAProxyWithQuotasLimitItsRequests(t *testing.T) {
-	eachQuotaProxy(t, func(t *testing.T, name string) {
-		r := unstartedStage(t, openAndClosed, "    budget: open\n    trusted_peers: [127.0.0.0/8]\n    rules: [{match: {path: /login}, budget: closed}, {match: {header: {X_Plan: free}}, budget: closed}]\n")
-		const spellings, dropped = `end the rule's path with \*`, "use a name of letters, digits and dashes"
-		r.snippet(name)
-		r.advised(spellings)
-		if name == "nginx" {
-			r.advised(dropped)
-		}
-		r.replaceInFile("{path: /login}", `{path: "/login/help*"}, budget: open}, {match: {path: "/login*"}`)
-		r.replaceInFile("X_Plan", "X-Plan")
-		if !tier.Full() {
-			return
-		}
-		r.launchReady()
-		d := r.startQuotaProxy(name, 1)
-		r.notAdvised(spellings + "|" + dropped)
-		d.await("/page", http.StatusOK)
-		d.awaitFewQuestions("/page")
-		for _, request := range []string{"GET /login", "GET /login.json", "GET /login;x", "GET /LOGIN/", "GET /page|X-Plan: free"} {
-			d.wantPassed(0, request)
-		}
-		d.wantPassed(20, "GET /page")
-		d.wantPassed(20, "GET /login/help")
-	})
+func TestTheFixForAHeaderThatNginxDropsLimitsItsRequests(t *testing.T) {
+	t.Parallel()
+	r := unstartedStage(t, openAndClosed, "    budget: open\n    trusted_peers: [127.0.0.1/32]\n    rules: [{match: {header: {X_Plan: free}}, budget: closed}]\n")
+	if said, err := r.machine.Run("subak", "snippet", "nginx", "subak.yaml"); err == nil || !strings.Contains(strings.Join(strings.Fields(said), " "), "use a name of letters, digits and dashes") {
+		t.Fatalf("got %v: %s", err, said)
+	}
+	r.replaceInFile("X_Plan", "X-Plan")
+	r.launchReady()
+	d := r.startQuotaProxy("nginx", 1)
+	d.await("/page", http.StatusOK)
+	d.wantPassed(0, "GET /page|X-Plan: free")
 }
 
 // startHAProxyInto inserts the snippet into a site, and starts HAProxy with it.
@@ -227,39 +212,34 @@ func TestTheAddressThatASnippetNamesForTrustedPeersGetsQuotas(t *testing.T) {
 	})
 }
 
-func TestTheFixForPagesWithQuotasSendsThePageAndTheCookie(t *testing.T) {
+func TestAProxyWithTokensSendsThePageAndTheCookie(t *testing.T) {
 	eachQuotaProxy(t, func(t *testing.T, name string) {
-		r := unstartedStage(t, openAndClosed, "    budget: open\n    rules: [{match: {path: '/closed*'}, budget: closed}]\n    clearance: {challenge: false}\n")
-		r.origin.addr = fleet.Origin(t, func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Subak-Clear", "true")
-			fmt.Fprint(w, "origin:")
+		const rules = "    budget: open\n    rules: [{match: {path: '/closed*'}, budget: closed}]\n"
+		t.Run("cookie", func(t *testing.T) {
+			t.Parallel()
+			r := unstartedStage(t, openAndClosed, rules+"    clearance: {challenge: false}\n")
+			r.origin.addr = fleet.Origin(t, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Subak-Clear", "true") })
+			r.launchReady()
+			if a := r.startQuotaProxy(name, 1).await("/page", http.StatusOK); len(a.Cookies()) != 1 || a.Header.Get("Subak-Clear") != "" {
+				t.Errorf("a cleared visitor gets the headers %v", a.Header)
+			}
 		})
-		r.configure(func(text string) string {
-			return text + "    refusal_page: " + r.write("busy.html", "<p>We are busy.</p>") + "\n"
+		t.Run("page", func(t *testing.T) {
+			t.Parallel()
+			r := unstartedStage(t, openAndClosed, rules)
+			r.configure(func(text string) string {
+				return text + "    refusal_page: " + r.write("busy.html", "<p>We are busy.</p>") + "\n"
+			})
+			r.launchReady()
+			d := r.startQuotaProxy(name, 1)
+			d.await("/page", http.StatusOK)
+			d.awaitFewQuestions("/closed")
+			for _, header := range []string{"Accept: text/html", "Sec-Fetch-Mode: navigate"} {
+				if a := d.get("/closed", header); a.StatusCode != http.StatusTooManyRequests || !strings.Contains(a.body, "We are busy.") {
+					t.Errorf("a browser in a flood gets %d %q", a.StatusCode, a.body)
+				}
+			}
 		})
-		check := func() {
-			out := r.subak("config", "check", r.dir+"/subak.yaml")
-			r.warnings += out
-		}
-		check()
-		const fix = `; add a key limit with (per: \{client: true\}) and no match`
-		r.advised("Subak-Clear[^;]*" + fix)
-		per := r.advised("sends it only[^;]*" + fix)[1]
-		r.configure(func(text string) string { return text + "key_limits: [{name: k, " + per + ", limit: 5/hour}]\n" })
-		check()
-		r.notAdvised("a proxy with quotas")
-		if !tier.Full() {
-			return
-		}
-		r.launchReady()
-		d := r.startQuotaProxy(name, 1)
-		if a := d.await("/page", http.StatusOK); len(a.Cookies()) != 1 || a.Header.Get("Subak-Clear") != "" {
-			t.Errorf("a cleared visitor gets the headers %v", a.Header)
-		}
-		if a := d.get("/closed", "Accept: text/html"); a.StatusCode != http.StatusTooManyRequests || !strings.Contains(a.body, "We are busy.") {
-			t.Errorf("a refused browser gets %d %q", a.StatusCode, a.body)
-		}
-		d.wantPassed(5, "GET /page|From: 127.0.0.2")
 	})
 }
 

@@ -149,7 +149,7 @@ func advisedCaddy(r *stage, s trust) *rig.Process {
 	if networks != "" && r.current {
 		global = "servers {\ntrusted_proxies static " + networks + "\n}\n"
 	} else if networks != "" {
-		text = strings.ReplaceAll(text, "lb_retries 3", "lb_retries 3\ntrusted_proxies "+networks)
+		text = strings.ReplaceAll(text, "header_up -X-Original-URI", "header_up -X-Original-URI\ntrusted_proxies "+networks)
 	}
 	return r.runCaddy(release, fmt.Sprintf("{\nadmin off\nauto_https off\n%s}\nimport %s\nhttp://%s {\n%sreverse_proxy %s\n}\n",
 		global, r.writeCaddySnippet(text), r.site, operator.LinesToAdd(text), r.origin.addr))
@@ -433,9 +433,9 @@ func TestBothFixesOfAClientHeaderBesideTrustedHopsKeepAClientToItsAddress(t *tes
 			name := "X-Real-IP"
 			if f.name == "traefik" {
 				a.writeListener([]string{header, peers, fixes[2]})
-				a.snippet("traefik")
-				if !strings.Contains(a.warnings, "another header") || !strings.Contains(fixes[3], "another header") {
-					t.Errorf("config check adds %q, and the snippet warns: %s", fixes[3], a.warnings)
+				said, err := a.machine.Run("subak", "snippet", "traefik", "subak.yaml")
+				if err == nil || !strings.Contains(said, "another header") || !strings.Contains(fixes[3], "another header") {
+					t.Errorf("config check adds %q, and the snippet says: %s", fixes[3], said)
 				}
 				name = "X-Client-IP"
 			}

@@ -118,7 +118,7 @@ func balancedCaddy(release string, file func(r *stage, site string) string) func
 			return r.runCaddy(release, "{\nadmin off\nauto_https off\nservers {\ntrusted_proxies static "+balancerAddr+"\n}\n}\n"+text)
 		}
 		// Caddy 2.6.2 has no such global option.
-		return r.runCaddy(release, "{\nadmin off\nauto_https off\n}\n"+strings.ReplaceAll(text, "lb_retries 3", "lb_retries 3\ntrusted_proxies "+balancerAddr))
+		return r.runCaddy(release, "{\nadmin off\nauto_https off\n}\n"+strings.ReplaceAll(text, "header_up -X-Original-URI", "header_up -X-Original-URI\ntrusted_proxies "+balancerAddr))
 	}
 }
 

@@ -68,7 +68,7 @@ func (r *stage) startCaddyInBothForms(release string, ownFields []string) (sites
 		}
 	}))
 	r.t.Cleanup(origin.Close)
-	text, added := r.snippet("caddy")
+	text, added := r.snippet("caddy", "--fallback", "pass")
 	conf := "{\nadmin off\nauto_https off\n}\nimport " + r.writeCaddySnippet(strings.ReplaceAll(text, "_timeout 1500ms", "_timeout 30s")) + "\n"
 	addresses := []string{r.site, strings.Replace(r.site, "127.0.0.1", "localhost", 1)}
 	for i, form := range []string{added, "import subak_limit\n"} {

@@ -40,20 +40,10 @@ type step struct {
 	// want is the expected response: "pass", "blocked", a status code, or the name of the rate
 	// limit policy in a 429 response.
 	want string
-	or   string // a second acceptable response, which only a difference sets
-	wait int    // expected Retry-After as of the start of the case; 0 skips the check
+	wait int // expected Retry-After as of the start of the case; 0 skips the check
 	// after, if set, makes the test repeat the request until it passes. It is the earliest time,
 	// from the start of the case, at which the request may pass.
 	after time.Duration
-	// unlike maps a kind of frontend to its response, where that differs from want.
-	unlike map[string]difference
-}
-
-// A difference is a frontend's deviating response, and a substring of the warning that subak
-// snippet prints about it.
-type difference struct {
-	want, warning string
-	withToken     bool // a proxy without a token asks its node, and then gives the common response
 }
 
 func gets(request, want string) step { return step{request: request, times: 1, want: want} }
@@ -64,27 +54,6 @@ func passes(times int, request string) step {
 
 func waits(request, policy string, seconds int) step {
 	return step{request: request, times: 2, want: policy, wait: seconds}
-}
-
-func (s step) but(want, warning string, kinds ...string) step {
-	unlike := map[string]difference{}
-	for _, kind := range kinds {
-		unlike[kind] = difference{want: want, warning: warning}
-	}
-	s.unlike = unlike
-	return s
-}
-
-func (s step) butWithToken(want, warning string) step {
-	d := difference{want: want, warning: warning, withToken: true}
-	s.unlike = map[string]difference{nginxQuotas: d, haproxyQuotas: d}
-	return s
-}
-
-// paddedParent is a request with a segment that some origins trim to "..". A proxy with quotas cannot
-// charge both readings.
-func paddedParent(request, want string) step {
-	return gets(request, want).but("400", "", nginxQuotas, haproxyQuotas)
 }
 
 func frontendCases() []frontendCase { return slices.Concat(tenantCases(), ruleCases(), keyCases()) }
@@ -163,12 +132,12 @@ func ruleCases() []frontendCase {
 			steps: []step{
 				passes(3, "GET /exempt/health"), passes(1, "GET /exempt/a/b.css"),
 				gets("GET /exempt/other", empty), gets("GET /exempt/health/", empty), gets("GET /exempt/HEALTH", empty),
-				gets("GET /exempt/health?full", "pass").but(empty, "with its query", rls),
-				gets("GET /exempt/login;.css", empty).but("pass", "as it is spelled", rls),
+				gets("GET /exempt/health?full", "pass"),
+				gets("GET /exempt/login;.css", empty),
 			},
 		},
 		{
-			name: "paths", needs: requests,
+			name: "paths", needs: patterns,
 			rules: []string{
 				`{match: {path: /paths/login}, budget: empty}`, `{match: {path: "/paths/*/x/*.json"}, budget: empty, cost: 5}`,
 				`{match: {path: "/paths/it's (a) ]]}"}, budget: empty}`, `{match: {path: "/paths/search/*"}, budget: empty}`,
@@ -179,19 +148,20 @@ func ruleCases() []frontendCase {
 				gets("GET /paths/search/100%25", empty), gets("GET /paths/search/100%", "400"), gets("GET /paths/search/%zz", "400"),
 				gets("GET /paths/login%00", "400"), gets("GET /paths/login%0a", "400"), gets("GET /paths/x/..;/login", "400"),
 				gets(`GET /paths/x\..\login`, "400"),
-				gets("GET /paths/x/../login", empty).but("400", "a . or .. segment", haproxyQuotas),
-				gets("GET /paths/login.json", empty).butWithToken("pass", "/login.json"),
+				gets("GET /paths/x/../login", empty),
+				gets("GET /paths/login.json", empty), gets("GET /paths/login;x", empty), gets("GET /paths/login?x=1", empty), gets("GET /paths/login/", empty),
+				gets("GET /index.php/paths/login", empty), gets("GET /paths/search", empty),
 			},
 		},
 		{
-			name: "padded", needs: requests,
+			name: "padded", needs: patterns,
 			rules: []string{`{match: {path: "/padded/static/*"}, allow: true}`, `{match: {path: "/padded/login*"}, budget: empty}`},
 			steps: []step{
 				passes(1, "GET /padded/static/a..%20/b"), passes(1, "GET /padded/static/..%20b/c"), passes(1, "GET /padded/static/.%20./b"),
 				passes(1, "GET /padded/static/.../b"), passes(1, "GET /padded/static/a?to=/..%20/login"),
-				paddedParent("GET /padded/static/..%20/login", empty), paddedParent("GET /padded/static/%20%2E.%20./login", empty),
-				paddedParent("GET /padded/other/..%20/login", empty), paddedParent("GET /padded/other%2f..%20%2flogin", empty),
-				paddedParent("GET /padded/other/..%20;x/login", empty),
+				gets("GET /padded/static/..%20/login", empty), gets("GET /padded/static/%20%2E.%20./login", empty),
+				gets("GET /padded/other/..%20/login", empty), gets("GET /padded/other%2f..%20%2flogin", empty),
+				gets("GET /padded/other/..%20;x/login", empty),
 			},
 		},
 		{

@@ -18,7 +18,7 @@ static_resources:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
                       domain: edge
                       timeout: 1.5s
-                      failure_mode_deny: false # true fails closed, with status_on_error or 500
+                      failure_mode_deny: true # or requests pass unlimited while the node is down
                       rate_limit_service:
                         transport_api_version: V3
                         grpc_service: {envoy_grpc: {cluster_name: subak}}

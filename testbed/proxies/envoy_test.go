@@ -40,7 +40,7 @@ func TestTheEnvoyFilesMatchTheNodeConfiguration(t *testing.T) {
 			"clusters/1/name":                                                 "subak",
 			"rate_limits/0/actions/0/request_headers/descriptor_key":          "path",
 			"rate_limits/0/actions/0/request_headers/header_name":             ":path",
-			"http_filters/0/typed_config/failure_mode_deny":                   "false",
+			"http_filters/0/typed_config/failure_mode_deny":                   "true",
 			"clusters/1/load_assignment/cluster_name":                         "subak",
 			"http_filters/1/name":                                             "envoy.filters.http.router",
 			"filters/0/typed_config/use_remote_address":                       "true",

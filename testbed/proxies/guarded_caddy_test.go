@@ -65,11 +65,11 @@ func caddyIntegrations() (all []integration) {
 			return "import " + g.writeCaddySnippet(text), added + "reverse_proxy ORIGIN"
 		})
 		add("snippet with clearance", integration{node: clearanceNode, only: open}, func(g *guardedStage) (string, string) {
-			text, added := g.snippet("caddy")
+			text, added := g.snippet("caddy", g.fallbackFlag())
 			return "import " + g.writeCaddySnippet(text), added + "reverse_proxy ORIGIN"
 		})
 		add("snippet at the entrance", integration{node: newStage, only: open}, func(g *guardedStage) (string, string) {
-			text, _ := g.snippet("caddy")
+			text, _ := g.snippet("caddy", g.fallbackFlag())
 			return "import " + g.writeCaddySnippet(text), "import subak_limit\nreverse_proxy ORIGIN"
 		})
 	}

@@ -100,7 +100,7 @@ func nginxIntegrations() (all []integration) {
 		})
 		add("snippet with clearance", integration{node: clearanceNode, only: open}, func(g *guardedStage) (string, string) {
 			text, _ := g.snippet("nginx", "--door=nginx")
-			server, _ := g.snippet("nginx", "--door=nginx", "--server")
+			server, _ := g.snippet("nginx", "--door=nginx", "--server", g.fallbackFlag())
 			return text, "OUTER\n" + server + "location @site {\nINNER\n}"
 		})
 		withModule := func(g *guardedStage) (text, added string) {

@@ -61,7 +61,7 @@ func keyCases() []frontendCase {
 			name: "excepted", needs: requests, rules: []string{},
 			keys: `match: {path: "/excepted/*", except: {path: "/excepted/static/*"}}, per: {client: true}, limit: 1/hour`,
 			steps: []step{
-				passes(1, "GET /excepted/login"), passes(2, "GET /excepted/static/a"), paddedParent("GET /excepted/static/..%20/login", "excepted"),
+				passes(1, "GET /excepted/login"), passes(2, "GET /excepted/static/a"), gets("GET /excepted/static/..%20/login", "excepted"),
 			},
 		},
 		{
@@ -85,7 +85,7 @@ func TestAProxyWithQuotasAsksItsNodeAboutKeys(t *testing.T) {
 		r := quotaStage(t, "[]", onlyKeyLimits)
 		r.waits = true
 		r.until(r.node, "readiness", r.server.Ready)
-		d := r.startQuotaProxy(name, 2)
+		d := r.startQuotaProxy(name, 2, "--fallback=pass")
 		d.await("/api/x", http.StatusOK, "X-Key: first")
 		if a := d.get("/api/x", "X-Key: b"); a.Header.Get("RateLimit") != `"per-key";r=39;t=3600` || a.Header.Get("X-Subak-Keep") != "" {
 			t.Errorf("an admitted request has the headers %v", a.Header)

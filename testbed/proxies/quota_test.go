@@ -20,12 +20,13 @@ import (
 // The shared table in cases_test.go covers a listener's rules. This test covers its other settings.
 func TestAProxyThatDecidesDeniesRedirectsAndAddsHeadersAsTheListenerSays(t *testing.T) {
 	eachQuotaProxy(t, func(t *testing.T, name string) {
+		header := map[string]string{"haproxy": "X-It's#", "nginx": "X-Its"}[name] // nginx would drop the former
 		d := quotaStage(t, "[{name: b, limit: 0.001/s}, {name: tried, limit: 0.001/s, shadow: true}]", `
     budget: b
     on_unknown: deny
     trusted_peers: [127.0.0.0/8]
     add_headers: {Access-Control-Allow-Origin: $http_origin, X-Note: "it's 100% {\"full\"} \\ # $x"}
-    rules: [{match: {path: /shadow}, budget: tried}, {match: {path: "/re*", header: {"X-It's#": "*"}}}, {match: {path: "/re*"}}, {match: {path: /near}}]
+    rules: [{match: {path: /shadow}, budget: tried}, {match: {path: "/re*", header: {"`+header+`": "*"}}}, {match: {path: "/re*"}}, {match: {path: /near}}]
 `).startQuotaProxy(name, 1)
 		d.await("/shadow", http.StatusOK)
 		for path, want := range map[string]int{"/other": 403, "/rewritten": 429, "/redirected": 429} {
@@ -75,23 +76,19 @@ func TestTwoProxiesStayWithinTheBoundThroughReloadsAndACrash(t *testing.T) {
 
 func TestWithoutTheNodeTheChosenFallbackAppliesUntilItReturns(t *testing.T) {
 	eachQuotaProxy(t, func(t *testing.T, name string) {
-		r := quotaStage(t, "[{name: refuse, limit: 1000/s}, {name: rate, limit: 0.001/s}, {name: pass, limit: 0.001/s, classes: [{name: all, reserve: 100%}]}]", `
+		r := quotaStage(t, "[{name: refuse, limit: 1000/s}, {name: pass, limit: 0.001/s, classes: [{name: all, reserve: 100%}]}]", `
     budget: refuse
-    rules: [{match: {path: /rate}, budget: rate, cost: 2}, {match: {path: /pass}, budget: pass}]
+    rules: [{match: {path: /pass}, budget: pass}]
 `)
-		d := r.startQuotaProxy(name, 1, "--fallback=20/s", "--fallback=pass/all=pass", "--fallback=refuse/default=refuse")
+		d := r.startQuotaProxy(name, 1, "--fallback=pass/all=pass")
 		withNode := func() {
 			d.await("/", http.StatusOK)
-			for _, path := range []string{"/pass", "/rate"} {
-				d.pollSlowly("the node's rate", func() bool { return d.waitsLong(path) })
-			}
+			d.pollSlowly("the node's rate", func() bool { return d.waitsLong("/pass") })
 		}
 		withNode()
 		r.node.Kill()
 		d.await("/pass", http.StatusOK)
 		var seen admissions
-		d.until(d.process, "the stated rate", func() bool { seen.Get(d.client, d.url("/rate"), nil); return seen.Admitted() > 25 })
-		seen.CheckBound(t, 10, 10+1)
 		d.await("/", http.StatusTooManyRequests)
 		for range 20 {
 			if pass, refuse := d.get("/pass").StatusCode, d.get("/").StatusCode; pass != 200 || refuse != 429 {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -42,19 +43,19 @@ func traefikBehind(t *testing.T, r *stage, text, added, balancer string) *rig.Pr
 func TestCaddyAndTraefikRunTheirSnippets(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(*testing.T, *stage, string, string) *rig.Process{"caddy": caddyOnSnippet, "traefik": traefikOnSnippet} {
-		for fallback, without := range map[string]int{"pass": http.StatusOK, "refuse": http.StatusBadGateway} {
+		for fallback, without := range map[string][]int{"pass": {http.StatusOK}, "refuse": {http.StatusBadGateway, http.StatusGatewayTimeout}} {
 			t.Run(name+"/"+fallback, func(t *testing.T) {
 				t.Parallel()
 				r := newStage(t)
 				text, added := r.snippet(name, "--fallback", fallback)
 				proxy := start(t, r, text, added)
-				want := func(path string, status int) {
-					r.until(proxy, fmt.Sprint(status, " for ", path), func() bool { return send(t, "POST", r.url(path), "").StatusCode == status })
+				want := func(path string, statuses ...int) {
+					r.until(proxy, fmt.Sprint(statuses, " for ", path), func() bool { return slices.Contains(statuses, send(t, "POST", r.url(path), "").StatusCode) })
 				}
 				want("/page", http.StatusTooManyRequests)
 				want("/api/x", http.StatusOK)
 				r.node.Kill()
-				want("/page", without)
+				want("/page", without...)
 			})
 		}
 	}

@@ -30,13 +30,6 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// The kinds of frontend whose responses may differ from the common ones.
-const (
-	rls           = "rls"
-	nginxQuotas   = "nginx quotas"
-	haproxyQuotas = "haproxy quotas"
-)
-
 // A frontend is one way to submit requests for a decision. Each gets its own node.
 type frontend struct {
 	kind    string
@@ -50,7 +43,7 @@ type frontend struct {
 type requester func(request string) (response, error)
 
 func allFrontends() []frontend {
-	frontends := []frontend{{kind: "proxy", has: requests, open: openProxy}, {kind: rls, has: patterns, open: openRLS}, {kind: "library", open: openLibrary}}
+	frontends := []frontend{{kind: "proxy", has: requests, open: openProxy}, {kind: "rls", has: patterns, open: openRLS}, {kind: "library", open: openLibrary}}
 	for _, p := range proxies() {
 		frontends = append(frontends, frontend{kind: p.name + " forward-auth", has: requests, open: p.openForwardAuth})
 	}
@@ -85,15 +78,6 @@ func (d frontend) answers(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			start := time.Now()
 			for _, s := range c.steps {
-				if other, differs := s.unlike[d.kind]; differs {
-					if other.withToken {
-						s.or = s.want
-					}
-					s.want = other.want
-					if !strings.Contains(r.warnings, other.warning) {
-						t.Errorf("%s: subak snippet does not say %q, only:\n%s", s.request, other.warning, r.warnings)
-					}
-				}
 				s.check(t, ask, start)
 			}
 		})
@@ -166,7 +150,7 @@ func (s step) check(t *testing.T, ask requester, start time.Time) {
 		if err != nil {
 			t.Fatalf("%.80s: %v", s.request, err)
 		}
-		if got := verdict(a); got != s.want && got != s.or {
+		if got := verdict(a); got != s.want {
 			t.Errorf("%.80s, %d of %d: %s, want %s", s.request, i+1, s.times, got, s.want)
 			return
 		}
@@ -333,6 +317,14 @@ func openRLS(r *stage, cases []frontendCase) requester {
 		}
 		for _, h := range res.GetResponseHeadersToAdd() {
 			a.Header.Add(h.GetKey(), h.GetValue()+string(h.GetRawValue()))
+		}
+		for item := range strings.SplitSeq(a.Header.Get("RateLimit"), ", ") { // the service lists every class that it has charged
+			if strings.Contains(item, ";r=0;") {
+				a.Header.Set("RateLimit", item)
+			}
+		}
+		if a.StatusCode != http.StatusOK && a.Header.Get("RateLimit") == "" && a.Header.Get("RateLimit-Policy") == "" {
+			a.StatusCode = http.StatusBadRequest // the service can refuse a malformed request only as over the limit, and names no limit
 		}
 		return a, err
 	}

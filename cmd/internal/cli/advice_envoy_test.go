@@ -105,7 +105,7 @@ func withEnvoyService(t *testing.T, file string, test func(site)) {
 func envoyAdvice(t *testing.T, file string) (snippet, said string) {
 	file = fmt.Sprintf(siteHead, t.TempDir()) + file
 	got := subak(t, nil, "snippet", "envoy", fileOf(t, file), "--domain", "d")
-	if got.code != 0 {
+	if got.code != 0 && !strings.Contains(got.err, "fix: ") {
 		t.Fatalf("%s\n%s", got.err, file)
 	}
 	return got.out, strings.Join(strings.Fields(checked(t, file)+" "+got.err), " ")
@@ -146,13 +146,6 @@ func TestTheFixesForEnvoysRulesLimitTheirRequests(t *testing.T) {
 	followAtEnvoy(t, "", []followed{{
 		"the order", envoyBudgets + envoyService + "domains: [{name: d, rules: [<<" + wide + ", " + narrow + "|" + narrow + ", " + wide + ">>]}]",
 		"put the narrower rule first", []visit{tenTimesASecond("GET /login"), unlimited("GET /page")},
-	}, {
-		"a query", envoyBudgets + envoyService + `domains: [{name: d, budget: api, rules: [{match: {path: /login}, budget: login}<<|, {match: {path: ${1}}, budget: login}>>]}]`,
-		`add a copy of the rule below it, with the path (".*?")`, []visit{tenTimesASecond("GET /login?#"), tenTimesASecond("GET /login"), unlimited("GET /logins")},
-	}, {
-		"other paths", "budgets: [{name: api, limit: 10/s}, {name: login, limit: 10/s}]\nenvoy: [{name: e, listen: '" + envoyAddress +
-			`', on_unknown: allow, domains: [{name: d, <<|budget: api, >>rules: [{match: {path: "/login*"}, budget: login}]}]}]`,
-		"give domain d a budget and class", []visit{tenTimesASecond("GET /LOGIN"), tenTimesASecond("GET /login")},
 	}})
 }
 

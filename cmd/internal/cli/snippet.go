@@ -17,6 +17,7 @@ func (p *program) snippetCommand() *cobra.Command {
 	var o snippet.Options
 	var files []string
 	var lua bool
+	var credentials string
 	proxies := slices.Concat(snippet.Proxies(), snippet.Caches())
 	cmd := &cobra.Command{
 		Use:   "snippet " + strings.Join(proxies, "|") + " [FILE...]",
@@ -30,12 +31,16 @@ Caddy and Traefik query the node for each request. So does nginx, without Lua, f
 that has check but no quotas. Envoy does either, depending on
 quota.enabled in the node's "envoy" section.
 
+While its node is down, a proxy asks the nodes in gossip.seeds. For that, this command derives
+a certificate from the gossip key, and writes it to a file that the snippet loads. If no node
+responds within 5 s, the proxy refuses the request.
+
 Varnish, Traffic Server and nginx's cache send their misses through a listener that has
 behind_cache: true.`,
 		Example: `  subak snippet nginx /etc/subak/subak.yaml > /etc/nginx/conf.d/subak.conf
   subak snippet nginx /etc/subak/subak.yaml --behind-cache > /etc/nginx/snippets/subak.conf
   subak snippet haproxy subak.yaml --into /etc/haproxy/haproxy.cfg
-  subak snippet nginx subak.yaml --fallback 20/s --fallback origin/confirmed=pass
+  subak snippet nginx subak.yaml --fallback origin/confirmed=pass
   subak snippet nginx --lua > nginx.lua`,
 		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 			if len(args) == 0 {
@@ -72,8 +77,16 @@ behind_cache: true.`,
 			if err := readInto(&o.Into); err != nil {
 				return err
 			}
+			if !snippet.IsForCache(args[0], cfg, o) {
+				if o.Cluster, err = clusterFor(cmd.Context(), args[0], cfg, credentials, files[0]); err != nil {
+					return err
+				}
+			}
 			s, err := writeSnippet(args[0], cfg, o)
 			if err != nil {
+				return err
+			}
+			if err := saveCredential(args[0], s.Credential); err != nil {
 				return err
 			}
 			if o.Into.Path != "" {
@@ -86,7 +99,8 @@ behind_cache: true.`,
 	f.StringVar(&o.Frontend, "door", "", "`NAME` of the listener or Envoy frontend, if several are suitable")
 	f.StringVar(&o.Domain, "domain", "", "`NAME` of Envoy's domain, if the frontend has several")
 	f.StringVar(&o.Address, "address", "", "`IP:PORT` at which the proxy reaches the node (default: the listen address)")
-	f.StringArrayVar(&o.Fallback, "fallback", nil, "`POLICY` while the node is unreachable: refuse or pass; for nginx and HAProxy also a rate, or BUDGET/CLASS=POLICY (default: refuse with quotas, otherwise pass)")
+	f.StringArrayVar(&o.Fallback, "fallback", nil, "`POLICY` while no node responds: refuse or pass; with quotas also BUDGET/CLASS=POLICY (default: refuse)")
+	f.StringVar(&credentials, "credentials", "", "`DIR` for the certificate with which the proxy asks other nodes (default: that of the node's file; for /etc/subak, the proxy's in /etc)")
 	f.StringVar(&o.Module, "module", "", "`PATH` from which the proxy loads the Lua module (default: the installed one)")
 	f.StringVar(&o.Into.Path, "into", "", "HAProxy's own `FILE`: write the snippet into it, for each backend or frontend that has the line \"# subak\"")
 	f.BoolVar(&o.Server, "server", false, "print the second file of nginx with forward-auth, which belongs in each server block")

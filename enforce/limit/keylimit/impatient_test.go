@@ -109,7 +109,7 @@ func frontends(t *testing.T, m *keylimittest.Member) map[string]func(context.Con
 		"ask": func(ctx context.Context) bool {
 			w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, "POST", "/v1/quota/ask", strings.NewReader("192.0.2.1\nGET\n/\nexample.com"))
 			r.Header.Set("Content-Type", "application/octet-stream")
-			listener.ServeAsk(w, r, false)
+			listener.ServeAsk(w, r, gate.OwnProxy, false)
 			return w.Code == http.StatusOK
 		},
 	}

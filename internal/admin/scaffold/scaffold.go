@@ -74,7 +74,7 @@ func (s *Setup) Untracked() (patterns []string) {
 	if len(s.Teams) > 0 {
 		patterns = append(patterns, "/"+TeamFile)
 	}
-	return append(patterns, "/"+DataDir+"/", "/subak-data-*/", "/*.log")
+	return append(patterns, "/"+DataDir+"/", "/subak-data-*/", "/subak-proxy-*.pem", "/*.log")
 }
 
 // File is the name and the content of a generated file.

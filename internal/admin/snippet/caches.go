@@ -19,13 +19,13 @@ type cachePlan struct {
 	Node, Origins netip.AddrPort
 }
 
-// isForCache reports whether the snippet is for a listener with behind_cache. A listener with quotas or checks
+// IsForCache reports whether the snippet is for a listener with behind_cache. A listener with quotas or checks
 // remains nginx's choice unless --door says otherwise.
-func (w *writer) isForCache() bool {
-	if w.proxy != "nginx" {
-		return slices.Contains(Caches(), w.proxy)
+func IsForCache(proxy string, cfg *config.Config, o Options) bool {
+	if proxy != "nginx" {
+		return slices.Contains(Caches(), proxy)
 	}
-	candidates := slices.DeleteFunc(slices.Clone(w.cfg.Listeners), func(l config.Listener) bool { return w.Frontend != "" && l.Name != w.Frontend })
+	candidates := slices.DeleteFunc(slices.Clone(cfg.Listeners), func(l config.Listener) bool { return o.Frontend != "" && l.Name != o.Frontend })
 	return slices.ContainsFunc(candidates, func(l config.Listener) bool { return l.BehindCache }) &&
 		!slices.ContainsFunc(candidates, func(l config.Listener) bool { return len(l.Backends) == 0 })
 }

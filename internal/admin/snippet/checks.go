@@ -1,6 +1,7 @@
 package snippet
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -9,12 +10,6 @@ import (
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/edge/page"
 )
-
-// caddyFallbackPort is the port of a small server inside Caddy that responds to Caddy's rate limit
-// checks while the node is down. Without it, a failed check would end in a Caddy error.
-// handle_errors is no substitute: it cannot distinguish that error from the site's own refusals,
-// and it skips the directives that would have followed the check.
-const caddyFallbackPort = 7950
 
 // traefikChecksPort is the port of the entry point through which Traefik sends its own checks.
 const traefikChecksPort = 8084
@@ -25,14 +20,16 @@ const checkTimeout = "1500ms"
 
 // OwnPort returns the loopback port on which a proxy listens because of its snippet, or 0.
 func OwnPort(proxy string) uint16 {
-	return map[string]uint16{"caddy": caddyFallbackPort, "traefik": traefikChecksPort}[proxy]
+	return map[string]uint16{"caddy": relayPort, "traefik": traefikChecksPort}[proxy]
 }
 
 // checkPlan is the template data with which a proxy sends the node a check for each request.
 type checkPlan struct {
+	others
 	Name, Path   string
+	Zone         string // begins the names of nginx's zones that count nothing
 	Address      netip.AddrPort
-	Pass         bool   // requests pass while the node does not respond
+	Pass         bool   // requests pass while no node responds
 	Clearance    bool   // the listener has clearances
 	Timeout      string // for the node's response
 	BodyBytesMax int    // of the node's response
@@ -63,7 +60,11 @@ func lacksForChecks(l *config.Listener, refusalStatus int) string {
 
 // forwardAuth returns the data of the templates for Caddy and Traefik.
 //
-// Traefik's forwardAuth middleware cannot let requests pass while the node is down, and keeps only two idle
+// Caddy retries a failed check at its relay, and in the end at a site that always responds. A check must not end in an error.
+// handle_errors is no substitute: it cannot distinguish that error from the site's own refusals,
+// and it skips the directives that would have followed the check.
+//
+// Traefik's forwardAuth middleware cannot turn to another node, and keeps only two idle
 // connections. Its checks therefore go through an entry point of its own, which adds timeouts, a connection pool
 // and failover.
 //
@@ -82,7 +83,7 @@ func (w *writer) forwardAuth() (*checkPlan, error) {
 		w.warn("behind a load balancer, the origin gets no X-Forwarded-Host from traefik, because a client could forge it; the origin must read Host")
 	}
 	if w.proxy == "traefik" && l.TrustedHops == 1 && strings.EqualFold(l.ClientHeader, "X-Real-IP") {
-		w.warn("traefik replaces X-Real-IP in its checks, so all clients would count as one; let your balancer overwrite another header, and name that in client_header")
+		return nil, errors.New("traefik replaces X-Real-IP in its checks, so all clients would count as one; fix: let your balancer overwrite another header, and name that in client_header")
 	}
 	return w.checks(l, at)
 }
@@ -92,7 +93,7 @@ func (w *writer) checks(l *config.Listener, at netip.AddrPort) (p *checkPlan, er
 		return nil, fmt.Errorf("check.path %q would change the meaning of %s's file; use letters, digits, slashes and dashes", l.Check.Path, w.proxy)
 	}
 	p = &checkPlan{
-		Name: l.Name, Path: l.Check.Path, Address: at, Clearance: l.Clearance != nil,
+		Name: l.Name, Zone: "subak_no", Path: l.Check.Path, Address: at, Clearance: l.Clearance != nil,
 		Timeout: checkTimeout, BodyBytesMax: 1024, OwnPort: OwnPort(w.proxy), BehindCache: w.BehindCache, BehindBalancer: l.TrustedHops > 1,
 	}
 	if at.Port() == p.OwnPort {
@@ -107,6 +108,30 @@ func (w *writer) checks(l *config.Listener, at netip.AddrPort) (p *checkPlan, er
 	if hasPages(l) {
 		p.BodyBytesMax = 2 * page.FileBytesMax // the node appends a script to the file
 	}
-	p.Pass, err = w.passOrRefuse(true)
+	if p.Pass, err = w.passesAll(); err != nil {
+		return nil, err
+	}
+	p.others, err = w.others(l.Name, at.Port())
 	return p, err
+}
+
+// NginxAttempts has an entry for each time that nginx sends a check to its relay. A failed attempt takes half a second.
+func (*checkPlan) NginxAttempts() [10]struct{} { return [10]struct{}{} }
+
+// CaddyAttempts returns the relay's address for each time that Caddy sends it a check, which can take the whole
+// timeout. Caddy can count its attempts only by their addresses.
+func (p *checkPlan) CaddyAttempts() (all []netip.AddrPort) {
+	count := 4
+	if p.Pass {
+		count = min(len(p.Nodes), 1)
+	}
+	for i := range uint16(count) {
+		all = append(all, netip.AddrPortFrom(p.Relay.Addr(), relayPort+i))
+	}
+	return all
+}
+
+// CaddyLast returns the address of the site that responds after those attempts.
+func (p *checkPlan) CaddyLast() netip.AddrPort {
+	return netip.AddrPortFrom(p.Relay.Addr(), relayPort+uint16(len(p.CaddyAttempts())))
 }

@@ -3,6 +3,7 @@ package snippet
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -10,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/internal/base/hostname"
 	"github.com/subak-io/subak/internal/base/methodoverride"
 	"github.com/subak-io/subak/internal/config"
@@ -22,11 +24,13 @@ const clientKey = "remote_address"
 // hopsKey is the descriptor key from which the node notices a load balancer that Envoy does not trust.
 const hopsKey = "x-forwarded-for"
 
-// envoyTimeout is checkTimeout in Envoy's notation. gRPC states it to the node.
-const envoyTimeout = "1.5s"
+// envoyTimeout is checkTimeout in Envoy's notation. gRPC states it to the node. Envoy has one timeout for all
+// attempts of a call, so a call that waits for a restart needs envoyHold.
+const envoyTimeout, envoyHold = "1.5s", "5s"
 
 // envoyPlan is the data of Envoy's template. Values in JSON are valid YAML.
 type envoyPlan struct {
+	others
 	Name, Domain, Address string
 	Timeout               string // of a call to the rate limit service
 	Quotas, Pass          bool
@@ -68,10 +72,18 @@ func (w *writer) envoy() (*envoyPlan, error) {
 	if p.Address, err = w.envoyAddress(e); err != nil {
 		return nil, err
 	}
-	if p.Pass, err = w.passOrRefuse(!p.Quotas); err != nil {
+	if p.Pass, err = w.passesAll(); err != nil {
 		return nil, err
 	}
-	w.warnOfSpellings(e, d)
+	if !p.Pass {
+		p.Timeout = envoyHold
+	}
+	if p.others, err = w.others(e.Name, 0); err != nil {
+		return nil, err
+	}
+	if p.HasNames() && strings.HasPrefix(p.Address, "{pipe") {
+		return nil, errors.New("a cluster of Envoy cannot have a unix socket and DNS names; fix: let the frontend listen on a loopback port, or write IP addresses in gossip.seeds")
+	}
 	if !p.Quotas {
 		p.Actions = w.envoyActions(e, d)
 		return p, nil
@@ -82,9 +94,9 @@ func (w *writer) envoy() (*envoyPlan, error) {
 	w.warn("Envoy calls its quota filter unfinished; without quota.enabled on the frontend, this prints the rate limit filter")
 	p.Rest = envoyBucket{ID: bucketID(map[string]string{"subak": "rest"}), Pass: p.Pass}
 	for _, r := range d.Rules {
-		p.Buckets = append(p.Buckets, envoyBucket{w.predicate(r.Match), bucketID(r.Match), p.Pass})
+		p.Buckets = append(p.Buckets, envoyBucket{w.predicate(r), bucketID(r.Match), p.Pass})
 		if r.Match["method"]+r.Match[":method"] != "" {
-			w.warn("Envoy's quota filter matches only a request's own method; if your backend obeys X-HTTP-Method-Override, X-HTTP-Method, X-Method-Override or _method, %s", e.WithoutQuotasFix())
+			return nil, fmt.Errorf("the quota filter of Envoy matches only a request's own method, so X-HTTP-Method-Override or _method would bypass a rule; fix: %s", e.WithoutQuotasFix())
 		}
 		if r.Tenant != "" {
 			w.ignored("tenant")
@@ -92,31 +104,6 @@ func (w *writer) envoy() (*envoyPlan, error) {
 	}
 	return p, nil
 }
-
-// warnOfSpellings warns of the paths that a domain's rules miss. It offers no pattern that ends with * after
-// the path, because that would also take longer paths from stricter rules.
-func (w *writer) warnOfSpellings(e *config.Envoy, d *config.Domain) {
-	restIsFree := d.Class == "" && e.OnUnknown == config.Allow
-	for _, r := range d.Rules {
-		path := pathOf(r)
-		if path == "" {
-			continue
-		}
-		w.warn("Envoy sends a path as it is spelled, with its query, so a rule takes /LOGIN and /login?x for other paths than /login")
-		if r.Allow {
-			continue
-		}
-		coversQuery := func(o config.DescriptorRule) bool { return pathOf(o) == path+"?*" }
-		if !strings.HasSuffix(path, "*") && !slices.ContainsFunc(d.Rules, coversQuery) {
-			w.warn("a query takes a request out of the rule for %s; add a copy of the rule below it, with the path %q", path, path+"?*")
-		}
-		if restIsFree {
-			w.warn("no budget limits a path that is spelled differently from the rules; give domain %s a budget and class for the other paths", d.Name)
-		}
-	}
-}
-
-func pathOf(r config.DescriptorRule) string { return cmp.Or(r.Match["path"], r.Match[":path"]) }
 
 func (w *writer) envoyAddress(e *config.Envoy) (string, error) {
 	if e.Listen.Network == "unix" && w.Address == "" && e.TLS.Files() == nil {
@@ -188,8 +175,9 @@ func bucketID(match map[string]string) string {
 	return inline(id)
 }
 
-func (w *writer) predicate(match map[string]string) string {
+func (w *writer) predicate(r config.DescriptorRule) string {
 	var all []object
+	match := r.Match
 	for _, key := range slices.Sorted(maps.Keys(match)) {
 		input := object{"@type": "type.googleapis.com/envoy.extensions.matching.common_inputs.network.v3.SourceIPInput"}
 		if key != clientKey {
@@ -198,6 +186,8 @@ func (w *writer) predicate(match map[string]string) string {
 		pattern := re2(match[key], ".*")
 		if hostname.IsDescriptorKey(key) {
 			pattern = authorityRE2(match[key])
+		} else if envoy.IsPathPattern(key, match[key]) {
+			pattern = envoyPathRE2(match[key], r.Allow)
 		}
 		all = append(all, object{"single_predicate": object{
 			"input":       object{"name": key, "typed_config": input},

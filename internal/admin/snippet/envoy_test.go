@@ -8,6 +8,8 @@ package snippet
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,6 +19,7 @@ import (
 	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/ratelimit/v3"
 	managerv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/matching/common_inputs/network/v3"
+	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	_ "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
 	"github.com/goccy/go-yaml"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -64,15 +67,18 @@ func TestEnvoysSnippetsAreValidByItsOwnTypes(t *testing.T) {
 		listen, rules string
 		quota         bool
 		want          string
+		cluster       Cluster
 	}{
-		{"0.0.0.0:8083", rules, false, `header_name: "api-key", descriptor_key: "api_key"`},
-		{"unix:/run/s.sock", "[]", false, `{pipe: {path: "/run/s.sock"}}`},
-		{"[::1]:8083", rules, true, `"regex":"/a\\.b/.*"`},
-		{"[::1]:8083", `[{match: {host: "*.Shop.example."}}]`, true, `"regex":"(?i)[^:]*\\.shop\\.example\\.*(:.*)?"`},
-		{"127.0.0.1:8083", "[]", true, "DENY_ALL"},
+		{"0.0.0.0:8083", rules, false, `header_name: "api-key", descriptor_key: "api_key"`, Cluster{}},
+		{"unix:/run/s.sock", "[]", false, `{pipe: {path: "/run/s.sock"}}`, Cluster{}},
+		{"[::1]:8083", rules, true, `"regex":"(?i)/a\\.b([/.;?].*)?"`, Cluster{}},
+		{"[::1]:8083", `[{match: {host: "*.Shop.example."}}]`, true, `"regex":"(?i)[^:]*\\.shop\\.example\\.*(:.*)?"`, Cluster{}},
+		{"127.0.0.1:8083", "[]", true, "DENY_ALL", Cluster{}},
+		{"127.0.0.1:8083", "[]", false, "failure_mode_deny: true", Cluster{Nodes: []string{"10.0.0.2:7946", "[::2]:7946"}, Key: []byte("k"), Dir: "/etc"}},
+		{"127.0.0.1:8083", "[]", true, "STRICT_DNS", Cluster{Nodes: []string{"b.example:7946"}, Key: []byte("k"), Dir: "/etc"}},
 	} {
 		s, err := write("envoy", fmt.Sprintf("envoy: [{name: e, listen: %q, on_unknown: deny, quota: {enabled: %v}, domains: [{name: edge, budget: b, rules: %s}]}]",
-			tc.listen, tc.quota, tc.rules), Options{})
+			tc.listen, tc.quota, tc.rules), Options{Cluster: tc.cluster})
 		if err == nil {
 			err = validate(s.Text)
 		}
@@ -81,6 +87,25 @@ func TestEnvoysSnippetsAreValidByItsOwnTypes(t *testing.T) {
 		}
 		if validate(strings.Replace(s.Text, `domain: "edge"`, `domain: ""`, 1)) == nil {
 			t.Error("an empty domain passes the validation")
+		}
+	}
+}
+
+func TestEnvoysQuotaFilterLimitsTheCommonSpellingsOfAPath(t *testing.T) {
+	for _, c := range []struct {
+		path            string
+		exempts         bool
+		matched, others string
+	}{
+		{"/login", false, "/login /login?x=1 /LOGIN /login/ /login;x /login.json", "/logins /login/x /a?/login"},
+		{"/api/*", false, "/api /API/x /api/x?y /api;x", "/apis"},
+		{"*.css", true, "/a.css /a.css?v=1", "/login?.css /login;.css /a.CSS"},
+	} {
+		pattern := regexp.MustCompile("^(?:" + envoyPathRE2(c.path, c.exempts) + ")$")
+		for _, target := range strings.Fields(c.matched + " " + c.others) {
+			if pattern.MatchString(target) != slices.Contains(strings.Fields(c.matched), target) {
+				t.Errorf("the rule for %s is wrong about %s", c.path, target)
+			}
 		}
 	}
 }

@@ -171,11 +171,7 @@ func countWords(line string) (n int) {
 // classify emits the rules that determine a request's bucket and tenant. In HAProxy a later rule
 // overrides an earlier one, so the routes are emitted in reverse order.
 func (f *frontend) classify() {
-	malformed := f.rejectedPaths()
-	if f.matchesPaths() { // HAProxy does not resolve . and .. segments, so such paths could bypass the rules
-		malformed += "|" + dotSegment
-	}
-	f.do("deny deny_status 400", " { path -m reg -i "+haproxyQuote(malformed)+" }")
+	f.do("deny deny_status 400", " { path -m reg -i "+haproxyQuote(malformedPath)+" }")
 	f.do("deny deny_status 400", " { req.fhdr(host) -m reg "+haproxyQuote("^(?!"+validHost+")")+" }")
 	f.comment("The request's bucket: the last line that matches decides.")
 	anyTenant := false

@@ -18,12 +18,12 @@ import (
 const exemptID = 1
 
 // proxyPlan returns the conditions under which the proxy must query the node, because a key limit
-// may match the request. While the node is unreachable, the proxy refuses the requests that may
-// match a strict key limit. With --fallback refuse, every key limit is treated as strict.
+// may match the request. While no node responds, the proxy refuses those requests. With --fallback pass, it
+// refuses only those that may match a strict key limit.
 func (w *writer) proxyPlan() (p policy.ProxyPlan, digest string) {
 	p = policy.PlanForProxy(w.cfg.KeyPolicy())
 	digest = p.Digest()
-	if f, given := w.fallback[""]; given && f == (fallback{}) {
+	if !w.passes[""] {
 		for i := range p.When {
 			p.When[i].Strict = true
 		}
@@ -32,7 +32,9 @@ func (w *writer) proxyPlan() (p policy.ProxyPlan, digest string) {
 }
 
 // Asks reports whether the proxy sends the node some requests regardless of its quotas.
-func (p *plan) Asks() bool { return len(p.delegated.When)+len(p.nodeOnly) > 0 || p.chargesByMethod() }
+func (p *plan) Asks() bool {
+	return len(p.delegated.When)+len(p.nodeOnly) > 0 || p.chargesByMethod() || slices.ContainsFunc(p.routes, route.readsPath)
+}
 
 // LuaKeys returns the Lua module's settings for key limits, as a Lua table.
 func (p *plan) LuaKeys() string {
@@ -96,6 +98,9 @@ func (p *plan) luaAsksByRules() string {
 	for _, r := range p.nodeOnly {
 		each = append(each, "("+cmp.Or(luaCondition(r), "true")+")")
 	}
+	if respelled := p.NginxRespelled(); respelled != "" {
+		each = append(each, respelled)
+	}
 	return strings.Join(each, " or ")
 }
 
@@ -105,12 +110,15 @@ func (f *frontend) delegateToNode() {
 	if !f.Asks() {
 		return
 	}
-	f.comment("The node decides the requests that a key limit or one of its own rules may match. Without it, the strict ones are refused.")
+	f.comment("The node decides the requests that a key limit or one of its own rules may match, and unusual spellings of a path. Without any node, the strict ones are refused.")
 	if f.chargesByMethod() {
 		f.set("ask", "str(lenient)", " "+overriddenACL)
 	}
 	for _, r := range f.nodeOnly {
 		f.set("ask", "str(lenient)", f.condition(r))
+	}
+	for _, pattern := range f.respelledPatterns() {
+		f.set("ask", "str(lenient)", " { path -m reg "+haproxyQuote(pattern)+" }")
 	}
 	for _, when := range f.delegated.When {
 		condition := fmt.Sprintf(" !{ var(txn.subak) -m int eq %d }", exemptID)

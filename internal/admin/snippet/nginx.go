@@ -72,7 +72,7 @@ func luaPath(r route) string {
 func beforeQuery(pattern string) string { return `[[(?i)^[^?]*?(?:` + pattern + `)]]` }
 
 // NginxMalformed returns the pattern of the request targets that nginx rejects with 400.
-func (p *plan) NginxMalformed() string { return beforeQuery(p.rejectedPaths()) }
+func (p *plan) NginxMalformed() string { return beforeQuery(malformedPath) }
 
 // NginxValidHost returns the pattern of the hosts that nginx does not reject with 400.
 func (*plan) NginxValidHost() string { return "[=[" + validHost + "]=]" }
@@ -128,10 +128,10 @@ type secondServer struct {
 
 func secondServerFor(data any) secondServer {
 	if p, quotas := data.(*plan); quotas {
-		return secondServer{Name: p.Name, Clearance: p.Asks() && p.Clearance != nil, Zone: "subak_none"}
+		return secondServer{Name: p.Name, Clearance: p.Asks() && p.Clearance != nil, Zone: p.Zone()}
 	}
 	p, _ := data.(*checkPlan)
-	return secondServer{Name: p.Name, Clearance: p.Clearance, Checks: p, Zone: "subak_no"}
+	return secondServer{Name: p.Name, Clearance: p.Clearance, Checks: p, Zone: p.Zone}
 }
 
 // Protocols returns the prefixes of the directives with which that server can pass requests on.
@@ -166,3 +166,6 @@ func (p *plan) BucketMegabytes() int {
 func (p *plan) CountsTenants() bool {
 	return slices.ContainsFunc(p.Buckets, func(b *bucket) bool { return b.usage })
 }
+
+// Zone begins the names of the zones that count nothing.
+func (*plan) Zone() string { return "subak_none" }

@@ -21,22 +21,10 @@ const (
 	malformedPath = `%(?![0-9a-f]{2})|%[01]|%7f|[\x00-\x1f\x7f\x5c\x23]|` +
 		`/` + dots + `(?:%2f|%5c|;)|(?:%2f|%5c)` + dots + `(?:[/;?]|%2f|%5c|$)`
 	dotSegment = `/` + dots + `(?:[/?]|$)`
-	// paddedParent matches a segment of dots and spaces that some origins trim to "..". A node charges both
-	// readings of such a path. A proxy can charge only one, so it rejects the path if its rules read paths.
-	paddedParent = `(?:/|%2f|%5c)(?=(?:\.|%2e)*+%20)(?=` + dotOrSpace + `*?(?:\.|%2e){2})` + dotOrSpace + `++(?:[/;?]|%2f|%5c|$)`
-	dotOrSpace   = `(?:\.|%2e|%20)`
 	// ambiguousPath matches paths that different origin servers interpret differently. Such a path
 	// is never exempt from limits.
 	ambiguousPath = `;|%2f|%5c|` + dotSegment
 )
-
-// rejectedPaths returns the pattern of the paths that both nginx and HAProxy reject with 400.
-func (p *plan) rejectedPaths() string {
-	if p.matchesPaths() {
-		return malformedPath + "|" + paddedParent
-	}
-	return malformedPath
-}
 
 // pcre translates a rule's wildcard pattern into a regular expression. The argument end is a
 // regular expression for the text allowed after the pattern. The result has no quotes, blanks or

@@ -16,11 +16,13 @@ import (
 // plan is the template data with which nginx or HAProxy enforces a listener's rules.
 type plan struct {
 	*config.Listener
+	others
 	Module  string
 	Buckets []*bucket
 	node    netip.AddrPort
 	routes  []route // the first matching route applies; the last route matches every request
-	// nodeOnly matches at least the requests of the rules that the proxy cannot apply.
+	refuses bool    // the fallback of a request without a bucket
+	// nodeOnly matches at least the requests of the rules that the proxy cannot apply, and those that may get a page or a cookie.
 	nodeOnly  []route
 	delegated policy.ProxyPlan
 	digest    string // digest of delegated
@@ -35,7 +37,7 @@ type bucket struct {
 	Number        int // 1-based
 	Cost          int64
 	budget, class string
-	fallback      string // a Lua expression
+	passes        bool // while no node responds
 	tenants
 }
 
@@ -62,7 +64,14 @@ const (
 func (b *bucket) name() string { return b.budget + "/" + b.class }
 
 func (w *writer) quotas(l *config.Listener, at netip.AddrPort) (*plan, error) {
-	p := &plan{Listener: l, Module: w.Module, node: at, counters: counters{tenant: 1, bucket: 2}, into: w.Into.Path}
+	others, err := w.others(l.Name, at.Port())
+	if err != nil {
+		return nil, err
+	}
+	p := &plan{
+		Listener: l, others: others, Module: w.Module, node: at, refuses: !w.passes[""], nodeOnly: routesWithPages(l),
+		counters: counters{tenant: 1, bucket: 2}, into: w.Into.Path,
+	}
 	p.delegated, p.digest = w.proxyPlan()
 	if l.FreePreflights {
 		p.routes = append(p.routes, route{exempt: true, match: config.Match{
@@ -80,40 +89,45 @@ func (w *writer) quotas(l *config.Listener, at netip.AddrPort) (*plan, error) {
 	if len(p.Buckets) > bucketsMax {
 		return nil, fmt.Errorf("the rules need %d buckets, one for each class and cost, but a proxy gets quotas for at most %d; use fewer, or use forward-auth", len(p.Buckets), bucketsMax)
 	}
-	w.warnOfDifferences(p)
+	if name := p.droppedHeader(); w.proxy == "nginx" && name != "" {
+		return nil, fmt.Errorf("nginx drops the header %s, so its rule would never apply; fix: use a name of letters, digits and dashes", name)
+	}
+	if p.RetryJitter > 0 {
+		w.ignored("retry_jitter")
+	}
 	if w.proxy == "haproxy" && p.into == "" {
 		w.warn("if you copy these rules by hand, HAProxy ignores your own rules with %s; use --into, which chooses free counters", p.trackActions())
 	}
 	return p, w.setFallbacks(p.Buckets)
 }
 
-// warnOfDifferences warns about the cases in which the proxy would respond differently from the
-// node's own listener.
-func (w *writer) warnOfDifferences(p *plan) {
-	if p.RetryJitter > 0 {
-		w.ignored("retry_jitter")
-	}
-	if w.proxy == "haproxy" && p.matchesPaths() {
-		w.warn("haproxy answers 400 to a path with a . or .. segment, which a node would resolve")
-	}
-	for _, r := range p.allRoutes() {
-		if path := r.match.Path; path != "" && !r.exempt && !strings.HasSuffix(path, "*") {
-			w.warn("while it has tokens, %s takes spellings such as /login.json and /login;x for other paths than /login; if your backend does not, end the rule's path with *, "+
-				"and put rules above it for the longer paths that need another limit", w.proxy)
+// routesWithPages matches the requests that may get a cookie or a page, which only the node has.
+func routesWithPages(l *config.Listener) []route {
+	switch {
+	case l.Clearance != nil: // a backend may clear the visitor of any request
+		return []route{{}}
+	case l.RefusalPage != "":
+		return []route{
+			{match: config.Match{Header: map[string]string{"Sec-Fetch-Mode": "navigate"}}},
+			{match: config.Match{Header: map[string]string{"Accept": "text/html*"}}},
 		}
+	}
+	return nil
+}
+
+// droppedHeader returns a header that a rule reads and that nginx ignores by default, or "".
+func (p *plan) droppedHeader() string {
+	for _, r := range p.allRoutes() {
 		for _, name := range append(slices.Sorted(maps.Keys(r.match.Header)), r.tenant) {
-			if w.proxy == "nginx" && name != byClient && strings.Trim(strings.ToLower(name), plainLetters) != "" {
-				w.warn("nginx drops the header %s unless ignore_invalid_headers is off; use a name of letters, digits and dashes", name)
+			if name != byClient && strings.Trim(strings.ToLower(name), plainLetters) != "" {
+				return name
 			}
 		}
 	}
+	return ""
 }
 
 func (p *plan) allRoutes() []route { return slices.Concat(p.routes, p.nodeOnly) }
-
-func (p *plan) matchesPaths() bool {
-	return slices.ContainsFunc(p.allRoutes(), func(r route) bool { return r.match.Path != "" })
-}
 
 func (w *writer) ignored(what string) {
 	w.warn("%s has no effect where %s decides by itself", what, w.proxy)
@@ -128,8 +142,8 @@ func needsNode(m *config.Match) bool {
 }
 
 func (w *writer) addRoute(p *plan, r config.ClassRule) {
-	// The proxy leaves out the conditions that it cannot test, and so asks about some more requests. While the
-	// node is gone, the later rules choose their fallback.
+	// The proxy leaves out the conditions that it cannot test, and so asks about some more requests. While no
+	// node responds, the later rules choose their fallback.
 	if needsNode(&r.Match) {
 		p.nodeOnly = append(p.nodeOnly, route{match: r.Match})
 		return
@@ -165,7 +179,10 @@ func (w *writer) addRoute(p *plan, r config.ClassRule) {
 
 // Lua returns the bucket's fields for the Lua module's settings table.
 func (b *bucket) Lua() string {
-	text := fmt.Sprintf("budget = %q, class = %q, cost = %d, fallback = %s", b.budget, b.class, b.Cost, b.fallback)
+	text := fmt.Sprintf("budget = %q, class = %q, cost = %d", b.budget, b.class, b.Cost)
+	if b.passes {
+		text += `, fallback = "pass"`
+	}
 	if b.usage {
 		text += ", usage = true"
 	}
@@ -175,14 +192,22 @@ func (b *bucket) Lua() string {
 	return text
 }
 
-// Node returns the node's address as fields for the Lua module's settings table. The field asking
-// declares that the snippet's rules ask the node about a request without a token.
+// Node returns the node's address, and the relay's address for each other node, as fields for the Lua module's
+// settings table. The field asking declares that the snippet's rules ask the node about a request without a token.
 func (p *plan) Node() string {
 	host := p.node.Addr().String()
 	if p.node.Addr().Is6() {
 		host = "[" + host + "]"
 	}
-	return fmt.Sprintf("host = %q, port = %d, asking = true", host, p.node.Port())
+	text := fmt.Sprintf("host = %q, port = %d, asking = true, refuses = %t", host, p.node.Port(), p.refuses)
+	if len(p.Nodes) == 0 {
+		return text
+	}
+	text += fmt.Sprintf(", key_query = %q, others = { ", p.KeyQuery)
+	for _, n := range p.Nodes {
+		text += fmt.Sprintf("{ name = %q, host = %q, port = %d }, ", n.Address(), n.Relay.Addr(), n.Relay.Port())
+	}
+	return text + "}"
 }
 
 // Placeholders for the retry delay, the class name and the request's Origin in the response headers

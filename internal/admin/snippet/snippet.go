@@ -6,7 +6,7 @@
 // from the lua directory. Envoy gets a filter that sends the descriptors which the frontend's rules
 // need (envoy.go). Caddy and Traefik query the node for each request (checks.go), and so does nginx
 // for a listener without quotas. A cache sends its misses through the node's own proxy (caches.go).
-// The text of each snippet is in the templates directory.
+// While its node is down, a proxy asks other nodes (failover.go). The text of each snippet is in the templates directory.
 package snippet
 
 import (
@@ -38,8 +38,9 @@ type Options struct {
 	Server   bool   // print the part for nginx's server block, which only forward-auth has
 	// BehindCache prints the settings of a second server of nginx, which limits what the site passes to it.
 	BehindCache bool
-	Fallback    []string // each [BUDGET/CLASS=]refuse|pass|RATE
+	Fallback    []string // each [BUDGET/CLASS=]refuse|pass
 	Into        File     // the user's HAProxy configuration file, if the snippet is to be inserted into it
+	Cluster     Cluster
 }
 
 // Snippet is a proxy's configuration, with warnings about settings of the node that the proxy does
@@ -48,6 +49,8 @@ type Snippet struct {
 	Text     string   `json:"text"`
 	Warnings []string `json:"warnings"`
 	Lua      bool     `json:"-"` // the text loads the proxy's [Module]
+	// Credential is a secret file that the text loads, and that the caller must write. A single node needs none.
+	Credential File `json:"-"`
 }
 
 // Module returns the Lua module of a proxy, or "" if it needs none.
@@ -72,8 +75,10 @@ type writer struct {
 	Options
 	cfg      *config.Config
 	proxy    string
-	fallback map[string]fallback // by BUDGET/CLASS; "" for the other classes
+	passes   map[string]bool // the fallback, by BUDGET/CLASS; "" for the other classes
 	warnings []string
+
+	credential File
 }
 
 // Write returns the snippet for the named proxy. cfg must already be validated.
@@ -87,7 +92,7 @@ func Write(proxy string, cfg *config.Config, o Options) (Snippet, error) {
 		err = errors.New("--into applies only to haproxy; other proxies can include a file")
 	case o.BehindCache && (!slices.Contains([]string{"nginx", "trafficserver"}, proxy) || o.Server):
 		err = errors.New("--behind-cache applies only to nginx and trafficserver, and replaces --server")
-	case w.isForCache():
+	case IsForCache(proxy, cfg, o):
 		return w.cacheSnippet()
 	case proxy == "envoy":
 		data, err = w.envoy()
@@ -124,16 +129,16 @@ func (w *writer) render(data any) (Snippet, error) {
 	}
 	if quotas && w.Into.Path != "" {
 		text, err := w.insert(p, t)
-		return Snippet{text, w.warnings, quotas}, err
+		return Snippet{text, w.warnings, quotas, w.credential}, err
 	}
 	var text strings.Builder
 	err = t.Execute(&text, data)
-	return Snippet{text.String(), w.warnings, quotas && !w.BehindCache}, err
+	return Snippet{text.String(), w.warnings, quotas && !w.BehindCache, w.credential}, err
 }
 
 func parseTemplate(name string) (*template.Template, error) {
 	t := template.New(name).Delims("<<", ">>").Funcs(template.FuncMap{"canonical": http.CanonicalHeaderKey, "variable": nginxVariable})
-	return t.ParseFS(files, "templates/"+name, "templates/nginx_shared.tmpl", "templates/nginx_server.tmpl")
+	return t.ParseFS(files, "templates/"+name, "templates/nginx_shared.tmpl", "templates/nginx_server.tmpl", "templates/nginx_relay.tmpl")
 }
 
 // quotasOrChecks returns the data of the templates for nginx and HAProxy.

@@ -29,6 +29,7 @@ import (
 // Authority issues the certificates of one gossip key.
 type Authority struct {
 	gossipKey []byte
+	id        string
 	key       *ecdsa.PrivateKey
 	root      *x509.Certificate
 }
@@ -36,18 +37,21 @@ type Authority struct {
 // Of returns the authority of a gossip key. It takes some tenths of a millisecond.
 func Of(gossipKey []byte) *Authority {
 	a := &Authority{gossipKey: slices.Clone(gossipKey)}
-	a.key = a.privateKey("authority")
+	a.id, a.key = hex.EncodeToString(a.derive("id")[:6]), a.privateKey("authority")
 	root := &x509.Certificate{
-		Subject: pkix.Name{CommonName: "Subak authority " + a.id()},
+		Subject: pkix.Name{CommonName: "Subak authority " + a.id},
 		IsCA:    true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign,
 	}
 	a.root = a.sign(root, root, a.key)
 	return a
 }
 
+// ID tells the authorities of different keys apart, and is no secret.
+func (a *Authority) ID() string { return a.id }
+
 // ServerName is the name for which a client asks, and which it finds in a node's certificate. It
 // differs between keys, so that a node with several keys can choose the certificate.
-func (a *Authority) ServerName() string { return a.id() + ".subak.invalid" }
+func (a *Authority) ServerName() string { return a.id + ".subak.invalid" }
 
 // Root returns the certificate against which both ends verify each other.
 func (a *Authority) Root() *x509.Certificate { return a.root }
@@ -91,8 +95,6 @@ func CertificatePEM(c *x509.Certificate) []byte {
 func KeyPEM(c *tls.Certificate) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must(x509.MarshalPKCS8PrivateKey(c.PrivateKey))})
 }
-
-func (a *Authority) id() string { return hex.EncodeToString(a.derive("id")[:6]) }
 
 func (a *Authority) derive(purpose string) []byte {
 	return must(hkdf.Key(sha256.New, a.gossipKey, nil, "subak tls "+purpose, 32))

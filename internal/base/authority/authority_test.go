@@ -75,11 +75,11 @@ func TestARingFollowsARotation(t *testing.T) {
 		_, err := Of(oldKey).Proxy("web").Leaf.Verify(x509.VerifyOptions{Roots: ring.Roots(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 		return err == nil
 	}
-	if !ring.Has(Of(oldKey).Root()) || !accepts() {
+	if id, _ := ring.IDOf(Of(oldKey).Root()); id != Of(oldKey).ID() || ring.FirstID() != Of(newKey).ID() || !accepts() {
 		t.Error("the old key ends before it is removed")
 	}
 	keys = keys[:1]
-	if ring.Has(Of(oldKey).Root()) || accepts() || serves(Of(oldKey).ServerName(), oldKey) {
+	if _, has := ring.IDOf(Of(oldKey).Root()); has || accepts() || serves(Of(oldKey).ServerName(), oldKey) {
 		t.Error("the old key outlasts its removal")
 	}
 }

@@ -50,9 +50,22 @@ func (r *Ring) Roots() *x509.CertPool {
 	return pool
 }
 
-// Has reports whether root is still the authority of one of the keys.
-func (r *Ring) Has(root *x509.Certificate) bool {
-	return slices.ContainsFunc(r.current(), func(e ringEntry) bool { return e.root.Equal(root) })
+// IDOf returns the ID of the authority that has this root, unless its key has been removed.
+func (r *Ring) IDOf(root *x509.Certificate) (id string, ok bool) {
+	for _, e := range r.current() {
+		if e.root.Equal(root) {
+			return e.id, true
+		}
+	}
+	return "", false
+}
+
+// FirstID returns the ID of the first key's authority, or "" if there is no key.
+func (r *Ring) FirstID() string {
+	if entries := r.current(); len(entries) > 0 {
+		return entries[0].id
+	}
+	return ""
 }
 
 func (r *Ring) current() []ringEntry {

@@ -8,11 +8,14 @@
 --   name, clock, sleep, log
 --   keys                 the snippet's settings for key limits, or nil
 --   describe()           returns the current request
---   with_socket(use)     calls a function with a socket to the node
+--   nodes                see nodes_of
+--   refuses              whether a request without a bucket is refused if no node decides it
+--   polling()            returns the number of the node that assigns the quotas
+--   with_socket(node, use)  calls a function with a socket to a node
 --   polled_at()          returns the time of the latest successful quota request
 --   on_quiet(bucket)     is called when bucket.quiet_till has changed
 --   count_asked(bucket)  counts a question that a larger quota would have saved
---   fallback(bucket)     takes a token of the fallback rate, and reports whether there was one
+--   is_shadow(bucket)    reports whether the bucket's latest quota was in shadow mode
 
 local ASK_TIMEOUT = 1.5 -- seconds; the node responds sooner, because each question states this
 local HOLD = 5 -- seconds after the latest quota in which requests wait for a node that restarts
@@ -22,13 +25,13 @@ local PAUSE, PAUSE_MAX = 0.02, 0.2 -- seconds between the attempts of a request 
 local KEPT_BYTES_MAX = 4194304 -- size limit of the cache of refusals in each process
 local NOT_FOR_CLIENTS = {
 	["x-subak-keep"] = true, ["x-subak-flooded"] = true, ["x-subak-page"] = true, ["x-subak-set-cookie"] = true,
-	date = true, ["content-length"] = true, connection = true,
+	date = true, ["content-length"] = true, connection = true, server = true, ["keep-alive"] = true,
 }
 local PASS = { status = 200, headers = {} }
 local NO_NODE = { status = 429, headers = { ["Retry-After"] = "1", ["Cache-Control"] = "no-store" }, body = "" }
 
 local kept, kept_bytes, kept_till = {}, 0, 0
-local silent_till, ask_problem = 0, nil
+local failed_at -- when a request last got no decision because of errors; nil after a decision
 
 -- identity returns a cache key, which is equal for requests with the same rate limit keys.
 local function identity(keys, request)
@@ -71,28 +74,53 @@ local function ask_on(socket, own, request, holds)
 	return decision.keep and decision or unexpected(status, body)
 end
 
-local function ask_once(request, holds, own)
-	local ok, decision = pcall(own.with_socket, function(socket) return ask_on(socket, own, request, holds) end)
+-- ask_once lets only a few requests a second try a node that has failed. Each attempt at another node takes a TLS
+-- handshake, and hundreds of held requests would keep a slow node from recovering.
+local function ask_once(node, request, holds, own)
+	if node.ask_problem then node.silent_till = own.clock() + AGAIN end
+	local ok, decision = pcall(own.with_socket, node, function(socket) return ask_on(socket, own, request, holds) end)
 	if ok then
-		if ask_problem then own.log "subak: the node decides requests again" end
-		ask_problem = nil
+		if node.ask_problem then own.log("subak: the node at " .. node.name .. " decides requests again") end
+		node.ask_problem, node.silent_till, failed_at = nil, 0, nil
 		return decision
 	end
-	if not ask_problem then own.log("subak: the node decides no requests, so they wait, and then follow the fallback: " .. tostring(decision)) end
-	ask_problem, silent_till = decision, own.clock() + AGAIN
+	if not node.ask_problem then own.log("subak: the node at " .. node.name .. " decides no requests: " .. tostring(decision)) end
+	node.ask_problem, node.silent_till, failed_at = decision, own.clock() + AGAIN, own.clock()
 end
 
--- ask_node returns the node's decision, or nothing. With holds, it tries again while the node may be restarting.
--- A question that has timed out is not repeated, because the node may still charge it.
+local turn = 1 -- the number of the other node that was asked first most recently
+
+-- first_node returns the number of the node to ask first. The other nodes take turns, because each has only a part
+-- of the limit until the loans to a dead node have expired.
+local function first_node(own, now)
+	local nodes = own.nodes
+	if own.polling() == 1 and now >= nodes[1].silent_till then return 1 end
+	for _ = 2, #nodes do
+		turn = turn < #nodes and turn + 1 or 2
+		if now >= nodes[turn].silent_till then return turn end
+	end
+	return own.polling()
+end
+
+-- ask_node returns the decision of the first node that responds, or nothing. With holds, it tries again while a node may
+-- be restarting. A question that has timed out is not repeated at that node, because the node may still charge it.
 local function ask_node(request, holds, own)
-	local hold_till = holds and own.polled_at() + HOLD or 0
+	local hold_till, give_up = holds and own.polled_at() + HOLD or 0, own.clock() + HOLD + ASK_TIMEOUT
+	local nodes, timed_out = own.nodes, {}
 	while true do
-		local began = own.clock()
-		local decision = began >= silent_till and ask_once(request, began < hold_till, own)
-		if decision then return decision end
-		local timed_out = own.clock() > began + ASK_TIMEOUT - 2 * PAUSE
-		if timed_out or began >= hold_till then return nil end
-		own.sleep(max(silent_till - own.clock(), PAUSE))
+		local round, next_at = own.clock(), math.huge
+		local first = first_node(own, round)
+		for i = first - 1, first + #nodes - 2 do
+			local node, began = nodes[i % #nodes + 1], own.clock()
+			if began >= node.silent_till and began < give_up and not timed_out[node] then
+				local decision = ask_once(node, request, began < hold_till, own)
+				if decision then return decision end
+				timed_out[node] = own.clock() > began + ASK_TIMEOUT - 2 * PAUSE
+			end
+			if not timed_out[node] then next_at = min(next_at, node.silent_till) end
+		end
+		if next_at == math.huge or round >= hold_till then return nil end
+		own.sleep(max(next_at - own.clock(), PAUSE))
 	end
 end
 
@@ -126,7 +154,8 @@ end
 
 -- without_node applies a bucket's fallback. Shadow mode refuses nothing.
 local function without_node(bucket, own)
-	if not bucket or bucket.shadow or bucket.fallback == "pass" or own.fallback(bucket) then return PASS end
+	if not bucket then return own.refuses and NO_NODE or PASS end
+	if bucket.fallback == "pass" or own.is_shadow(bucket) then return PASS end
 end
 
 -- key_decision returns the node's decision on a request that a key limit may match, or nothing if the
@@ -147,7 +176,7 @@ local open_without_bucket = new_open(OPEN_MAX)
 -- its bucket, which may be nil. A distant owner of a key keeps many questions open, so their bound only
 -- limits how many are held. A request that the proxy's own rules exempt, such as a health check, needs no node.
 local function ask_about_keys(bucket, strict, exempt, own)
-	if exempt then return key_decision(false, false, own) or PASS end
+	if exempt then return ask_node(own.describe(), false, own) or PASS end
 	local counter = enter(bucket and bucket.open_keys or open_without_bucket, own)
 	local decision = key_decision(strict, counter ~= nil, own)
 	leave(counter)
@@ -175,7 +204,7 @@ local function note_flood(bucket, decision, own)
 end
 
 -- node_fails reports whether a question has failed, and no quota request has succeeded since.
-local function node_fails(own) return ask_problem ~= nil and own.polled_at() < silent_till end
+local function node_fails(own) return failed_at ~= nil and own.polled_at() < failed_at + AGAIN end
 
 -- await_turn returns the counter of a question, and whether the node must decide it at once. Such questions
 -- end so soon that clients cannot block a class with requests that wait, or that they abandon. It returns

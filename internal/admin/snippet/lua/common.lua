@@ -9,40 +9,30 @@ local min, max, floor = math.min, math.max, math.floor
 
 local AGAIN = 0.25 -- seconds between quota requests, unless the node sets another interval
 local TIMEOUT = 1 -- seconds, for a quota request
+local PROBE_TIMEOUT = 0.5 -- seconds by which a node that hangs delays the polls at another
 local RESPONSE_MAX = 8388608 -- bytes; enough for the 16,384 buckets that a request may have
 local UNLIMITED = 1e9 -- tokens
 local NAME_MAX, NAME_KEPT = 128, 64 -- bytes of a tenant's name, and of a longer one before its hash
 
 -- The state of a bucket has tokens as of the time `at`, and an assignment: rate and burst
--- until `till`. After that the fallback rate applies. A new bucket has no tokens until the
--- first quota request succeeds or fails, so that a reload does not start the fallback.
+-- until `till`. The tokens end with it.
 local function begin(state, now)
-	state.tokens, state.at, state.rate, state.burst, state.till = 0, now, 0, 0, now + TIMEOUT
+	state.tokens, state.at, state.rate, state.burst, state.till = 0, now, 0, 0, now
 	return state
 end
 
-local function earn(state, bucket, to)
-	if state.at < state.till then
-		local at = max(state.at, min(to, state.till))
-		state.tokens, state.at = min(state.burst, state.tokens + state.rate * (at - state.at)), at
-		if at < state.till then return end
-	end
-	local rate = bucket.fallback
-	if rate == "pass" then
-		state.tokens = UNLIMITED
-	else
-		state.tokens = min(rate > 0 and max(1, rate) or 0, state.tokens + rate * max(0, to - state.at))
-	end
-	state.at = max(state.at, to)
+local function earn(state, to)
+	local at = max(state.at, to)
+	state.tokens = at < state.till and min(state.burst, state.tokens + state.rate * (at - state.at)) or 0
+	state.at = at
 end
 
 -- advance brings a bucket up to date. Used tokens count as taken at the last possible
 -- moment, used_by: a bucket earns nothing for time in which it may have been full.
-local function advance(state, bucket, now, used, used_by)
-	if state.at < state.till then used_by = min(used_by, state.till - 1e-6) end
-	earn(state, bucket, min(now, used_by))
+local function advance(state, now, used, used_by)
+	earn(state, min(now, used_by))
 	state.tokens = state.tokens - used
-	earn(state, bucket, now)
+	earn(state, now)
 end
 
 -- assign puts a quota in force in a bucket that is up to date. It adds no tokens.
@@ -65,7 +55,7 @@ end
 -- While a proxy repeats a refusal of its node, it repeats the Retry-After too.
 local function retry_after(state, bucket)
 	if bucket.node_wait and state.at < bucket.flooded_till then return bucket.node_wait end
-	local rate = state.at < state.till and state.rate or tonumber(bucket.fallback) or 0
+	local rate = state.at < state.till and state.rate or 0
 	return rate > 0 and min(60, max(1, math.ceil((1 - state.tokens) / rate))) or 1
 end
 
@@ -142,6 +132,7 @@ local function post(socket, path, kind, keys, body)
 	repeat
 		local line = must(socket:receive "*l")
 		local name, value = line:match "^([^:]+): *(.*)"
+		if name and name:find "^%l" then name = name:gsub("%f[%a]%l", string.upper) end -- HAProxy relays names in lower case
 		if name then headers[name] = value end
 		length = length or tonumber(line:lower():match "^content%-length: *(%d+)" or "")
 	until line == ""
@@ -153,27 +144,44 @@ local function unexpected(status, body)
 	error(("status %s: %s"):format(tostring(status), body:sub(1, 200):match "[^%c]*"), 0)
 end
 
--- exchange reports usage to the node and returns the new quotas.
-local function exchange(socket, question, keys)
+-- exchange reports usage to a node and returns the new quotas.
+local function exchange(socket, question, settings)
 	local optional = (question.more and '"more":true,' or "") .. (question.session and ('"session":%.0f,'):format(question.session) or "")
-	local status, _, body = post(socket, "/v1/quota?asks", "application/json", keys, ('{"holder":"%s","got":%.0f,"last":%s,%s"buckets":[%s]}'):format(
-		question.holder, question.got, tostring(question.last or false), optional, table.concat(question.buckets, ",")))
+	local status, _, body = post(socket, "/v1/quota?asks" .. (settings.key_query or ""), "application/json", settings.keys,
+		('{"holder":"%s","got":%.0f,"last":%s,%s"buckets":[%s]}'):format(
+			question.holder, question.got, tostring(question.last or false), optional, table.concat(question.buckets, ",")))
 	return status == 200 and decode(body, question.sent) or unexpected(status, body)
 end
 
--- reporter returns a function that logs the outcome of a quota request when it changes.
-local function reporter(settings, log)
-	local before
-	return function(ok, answer)
-		local problem = not ok and tostring(answer) or nil
-		for _, bucket in ipairs(ok and answer.asked or {}) do
-			if not answer.quotas[key_of(bucket)] then
-				problem = answer.full or ("it has no class %s/%s; run subak snippet again"):format(bucket.budget, bucket.class)
-			end
+-- nodes_of lists the proxy's own node, and then the others, which it reaches through a listener of its own.
+local function nodes_of(settings)
+	local nodes = { { host = settings.host, port = settings.port, name = ("%s:%d"):format(settings.host, settings.port) } }
+	for i, node in ipairs(settings.others or {}) do nodes[i + 1] = node end
+	for _, node in ipairs(nodes) do node.silent_till = 0 end
+	return nodes
+end
+
+-- probe succeeds if a node would assign quotas. It has no buckets, so that its failure loses no counts.
+local function probe(socket, settings)
+	return exchange(socket, { holder = "probe", got = 0, sent = 0, buckets = {} }, settings)
+end
+
+-- after_poll returns the number of the node for the next poll, and the pause before it. answer is false if the poll
+-- at node number `at` has failed. own_responds probes the proxy's own node.
+local function after_poll(nodes, at, answer, own_responds)
+	if not answer then return at % #nodes + 1, at < #nodes and 0.02 or AGAIN end
+	return at > 1 and own_responds() and 1 or at, answer.again
+end
+
+-- report logs the outcome of a quota request when it changes.
+local function report(node, ok, answer, log)
+	local problem = not ok and tostring(answer) or nil
+	for _, bucket in ipairs(ok and answer.asked or {}) do
+		if not answer.quotas[key_of(bucket)] then
+			problem = answer.full or ("it has no class %s/%s; run subak snippet again"):format(bucket.budget, bucket.class)
 		end
-		if problem == before then return end
-		before = problem
-		local node = ("the node at %s:%d"):format(settings.host, settings.port)
-		log(problem and "subak: no quota from " .. node .. ": " .. problem or "subak: " .. node .. " assigns quotas again")
 	end
+	if problem == node.poll_problem then return end
+	node.poll_problem = problem
+	log(problem and "subak: no quota from the node at " .. node.name .. ": " .. problem or "subak: the node at " .. node.name .. " assigns quotas again")
 end

@@ -15,6 +15,8 @@ for part = 2, settings.parts or 1 do -- a variable has space for only some hundr
 	table.move(more, 1, #more, #settings.buckets + 1, settings.buckets)
 end
 local keys = assert(load("return " .. (os.getenv "SUBAK_KEYS" or "nil")))()
+local nodes, polling = nodes_of(settings), 1 -- the number of the node that assigns the quotas
+settings.keys = keys
 
 -- HAProxy names a list by the file that it was read from, and these begin empty.
 local TICKETS, REFUSALS, QUIET = "/dev/./null", "/dev/././null", "/dev/././././null"
@@ -127,12 +129,12 @@ local function refill(bucket)
 	if not (requests and refused) then requests, refused, bucket.behind = min(max(0, drawn - failed), bucket.offered), 0, 0 end
 	bucket.drawn, bucket.failed = drawn, failed
 	local now, quota = clock(), bucket.next
-	local admitted = requests - refused + take_count(bucket, "by_fallback")
+	local admitted = requests - refused
 	bucket.admitted = bucket.admitted + admitted
 	bucket.refused = bucket.refused + refusals_by_rules(bucket, refused, now) + take_count(bucket, "refused_in_lua")
 	local latest = renewal
 	if bucket.steady_in and bucket.steady_in == latest.session then state.till = max(state.till, latest.till) end
-	advance(state, bucket, now, admitted, now)
+	advance(state, now, admitted, now)
 	if quota then
 		assign(state, quota)
 		bucket.shadow, bucket.steady_in, bucket.got = quota.shadow, quota.steady_in, quota.number
@@ -141,9 +143,7 @@ local function refill(bucket)
 	-- Another thread may have drawn a valid ticket and not yet have looked it up.
 	bucket.behind = requests <= bucket.offered and min(bucket.behind + requests, 10000) or 0
 	local offered = max(0, floor(state.tokens))
-	local expired = state.at >= state.till
-	bucket.fallback_tokens = expired and offered or 0
-	if expired or bucket.shadow or bucket.needs_node then offered = 0 end
+	if bucket.shadow or bucket.needs_node then offered = 0 end
 	if requests > 0 then bucket.used_at = now end
 	bucket.offered, bucket.idle = offered, requests == 0 and (offered == bucket.offered or now > bucket.used_at + UNUSED)
 	offer(bucket, drawn + 1 - bucket.behind, bucket.behind + bucket.offered)
@@ -203,14 +203,14 @@ local function enforce(quotas)
 	end
 end
 
-local function enforce_nothing(till)
+local function enforce_nothing()
 	local quotas = {}
-	for _, bucket in ipairs(settings.buckets) do quotas[bucket] = { rate = 0, burst = 0, till = till } end
+	for _, bucket in ipairs(settings.buckets) do quotas[bucket] = { rate = 0, burst = 0, till = math.huge } end
 	enforce(quotas)
 end
 
 local socket -- for polls
-local idle_sockets = {} -- for questions; by thread, because only the thread that opened one may use it
+local idle_sockets = {} -- for questions; by node and thread, because only the thread that opened one may use it
 local got = {} -- by batch: the number of the latest response that is in force
 local session -- that of the next poll, or nil for a full poll
 local polled_at = clock()
@@ -219,10 +219,10 @@ local restarts_timer
 
 -- prepare_socket precedes each use of a socket. Before 2.8, HAProxy overlooks a response that arrives just as
 -- the socket's timer fires, until it fires again, so the timer is restarted. Later versions can crash on that.
-local function prepare_socket(link, timeout, is_new)
+local function prepare_socket(link, node, timeout, is_new)
 	if restarts_timer == nil then restarts_timer = core.get_info().Version:find "^2%.[67]%D" ~= nil end
 	if is_new or restarts_timer then link:settimeout(timeout) end
-	if is_new then must(link:connect(settings.host .. ":" .. settings.port)) end
+	if is_new then must(link:connect(node.host .. ":" .. node.port)) end
 end
 
 -- ask_for completes a question with one batch of buckets, and sends it.
@@ -233,8 +233,8 @@ local function ask_for(question, buckets, first, size)
 	end
 	local is_new = not socket
 	socket = socket or core.tcp()
-	prepare_socket(socket, TIMEOUT, is_new)
-	return exchange(socket, question, keys)
+	prepare_socket(socket, nodes[polling], TIMEOUT, is_new)
+	return exchange(socket, question, settings)
 end
 
 -- ask_in_batches merges the responses to all batches of a poll. Within a session, the last batch leaves
@@ -261,7 +261,7 @@ end
 local function ask(last)
 	if last then
 		session = nil
-		enforce_nothing(math.huge)
+		enforce_nothing()
 	end
 	local answer, quotas = ask_in_batches(last), {}
 	for key, quota in pairs(answer.quotas) do -- allow for the coarse clock
@@ -282,16 +282,26 @@ local function finished()
 	return info.Stopping == 1 and info.CurrConns == 0
 end
 
+local function own_responds()
+	local link = core.tcp()
+	local ok = pcall(function()
+		prepare_socket(link, nodes[1], PROBE_TIMEOUT, true)
+		probe(link, settings)
+	end)
+	pcall(link.close, link)
+	return ok
+end
+
 -- The open connection keeps a process that was replaced alive until it has returned its
 -- quotas. Otherwise its successor would have to wait until they run out.
 local function keep_asking()
-	local report = reporter(settings, core.Warning)
 	local date = core.now()
 	started, young_till = date.sec * 1000 + date.usec // 1000, clock() + RELOAD_MAX
 	while true do
 		local last = finished()
 		local ok, answer = pcall(ask, last)
-		if socket and (last or not ok) then
+		local next_node, pause = after_poll(nodes, polling, ok and not last and answer, own_responds)
+		if socket and (last or not ok or next_node ~= polling) then
 			pcall(socket.close, socket)
 			socket, session = nil, nil
 		end
@@ -300,9 +310,9 @@ local function keep_asking()
 			collectgarbage()
 			return
 		end
-		report(ok, answer)
-		if not got[1] then enforce_nothing(0) end
-		sleep(ok and answer.again or AGAIN)
+		report(nodes[polling], ok, answer, core.Warning)
+		polling = next_node
+		sleep(pause)
 	end
 end
 
@@ -362,8 +372,8 @@ for i, bucket in ipairs(settings.buckets) do
 	bucket.id, bucket.state, bucket.ranges, bucket.entries = i * SPACING, {}, {}, {}
 	bucket.drawn, bucket.failed, bucket.listed = 0, 0, 0
 	bucket.offered, bucket.behind = 0, 0
-	bucket.without_ticket, bucket.asked, bucket.by_fallback, bucket.refused_in_lua = 0, 0, 0, 0
-	bucket.taken, bucket.unexplained, bucket.fallback_tokens = {}, 0, 0
+	bucket.without_ticket, bucket.asked, bucket.refused_in_lua = 0, 0, 0
+	bucket.taken, bucket.unexplained = {}, 0
 	prepare_questions(bucket)
 	bucket.marked, bucket.used_at, by_key[key_of(bucket)] = false, -UNUSED, bucket
 end
@@ -399,14 +409,15 @@ end
 -- with_socket takes an idle socket if there is one. If the node has closed that socket, the
 -- call fails immediately and is retried on another. A socket that has failed must be closed at once:
 -- HAProxy 2.6 aborts when a timer expires that was restarted after the node had closed the connection.
-local function with_socket(thread, use)
-	local list, began = idle_sockets[thread] or {}, clock()
-	idle_sockets[thread] = list
+local function with_socket(node, thread, use)
+	local pool = node.name .. " " .. thread
+	local list, began = idle_sockets[pool] or {}, clock()
+	idle_sockets[pool] = list
 	while true do
 		local reused = take_idle(list, began)
 		local link = reused or core.tcp()
 		local ok, result = pcall(function()
-			prepare_socket(link, ASK_TIMEOUT, not reused)
+			prepare_socket(link, node, ASK_TIMEOUT, not reused)
 			return use(link)
 		end)
 		if ok and (reused or may_keep_new()) then
@@ -421,17 +432,14 @@ end
 
 local function variable_of(header) return "txn.subak_" .. header:lower():gsub("%-", "_") end
 
-local common = { name = "haproxy", clock = clock, sleep = sleep, log = core.Warning, keys = keys }
+local common = { name = "haproxy", clock = clock, sleep = sleep, log = core.Warning, keys = keys, nodes = nodes, refuses = settings.refuses }
 common.__index = common
 
 function common.polled_at() return polled_at end
 
-function common.fallback(bucket)
-	resume(bucket)
-	if bucket.fallback_tokens < 1 then return false end
-	bucket.fallback_tokens, bucket.by_fallback = bucket.fallback_tokens - 1, bucket.by_fallback + 1
-	return true
-end
+function common.polling() return polling end
+
+function common.is_shadow(bucket) return bucket.shadow end
 
 local function describe(txn)
 	local request = { client = txn.sf:src(), method = txn.sf:method(), target = txn.sf:pathq(), headers = {} }
@@ -447,7 +455,7 @@ end
 local function own_of(txn)
 	local own = setmetatable({}, common)
 	function own.describe() return describe(txn) end
-	function own.with_socket(use) return with_socket(txn.sf:thread(), use) end
+	function own.with_socket(node, use) return with_socket(node, txn.sf:thread(), use) end
 	function own.count_asked(bucket) -- a process that is being replaced cannot use a quota
 		if txn.sf:stopping() ~= "1" then bucket.asked = bucket.asked + 1 end
 	end

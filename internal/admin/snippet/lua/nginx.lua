@@ -47,7 +47,7 @@ local function refill(bucket, change)
 	ffi.copy(state, shared:get(bucket.state), STATE_SIZE)
 	renew(bucket, change ~= nil)
 	local left = shared:get(bucket.left)
-	advance(state, bucket, clock(), state.offered - left, max(state.due, (shared:get(bucket.late))))
+	advance(state, clock(), state.offered - left, max(state.due, (shared:get(bucket.late))))
 	state.admitted, state.refused = state.admitted + bucket.admitted, state.refused + bucket.refused
 	clear(bucket)
 	if change then change(state) end
@@ -132,20 +132,27 @@ function own.on_quiet(bucket) bucket.due = 0 end -- the next refill computes Ret
 
 function own.count_asked(bucket) shared:incr(bucket.asked, 1) end
 
-function own.fallback(bucket)
-	counted[bucket] = true
+function own.is_shadow(bucket)
 	refill_if_due(bucket, clock())
-	return bucket.shadow or take(bucket)
+	return bucket.shadow
 end
 
-function own.with_socket(use)
+function own.polling() return min(shared:get "node" or 1, #own.nodes) end -- a reload may have shortened the list
+
+local function with_socket(node, timeout, use)
 	local socket = ngx.socket.tcp()
-	socket:settimeout(ASK_TIMEOUT * 1000)
-	must(socket:connect(settings.host, settings.port))
-	local result = use(socket)
+	socket:settimeout(timeout * 1000)
+	must(socket:connect(node.host, node.port))
+	local ok, result = pcall(use, socket)
+	if not ok then
+		socket:close() -- or a node that hangs would later take the question for open
+		error(result, 0)
+	end
 	socket:setkeepalive(IDLE_MS, SOCKETS_MAX)
 	return result
 end
+
+function own.with_socket(node, use) return with_socket(node, ASK_TIMEOUT, use) end
 
 own.describe = describe
 
@@ -358,7 +365,7 @@ local function follow(answer)
 	end
 end
 
-local function ask(socket)
+local function ask(node)
 	local asked = next_buckets()
 	local question = { holder = shared:get "holder", got = shared:get "got" or 0, session = session or 0, sent = clock(), buckets = {} }
 	for i, bucket in ipairs(asked) do
@@ -370,10 +377,7 @@ local function ask(socket)
 			clear(counts)
 		end)
 	end
-	socket:settimeout(TIMEOUT * 1000)
-	must(socket:connect(settings.host, settings.port))
-	local answer = exchange(socket, question, settings.keys)
-	socket:setkeepalive(IDLE_MS, SOCKETS_MAX)
+	local answer = with_socket(node, TIMEOUT, function(socket) return exchange(socket, question, settings) end)
 	shared:safe_set("polled", clock())
 	answer.asked = asked
 	follow(answer)
@@ -381,21 +385,22 @@ local function ask(socket)
 	return answer
 end
 
-local function expire(bucket_state) bucket_state.till = min(bucket_state.till, bucket_state.at) end
+local function own_responds()
+	return (pcall(with_socket, own.nodes[1], PROBE_TIMEOUT, function(socket) return probe(socket, settings) end))
+end
 
 -- poll returns the time until the next quota request. It locks, because the old and the new
 -- worker 0 overlap in a reload.
-local function poll(report)
+local function poll()
 	if not shared:safe_add("asking", true, LOCK_TTL) then return AGAIN end
-	local socket = ngx.socket.tcp()
-	local ok, answer = pcall(ask, socket)
+	local at = own.polling()
+	local ok, answer = pcall(ask, own.nodes[at])
 	shared:delete "asking"
-	report(ok, answer)
-	if ok then return answer.again end
-	session = nil
-	socket:close()
-	for _, bucket in ipairs(shared:get "got" and {} or settings.buckets) do edit(bucket, expire) end
-	return AGAIN
+	report(own.nodes[at], ok, answer, own.log)
+	local next_node, pause = after_poll(own.nodes, at, ok and answer, own_responds)
+	if not ok or next_node ~= at then session = nil end
+	shared:safe_set("node", next_node)
+	return pause
 end
 
 -- start belongs in init_worker_by_lua_block.
@@ -403,7 +408,7 @@ function M.start(given)
 	assert(given.header_names, "subak: the snippet is too old for this module; run subak snippet nginx again")
 	settings, classify, header_names = given, given.classify, given.header_names
 	names_max = max(100, 2000 / ngx.worker.count())
-	own.keys = settings.keys
+	own.keys, own.nodes, own.refuses = settings.keys, nodes_of(settings), settings.refuses
 	shared:safe_add("holder", random_name())
 	shared:safe_add("polled", clock())
 	for _, bucket in ipairs(settings.buckets) do
@@ -424,11 +429,11 @@ function M.start(given)
 	assert(ngx.timer.every(AGAIN, flush))
 	if ngx.worker.id() ~= 0 then return end
 	-- A repeating timer, because a chain of single ones would end if nginx dropped one.
-	local report, due = reporter(settings, own.log), 0
+	local due = 0
 	local function tick(exiting)
 		if exiting or clock() < due then return end
 		due = clock() + LOCK_TTL
-		due = poll(report) + clock() - 0.025
+		due = poll() + clock() - 0.025
 	end
 	assert(ngx.timer.at(0, tick))
 	assert(ngx.timer.every(0.05, tick))

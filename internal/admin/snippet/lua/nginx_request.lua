@@ -64,6 +64,8 @@ function original.host() return var.subak_host or var.host end
 -- A request that nginx could not parse has no target.
 function original.request_uri() return var.subak_request_uri or var.request_uri or "" end
 
+function original.raw_path() return original.request_uri():match "^[^?]*" end
+
 function original.uri() return path_of(original.request_uri()) end
 
 function original.args() return original.request_uri():match "%?(.*)" end

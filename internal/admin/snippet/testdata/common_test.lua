@@ -3,7 +3,7 @@
 -- A client takes all tokens at any moment between two refills, which come irregularly.
 for seed = 1, 20 do
 	math.randomseed(seed)
-	local bucket, now, admitted, least = { fallback = 0 }, 0, 0, 0
+	local now, admitted, least = 0, 0, 0
 	local state, rate, burst = begin({}, now), 10 ^ (seed % 4), 1 + seed * 3
 	for _ = 1, 1000 do
 		local gap = math.random() < 0.01 and 1.5 or 0.01
@@ -11,22 +11,28 @@ for seed = 1, 20 do
 		local above = admitted - rate * (now + gap * math.random(0, 1))
 		least, admitted, now = min(least, above), admitted + used, now + gap
 		assert(above + used - least <= burst + 1e-6, "a window is above the bound")
-		advance(state, bucket, now, used, now)
+		advance(state, now, used, now)
 		assign(state, { rate = rate, burst = burst, till = now + 2 })
 	end
 	assert(admitted > 0)
 end
 
-local function after(seconds, fallback)
+local function after(seconds)
 	local state = begin({}, 0)
 	assign(state, { rate = 10, burst = 15, till = 2 })
-	advance(state, { fallback = fallback }, seconds, 0, 0)
+	advance(state, seconds, 0, 0)
 	return state.tokens
 end
-assert(after(0, "pass") == 0, "an assignment brings no tokens")
-assert(after(1, 0) == 10 and after(1.9, 0) == 15, "tokens come from time, up to the burst")
-assert(after(2, 0) == 0, "tokens end with their assignment")
-assert(after(9, 3) == 3 and after(9, 0.1) == 1 and after(2, "pass") == UNLIMITED, "the fallback follows")
+assert(after(0) == 0, "an assignment brings no tokens")
+assert(after(1) == 10 and after(1.9) == 15, "tokens come from time, up to the burst")
+assert(after(2) == 0 and after(9) == 0, "tokens end with their assignment")
+
+local three, polled = nodes_of { host = "a", port = 1, others = { {}, {} } }, { again = 0.25 }
+local function yes() return true end
+local function no() return false end
+assert(after_poll(three, 1, false, yes) == 2 and after_poll(three, 2, false, yes) == 3, "a failed poll goes to the next node")
+assert(select(2, after_poll(three, 3, false, yes)) == AGAIN and after_poll(three, 3, false, no) == 1, "a pause follows the last node")
+assert(after_poll(three, 2, polled, no) == 2 and after_poll(three, 2, polled, yes) == 1, "polls return to the own node once it responds")
 
 local good = '{"answer":7,"again":0.25,"buckets":[{"budget":"b","class":"c","cost":2,"rate":1e-3,"burst":8,"ttl":2}]}'
 local quota = decode(good, 100).quotas["b/c/2"]

@@ -1,0 +1,105 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/subak-io/subak/internal/admin/snippet"
+	"github.com/subak-io/subak/internal/base/atomicfile"
+	"github.com/subak-io/subak/internal/config"
+)
+
+// clusterFor returns the nodes that a proxy asks while its own is down. dir is the value of --credentials,
+// and file is the node's configuration.
+func clusterFor(ctx context.Context, proxy string, cfg *config.Config, dir, file string) (c snippet.Cluster, err error) {
+	if cfg.Cluster.Single || len(cfg.Gossip.Seeds) == 0 {
+		return c, nil
+	}
+	secrets, err := (&config.Config{Gossip: cfg.Gossip}).Secrets() // the tokens are not needed, and may be unreadable
+	if err != nil {
+		return c, fmt.Errorf("the proxy's certificate comes from the gossip key, so run this as a user who can read that key: %w", err)
+	}
+	if len(secrets.Keys) == 0 {
+		return c, nil
+	}
+	c.Key, c.Nodes = secrets.Keys[0], ownLast(cfg.Gossip.Seeds, func(seed string) bool { return isOwnSeed(ctx, seed, &cfg.Gossip) })
+	if proxy == "nginx" { // it would not start while one name is unknown
+		c.Nodes = resolved(ctx, c.Nodes)
+	}
+	if dir == "" {
+		dir = credentialsDir(proxy, file)
+	}
+	c.Dir, err = filepath.Abs(dir)
+	return c, err
+}
+
+// ownLast begins after the machine's own node, so that the proxies of a cluster turn to different nodes. That
+// node stays in the list, because the snippet may be copied to other machines.
+func ownLast(seeds []string, isOwn func(string) bool) []string {
+	after := slices.IndexFunc(seeds, isOwn) + 1
+	return slices.Concat(seeds[after:], seeds[:after])
+}
+
+func isOwnSeed(ctx context.Context, seed string, g *config.Gossip) bool {
+	local, _ := net.InterfaceAddrs() // without them, the order is that of the file
+	return seed == g.Advertise || slices.ContainsFunc(lookUp(ctx, seed), func(at netip.AddrPort) bool {
+		return at.Port() == g.Listen.Port() && slices.ContainsFunc(local, func(a net.Addr) bool { return strings.HasPrefix(a.String(), at.Addr().String()+"/") })
+	})
+}
+
+func resolved(ctx context.Context, seeds []string) (addresses []string) {
+	for _, seed := range seeds {
+		for _, at := range lookUp(ctx, seed) {
+			addresses = append(addresses, at.String())
+		}
+	}
+	return addresses
+}
+
+// lookUp returns nothing for an unknown name, such as that of a machine that is gone.
+func lookUp(ctx context.Context, seed string) (all []netip.AddrPort) {
+	host, text, _ := net.SplitHostPort(seed) // the configuration is validated
+	port, _ := strconv.ParseUint(text, 10, 16)
+	found, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	slices.SortFunc(found, netip.Addr.Compare)
+	for _, a := range found {
+		all = append(all, netip.AddrPortFrom(a.Unmap(), uint16(port)))
+	}
+	return all
+}
+
+// credentialsDir is that of the node's file. But only the node may enter the packages' /etc/subak.
+func credentialsDir(proxy, file string) string {
+	dir, _ := filepath.Abs(filepath.Dir(file))
+	if _, err := os.Stat("/etc/" + proxy); err == nil && dir == "/etc/subak" {
+		return "/etc/" + proxy
+	}
+	return dir
+}
+
+// saveCredential writes a file that its owner can read, and also the group that has the proxy's name. The packages of
+// Caddy, Traefik and Envoy run them in such a group, and nginx and HAProxy read their files as root.
+func saveCredential(proxy string, f snippet.File) error {
+	if have, _ := os.ReadFile(f.Path); f.Path == "" || string(have) == f.Text {
+		return nil
+	}
+	if err := atomicfile.Replace(atomicfile.File{Path: f.Path, Data: []byte(f.Text)}); err != nil {
+		return fmt.Errorf("write the proxy's certificate, or name another directory with --credentials: %w", err)
+	}
+	group, err := user.LookupGroup(proxy)
+	if err != nil {
+		return nil //nolint:nilerr // the proxy runs as another user, perhaps as this one
+	}
+	if id, _ := strconv.Atoi(group.Gid); os.Chown(f.Path, -1, id) != nil {
+		return nil //nolint:nilerr // only root may give a file to any group
+	}
+	return os.Chmod(f.Path, 0o640)
+}

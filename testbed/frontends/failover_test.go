@@ -1,0 +1,148 @@
+//go:build linux && frontends
+
+package frontends
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+const loginAmount = 5
+
+func realProxies() []string {
+	return []string{"nginx-4", "auth-request", "haproxy-4", "caddy", "traefik"}
+}
+
+// eachRecipe runs a test on a cluster that shares 15/s, for each proxy that asks a node.
+func eachRecipe(t *testing.T, size int, names []string, test func(*testing.T, *cluster)) {
+	shared := newComputer(t)
+	for _, name := range names {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := frontendNamed(name)
+			edit := f.edit
+			f.edit = func(t *testing.T, file string) string {
+				if edit != nil {
+					file = edit(t, file)
+				}
+				return file + "key_limits: [{name: login, match: {path: /login}, per: {client: true}, limit: 5/hour}]\n"
+			}
+			c := startCluster(t, shared, f, size, policy{limit: 15, classes: paidAndFree})
+			defer func() {
+				if t.Failed() {
+					c.report(t)
+				}
+			}()
+			test(t, c)
+		})
+	}
+}
+
+func killNode(m *machine, _ *testing.T) { m.killNode() }
+func stopNode(m *machine, _ *testing.T) { m.node.Stop(patience) }
+func hangNode(m *machine, t *testing.T) { must(t, m.node.Pause()) }
+func wakeNode(m *machine, t *testing.T) { must(t, m.node.Resume()) }
+
+func TestFailoverKeepsTheLimitsAndServesVisitors(t *testing.T) {
+	eachRecipe(t, 3, append(realProxies(), "envoy"), func(t *testing.T, c *cluster) {
+		const length = 64 * time.Second
+		r := &run{cluster: c, faults: []fault{
+			{8 * time.Second, amsterdam, killNode}, {19 * time.Second, amsterdam, (*machine).startNode},
+			{27 * time.Second, amsterdam, stopNode}, {38 * time.Second, amsterdam, (*machine).startNode},
+			{46 * time.Second, amsterdam, hangNode}, {57 * time.Second, amsterdam, wakeNode},
+		}}
+		flood := r.steady(caller{machine: amsterdam, class: "free"}, 44, length)
+		visitors := r.steady(caller{machine: amsterdam, class: "paid"}, 2, length)
+		logins := r.steady(caller{machine: amsterdam, class: "free", url: "/login"}, 2, length)
+		r.play(t) // checks the bound
+
+		most, _ := excess(r.requests, c.policy.limit)
+		t.Logf("%s: the origin got %d %% of the limit, and at most %.0f beyond the rate; %d logins; %d of %d visitors", t.Name(),
+			100*r.requests.served()/(c.policy.limit*int(length.Seconds())), most, logins.served(), visitors.served(), len(visitors))
+		if logins.served() > loginAmount || logins.served() == 0 {
+			t.Errorf("want up to %d logins: %s", loginAmount, logins)
+		}
+		// For one term after a crash, the flood's loans are unusable, and up to six visitors find no token.
+		const term = 3 * time.Second
+		crash := r.faults[0].due
+		promised := visitors.where(func(req *request) bool { return req.due < crash || req.due >= crash+term })
+		if 100*promised.served() < 97*len(promised) {
+			t.Errorf("want 97 %% of the visitors: %s", visitors)
+		}
+		undecided := slices.Concat(flood, logins).where(func(req *request) bool {
+			return req.status != http.StatusOK && req.status != http.StatusTooManyRequests
+		})
+		if len(undecided) > 0 {
+			t.Errorf("want a node's decision on every request: %s", undecided)
+		}
+	})
+}
+
+func TestFailoverOfASingleNodeWaitsForARestartAndThenRefuses(t *testing.T) {
+	eachRecipe(t, 1, append(realProxies(), "envoy"), func(t *testing.T, c *cluster) {
+		r := &run{cluster: c, faults: []fault{
+			{time.Second, amsterdam, stopNode}, {4 * time.Second, amsterdam, (*machine).startNode}, {8 * time.Second, amsterdam, killNode},
+		}}
+		visitors := r.steady(caller{machine: amsterdam, class: "paid"}, 2, 12*time.Second)
+		r.play(t)
+		if held := visitors.where(func(req *request) bool { return req.due < 8*time.Second }); held.refused() > 0 {
+			t.Errorf("want no refusal in a restart: %s", held)
+		}
+		late := visitors.since(11 * time.Second) // the quotas have expired
+		if late.served() > 0 || slices.ContainsFunc(late, func(req *request) bool { return req.status == noResponse || req.took > 8*time.Second }) {
+			t.Errorf("want a refusal after about 5 s without a node: %s", late)
+		}
+	})
+}
+
+// A node that resumes finds the checks that other nodes have decided meanwhile.
+func TestFailoverFromAHungNodeCountsARequestOnce(t *testing.T) {
+	eachRecipe(t, 3, realProxies(), func(t *testing.T, c *cluster) {
+		r := &run{cluster: c, faults: []fault{{0, amsterdam, hangNode}, {4 * time.Second, amsterdam, wakeNode}}}
+		guest := caller{machine: amsterdam, class: "paid", url: "/login"}
+		logins := r.atOnce(guest, 2, 100*time.Millisecond)
+		for i := range 4 {
+			logins = append(logins, r.atOnce(guest, 1, 9*time.Second+time.Duration(i)*300*time.Millisecond)...)
+		}
+		r.play(t)
+		if logins.served() != loginAmount {
+			t.Errorf("want %d logins: %s", loginAmount, logins)
+		}
+	})
+}
+
+// The steps are those of docs/operate/security.md. The node dies at the end, when only the new files can help.
+func TestFailoverOutlastsAKeyRotation(t *testing.T) {
+	eachRecipe(t, 3, realProxies(), func(t *testing.T, c *cluster) {
+		newKey := strings.TrimSpace(c.machines[0].MustRun(t, "subak", "keygen")) + "\n"
+		setKeys := func(change func(string) string) func(*machine, *testing.T) {
+			return func(_ *machine, t *testing.T) {
+				for _, m := range c.machines {
+					m.Edit(t, "gossip.keys", change)
+					must(t, m.node.Signal(syscall.SIGHUP))
+				}
+			}
+		}
+		regenerate := func(m *machine, t *testing.T) {
+			if status, _ := m.Run("subak", "status"); !strings.Contains(strings.Join(strings.Fields(status), " "), "the proxy of web at 127.0.0.1 has files from another gossip key") {
+				t.Errorf("no alarm names the proxy:\n%s", status)
+			}
+			c.frontend.proxy.install(t, m)
+			m.reloadFrontend(t)
+		}
+		r := &run{cluster: c, faults: []fault{
+			{0, amsterdam, setKeys(func(old string) string { return newKey + old })}, {4 * time.Second, amsterdam, regenerate},
+			{8 * time.Second, amsterdam, setKeys(func(string) string { return newKey })}, {10 * time.Second, amsterdam, killNode},
+		}}
+		visitors := r.steady(caller{machine: amsterdam, class: "paid"}, 3, 14*time.Second)
+		r.play(t)
+		// A proxy's own reload may close a client's idle connection.
+		if refused := visitors.where(func(req *request) bool { return req.status != http.StatusOK && req.status != noResponse }); len(refused) > 0 || visitors.since(8*time.Second).refused() > 0 {
+			t.Errorf("want no refusal: %s", visitors)
+		}
+	})
+}
