@@ -80,7 +80,7 @@ func TestFromAnotherMachineOnlyTLSCarriesATokenThatChanges(t *testing.T) {
 		a.Write(t, name, secrets[name])
 	}
 	b.CopyFrom(t, a.Machine)
-	a.startAlone("gossip: {key_file: gossip.keys}\nadmin: {listen: '0.0.0.0:7947', token_file: admin.token, read_token_file: read.token}\n")
+	a.startAlone("limit_api: {}\ngossip: {key_file: gossip.keys}\nadmin: {listen: '0.0.0.0:7947', token_file: admin.token, read_token_file: read.token}\n")
 	address := a.host.V4.String() + ":7947"
 	bearer := func(name string) string { return "Authorization: Bearer " + secrets[name] }
 
