@@ -59,6 +59,7 @@ func TestDashboard(t *testing.T) {
 		{"a change under way is reported", testAChangeUnderWayIsReported},
 		{"the silence of the node shows", testALostConnectionIsShown},
 		{"the dashboard works with a token", testTheDashboardWorksWithAToken},
+		{"off loopback it asks for a token only over TLS", testOffLoopbackTheDashboardAsksForATokenOnlyOverTLS},
 		{"a phone needs no sideways scrolling", testAPhoneNeedsNoSidewaysScrolling},
 		{"many nodes and budgets stay usable", testManyNodesAndBudgetsStayUsable},
 		{"a thousand budgets come in pages", testAThousandBudgetsComeInPages},

@@ -185,6 +185,17 @@ func testTheDashboardWorksWithAToken(t *testing.T, b *browser) {
 	b.expectNoErrors("401")
 }
 
+func testOffLoopbackTheDashboardAsksForATokenOnlyOverTLS(t *testing.T, b *browser) {
+	setUpDashboard(t, b, fiveCities(), Config{Tokens: Tokens{Admin: []string{"correct horse"}}}, nil)
+	b.do(chromedp.Navigate(strings.Replace(b.url, "127.0.0.1", proxyHost, 1)), chromedp.WaitVisible("#token"))
+	if got := evaluate[string](b, `location.protocol`); got != "https:" {
+		t.Fatalf("the page asks for the token over %s", got)
+	}
+	b.do(chromedp.SendKeys("#token", "correct horse"+kb.Enter))
+	b.wait(`document.querySelector('#link').innerText === 'Live'`)
+	b.expectNoErrors("401", "Cross-Origin-Opener-Policy") // browsers ignore that header on the page before the switch
+}
+
 func testAPhoneNeedsNoSidewaysScrolling(t *testing.T, b *browser) {
 	setUpDashboard(t, b, fiveCities(), Config{}, func(st *api.Status) {
 		st.Members[1].Name = strings.Repeat("very-long-name", 12)
