@@ -22,6 +22,7 @@
 //	make suite NAME=frontends RUN=Amounts                        # key limits on three continents: cuts, restarts and deploys
 //	make suite NAME=frontends RUN=LowLimit                       # floods at 5/s to 100/s, on one node and on five
 //	make suite NAME=frontends RUN=Init                           # what subak init prints, on one machine
+//	make suite NAME=frontends RUN=Stranger/limit/caddy           # other addresses, users and teams try init's files, as JOB/FRONTEND; needs root
 //	make suite NAME=frontends RUN=Wishes/prefix/caddy            # a new user's wishes, as WISH/FRONTEND
 //
 // The distances are near and far. The functions frontends, promises and wishes list the other names.
