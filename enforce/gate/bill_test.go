@@ -128,7 +128,7 @@ func TestTheBillHasWhatACallShowsAndMarksTheRest(t *testing.T) {
 		{"tier and threshold", responses, lark, `{"service_tier":"very_fast","usage":{"input_tokens":2000}}`, "20.00"},
 		{"tier without the threshold", responses, lark, `{"service_tier":"priority","usage":{"input_tokens":2000}}`, "8.00 estimated 8.00"},
 		{"unknown tier", responses, lark, `{"service_tier":"Tur,bo",` + usage + `}`, "1.80 estimated 1.80 tier:tur_bo"},
-		{"no batch", chat, `{"model":"lark","service_tier":"batch","speed":"batch"}`, `{` + usage + `}`, "0.30 estimated 0.30 speed:batch"},
+		{"no batch", chat, `{"model":"lark","service_tier":"batch","speed":"batch"}`, `{` + usage + `}`, "403"},
 		{"multipliers of the request", messages, `{"model":"wren","speed":"fast","inference_geo":"us"}`, `{` + usage + `}`, "1.98"},
 		{"multipliers of a stream", messages, wren, events(
 			`{"type":"message_start","message":{"usage":{"input_tokens":100,"cache_read_input_tokens":1000,"speed":"fast","inference_geo":"global"}}}`,
@@ -162,7 +162,7 @@ func TestTheBillHasWhatACallShowsAndMarksTheRest(t *testing.T) {
 		{"code interpreter", responses, lark, `{"output":[{"type":"code_interpreter_call"},{"type":"code_interpreter_call"}],` + usage + `}`, "0.33 estimated 0.03"},
 		{"unknown tool and counter", responses, lark, `{"output":[{"type":"oracle_call"}],"usage":{` + counts + `,"gpu_hours":2,"moon_hours":0,"queue_time":1}}`, "0.30 tool:oracle usage:gpu_hours"},
 		{"fee and unknown field", chat, `{"model":"kite"}`, `{` + usage + `}`, "0.80 moon_cost_per_phase"},
-		{"long cache", responses, lark, `{"usage":{"input_tokens":100,"input_tokens_details":{"cache_write_tokens":100,"cache_write_tokens_details":{"ttl_12h_tokens":50,"ttl_30m_tokens":50}}}}`, "0.25 usage:cache_write"},
+		{"long cache", responses, lark, `{"usage":{"input_tokens":100,"input_tokens_details":{"cache_write_tokens":100,"cache_write_tokens_details":{"ttl_12h_tokens":50,"ttl_30m_tokens":50}}}}`, "0.2625 estimated 0.0625 usage:cache_write"},
 		{"cached audio", chat, `{"model":"tern"}`, `{"usage":{"input_tokens":100,"input_token_details":{"audio_tokens":100,"cached_tokens":40,"cached_tokens_details":{"audio_tokens":40}}}}`, "0.80"},
 		{"advisor", messages, wren, `{"usage":{` + counts + `,"iterations":[{` + counts + `,"type":"message"},{` + counts + `,"cache_creation":{},"model":"owl","type":"advisor_message"}]}}`, "3.30"},
 		{"image tool", responses, lark, `{"output":[{"type":"image_generation_call"}],"tools":[{"model":"brush"}],"tool_usage":{"image_gen":` + imageUsage + `},` + usage + `}`, "1.50"},
@@ -184,12 +184,16 @@ func TestTheBillHasWhatACallShowsAndMarksTheRest(t *testing.T) {
 		{"rerank", "/v2/rerank", `{"model":"sorter"}`, `{"meta":{"billed_units":{"search_units":3}}}`, "0.006"},
 		{"pages", "/v1/ocr", `{"model":"reader"}`, `{"usage_info":{"pages_processed":7}}`, "0.07"},
 		{"error", "/v1/images/generations", `{"model":"pen"}`, `{"error":{"message":"no"}}`, "0.00"},
-		{"training with a final slash", "/v1/fine_tuning/jobs/", lark, `{"status":"queued"}`, "0.00 usage:training"},
-		{"training", "/v1/fine_tuning/jobs", lark, `{"status":"queued"}`, "0.00 usage:training"},
+		{"training with a final slash", "/v1/fine_tuning/jobs/", lark, `{"status":"queued"}`, "403"},
+		{"training", "/v1/fine_tuning/jobs", lark, `{"status":"queued"}`, "403"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			send := pricedGateway(t, c.answer)
-			if res := send("POST", c.path, c.request); res.Code != 200 {
+			res := send("POST", c.path, c.request)
+			if res.Code == 403 && c.want == "403" { // it has no price
+				return
+			}
+			if res.Code != 200 {
 				t.Fatal(res.Code, res.Body)
 			}
 			var limits struct {

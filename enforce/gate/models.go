@@ -86,6 +86,9 @@ func (c *Config) objectPolicy() *objects.Policy {
 // deploymentsOf returns the models that the backends' URLs select.
 func deploymentsOf(backends []Backend) (names []string) {
 	for _, b := range backends {
+		if b.URL == nil { // Validate reports that
+			continue
+		}
 		if name := llm.ModelInPath(b.URL.Path); name != "" {
 			names = append(names, name)
 		}
