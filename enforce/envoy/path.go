@@ -10,10 +10,8 @@ import (
 
 func isPath(key string) bool { return key == "path" || key == ":path" }
 
-// IsPathPattern is false for a pattern with a query, which is compared with the value as it is spelled.
-func IsPathPattern(key, pattern string) bool {
-	return isPath(key) && !strings.Contains(pattern, "?") && (strings.HasPrefix(pattern, "/") || strings.HasPrefix(pattern, "*"))
-}
+// IsPathPattern reports whether a rule's entry is matched as a request's path.
+func IsPathPattern(key, pattern string) bool { return match.IsPathEntry(key, pattern) }
 
 // pathIn returns the entry with a request's target. ok is false if there is none, or several, or if the key
 // has some other kind of value.

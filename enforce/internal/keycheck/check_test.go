@@ -238,3 +238,27 @@ func TestPagesThatAllFoundAPlaceInTheShortQueueFloodNoClass(t *testing.T) {
 		t.Errorf("%d pages took a place, and a picture may wait for %v", places, picture.Waiter().ClassWait())
 	}
 }
+
+func TestADescriptorsPathMatchesInEverySpelling(t *testing.T) {
+	for path, want := range map[string]bool{"/login": true, "/login?x": true, "/LOGIN/": true, "/a/..;/login": true, "/logins": false, "login": false} {
+		checker, _ := checkerOf(t, func(l *policy.Limit) { l.Match.Descriptor = map[string]string{"path": "/login"} })
+		check := checker.Open()
+		check.AddDescriptors(descriptorsOf("x-api-key=a path=" + path))
+		if check.Empty() == want {
+			t.Errorf("%s: want the limit to apply: %t", path, want)
+		}
+	}
+}
+
+func TestAnExceptionForADescriptorsPathIgnoresTheQuery(t *testing.T) {
+	for path, want := range map[string]bool{"/a.css": false, "/a.css?v": false, "/login?.css": true} {
+		checker, _ := checkerOf(t, func(l *policy.Limit) {
+			l.Match.Except = []policy.Match{{Descriptor: map[string]string{"path": "*.css"}}}
+		})
+		check := checker.Open()
+		check.AddDescriptors(descriptorsOf("x-api-key=a path=" + path))
+		if check.Empty() == want {
+			t.Errorf("%s: want the limit to apply: %t", path, want)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package keycheck
 import (
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/internal/base/glob"
@@ -27,6 +28,7 @@ type condition struct {
 type entryGlob struct {
 	policy.Source
 	want glob.Pattern
+	path *match.Rule // set if the entry is a request's path, of which other spellings match too
 }
 
 func compileCondition(m *policy.Match) condition {
@@ -36,10 +38,14 @@ func compileCondition(m *policy.Match) condition {
 		if header.IsHost() {
 			want = hostname.Pattern(want)
 		}
-		c.entries = append(c.entries, entryGlob{header, glob.New(want)})
+		c.entries = append(c.entries, entryGlob{Source: header, want: glob.New(want)})
 	}
 	for name, want := range m.Descriptor {
-		c.entries = append(c.entries, entryGlob{policy.Source{From: policy.Descriptor, Name: name}, glob.New(want)})
+		g := entryGlob{Source: policy.Source{From: policy.Descriptor, Name: name}, want: glob.New(want)}
+		if match.IsPathEntry(name, want) {
+			g.path = new(match.Compile(match.Pattern{Path: want}))
+		}
+		c.entries = append(c.entries, g)
 	}
 	for _, name := range m.WithoutHeaders {
 		c.absent = append(c.absent, sourceOf(policy.Source{From: policy.Header, Name: name}))
@@ -147,6 +153,10 @@ func (c *condition) matchesEntries(d *Descriptor) bool {
 
 // matches is also true for a malformed host, so that the limit refuses the request.
 func (g *entryGlob) matches(d *Descriptor) bool {
+	if g.path != nil && strings.HasPrefix(d.request.URI, "/") {
+		hasEntry := slices.ContainsFunc(d.Entries, func(e Entry) bool { return entryMatches(e.Key, g.Source) })
+		return hasEntry && (d.request.Problem != "" || g.path.CoversDescribed(&d.request))
+	}
 	if !g.IsHost() {
 		return slices.ContainsFunc(d.Entries, func(e Entry) bool { return entryMatches(e.Key, g.Source) && g.want.Matches(e.Value) })
 	}

@@ -18,13 +18,18 @@ type exception struct {
 }
 
 func compileException(m *policy.Match) exception {
-	e := exception{rule: match.Compile(*m)}
+	var e exception
+	request := *m
 	for _, name := range m.HeaderNames() {
 		e.headers = append(e.headers, http.CanonicalHeaderKey(name))
 	}
 	for name, want := range m.Descriptor {
-		e.entries = append(e.entries, entryGlob{policy.Source{From: policy.Descriptor, Name: name}, glob.New(want)})
+		if request.Path == "" && match.IsPathEntry(name, want) { // or /login?.css would be excepted as *.css
+			request.Path, want = want, "*"
+		}
+		e.entries = append(e.entries, entryGlob{Source: policy.Source{From: policy.Descriptor, Name: name}, want: glob.New(want)})
 	}
+	e.rule = match.Compile(request)
 	return e
 }
 

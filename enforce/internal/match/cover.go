@@ -2,6 +2,7 @@ package match
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/subak-io/subak/internal/base/clientaddr"
 	"github.com/subak-io/subak/internal/base/hostname"
@@ -84,4 +85,12 @@ func (f *Request) Describe(method, target, host, client string) {
 	if _, f.Hostname, ok = hostname.Parse(host); !ok {
 		f.Problem = malformedHost
 	}
+}
+
+// IsPathEntry reports whether a pattern for a descriptor's entry stands for a request's path. One that has a query is
+// compared with the value as it is spelled.
+func IsPathEntry(key, pattern string) bool {
+	isPath := key == "path" || key == ":path"
+	isPattern := strings.HasPrefix(pattern, "/") || strings.HasPrefix(pattern, "*")
+	return isPath && isPattern && !strings.Contains(pattern, "?")
 }
