@@ -26,8 +26,8 @@ key_limits: [{name: site, per: {host: true}, limit: 9/s%s}]
 	}
 	for _, tc := range []struct{ listener, limit, want string }{
 		{"clearance: true, refusal_page: true", "", ""},
-		{"clearance: true", narrow, "ignores a backend's Subak-Clear"},
-		{"refusal_page: true", narrow, "sends it only if a key limit may match"},
+		{"clearance: true", narrow, ""},
+		{"refusal_page: true", narrow, ""},
 		{"clearance: true, tenant: {clearance: true}", "", "tenant.clearance: cannot be read"},
 		{"clearance: true, rules: [{match: {path: /a}, tenant: {clearance: true}}]", "", "rules[0].tenant.clearance: cannot be read"},
 		{fmt.Sprintf("refusal_page: %q", large), "", "larger than 12 KiB"},

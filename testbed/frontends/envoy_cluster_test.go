@@ -26,9 +26,11 @@ import (
 type envoyCluster struct {
 	Assignment struct {
 		Endpoints []struct {
-			List []struct {
+			Priority int
+			List     []struct {
 				Endpoint struct {
-					Address struct {
+					Unchecked *struct{} `yaml:"health_check_config"`
+					Address   struct {
 						Socket struct {
 							Address string
 							Port    int `yaml:"port_value"`
@@ -59,7 +61,8 @@ type envoyCluster struct {
 }
 
 type envoyEndpoint struct {
-	conn *grpc.ClientConn
+	conn     *grpc.ClientConn
+	priority int
 	// healthy ends at a failed health check, and with it the calls in flight.
 	healthy atomic.Pointer[context.Context]
 }
@@ -83,10 +86,10 @@ func (c *envoyCluster) connect(t *testing.T, m *machine) (all []*envoyEndpoint) 
 				grpc.WithTransportCredentials(transport), grpc.WithContextDialer(dial), grpc.WithConnectParams(params))
 			must(t, err)
 			m.cluster.onClose(func() { conn.Close() })
-			n := &envoyEndpoint{conn: conn}
+			n := &envoyEndpoint{conn: conn, priority: level.Priority}
 			n.healthy.Store(&ctx)
-			for _, check := range c.HealthChecks {
-				go n.watch(ctx, check.Interval, check.Timeout)
+			if len(c.HealthChecks) > 0 && listed.Endpoint.Unchecked == nil {
+				go n.watch(ctx, c.HealthChecks[0].Interval, c.HealthChecks[0].Timeout)
 			}
 			all = append(all, n)
 		}

@@ -86,16 +86,15 @@ func (e *envoy) send(r *request) int {
 	return status
 }
 
-// call uses the first endpoint if it is healthy, and otherwise the healthy ones of the next priority in turn.
+// call uses the healthy endpoints of the best priority in turn.
 func (e *envoy) call(ctx context.Context, call *rlsv3.RateLimitRequest) (*rlsv3.RateLimitResponse, error) {
 	nodes := slices.DeleteFunc(slices.Clone(e.nodes), func(n *envoyEndpoint) bool { return (*n.healthy.Load()).Err() != nil })
 	if len(nodes) == 0 {
 		return nil, errors.New("no healthy upstream")
 	}
-	n := nodes[0]
-	if n != e.nodes[0] {
-		n = nodes[int(e.calls.Add(1))%len(nodes)]
-	}
+	best := nodes[0].priority
+	nodes = slices.DeleteFunc(nodes, func(n *envoyEndpoint) bool { return n.priority != best })
+	n := nodes[int(e.calls.Add(1))%len(nodes)]
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(*n.healthy.Load(), cancel)()

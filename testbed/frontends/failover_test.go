@@ -58,6 +58,8 @@ func TestFailoverKeepsTheLimitsAndServesVisitors(t *testing.T) {
 		flood := r.steady(caller{machine: amsterdam, class: "free"}, 44, length)
 		visitors := r.steady(caller{machine: amsterdam, class: "paid"}, 2, length)
 		logins := r.steady(caller{machine: amsterdam, class: "free", url: "/login"}, 2, length)
+		// Such a request must not make the proxy take a node for dead.
+		r.steady(caller{machine: amsterdam, headers: http.Header{"Connection": {"Upgrade"}, "Upgrade": {"other"}}}, 1, length)
 		r.play(t) // checks the bound
 
 		most, _ := excess(r.requests, c.policy.limit)

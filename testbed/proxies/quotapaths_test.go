@@ -3,6 +3,7 @@
 package proxies
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -26,6 +27,10 @@ func spellings(path string) (all []string) {
 // The node's own decision is the control. The proxy has tokens, or it would ask the node about every request.
 func TestAProxyWithTokensLimitsEverySpellingThatItsNodeLimits(t *testing.T) {
 	eachQuotaProxy(t, func(t *testing.T, name string) {
+		var manyPaths strings.Builder // nginx reads only short Lua strings
+		for i := range 60 {
+			fmt.Fprintf(&manyPaths, "      - {match: {path: /shop/v1/orders/%d}, budget: closed}\n", i)
+		}
 		r := unstartedStage(t, openAndClosed, `    budget: open
     rules:
       - {match: {path: /login/help}, allow: true}
@@ -35,13 +40,13 @@ func TestAProxyWithTokensLimitsEverySpellingThatItsNodeLimits(t *testing.T) {
       - {match: {path: /Sign.in/}, budget: closed}
       - {match: {path: /}, budget: closed}
       - {match: {path: "*.css"}, allow: true}
-`)
+`+manyPaths.String())
 		r.origin.addr = serveAnything(t)
 		r.launchReady()
 		d := r.startQuotaProxy(name, 1)
 		d.await("/page", http.StatusOK)
 		var seen admissions
-		defer seen.load(t, d.url("/page"), 200)()
+		stop := seen.load(t, d.url("/page"), 200)
 		for _, plain := range []string{"/page", "/wiki/%E4%B8%AD", "/files/a%20b.pdf", "/login/help", "/logins"} {
 			d.awaitFewQuestions(plain)
 		}
@@ -67,5 +72,9 @@ func TestAProxyWithTokensLimitsEverySpellingThatItsNodeLimits(t *testing.T) {
 		if limited < 200 {
 			t.Errorf("only %d spellings were limited", limited)
 		}
+		stop()
+		r.node.Kill()
+		d.await("/login.css", http.StatusTooManyRequests)
+		d.await("/site.css", http.StatusOK)
 	})
 }

@@ -106,6 +106,7 @@ behind_cache: true.`,
 	f.BoolVar(&o.Server, "server", false, "print the second file of nginx with forward-auth, which belongs in each server block")
 	f.BoolVar(&o.BehindCache, "behind-cache", false, "print the settings of the second listener of nginx or Traffic Server, which stands between its cache and the origins")
 	f.BoolVar(&lua, "lua", false, "print the Lua module of nginx or HAProxy instead")
+	hideInShortHelp(cmd, "credentials")
 	hideInShortHelp(cmd, "server") // new sites use --behind-cache
 	p.withFields(cmd)
 	return p.withJSON(cmd)

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -32,10 +33,14 @@ func clusterFor(ctx context.Context, proxy string, cfg *config.Config, dir, file
 	}
 	c.Key, c.Nodes = secrets.Keys[0], ownLast(cfg.Gossip.Seeds, func(seed string) bool { return isOwnSeed(ctx, seed, &cfg.Gossip) })
 	if proxy == "nginx" { // it would not start while one name is unknown
-		c.Nodes = resolved(ctx, c.Nodes)
+		if c.Nodes = resolved(ctx, c.Nodes); len(c.Nodes) == 0 {
+			return c, errors.New("no name in gossip.seeds has an address, so nginx could ask no other node; run this where those names resolve")
+		}
 	}
 	if dir == "" {
-		dir = credentialsDir(proxy, file)
+		if dir, err = credentialsDir(proxy, file); err != nil {
+			return c, err
+		}
 	}
 	c.Dir, err = filepath.Abs(dir)
 	return c, err
@@ -55,13 +60,19 @@ func isOwnSeed(ctx context.Context, seed string, g *config.Gossip) bool {
 	})
 }
 
+// resolved returns one address of each seed, and then their other addresses.
 func resolved(ctx context.Context, seeds []string) (addresses []string) {
+	var others []string
 	for _, seed := range seeds {
-		for _, at := range lookUp(ctx, seed) {
-			addresses = append(addresses, at.String())
+		for i, at := range lookUp(ctx, seed) {
+			if i == 0 {
+				addresses = append(addresses, at.String())
+			} else {
+				others = append(others, at.String())
+			}
 		}
 	}
-	return addresses
+	return append(addresses, others...)
 }
 
 // lookUp returns nothing for an unknown name, such as that of a machine that is gone.
@@ -77,22 +88,27 @@ func lookUp(ctx context.Context, seed string) (all []netip.AddrPort) {
 }
 
 // credentialsDir is that of the node's file. But only the node may enter the packages' /etc/subak.
-func credentialsDir(proxy, file string) string {
-	dir, _ := filepath.Abs(filepath.Dir(file))
-	if _, err := os.Stat("/etc/" + proxy); err == nil && dir == "/etc/subak" {
-		return "/etc/" + proxy
+func credentialsDir(proxy, file string) (string, error) {
+	dir, err := filepath.Abs(filepath.Dir(file))
+	if dir != "/etc/subak" {
+		return dir, err
 	}
-	return dir
+	if _, err := os.Stat("/etc/" + proxy); err != nil {
+		return "", fmt.Errorf("name a directory that %s can read with --credentials, for its certificate: %w", proxy, err)
+	}
+	return "/etc/" + proxy, nil
 }
 
 // saveCredential writes a file that its owner can read, and also the group that has the proxy's name. The packages of
 // Caddy, Traefik and Envoy run them in such a group, and nginx and HAProxy read their files as root.
 func saveCredential(proxy string, f snippet.File) error {
-	if have, _ := os.ReadFile(f.Path); f.Path == "" || string(have) == f.Text {
+	if f.Path == "" {
 		return nil
 	}
-	if err := atomicfile.Replace(atomicfile.File{Path: f.Path, Data: []byte(f.Text)}); err != nil {
-		return fmt.Errorf("write the proxy's certificate, or name another directory with --credentials: %w", err)
+	if have, _ := os.ReadFile(f.Path); string(have) != f.Text {
+		if err := atomicfile.Replace(atomicfile.File{Path: f.Path, Data: []byte(f.Text)}); err != nil {
+			return fmt.Errorf("write the proxy's certificate, or name another directory with --credentials: %w", err)
+		}
 	}
 	group, err := user.LookupGroup(proxy)
 	if err != nil {

@@ -105,6 +105,7 @@ func (p *plan) HAProxyFrontend() ([]string, error) {
 	f := &frontend{plan: p}
 	f.comment("HAProxy ignores your own rules with " + p.trackActions() + " for these requests, in a frontend or a backend. Use another counter.")
 	f.declareOverridden()
+	f.declareRespelled()
 	f.classify()
 	f.delegateToNode()
 	f.exemptCacheHits()
@@ -219,8 +220,8 @@ func (f *frontend) condition(r route) (text string) {
 	}
 	if m.Path != "" {
 		text += " { path,url_dec -m reg " + haproxyQuote(r.pathPattern()) + " }"
-		if r.exempt {
-			text += " !{ path -m reg -i " + haproxyQuote(ambiguousPath) + " }"
+		if r.exempt && r.readsPath() {
+			text += " !" + respelledACL
 		}
 	}
 	for _, h := range headerPatterns(m) { // every value of a repeated header must match

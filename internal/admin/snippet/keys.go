@@ -33,7 +33,7 @@ func (w *writer) proxyPlan() (p policy.ProxyPlan, digest string) {
 
 // Asks reports whether the proxy sends the node some requests regardless of its quotas.
 func (p *plan) Asks() bool {
-	return len(p.delegated.When)+len(p.nodeOnly) > 0 || p.chargesByMethod() || slices.ContainsFunc(p.routes, route.readsPath)
+	return len(p.delegated.When)+len(p.nodeOnly) > 0 || p.chargesByMethod() || p.readsPaths()
 }
 
 // LuaKeys returns the Lua module's settings for key limits, as a Lua table.
@@ -98,8 +98,8 @@ func (p *plan) luaAsksByRules() string {
 	for _, r := range p.nodeOnly {
 		each = append(each, "("+cmp.Or(luaCondition(r), "true")+")")
 	}
-	if respelled := p.NginxRespelled(); respelled != "" {
-		each = append(each, respelled)
+	if p.readsPaths() {
+		each = append(each, luaRespelled)
 	}
 	return strings.Join(each, " or ")
 }
@@ -117,8 +117,8 @@ func (f *frontend) delegateToNode() {
 	for _, r := range f.nodeOnly {
 		f.set("ask", "str(lenient)", f.condition(r))
 	}
-	for _, pattern := range f.respelledPatterns() {
-		f.set("ask", "str(lenient)", " { path -m reg "+haproxyQuote(pattern)+" }")
+	if f.readsPaths() {
+		f.set("ask", "str(lenient)", " "+respelledACL)
 	}
 	for _, when := range f.delegated.When {
 		condition := fmt.Sprintf(" !{ var(txn.subak) -m int eq %d }", exemptID)

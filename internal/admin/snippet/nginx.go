@@ -58,8 +58,8 @@ func luaCondition(r route) string {
 // avoids a regular expression.
 func luaPath(r route) string {
 	matches := "subak.matches(var.uri, [[" + r.pathPattern() + "]])"
-	if r.exempt {
-		return matches + " and not subak.matches(var.request_uri, " + beforeQuery(ambiguousPath) + ")"
+	if r.exempt && r.readsPath() {
+		return matches + " and not " + luaRespelled
 	}
 	if prefix, ok := strings.CutSuffix(r.match.Path, "*"); ok && literal(prefix, "/") == prefix && !strings.Contains(prefix, "//") {
 		return fmt.Sprintf("var.uri:sub(1, %d):lower() == %q", len(prefix), strings.ToLower(prefix))

@@ -20,10 +20,6 @@ const (
 	// or a parameter.
 	malformedPath = `%(?![0-9a-f]{2})|%[01]|%7f|[\x00-\x1f\x7f\x5c\x23]|` +
 		`/` + dots + `(?:%2f|%5c|;)|(?:%2f|%5c)` + dots + `(?:[/;?]|%2f|%5c|$)`
-	dotSegment = `/` + dots + `(?:[/?]|$)`
-	// ambiguousPath matches paths that different origin servers interpret differently. Such a path
-	// is never exempt from limits.
-	ambiguousPath = `;|%2f|%5c|` + dotSegment
 )
 
 // pcre translates a rule's wildcard pattern into a regular expression. The argument end is a

@@ -179,10 +179,11 @@ func (w *writer) addRoute(p *plan, r config.ClassRule) {
 
 // Lua returns the bucket's fields for the Lua module's settings table.
 func (b *bucket) Lua() string {
-	text := fmt.Sprintf("budget = %q, class = %q, cost = %d", b.budget, b.class, b.Cost)
+	fallback := "0"
 	if b.passes {
-		text += `, fallback = "pass"`
+		fallback = `"pass"`
 	}
+	text := fmt.Sprintf("budget = %q, class = %q, cost = %d, fallback = %s", b.budget, b.class, b.Cost, fallback)
 	if b.usage {
 		text += ", usage = true"
 	}

@@ -17,8 +17,8 @@ const (
 	oddPath = `(?i)%(?!20)[0-7]|[;(\x80-\xff]|::|[/.]/|/\.|\.\z|/%20|%20(?:[/.%]|\z)|\.(?:php|aspx|ashx|cgi)/|` + foldedEscapes
 	// foldedEscapes are the characters outside ASCII that count as spaces, or as another case of an ASCII letter.
 	foldedEscapes = `%c2%(?:85|a0)|%c4%b[01]|%c5%bf|%e1%9a%80|%e2%8[014]|%e3%80%80`
-	// pathsPerPattern keeps a pattern within what PCRE can compile.
-	pathsPerPattern = 50
+	// patternBytes is about the most for one pattern. nginx cannot read a Lua string of much more than 2 kB.
+	patternBytes = 1000
 )
 
 // respelledPatterns returns patterns of which one matches each path that the node must decide.
@@ -37,14 +37,15 @@ func (p *plan) respelledPatterns() (patterns []string) {
 	if slices.ContainsFunc(paths, hasEscapedBytes) { // such a rule cannot be compared with an undecoded path
 		odd += "|%"
 	}
-	for some := range slices.Chunk(slices.Compact(paths), pathsPerPattern) {
-		each := make([]string, len(some))
-		for i, path := range some {
-			each[i] = "(?!" + pcre("s", path, "/++", "") + ")(?:" + aliasPattern(path) + ")"
+	patterns = []string{"(?:" + odd + ")"}
+	for _, path := range slices.Compact(paths) {
+		aliased := "^(?!" + pcre("s", path, "/++", "") + ")(?:" + aliasPattern(path) + ")"
+		if last := &patterns[len(patterns)-1]; len(*last)+len(aliased) < patternBytes {
+			*last += "|" + aliased
+		} else {
+			patterns = append(patterns, aliased)
 		}
-		patterns = append(patterns, "^(?:"+strings.Join(each, "|")+")")
 	}
-	patterns[0] = "(?:" + odd + ")|" + patterns[0]
 	return patterns
 }
 
@@ -71,14 +72,30 @@ func aliasPattern(path string) string {
 	return pcre("is", stem, "/++", end)
 }
 
-// NginxRespelled returns the Lua condition for a path that the node must decide, or "".
-func (p *plan) NginxRespelled() string {
-	var each []string
+// NginxRespelled returns the Lua conditions for a path that the node must decide.
+func (p *plan) NginxRespelled() (each []string) {
 	for _, pattern := range p.respelledPatterns() {
-		each = append(each, "subak.matches(var.raw_path, [=["+pattern+"]=])")
+		each = append(each, "subak.matches(path, [=["+pattern+"]=])")
 	}
-	return strings.Join(each, " or ")
+	return each
 }
+
+// luaRespelled calls the function that the template makes of those conditions.
+const luaRespelled = "is_respelled(var.raw_path, subak)"
+
+// respelledACL is the same for HAProxy.
+const respelledACL = "subak_respelled"
+
+func (f *frontend) declareRespelled() {
+	for i, pattern := range f.respelledPatterns() {
+		if i == 0 {
+			f.comment("An origin may take the path for another, so only the node knows its rules.")
+		}
+		f.lines = append(f.lines, "acl "+respelledACL+" path -m reg "+haproxyQuote(pattern))
+	}
+}
+
+func (p *plan) readsPaths() bool { return slices.ContainsFunc(p.allRoutes(), route.readsPath) }
 
 // envoyPathRE2 is for Envoy's quota filter, which can ask nobody. A rule that limits gets the common spellings of its
 // paths, and one that exempts gets none. Envoy refuses an expression of over 100 instructions, so there is no room for more.
