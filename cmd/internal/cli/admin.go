@@ -26,6 +26,7 @@ type nodeCommand struct {
 	address, tokenFile string
 	timeout            time.Duration
 	sendsToken         bool
+	tokenSource        string // the file that token has read
 }
 
 // withFlags adds the flags that locate the node to cmd, and --json.
@@ -54,10 +55,11 @@ func (p *program) withJSON(cmd *cobra.Command) *cobra.Command {
 // token reads the admin token from a file. The file's path comes from --token-file, or else from
 // the environment, or else from the argument otherwise. It returns "" if there is no path.
 func (a *nodeCommand) token(otherwise string) (string, error) {
-	if file := cmp.Or(a.tokenFile, a.getenv(config.EnvTokenFile), otherwise); file != "" {
-		return config.ReadToken(file)
+	a.tokenSource = cmp.Or(a.tokenFile, a.getenv(config.EnvTokenFile), otherwise)
+	if a.tokenSource == "" {
+		return "", nil
 	}
-	return "", nil
+	return config.ReadToken(a.tokenSource)
 }
 
 // locate returns the node's admin address and token. Flags take precedence over environment
@@ -93,7 +95,7 @@ func (a *nodeCommand) withClient(ctx context.Context, call func(context.Context,
 	if err != nil {
 		return err
 	}
-	c, err := api.NewClient(api.ClientConfig{Address: address, Token: token, Timeout: a.timeout, Dial: a.dial})
+	c, err := api.NewClient(api.ClientConfig{Address: address, Token: token, TokenFile: a.tokenSource, Timeout: a.timeout, Dial: a.dial})
 	if err != nil {
 		return &failure{exitUsage, err, "write --admin 127.0.0.1:7947 or --admin unix:/run/subak.sock"}
 	}

@@ -44,6 +44,7 @@ first start, or no requests at a running node, is only a warning.`,
 			if opts.Token, err = a.token(""); err != nil {
 				return err
 			}
+			opts.TokenFile = a.tokenSource
 			return untilSignal(cmd.Context(), func(ctx context.Context) error {
 				return a.printChecks(doctor.Examine(ctx, cfg, opts))
 			})

@@ -137,6 +137,8 @@ func (p *program) failure(ran *cobra.Command, err error) *failure {
 		return &failure{exitUnreachable, err, "look at subak change and subak status before you repeat it; a busy node needs a longer --timeout"}
 	} else if ok && errors.Is(err, context.DeadlineExceeded) {
 		return &failure{exitUnreachable, err, "the node may be paused or short of CPU, or a firewall drops the connection; look at its log and its CPU limit, or try a longer --timeout"}
+	} else if errors.Is(err, http.ErrSchemeMismatch) {
+		return &failure{exitUnreachable, err, api.FixWithoutTLS}
 	} else if ok {
 		return &failure{exitUnreachable, err, "is the node running? give its file with --config, or its admin address with --admin HOST:PORT, --admin unix:/PATH or " + config.EnvAdmin}
 	}

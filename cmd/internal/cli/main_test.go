@@ -343,6 +343,9 @@ func TestTheTokenComesFromItsFile(t *testing.T) {
 			t.Errorf("got %+v", run)
 		}
 	}
+	if got := subak(t, nil, "freeze", "--admin", "https://"+address, "--token-file", file); got.code != exitUnreachable || !strings.Contains(got.err, "--admin http://") {
+		t.Errorf("without TLS: got %+v", got)
+	}
 	if want := "[POST /v1/freeze Bearer 0123456789abcdef POST /v1/freeze Bearer 0123456789abcdef]"; fmt.Sprint(*asked) != want {
 		t.Errorf("asked %v, want %s", *asked, want)
 	}

@@ -18,6 +18,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"time"
 
 	"github.com/subak-io/subak/internal/config"
@@ -48,6 +49,8 @@ type Check struct {
 type Options struct {
 	// Admin and Token override the admin address and token of the configuration.
 	Admin, Token string
+	// TokenFile is where Token comes from.
+	TokenFile string
 	// Log receives the gossip log of the temporary member; nil discards it.
 	Log *slog.Logger
 }
@@ -149,7 +152,7 @@ func (x *examination) checkSecrets() bool {
 // checkNetwork tests the network through the running node or, if the node is stopped, through a
 // temporary gossip member.
 func (x *examination) checkNetwork(ctx context.Context) {
-	c, err := api.NewClient(api.ClientConfig{Address: x.opts.Admin, Token: x.opts.Token, Timeout: reachTimeout})
+	c, err := api.NewClient(api.ClientConfig{Address: x.opts.Admin, Token: x.opts.Token, TokenFile: cmp.Or(x.opts.TokenFile, x.cfg.Admin.TokenFile), Timeout: reachTimeout})
 	if err != nil {
 		x.fail("node", "write HOST:PORT or unix:/PATH", "%v", err)
 		return
@@ -160,6 +163,8 @@ func (x *examination) checkNetwork(ctx context.Context) {
 	s, err := c.Status(ask)
 	var unreachable *api.Unreachable
 	switch {
+	case errors.Is(err, http.ErrSchemeMismatch):
+		x.fail("node", api.FixWithoutTLS, "%v", err)
 	case errors.As(err, &unreachable):
 		x.ok("node", "is not running (nothing answers at %s); doctor uses its ports for the checks below", x.opts.Admin)
 		x.stopped = true
