@@ -88,10 +88,10 @@ func TestAModelsOwnPriceOverridesOnlyItsFieldsInTheTable(t *testing.T) {
 		tier                      pricing.Tier
 		want                      string
 	}{
-		{"m: {input: 1, output: 4}", "m", "m", "", "18.00"},
-		{"m: {input: 1, output: 4}", "m", "m-2031-05-06", "", "18.00"},
-		{"m: {input: 1, output: 4}", "m-mini", "m", "", "18.00"},
-		{"m: {input: 10}", "m", "", pricing.Priority, "44.00"},
+		{"m: {input: 1, output: 4}", "m", "m", "", "16.50"},
+		{"m: {input: 1, output: 4}", "m", "m-2031-05-06", "", "16.50"},
+		{"m: {input: 1, output: 4}", "m-mini", "m", "", "16.50"},
+		{"m: {input: 10}", "m", "", pricing.Priority, "68.00"},
 		{"m: {searches: 25}", "m", "", "", "38.00"},
 		{"m: {input: 0, output: 0}", "m", "m-2031-05-06", "", "0.00"},
 		{"own: {input: 4, output: 4, searches: 10}", "own", "", "", "23.00"},
@@ -108,6 +108,29 @@ func TestAModelsOwnPriceOverridesOnlyItsFieldsInTheTable(t *testing.T) {
 		}
 		if p := c.PriceList(nil).Lookup("m"); p != nil && !strings.Contains(tc.models, "output") {
 			t.Errorf("%s: without the table, the price is %+v", tc.models, p)
+		}
+	}
+}
+
+func TestTheTablesKindsOfTokenFollowAnOverrideOfTheirGeneralKind(t *testing.T) {
+	table := write(t, `{"m": {"input_cost_per_token": 3e-6, "output_cost_per_token": 15e-6, "output_cost_per_reasoning_token": 15e-6,
+		"cache_read_input_token_cost": 3e-7, "cache_creation_input_token_cost": 3.75e-6, "cache_creation_input_token_cost_above_1hr": 6e-6}}`)
+	for fields, want := range map[string][4]pricing.Rate{ // in cents for a million
+		"input: 6":                  {60, 750, 1200, 1500},
+		"output: 30":                {30, 375, 600, 3000},
+		"input: 6, cache_write: 15": {60, 1500, 2400, 1500},
+		"input: 6, cached_input: 1": {100, 750, 1200, 1500},
+	} {
+		c, err := Parse("f", []byte(pricedBase+pricedDoor+fmt.Sprintf("prices: {file: %q, models: {m: {%s}}}", table, fields)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		read, _ := c.Prices.ReadTable()
+		price := c.PriceList(read).Lookup("m")
+		for i, kind := range []pricing.Kind{pricing.CachedInput, pricing.CacheWrite, pricing.CacheWriteHour, pricing.Reasoning} {
+			if got := price.Standard(kind); got != want[i]*10_000 {
+				t.Errorf("%s: %v costs %d, want %d", fields, kind, got, want[i]*10_000)
+			}
 		}
 	}
 }

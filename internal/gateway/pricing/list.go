@@ -38,7 +38,7 @@ func (l *List) Find(model string) (*Price, error) {
 	case l != nil && l.Default != nil:
 		return l.Default, nil
 	case model == "":
-		return nil, errors.New("this request names no model, so it has no price; the operator can set prices.default, or let it pass unpriced with allow: true in a rule for its path")
+		return nil, errors.New("this request names no model, so it has no price; the operator can set prices.default, or let it pass unpriced with allow: true in a rule for its path, and match: {except: {path: ...}} in each limit in dollars")
 	}
 	if providers := l.providersOf(model); len(providers) > 0 {
 		return nil, fmt.Errorf("the model %.200q has no price at this provider; the operator can name one of %s in prices.providers", model, strings.Join(providers, ", "))

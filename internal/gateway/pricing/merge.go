@@ -22,8 +22,8 @@ func (l *List) MergeOwn() {
 }
 
 // over returns listed with the rates of p. The other rates of an overridden kind, such as those of
-// tiers and long prompts, keep their ratio to its standard rate. Otherwise a caller could avoid a
-// higher price by asking for a tier.
+// tiers and long prompts, keep their ratio to its standard rate. So do the kinds that derive from it, such
+// as cache writes and reasoning. Otherwise a caller could avoid a higher price by asking for a tier or a cache.
 func (p *Price) over(listed *Price, byTokens bool) *Price {
 	merged := *listed
 	merged.Name, merged.ByTokens, merged.rates = p.Name, listed.ByTokens || byTokens, slices.Clone(p.rates)
@@ -32,6 +32,7 @@ func (p *Price) over(listed *Price, byTokens bool) *Price {
 		standard, _ := listed.find(r.kind, Standard, 0)
 		switch {
 		case !overridden:
+			r.Rate = p.inherited(r, listed)
 			merged.rates = append(merged.rates, r)
 		case r.tier == Standard && r.above == 0:
 		case standard.Rate > 0:
@@ -40,4 +41,21 @@ func (p *Price) over(listed *Price, byTokens bool) *Price {
 		}
 	}
 	return &merged
+}
+
+// inherited returns a rate of listed, for a kind that p lacks. A kind of token follows p's override of its
+// general kind, or else that of the input.
+func (p *Price) inherited(r rate, listed *Price) Rate {
+	bases := []Kind{r.kind.General()}
+	if PromptKinds.Has(r.kind) {
+		bases = append(bases, Input)
+	}
+	for _, base := range bases {
+		own, overridden := p.find(base, Standard, 0)
+		standard, _ := listed.find(base, Standard, 0)
+		if overridden && standard.Rate > 0 {
+			return r.scaled(own.Rate, standard.Rate)
+		}
+	}
+	return r.Rate
 }

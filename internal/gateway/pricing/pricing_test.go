@@ -81,6 +81,7 @@ func TestFindReturnsThePriceOrAnErrorNamingTheModel(t *testing.T) {
 		{"speaker", "", `"speaker" has no price`},
 		{"negative", "", `"negative" has no price`},
 		{"", "", "names no model"},
+		{"", "", "in each limit in dollars"},
 	} {
 		list := someList(t, strings.Fields(c.provider)...)
 		p, err := list.Find(c.model)
