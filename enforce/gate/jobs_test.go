@@ -291,6 +291,19 @@ func TestAClientThatLeavesBeforeTheUsageSpendsAllTheOutputThatItAllowed(t *testi
 	}
 }
 
+func TestAClientThatLeavesAtTheLastEventSpendsOnlyWhatTheBillHas(t *testing.T) {
+	const stream = `data: {"choices":[{"delta":{"content":"yes"}}]}` + "\n\ndata: [DONE]\n\n"
+	for _, rules := range [][]gate.Rule{nil, {{Match: matchspec.Match{Path: "/v1/*"}, Allow: true}}} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newJobCluster(t, jobOptions{rules: rules})
+			c.send(0, jobCall{route: "POST " + chatPath, body: `{"model":"lark","stream":true}`, response: stream, leaves: true}, 200)
+			if got := c.totals(0); got.billed == 0 || got.billed > 10_000 || got.money != got.billed {
+				t.Errorf("with %d rules: got %+v", len(rules), got)
+			}
+		})
+	}
+}
+
 // A call of 1,000 tokens costs 10,000 microdollars at lark, and 2,000 at wren.
 func TestACallPaysForTheModelThatServesIt(t *testing.T) {
 	for name, row := range map[string]struct {

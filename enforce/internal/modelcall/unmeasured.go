@@ -88,10 +88,10 @@ func (u *unmeasuredCall) call() spending.Call {
 	return u.accounts.callOf(u.request, &t.Usage)
 }
 
-// mostCost returns the microdollars that the call may have cost if its client has left before the output
-// was stated, and otherwise 0.
+// mostCost returns the microdollars that the call may have cost if its client has left before the stream's
+// last event and before the output was stated, and otherwise 0.
 func (u *unmeasuredCall) mostCost() int64 {
-	if u.client.Err() == nil || u.request.API == llm.Session || u.response.HasStatedOutput() {
+	if u.client.Err() == nil || u.request.API == llm.Session || u.response.Ended() || u.response.HasStatedOutput() {
 		return 0
 	}
 	t := u.response.Estimate(max(u.request.Prompt, 1))
