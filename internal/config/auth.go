@@ -91,6 +91,10 @@ func (k frontendChecker) gateway(path string, l *Listener) {
 	teamsShareAccount := l.Auth != nil && (hasKey || l.callsModels()) // at the model provider
 	if teamsShareAccount && !k.Given(path+".auth.isolate") {
 		l.Auth.Isolate = true
+		if !l.reachesProvider() { // it may still be one, so the default stays safe
+			k.Warn(path+".auth", "isolates the teams because set_headers has a key, so routes other than those of model providers get 403; "+
+				"if the backend serves no models, add isolate: false, and otherwise isolate: true")
+		}
 	}
 	k.exposedKeys(path, l, hasKey)
 }

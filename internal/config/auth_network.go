@@ -11,21 +11,53 @@ import (
 
 // This file refuses a listener that would let a network use or read its API keys.
 
-// exposedKeys checks a listener that other machines can reach. hasProviderKey is set if a backend's
-// set_headers has an API key.
-func (k frontendChecker) exposedKeys(path string, l *Listener, hasProviderKey bool) {
+// exposedKeys checks a listener that other machines can reach. hasKey is set if a backend's
+// set_headers has an API key, which may also be the one with which a public site authenticates to its own origin.
+func (k frontendChecker) exposedKeys(path string, l *Listener, hasKey bool) {
 	if !l.Listen.IsValid() || l.Listen.Addr().Unmap().IsLoopback() {
 		return
 	}
-	if l.Auth == nil && hasProviderKey && l.TLS.ClientCAFile == "" {
-		k.Fault(path+".listen", fmt.Sprintf("lets anyone who reaches %v use the key in set_headers", l.Listen),
-			"add auth: {key_file: teams.txt}, or require client certificates with tls.client_ca_file, or listen on 127.0.0.1")
+	if l.Auth == nil && hasKey && l.TLS.ClientCAFile == "" {
+		const fix = "add auth: {key_file: teams.txt}, or require client certificates with tls.client_ca_file, or listen on 127.0.0.1"
+		what := fmt.Sprintf("lets anyone who reaches %v use the key in set_headers", l.Listen)
+		if l.reachesProvider() {
+			k.Fault(path+".listen", what, fix)
+		} else {
+			k.Warn(path+".listen", what+"; unless the backend is meant for the public, "+fix)
+		}
 	}
 	behindProxy := len(l.TrustedPeers)+len(l.ProxyProtocolFrom) > 0 // which may terminate TLS
 	if l.Auth != nil && l.TLS.Files() == nil && !behindProxy {
 		k.Fault(path+".listen", fmt.Sprintf("has teams send their keys to %v without TLS, where others can read them", l.Listen),
 			"add tls: {cert_file: gateway.crt, key_file: gateway.key}, or list your proxy that terminates TLS in trusted_peers, or listen on 127.0.0.1")
 	}
+}
+
+// reachesProvider reports whether a listener certainly forwards to a provider of models.
+func (l *Listener) reachesProvider() bool {
+	for _, b := range l.eachBackend("") {
+		if u, err := url.Parse(b.URL); err == nil && isModelProvider(u.Hostname()) {
+			return true
+		}
+		for name, value := range b.SetHeaders {
+			if credential.IsKeyHeader(name) && strings.HasPrefix(strings.TrimPrefix(value, "Bearer "), "sk-") {
+				return true
+			}
+		}
+	}
+	return l.callsModels()
+}
+
+// isModelProvider reports whether a host is that of a well-known provider. A name such as api.example.com
+// is no evidence, because it may be the site's own origin.
+func isModelProvider(host string) bool {
+	host = "." + strings.ToLower(strings.TrimSuffix(host, "."))
+	isVertex, isBedrock := strings.HasSuffix(host, "aiplatform.googleapis.com"), strings.HasPrefix(host, ".bedrock-")
+	return isVertex || isBedrock || slices.ContainsFunc([]string{
+		"openai.com", "anthropic.com", "openai.azure.com", "ai.azure.com", "cognitiveservices.azure.com", "generativelanguage.googleapis.com",
+		"mistral.ai", "cohere.com", "cohere.ai", "groq.com", "x.ai", "deepseek.com", "together.xyz", "together.ai", "fireworks.ai",
+		"openrouter.ai", "perplexity.ai", "cerebras.ai",
+	}, func(domain string) bool { return strings.HasSuffix(host, "."+domain) })
 }
 
 // keyWithoutTLS refuses to send a secret to a public API over plain HTTP. A URL with a port passes,

@@ -60,6 +60,27 @@ func TestKeysAreNotExposedToANetwork(t *testing.T) {
 	}
 }
 
+func TestAKeyThatMayNotBeAProvidersOnlyGetsAWarning(t *testing.T) {
+	const open, teams = "listen: 0.0.0.0:8080", "listen: 127.0.0.1:8080, auth: {key_file: teams.txt}"
+	for _, tc := range []struct {
+		fields, host, want string
+		refused, warned    bool
+	}{
+		{open, "origin.example.com", "anyone who reaches", false, true},
+		{open, "api.example.com", "anyone who reaches", false, true},
+		{open, "api.groq.com", "anyone who reaches", true, false},
+		{open, "us-east5-aiplatform.googleapis.com", "anyone who reaches", true, false},
+		{open + ", charges: [{budget: tokens, measure: llm-tokens}]", "origin.example.com", "anyone who reaches", true, false},
+		{teams, "api.example.com", "isolate: false", false, true},
+		{teams, "api.groq.com", "isolate: false", false, false},
+	} {
+		c, err := Parse("f", fmt.Appendf(nil, "%slisteners: [{name: g, budget: calls, %s, backends: [{url: 'https://%s', set_headers: {X-Api-Key: 0a1b2c3d4e5f6a7b}}]}]", pricedBase, tc.fields, tc.host))
+		if said := findings(c, err); (err != nil) != tc.refused || strings.Contains(said, tc.want) != (tc.refused || tc.warned) {
+			t.Errorf("%+v: got %s", tc, said)
+		}
+	}
+}
+
 func TestTheSpentStatusIs402Or429(t *testing.T) {
 	for field, want := range map[string]int{"": 0, ", spent_status: 402": 402, ", spent_status: 429": 429, ", spent_status: 403": -1} {
 		c, err := Parse("f", []byte(`cluster: {name: c, single: true}

@@ -78,7 +78,7 @@ func (k *checker) gossipKey() {
 	}
 	if slices.ContainsFunc(keys, func(key []byte) bool { return string(key) == exampleKey }) {
 		k.Fault(field, "has the key of the example, which everybody knows",
-			"make one with subak keygen; if the cluster is running, rotate the key before you upgrade, as docs/operate/security.md describes")
+			"make one with subak keygen; if the cluster is running, rotate the key before you upgrade, and read in docs/operate/security.md what stays exposed: its hash secret")
 	}
 }
 

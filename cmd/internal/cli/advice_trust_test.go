@@ -125,6 +125,17 @@ func TestTheFixesForAGatewayKeepStrangersAndOtherTeamsOut(t *testing.T) {
 	})
 }
 
+func TestTheFixesForAKeyOfAnotherAPIServeOnlyItsTeams(t *testing.T) {
+	const api = "budgets: [{name: api, limit: 1000/s}]" + bareListener + "budget: api\n    backends: [{url: 'http://127.0.0.1:9000', set_headers: {X-Api-Key: 0a1b2c3d4e5f6a7b}}]\n    "
+	open := fmt.Sprintf(siteHead, t.TempDir()) + strings.Replace(api, "127.0.0.1:8080", "0.0.0.0:8080", 1)
+	auth := edited(t, "<<|${1}>>", `unless the backend is meant for the public, add (auth: \{.*?)\}`, checked(t, open))
+	file := api + strings.Replace(auth, "teams.txt", fileOf(t, twoTeams), 1) + "<<|, ${1}>>}"
+	follow(t, []followed{
+		{"no models", file, `serves no models, add (isolate: false)`, []visit{{send: 3, request: "GET /orders|" + asSearch, passes: 3}, {send: 3, request: "GET /orders"}}},
+		{"models", file, `otherwise (isolate: true)`, []visit{{send: 3, request: "POST /v1/chat/completions|" + asSearch, passes: 3}, {send: 3, request: "GET /v1/files|" + asSearch}}},
+	})
+}
+
 func TestAnObjectFromBeforeIsolationIsReachableOnceARuleSharesIt(t *testing.T) {
 	file := "budgets: [{name: api, limit: 1000/s}]" + bareListener + "budget: api\n    auth: {key_file: " + fileOf(t, twoTeams) + "}\n    " +
 		"backends: [{url: 'http://127.0.0.1:9000', set_headers: {Authorization: 'Bearer sk-0a1b2c3d4e5f6a7b'}}]\n    "
