@@ -111,8 +111,9 @@ func (c *changeRunner) shrinkRoster(ctx context.Context, job *chartJob, nodes []
 // leaveRoster decides whether an upgrade may go on although the pods have not sent their status, for the
 // given cause. It may, because it could be a repair or Argo CD's first sync, unless it would delete pods of
 // a cluster that is serving. Those would stay on the roster, and their part of each limit would be lost.
+// Nor may it double the pods of a release that serves without TLS, which would fail the test of shrinkRoster.
 func (c *changeRunner) leaveRoster(ctx context.Context, job *chartJob, nodes []config.Node, cause error) error {
-	ready, surplus, err := job.countPods(ctx, nodes)
+	all, ready, surplus, err := job.countPods(ctx, nodes)
 	if err != nil {
 		return &failure{exitUnreachable, fmt.Errorf("%w; DNS does not say whether this is a scale-down: %w", cause, err),
 			"let the Job reach the cluster's DNS and port 7947 of the pods; unless you lower replicas, --no-hooks is safe too"}
@@ -126,6 +127,10 @@ func (c *changeRunner) leaveRoster(ctx context.Context, job *chartJob, nodes []c
 		}
 		return &failure{exitUnreachable, fmt.Errorf("%s ready, but this Job cannot query them, and so cannot remove %s from the roster: %w",
 			count(ready, "pod is", "pods are"), count(surplus, "node", "nodes"), cause), fix}
+	}
+	if ready > 0 && len(nodes) >= 2*all && errors.Is(cause, http.ErrSchemeMismatch) {
+		return &failure{exitRefused, fmt.Errorf("new pods must be confirmed by a majority of the new roster, and this Job cannot query the present ones: %w", cause),
+			"change the image and replicas in separate upgrades"}
 	}
 	return c.printLine("no pod responds, and none is ready or none is to be removed, so the roster is left as it is: %v", cause)
 }

@@ -145,7 +145,7 @@ func TestAJobThatTheChartDoesNotDescribeIsRefused(t *testing.T) {
 	}
 }
 
-func TestAShrinkJobWithoutAResponseStopsOnlyAScaleDownOfServingPods(t *testing.T) {
+func TestAShrinkJobWithoutAResponseStopsOnlyAnUnsafeScalingOfServingPods(t *testing.T) {
 	three := []string{"10.0.0.0", "10.0.0.1", "10.0.0.2"}
 	for name, c := range map[string]unansweredCase{
 		"a scale-down":                     {pods: three, ready: three, want: "cannot remove 1 node"},
@@ -155,6 +155,8 @@ func TestAShrinkJobWithoutAResponseStopsOnlyAScaleDownOfServingPods(t *testing.T
 		"the Secret comes later":           {pods: three, ready: three, noToken: true, want: "separate upgrades"},
 		"the token is wrong":               {pods: three[:2], ready: three[:2], status: http.StatusUnauthorized, want: "older admin-token"},
 		"DNS is blocked too":               {dns: &net.DNSError{IsTimeout: true}, want: "the cluster's DNS"},
+		"pods without TLS are doubled":     {pods: three[:1], ready: three[:1], status: http.StatusOK, hasToken: true, want: "majority of the new roster"},
+		"pods without TLS stay":            {pods: three[:2], ready: three[:2], status: http.StatusOK, hasToken: true},
 		"a first sync":                     {},
 		"no scale-down":                    {pods: three[:2], ready: three[:2]},
 		"no pod is ready":                  {pods: three},
@@ -170,6 +172,7 @@ type unansweredCase struct {
 	status      int // of the response to the Job, or 0 for none
 	dns         error
 	noToken     bool
+	hasToken    bool   // so that the Job uses TLS
 	want        string // in the error or its fix, or "" if the Job succeeds
 }
 
@@ -198,6 +201,9 @@ func (c unansweredCase) run(t *testing.T) {
 	hook := (&program{out: t.Output(), err: t.Output(), dial: network.Dial}).newChangeRunner()
 	hook.address, hook.timeout, hook.sendsToken = "127.0.0.1:9000", time.Second, true
 	job := &chartJob{PeersService: "peers", ReadyService: "ready", lookup: c.lookup}
+	if c.hasToken {
+		hook.tokenFile = file(t, "0123456789abcdef\n")
+	}
 	if c.noToken {
 		secret := volumeWith(t)
 		hook.env, job.Mounts = []string{config.EnvTokenFile + "=" + filepath.Join(secret, "admin-token")}, map[string]supply{secret: supplyOptional}

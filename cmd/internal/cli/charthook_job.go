@@ -98,25 +98,26 @@ func (j *chartJob) pendingSource(source string) bool {
 	return !isSet && slices.Contains(j.OptionalVariables, name)
 }
 
-// countPods returns how many pods are ready, and how many run that are not among nodes. It uses DNS,
+// countPods returns how many pods run, how many are ready, and how many are not among nodes. It uses DNS,
 // because the Job has no permissions in the Kubernetes API.
-func (j *chartJob) countPods(ctx context.Context, nodes []config.Node) (ready, surplus int, err error) {
+func (j *chartJob) countPods(ctx context.Context, nodes []config.Node) (all, ready, surplus int, err error) {
 	readyPods, err := j.addresses(ctx, j.ReadyService)
 	if err != nil {
-		return 0, 0, err
+		return 0, 0, 0, err
 	}
 	pods, err := j.addresses(ctx, j.PeersService)
 	if err != nil {
-		return 0, 0, err
+		return 0, 0, 0, err
 	}
+	all = len(pods)
 	for _, n := range nodes {
 		remaining, err := j.addresses(ctx, n.Name+"."+j.PeersService)
 		if err != nil {
-			return 0, 0, err
+			return 0, 0, 0, err
 		}
 		pods = slices.DeleteFunc(pods, func(address string) bool { return slices.Contains(remaining, address) })
 	}
-	return len(readyPods), len(pods), nil
+	return all, len(readyPods), len(pods), nil
 }
 
 // addresses resolves a name. A Service without endpoints has no addresses.
