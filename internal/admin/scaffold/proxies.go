@@ -99,6 +99,15 @@ func (x externalProxy) snippetStep() (purpose, commands string) {
 	return purpose, command + " --lua > " + module + "\n" + command + " -c " + SharedFile + " --module " + module + " > " + x.output
 }
 
+// credentialAdvice returns what to add to the step of subak snippet in a cluster, where the proxy asks the other nodes too.
+func (p *plan) credentialAdvice() string {
+	if p.proxy.name == "" || len(p.nodes) == 1 {
+		return ""
+	}
+	return ".\nRun this on each proxy's machine, as a user who can read the gossip key. It also writes\n" +
+		"subak-proxy-*.pem, with which the proxy asks the other nodes: keep that file secret"
+}
+
 // descriptorKey returns the key under which Envoy sends the header that a question names.
 func (p *plan) descriptorKey(question string) string {
 	return scalar(strings.ToLower(p.answers.get(question)))

@@ -332,7 +332,7 @@ func (p *plan) steps() []Step {
 	}
 	return append(start,
 		Step{"Wait until it is ready", []string{"subak health --wait" + find}},
-		Step{p.job.prepare + p.headerAdvice() + p.job.purpose, strings.Split(p.fill(p.job.command, ""), "\n")},
+		Step{p.job.prepare + p.headerAdvice() + p.job.purpose + p.credentialAdvice(), strings.Split(p.fill(p.job.command, ""), "\n")},
 		Step{"See what the cluster does", []string{"subak status" + find}})
 }
 
@@ -345,7 +345,12 @@ func (p *plan) startSteps() []Step {
 	for _, f := range p.samples() {
 		secrets = append(secrets, f.Name)
 	}
-	copyFiles := "Copy " + SharedFile + " and " + strings.Join(secrets, " and ") + " into one directory (for systemd, /etc/subak) on"
+	files := append([]string{SharedFile}, secrets...)
+	names := files[len(files)-1]
+	if len(files) > 1 {
+		names = strings.Join(files[:len(files)-1], ", ") + " and " + names
+	}
+	copyFiles := "Copy " + names + " into one directory (for systemd, /etc/subak) on"
 	first := p.nodes[0]
 	if len(p.nodes) == 1 {
 		start := Step{"Start the node", []string{run + " >refused.log 2>subak.log &"}}

@@ -171,6 +171,26 @@ func TestTheStepsWriteTheLuaModuleThatTheSnippetLoads(t *testing.T) {
 	}
 }
 
+func TestTheStepsOfAClusterNameItsSecretFiles(t *testing.T) {
+	const nodes = "10.0.0.1,10.0.0.2,10.0.0.3"
+	purposes := func(a Answers) string {
+		start, err := New(Options{Answers: a, Free: allFree})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return fmt.Sprint(start.Steps)
+	}
+	if got := purposes(Answers{JobName: "nginx", Nodes: nodes}); !strings.Contains(got, "subak-proxy-*.pem") || !strings.Contains(got, "each proxy's machine") {
+		t.Errorf("a cluster: %s", got)
+	}
+	if got := purposes(Answers{JobName: "nginx"}); strings.Contains(got, ".pem") {
+		t.Errorf("a single node: %s", got)
+	}
+	if got := purposes(Answers{JobName: "gateway", Nodes: nodes}); !strings.Contains(got, "Copy subak.yaml, gossip.keys and teams.txt into") {
+		t.Errorf("a gateway: %s", got)
+	}
+}
+
 func TestAGatewayHasAtMostFifteenLinesAndTheDefaultsOfAProvider(t *testing.T) {
 	for _, a := range []Answers{
 		{}, {Admin: "7000"}, {Nodes: "3", Provider: "Anthropic", Tokens: "1M per minute"}, {Provider: "azure", Backend: "shop.openai.azure.com"},
