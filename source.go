@@ -94,7 +94,7 @@ type Auto struct {
 
 // Gossip configures the communication between nodes.
 type Gossip struct {
-	Listen    string   // IP:PORT, UDP and TCP. "" means 0.0.0.0:7946
+	Listen    string   // IP:PORT, UDP and TCP. "" means 0.0.0.0:7946, or 127.0.0.1:7946 with Single and no Seeds
 	Advertise string   // host:port at which peers reach this node, if it differs from Listen
 	Seeds     []string // host:port of some other nodes. Required unless Single
 	Keys      []string // base64 of 32 bytes each; the first encrypts. Required with Seeds
