@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // refused runs a helm command that a Job must stop, and checks the Job's output.
@@ -44,8 +46,6 @@ func TestAScaleDownStopsIfItsJobCannotReachThePods(t *testing.T) {
 	t.Parallel()
 	r := newRelease(t, "meshed", "restricted")
 	r.install("gateway", "--no-hooks", "--set=config.membership.without_majority=refuse")
-	r.awaitUnstarted(3)
-	r.annotate()
 	r.awaitShared(3, 3, 30)
 	r.upgrade("--set=replicas=5")
 	r.awaitShared(5, 5, 30)
@@ -68,18 +68,22 @@ func TestAScaleDownStopsIfItsJobCannotReachThePods(t *testing.T) {
 func TestAScaleDownThatRepairsAReleaseWithoutReadyPodsPasses(t *testing.T) {
 	t.Parallel()
 	r := newRelease(t, "repaired", "restricted")
-	r.install("gateway", "--no-hooks", "--set=config.membership.without_majority=refuse")
-	r.awaitUnstarted(3)
+	r.install("gateway", "--no-hooks", "--set=config.membership.without_majority=refuse,config.admin.ready_when_isolated=false")
+	r.awaitShared(3, 3, 30)
+	pods := r.nodes()
+	machine.network.cut(pods[:1], true)
+	r.loseVolumes(pods[1:]...) // their successors wait for the pod that is cut off
+	r.awaitNodes(3, "no pod is ready", func(p *pod, s api.Status) bool { return !slices.Contains(pods[1:], p) && !s.Ready })
+	r.await("Kubernetes sees that", func() bool { return len(endpoints(r.namespace, "subak-admin")) == 0 })
 	upgraded := make(chan error, 1)
 	go func() {
 		_, err := helm("upgrade", "subak", chart, "--namespace="+r.namespace, "--reuse-values", "--disable-openapi-validation", "--set=replicas=2")
 		upgraded <- err
 	}()
-	r.awaitUnstarted(2)
+	r.await("a pod is removed", func() bool { return len(r.nodes()) == 2 })
 	first := r.nodes()
-	r.crash(first...) // the next pods have the new file
+	r.loseVolumes(first...) // the next pods have the new file
 	r.awaitReplaced(first, 2)
-	r.annotate()
 	if err := <-upgraded; err != nil {
 		t.Fatal(err)
 	}

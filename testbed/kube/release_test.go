@@ -176,6 +176,7 @@ func (r release) awaitReplaced(old []*pod, count int) {
 	r.awaitNodes(count, "the pods are replaced", func(p *pod, _ api.Status) bool { return !slices.Contains(old, p) })
 }
 
+// awaitUnstarted waits for pods that cannot form a cluster by themselves, because a listed node is absent.
 func (r release) awaitUnstarted(count int) {
 	r.Helper()
 	r.awaitNodes(count, "the pods are live, not ready, and ask for the annotation", func(p *pod, s api.Status) bool {

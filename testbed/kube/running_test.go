@@ -98,19 +98,17 @@ func TestALimitThatChangesDuringARollingRestartComesIntoForce(t *testing.T) {
 	load.verify()
 }
 
-func TestSidecarsWithoutAWitnessThatAllLostTheirStateWaitForTheOperator(t *testing.T) {
+func TestSidecarsWithoutAWitnessThatAllLostTheirStateFormANewCluster(t *testing.T) {
 	t.Parallel()
 	r := newRelease(t, "sidecar", "restricted")
 	r.install("sidecar", "--no-hooks", "--set=persistence.enabled=false,config.membership.without_majority=refuse,config.listeners[0].wait=0s")
-	r.awaitUnstarted(3)
-	r.annotate()
 	r.awaitShared(3, 3, 30)
 	if get(core(r.namespace, "services/subak")).has("kind") {
 		t.Error("a listener on loopback got a Service")
 	}
-	r.crash(r.nodes()...)
-	r.awaitUnstarted(3)
-	r.annotate()
+	first := r.nodes()
+	r.crash(first...)
+	r.awaitReplaced(first, 3)
 	r.awaitShared(3, 3, 30)
 	flood(30, r).verify()
 }
@@ -118,19 +116,21 @@ func TestSidecarsWithoutAWitnessThatAllLostTheirStateWaitForTheOperator(t *testi
 func TestPoPsJoinThroughTheirPublicAddresses(t *testing.T) {
 	t.Parallel()
 	seeds := fmt.Sprintf("--set=config.gossip.seeds={ams.example.com:%d,fra.example.com:%d}", publicPort("ams"), publicPort("fra"))
-	var all []release
-	for _, pop := range []struct{ name, level, values string }{
-		{"ams", "restricted", "pop.expose=LoadBalancer"},
-		{"fra", "restricted", "pop.expose=NodePort,pop.advertise="},
-		{"sin", "privileged", "pop.expose=HostPort,pop.advertise="},
-	} {
-		r := newRelease(t, pop.name, pop.level)
-		r.install("pop", "--no-hooks", seeds, fmt.Sprintf("--set=pop.name=%s,pop.port=%d,%s", pop.name, publicPort(pop.name), pop.values))
-		all = append(all, r)
+	install := func(name, level, values string) release {
+		r := newRelease(t, name, level)
+		r.install("pop", "--no-hooks", seeds, fmt.Sprintf("--set=pop.name=%s,pop.port=%d,%s", name, publicPort(name), values))
+		return r
 	}
-	for _, r := range all {
+	all := []release{install("ams", "restricted", "pop.expose=LoadBalancer"), install("fra", "restricted", "pop.expose=NodePort,pop.advertise=")}
+	for _, r := range all { // they need the annotation only because the third PoP is absent
 		r.awaitUnstarted(1)
 	}
+	all[0].await("the load balancer forwards to a pod that is not ready", func() bool { return len(endpoints("ams", "subak-gossip")) == 1 })
+	all[0].annotate()
+	all[1].awaitNodes(1, "it joins before it is annotated", func(_ *pod, s api.Status) bool { return !s.Provisional })
+	all[1].annotate()
+	all = append(all, install("sin", "privileged", "pop.expose=HostPort,pop.advertise="))
+	all[2].awaitShared(1, 3, 30)
 	// The emulated NAT has fixed port mappings, so check that they match the ports that Kubernetes
 	// would forward.
 	for i, ports := range []struct {
@@ -149,10 +149,6 @@ func TestPoPsJoinThroughTheirPublicAddresses(t *testing.T) {
 			}
 		}
 	}
-	all[0].await("the load balancer forwards to a pod that is not ready", func() bool { return len(endpoints("ams", "subak-gossip")) == 1 })
-	all[0].annotate()
-	all[1].awaitNodes(1, "it joins before it is annotated", func(_ *pod, s api.Status) bool { return !s.Provisional })
-	all[1].annotate() // the third PoP then joins these two without an annotation
 	for _, r := range all {
 		r.awaitShared(1, 3, 30)
 	}

@@ -34,7 +34,7 @@ func TestHelmTemplateRendersWhatTheLastReleaseDid(t *testing.T) {
 func TestAReleaseWithoutAWitnessGetsOneOnlyWhenAsked(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(release){
-		"gateway":    func(r release) { r.awaitUnstarted(3); r.annotate() },
+		"gateway":    func(release) {}, // listed nodes form a cluster by themselves
 		"autoscaled": release.annotateFounder,
 	} {
 		t.Run(name, func(t *testing.T) {
