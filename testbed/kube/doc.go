@@ -19,5 +19,6 @@
 //     last release.
 //
 // Other tests cover the Jobs (pods that they cannot reach, mistyped paths, a parent chart, and texts
-// that Helm changes) and the first call of a sidecar's worker.
+// that Helm changes), the first call of a sidecar's worker, and the counts of keys through an upgrade
+// from the last release's chart and image and through helm rollback.
 package kube

@@ -49,6 +49,8 @@ type kubelet struct {
 	// pods in other namespaces get no updates. That models a real kubelet, whose delay of about a
 	// minute is longer than a rollout.
 	prompt sync.Map
+	// images maps an image's tag to its binary. All other tags have the subak on the PATH.
+	images sync.Map
 
 	mu   sync.Mutex
 	pods []*pod // all that were started, oldest first
@@ -258,6 +260,15 @@ func (p *pod) field(from object) string {
 	return map[string]string{"metadata.name": p.name, "metadata.namespace": p.namespace, "status.podIP": p.host.V4.String(), "status.hostIP": p.host.Public.String()}[path]
 }
 
+// binary returns the executable in the container's image.
+func (p *pod) binary() string {
+	image := p.container.text("image")
+	if path, ok := p.k.images.Load(image[strings.LastIndex(image, ":")+1:]); ok {
+		return fmt.Sprint(path)
+	}
+	return must(exec.LookPath("subak"))
+}
+
 // makeRoot creates the container's root file system. It belongs to root, so the container cannot
 // write to it.
 func (p *pod) makeRoot() {
@@ -265,7 +276,7 @@ func (p *pod) makeRoot() {
 		check(os.MkdirAll(p.root+dir, 0o755))
 	}
 	check(os.WriteFile(p.root+entrypoint, nil, 0o755))
-	check(syscall.Mount(must(exec.LookPath("subak")), p.root+entrypoint, "", syscall.MS_BIND, ""))
+	check(syscall.Mount(p.binary(), p.root+entrypoint, "", syscall.MS_BIND, ""))
 	check(os.Symlink(entrypoint, p.root+"/bin/ratelimit"))
 	check(syscall.Mount("/proc", p.root+"/proc", "", syscall.MS_BIND, ""))
 	check(os.WriteFile(p.root+"/etc/resolv.conf",
