@@ -147,7 +147,11 @@ suite_upgrade() { ## upgrade a cluster of the last release under load, and roll 
     build_release
     slice Upgrade
     [[ -n $run ]] || flags+=(-skip '^Test(API|Freeze)')
-    tagged -parallel 4
+    if [[ ${flags[*]:-} == *-last-release* ]]; then # a flag that the suite's other package would refuse
+        SUBAK_TIER=$tier go_test -tags upgrade,slow -count 1 -v -parallel 4 ./testbed/upgrade
+    else
+        tagged -parallel 4
+    fi
 }
 
 suite_install() { ## go install and go get from a local git URL, run as one cluster
@@ -162,6 +166,7 @@ suite_package() { ## the deb from install to purge, under systemd in a clean Deb
 
 suite_kube() { ## the Helm chart against a real API server, with its pods as processes; as root
     make build
+    build_release
     setup kube
     PATH=$PWD/bin:$PWD/bin/tools/bin:$PATH tagged -parallel 4
 }
