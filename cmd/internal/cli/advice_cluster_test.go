@@ -25,7 +25,7 @@ func TestTheSameFilesAtAllNodesEndTheirAlarm(t *testing.T) {
 	file := memberHead + twoNodes + `prices: {models: {m: {input: 1, output: <<1NODE|10>>}}}
 budgets: [{name: words, limit: 1G tokens/s}]
 key_limits: [{name: k, per: {host: true}, limit: 3/hour, match: {method: [GET]}, keys_file: "DIR.hosts"}, {name: spend, per: {tenant: true}, limit: <<$3|$$3>>/day, match: {method: [POST]}}]` +
-		memberListener + `auth: {key_file: "DIR.teams"}
+		memberListener + `auth: {key_file: "DIR.teams", isolate: false}
     default: {budget: words}
     charges: [{budget: words, measure: llm-tokens}]`
 	withMembers(t, func(m *members) {
