@@ -61,7 +61,7 @@ func read(t *testing.T, file string) string {
 var removed = []string{
 	"ignoring", "older", ".components.schemas.KeyChange.properties.ignoring", ".components.schemas.Overview.properties.older",
 	`.cluster.data_dir=""`, ".key_limits[].conserved=false", ".listeners[].trusted_hops=0", // as defaults
-	".admin.insecure", ".admin.insecure=false", ".admin.insecure=true", "subak-run --admin-insecure",
+	".definitions.Admin.properties.insecure", ".admin.insecure", ".admin.insecure=false", ".admin.insecure=true", "subak-run --admin-insecure",
 	"subak-config-check --admin-insecure", "subak-config-print --admin-insecure", "subak-doctor --admin-insecure", "subak-snippet --admin-insecure",
 	`.gossip.listen="0.0.0.0:7946"`, // as the default of a single node
 }
