@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/subak-io/subak/internal/sim/rig"
@@ -156,7 +155,7 @@ backend site
 
 func (p *proxyFiles) caddy() {
 	port := func(address string) string { return address[strings.Index(address, ":"):] }
-	text := regexp.MustCompile(`:7950\b`).ReplaceAllString(p.snippet("caddy", "--fallback=refuse"), port(p.FreeAddress()))
+	text := p.snippet("caddy", "--fallback=refuse")
 	site := "bind 127.0.0.1\n" + operator.LinesToAdd(text) + "rewrite /old-login /login\nreverse_proxy $ORIGIN\n"
 	p.run("run", "--adapter", "caddyfile", "--config", p.write("Caddyfile", fmt.Sprintf(
 		"{\nadmin off\nauto_https off\n}\n%s\nhttp://%s {\n%s}\nhttps://%s {\ntls $DIR/site.pem $DIR/site.pem\n%[3]s}\n",

@@ -107,7 +107,7 @@ func caddyGuide(r *stage, site string) string {
 
 func caddySnippet(r *stage, site string) string {
 	text, added := r.snippet("caddy", "--fallback", "pass")
-	return strings.ReplaceAll(r.withCaddyFallbackPort(text), "dial_timeout 1500ms", "dial_timeout 30s") + site + "\n" + added + "reverse_proxy " + r.origin.addr + "\n}\n"
+	return strings.ReplaceAll(text, "dial_timeout 1500ms", "dial_timeout 30s") + site + "\n" + added + "reverse_proxy " + r.origin.addr + "\n}\n"
 }
 
 func balancedCaddy(release string, file func(r *stage, site string) string) func(*stage) *rig.Process {

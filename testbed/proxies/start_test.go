@@ -89,7 +89,7 @@ func (r *stage) withCaddyFallbackPort(text string) string {
 
 // writeCaddySnippet saves the output of subak snippet caddy and returns its path.
 func (r *stage) writeCaddySnippet(text string) string {
-	return r.write("subak.caddy", r.withCaddyFallbackPort(text))
+	return r.write("subak.caddy", text)
 }
 
 func (r *stage) runCaddy(release, conf string) *rig.Process {

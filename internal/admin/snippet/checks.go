@@ -18,9 +18,9 @@ const traefikChecksPort = 8084
 // vote on a strict key across continents. A snippet states it to the node, which then responds in time.
 const checkTimeout = "1500ms"
 
-// OwnPort returns the loopback port on which a proxy listens because of its snippet, or 0.
+// OwnPort returns the port of 127.0.0.1 on which a proxy listens because of its snippet, or 0.
 func OwnPort(proxy string) uint16 {
-	return map[string]uint16{"caddy": relayPort, "traefik": traefikChecksPort}[proxy]
+	return map[string]uint16{"traefik": traefikChecksPort}[proxy]
 }
 
 // checkPlan is the template data with which a proxy sends the node a check for each request.

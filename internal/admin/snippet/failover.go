@@ -18,8 +18,9 @@ import (
 // relay: a listener of their own on loopback, which has the certificate.
 
 const (
-	// relayPort is that of a relay. One that has a port for each node continues with the next ones.
-	relayPort = 7950
+	// relayPort is that of a relay. One that has a port for each node continues with the next ones. They lie
+	// below the ports of gossip and admin, from which subak init counts upwards for the nodes of one machine.
+	relayPort = 7930
 	// nodesMax bounds how long a proxy tries one silent node after another.
 	nodesMax = 4
 )
