@@ -36,7 +36,7 @@ func TestAMissReturnsToTheCacheWithTheCountedHostAndNothingAdded(t *testing.T) {
 		Backends: to(serve(t, http.HandlerFunc(echo))), OnUnknown: gate.UnknownDeny,
 		Rules: []gate.Rule{{Match: visitor, Target: gate.Target{Budget: "origin", Class: "high"}}},
 	}))
-	got := respond(g, miss).echoed(t)
+	got := respond(g, miss+"|Connection: Subak-Client, Subak-Host, X-Forwarded-For").echoed(t)
 	want := http.Header{
 		"Subak-Host": {"example.com"}, "Subak-Client": {"192.0.2.66, 198.51.100.1, 10.0.0.1"},
 		"X-Forwarded-For": {"own"}, "Forwarded": {"for=own"},
@@ -52,7 +52,6 @@ func TestOnlyATrustedCacheCanDescribeAVisitor(t *testing.T) {
 		strings.Replace(miss, "127.0.0.1:1", "192.0.2.1:1", 1): "trusted_peers",
 		"GET /|From: 127.0.0.1:1":                              "must send Subak-Client",
 		miss + "|Subak-Client: 127.0.0.1":                      "must send Subak-Client",
-		miss + "|Connection: Subak-Client":                     "must send Subak-Client",
 	} {
 		if got := respond(g, request); got.StatusCode != http.StatusBadRequest || !strings.Contains(got.body, want) {
 			t.Errorf("%s: got %d %s, want 400 with %q", request, got.StatusCode, got.body, want)

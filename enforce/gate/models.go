@@ -118,7 +118,7 @@ func (g *Gate) takeTeamKey(r *http.Request, c *call) *proxy.Problem {
 		return nil
 	}
 	bare := r.ContentLength == 0 && r.Header["Upgrade"] == nil && methodoverride.Of(r.Header, r.URL.RawQuery) == nil
-	if bare && !errors.Is(err, teams.ErrKeyInPath) && g.rules.freePreflight(&match.Request{Method: r.Method, Header: match.EndToEnd(r.Header)}) {
+	if bare && !errors.Is(err, teams.ErrKeyInPath) && g.rules.freePreflight(&match.Request{Method: r.Method, Header: match.EndToEnd(r.Header, g.cfg.BehindCache)}) {
 		return nil // browsers send no API key with a CORS preflight, so forward it, but without the backend's credentials
 	}
 	return &proxy.Problem{Status: http.StatusUnauthorized, Detail: err.Error()}

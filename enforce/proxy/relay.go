@@ -30,7 +30,7 @@ type Response struct {
 // Content-Type and Content-Length from a 304.
 func (rs *Response) Head() http.Header {
 	h := rs.w.Header()
-	for name, v := range match.EndToEnd(rs.res.Header) {
+	for name, v := range match.EndToEnd(rs.res.Header, rs.proxy.cfg.BehindCache) {
 		if !match.HopByHop(name) && !addedByParser(rs.res.Header, name) {
 			h[name] = v
 		}

@@ -83,9 +83,12 @@ func HopByHop(name string) bool {
 
 // EndToEnd returns h without the headers that Connection names, so that rules never match a
 // header that the backend will not see. It copies h only if it removes one.
-func EndToEnd(h http.Header) http.Header {
+//
+// Behind a cache it removes none. A cache may pass on a visitor's or an origin's Connection, as nginx
+// sites do for WebSockets, and the sender could then remove the headers that the cache has set.
+func EndToEnd(h http.Header, behindCache bool) http.Header {
 	lines := h["Connection"]
-	if len(lines) == 0 {
+	if len(lines) == 0 || behindCache {
 		return h
 	}
 	copied := false

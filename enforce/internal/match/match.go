@@ -74,7 +74,7 @@ func (f *Request) Read(r *http.Request, t *Trust) {
 
 // identify fills in the method, headers and client. hops names the header that lists the request's earlier hops.
 func (f *Request) identify(r *http.Request, t *Trust, hops string) {
-	f.Method, f.Header = r.Method, EndToEnd(r.Header)
+	f.Method, f.Header = r.Method, EndToEnd(r.Header, t.BehindCache)
 	if ap, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 		f.Client = ap.Addr().Unmap().WithZone("")
 	}

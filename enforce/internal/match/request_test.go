@@ -186,7 +186,7 @@ func TestHeadersThatConnectionNamesAreHiddenFromRulesAndStayInTheRequest(t *test
 		"X-PLAN , close":   {"X-Plan", "Close"},
 	} {
 		h := sent("GET /|X-Plan: pro|Close: 1|Upgrade: websocket|Connection: " + connection).Header
-		visible := EndToEnd(h)
+		visible := EndToEnd(h, false)
 		for _, name := range []string{"X-Plan", "Close", "Upgrade"} {
 			if h[name] == nil || (visible[name] == nil) != slices.Contains(hidden, name) {
 				t.Errorf("%s: %s is %q in the request, and %q to rules", connection, name, h[name], visible[name])
