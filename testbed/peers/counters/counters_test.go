@@ -48,7 +48,7 @@ func TestOnlyCountersAreStripped(t *testing.T) {
 }
 
 func TestTheOverlayHasTheFilesThatCount(t *testing.T) {
-	repo := source(t, map[string]string{"a.go": plain, "b.go": "package enforce\n", "a_test.go": plain, "internal/bucket/a.go": plain})
+	repo := source(t, map[string]string{"a.go": plain, "b.go": "package enforce\n", "a_test.go": plain, "bucket/a.go": plain})
 	name, err := writeOverlay(repo, t.TempDir())
 	if err != nil {
 		t.Fatal(err)

@@ -8,19 +8,21 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 )
 
 // writeOverlay writes a go build overlay that removes the counters from package enforce, and
 // returns the overlay's path.
 func writeOverlay(repo, dir string) (string, error) {
-	files, err1 := filepath.Glob(filepath.Join(repo, "enforce", "*.go"))
-	inner, err2 := filepath.Glob(filepath.Join(repo, "enforce", "internal", "*", "*.go"))
-	if err := errors.Join(err1, err2); err != nil {
+	files, err0 := filepath.Glob(filepath.Join(repo, "enforce", "*.go"))
+	buckets, err1 := filepath.Glob(filepath.Join(repo, "enforce", "bucket", "*.go"))
+	tenants, err2 := filepath.Glob(filepath.Join(repo, "enforce", "tenant", "*.go"))
+	if err := errors.Join(err0, err1, err2); err != nil {
 		return "", err
 	}
 	replaced, gone := map[string]string{}, 0
-	for i, name := range append(files, inner...) {
+	for i, name := range slices.Concat(files, buckets, tenants) {
 		if strings.HasSuffix(name, "_test.go") {
 			continue
 		}

@@ -24,6 +24,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
@@ -63,7 +64,7 @@ func newSubject(now func() int64, perSecond int64, cfg enforce.LimiterConfig) *s
 	}
 	l := enforce.NewLimiter(cfg, start)
 	r := allocator.Rate(perSecond) * allocator.Unit
-	l.SetSchedule(start, []enforce.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r - r/4, r / 4}}})
+	l.Schedule().Set(start, []bucket.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r - r/4, r / 4}}})
 	c, err := limit.NewSet(limit.Config{Limits: singleLimiter{l}, Now: now}).Class("budget", "class")
 	if err != nil {
 		panic(err) // unreachable: singleLimiter resolves every name
@@ -95,7 +96,7 @@ func (s *subject) decide(n int) (admitted int) {
 // request is like decide, but calls DecideRequest as the frontends do, which supports a tenant.
 func (s *subject) request(n int) (admitted int) {
 	for range n {
-		if s.limiter.DecideRequest(s.now(), enforce.Request{Cost: 1}).OK {
+		if s.limiter.DecideRequest(s.now(), &enforce.Request{Cost: 1}, nil).OK {
 			admitted++
 		}
 	}

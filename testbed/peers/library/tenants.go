@@ -12,6 +12,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/keyed"
 	"github.com/subak-io/subak/enforce/limit"
+	"github.com/subak-io/subak/enforce/tenant"
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
@@ -81,7 +82,7 @@ func (t *tenants) byKey(n int) (admitted int) {
 	at := t.next(3, n)
 	for i := range n {
 		key := keyed.Hash(t.seed, t.names[t.order[(at+i)%orderSize]])
-		if t.limiter.DecideRequest(t.now(), enforce.Request{Cost: 1, Tenant: key}).OK {
+		if t.limiter.DecideRequest(t.now(), &enforce.Request{Cost: 1, Tenant: key}, nil).OK {
 			admitted++
 		}
 	}
@@ -113,7 +114,7 @@ func (s Scale) tenants() []measure.Case {
 	// Built lazily, because creating the tenants is slow.
 	t := sync.OnceValue(func() *tenants { return newTenants(precise()) })
 	fair := sync.OnceValue(func() *tenants {
-		return tenantsOf(precise(), enforce.LimiterConfig{Fair: []*enforce.FairConfig{{Weights: map[string]enforce.Weight{"customer-00001": 3000}}, nil}})
+		return tenantsOf(precise(), enforce.LimiterConfig{Fair: []*tenant.FairConfig{{Weights: map[string]tenant.Weight{"customer-00001": 3000}}, nil}})
 	})
 	const theirs = "RWMutex map of x/time/rate"
 	// Use longer batches, so that the cache misses after switching from another limiter are

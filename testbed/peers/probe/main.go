@@ -14,6 +14,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 )
 
 const (
@@ -25,7 +26,7 @@ func main() {
 	now := int64(1e9)
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, now)
 	r := allocator.Rate(high) * allocator.Unit
-	l.SetSchedule(now, []enforce.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r / 2, r / 2}}})
+	l.Schedule().Set(now, []bucket.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r / 2, r / 2}}})
 	now += int64(time.Second) // fills the buckets, so that cores lease tokens immediately
 	for s := bufio.NewScanner(os.Stdin); s.Scan(); {
 		var n, goroutines int
@@ -47,7 +48,7 @@ func decide(l *enforce.Limiter, now int64, n, goroutines int) time.Duration {
 		wg.Go(func() {
 			<-gate
 			for i := range int64(n) {
-				l.DecideRequest(now+i*each, enforce.Request{Cost: 1})
+				l.DecideRequest(now+i*each, &enforce.Request{Cost: 1}, nil)
 			}
 		})
 	}

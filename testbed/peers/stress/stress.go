@@ -18,6 +18,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/internal/sim/bound"
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
@@ -56,7 +57,7 @@ func Case(id, name string, now func() int64, coarse bool, span time.Duration) me
 func newLimiter(now int64, perSecond int64, coarse bool) *enforce.Limiter {
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2, Burst: burst, Revocable: true, CoarseClock: coarse}, now)
 	r := allocator.Rate(perSecond) * allocator.Unit
-	l.SetSchedule(now, []enforce.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r - r/3, r / 3}}})
+	l.Schedule().Set(now, []bucket.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r - r/3, r / 3}}})
 	return l
 }
 
@@ -96,7 +97,7 @@ func run(ctx context.Context, now func() int64, coarse bool, perSecond int64, sp
 			for !stop.Load() {
 				for k := range 64 {
 					at := now()
-					if l.Prepaid(k&1, 1) || l.DecideRequest(at, enforce.Request{Class: k & 1, Cost: 1}).OK {
+					if l.Prepaid(k&1, 1) || l.DecideRequest(at, &enforce.Request{Class: k & 1, Cost: 1}, nil).OK {
 						mine = append(mine, bound.Admission{At: at, Cost: 1})
 					}
 				}
