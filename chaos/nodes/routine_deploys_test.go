@@ -193,7 +193,7 @@ func (m *routineModel) healing() {
 			met := m.running&^l.binaries(m.running) | l.holdersOf(machine, m.running)
 			isEarly := met != m.running && met&m.cutOff != 0 && met&^m.cutOff != 0
 			if isEarly && l.contentOf(l.loaded[machine]) != l.agreed && l.commonFile(met, m.members) != 0 && l.either() {
-				l.spread(met, m.members, m.emptyDisk)
+				l.spread(met, m.members, m.emptyDisk, 0)
 				lists = append(lists, l.deployCommonFile(met, m.members, met, m.mayOpenBudgets(met)))
 				return
 			}

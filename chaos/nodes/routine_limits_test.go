@@ -80,9 +80,15 @@ func (l *limitsModel) lostState(machine int) {
 }
 
 // spread lets the nodes of a group learn of each other's requests.
-func (l *limitsModel) spread(group, members, emptyDisk history.Set) {
+// A change of the waiting nodes that has lost against a rival returns only when they can merge the two.
+func (l *limitsModel) spread(group, members, emptyDisk, waiting history.Set) {
+	hasLost := waiting != 0 && l.either()
 	for h := range l.histories {
-		h.spread(group, members)
+		if hasLost {
+			h.spreadExceptFrom(waiting, group, members)
+		} else {
+			h.spread(group, members)
+		}
 	}
 	for machine := range group.Each {
 		l.seenBy[machine] |= group

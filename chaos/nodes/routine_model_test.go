@@ -84,7 +84,7 @@ func (m *routineModel) communicate() {
 		if m.isMajority(group) || group&m.sawForget != 0 {
 			m.voidRequestsOf(group & m.declaredDead)
 		}
-		m.limits.step(func(l *limitsModel) { l.spread(group, m.members, m.emptyDisk) })
+		m.limits.step(func(l *limitsModel) { l.spread(group, m.members, m.emptyDisk, m.cannotMerge(group)) })
 		if m.isHalf(group) {
 			m.unconfirmed &^= group
 		}
@@ -106,6 +106,16 @@ func (m *routineModel) communicate() {
 	}
 	m.limits.step(m.rollOut)
 	m.deployFiles(true)
+}
+
+// cannotMerge returns the members whose restart the group cannot confirm, if it also has other members. They make no
+// change, because they may have been forgotten. Once a majority confirms them, their requests must be in force.
+func (m *routineModel) cannotMerge(group history.Set) history.Set {
+	waiting := group & m.members & (m.unconfirmed | m.emptyDisk)
+	if m.isMajority(group) || waiting == group&m.members {
+		return 0
+	}
+	return waiting
 }
 
 // rollOut applies what the programs do by themselves.
@@ -199,7 +209,8 @@ func (m *routineModel) crashed(machine int) {
 func (m *routineModel) started(machine int, with release) {
 	m.limits.step(func(l *limitsModel) { l.started(machine, with) })
 	node := history.One(machine)
-	if m.auto() || m.interrupted != 0 || time.Since(m.downSince[machine]) > 55*time.Second { // a minute, less the time that a stop takes
+	changeIsUnfinished := m.interrupted != 0 || m.forgotten&m.members&^node != 0 && !m.isMajority(m.groupOf(machine)|node)
+	if m.auto() || changeIsUnfinished || time.Since(m.downSince[machine]) > 55*time.Second { // a minute, less the time that a stop takes
 		m.unconfirmed |= node
 		m.partless |= node
 	}

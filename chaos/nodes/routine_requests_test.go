@@ -61,6 +61,15 @@ func (h *limitHistory) spread(group, members history.Set) {
 	}
 }
 
+// spreadExceptFrom is like spread, but the requests that only the waiting nodes have reach no others.
+func (h *limitHistory) spreadExceptFrom(waiting, group, members history.Set) {
+	h.spread(waiting, members)
+	h.spread(group&^waiting, members)
+	for machine := range waiting.Each {
+		h.received[machine] |= h.received[firstOf(group&^waiting)]
+	}
+}
+
 func (h *limitHistory) receive(machine int, requests requestSet) {
 	if h.outlastsRemoval {
 		requests |= h.received[machine]

@@ -110,6 +110,8 @@ func TestScriptedRoutinesKeepTheLaws(t *testing.T) {
 		{"one side returns to a value that both have had", "111111 0%: cut b & limit 20 bd; apply b; limit 80 d & limit 20 d; heal"},
 		{"half of the members restart alone", "auto 0%: crash d; cut ce; restart e; crash c & start c; heal"},
 		{"half of the members lose their disks in a partition", "auto 0%: crash e; hup a; cut cd; restart cd; reinstall ab; heal"},
+		{"a change of nodes without state loses", "111111 0%: cut ec; restart ab; quota 1070 a; limit 50 e & quota 970 e; commit-q-pool 30 F; reinstall cdef; crash e & start e; heal"},
+		{"a node returns with a change during an unfinished forget", "111111 0%: cut c & limit 100 c; crash d; advice abcdef; crash c & heal; commit-remove d; restart acd; forget d; quota 1100 a; reinstall bef; start c"},
 		{"two programs deploy and roll back alone", "auto 0%: become P bc; become Q de; commit-p-login 20 P; restart b; commit-q-pool Q; restart de; restart c; commit-rollback Q; restart de"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
