@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
+	"google.golang.org/grpc/tap"
 
 	"github.com/subak-io/subak/internal/base/socket"
 )
@@ -33,6 +34,9 @@ type ServerConfig struct {
 	TLS *tls.Config
 	// Ready returns the node's readiness and, if false, the reason. nil means always ready.
 	Ready func() (bool, string)
+	// Screen, if set, sees the metadata and the peer of each call before it begins, and refuses it by
+	// returning a gRPC status. It must not block, because the connection's other calls wait meanwhile.
+	Screen func(ctx context.Context, method string) error
 	// MessageBytes is the largest message accepted; 0 means 1 MiB. A larger call fails, and
 	// an Envoy that fails open admits its request. So keep it well above Envoy's limit on
 	// request headers, 60 KiB.
@@ -123,6 +127,11 @@ func (c ServerConfig) options() []grpc.ServerOption {
 		}),
 		grpc.UnaryInterceptor(c.rescueUnary),
 		grpc.StreamInterceptor(c.rescueStream),
+	}
+	if c.Screen != nil {
+		opts = append(opts, grpc.InTapHandle(func(ctx context.Context, call *tap.Info) (context.Context, error) {
+			return ctx, c.Screen(ctx, call.FullMethodName)
+		}))
 	}
 	if c.TLS != nil {
 		opts = append(opts, grpc.Creds(credentials.NewTLS(c.TLS)))

@@ -41,11 +41,14 @@ func (c callers) refusal(conn net.Conn) string {
 
 // restrict returns a server that gets only the connections of c. So a change of c needs a new server, which
 // also ends the connections that are no longer allowed.
-func (c callers) restrict(s server) server {
+func (c callers) restrict(s server) server { return restrictedServer{s, c} }
+
+// filter returns a listener that accepts only the connections of c.
+func (c callers) filter(l net.Listener) net.Listener {
 	if c.equal(callers{}) {
-		return s
+		return l
 	}
-	return restrictedServer{s, c}
+	return restrictedListener{l, c, make(chan struct{}, maxExplained)}
 }
 
 type restrictedServer struct {
@@ -54,7 +57,7 @@ type restrictedServer struct {
 }
 
 func (s restrictedServer) Serve(l net.Listener) error {
-	return s.server.Serve(restrictedListener{l, s.callers, make(chan struct{}, maxExplained)})
+	return s.server.Serve(s.callers.filter(l))
 }
 
 // Only maxExplained refused connections at once get a response, each for at most explainTimeout, so that strangers

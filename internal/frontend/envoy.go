@@ -136,8 +136,8 @@ func (d *envoyFrontend) close() { d.limits.close() }
 
 // newServer creates the gRPC server and reads its TLS files. Either rates or quotas may be nil.
 func (d *envoyFrontend) newServer(c *config.Envoy, at int, rates *envoy.Door, quotas *planner) (server, error) {
-	s := &grpcServer{log: d.deps.Log}
-	sc := envoy.ServerConfig{Ready: d.deps.Ready, Log: d.deps.Log, MaxAge: c.MaxAge, MaxAgeGrace: c.MaxAgeGrace}
+	s := &grpcServer{callers: callers{networks: c.TrustedPeers}, log: d.deps.Log}
+	sc := envoy.ServerConfig{Ready: d.deps.Ready, Screen: d.deps.screenEnvoy, Log: d.deps.Log, MaxAge: c.MaxAge, MaxAgeGrace: c.MaxAgeGrace}
 	if tc := c.TLS.Files(); tc != nil {
 		var err error
 		if s.files, err = tlsfiles.Open(*tc, "h2"); err != nil {
@@ -153,14 +153,15 @@ func (d *envoyFrontend) newServer(c *config.Envoy, at int, rates *envoy.Door, qu
 		parts = append(parts, quotas)
 	}
 	s.Server = envoy.NewServer(sc, parts...)
-	return callers{networks: c.TrustedPeers}.restrict(s), nil
+	return s, nil
 }
 
 // grpcServer adapts an envoy.Server to the server interface.
 type grpcServer struct {
 	*envoy.Server
-	files *tlsfiles.Files // nil without TLS
-	log   *slog.Logger
+	callers callers
+	files   *tlsfiles.Files // nil without TLS
+	log     *slog.Logger
 }
 
 // Serve accepts connections, and meanwhile watches the TLS files for changes.
@@ -172,7 +173,7 @@ func (s *grpcServer) Serve(l net.Listener) error {
 	if s.files != nil {
 		watcher.Go(func() { s.files.Watch(ctx, s.log) })
 	}
-	return s.Server.Serve(l)
+	return s.Server.Serve(s.callers.filter(l))
 }
 
 func (s *grpcServer) Close() error { s.Server.Close(); return nil }

@@ -5,7 +5,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/netip"
 	"sync/atomic"
@@ -105,7 +104,7 @@ func (p *remoteProxies) serve(conn *tls.Conn) {
 	case !ok:
 		_ = conn.Close()
 	case f.envoy != nil:
-		httpserver.ServeConn(f.envoy.ServeOthers, &revocable{conn, p, chain})
+		httpserver.ServeConn(f.envoy.ServeOthers, &remoteEnvoy{conn, p, chain})
 	default:
 		httpserver.ServeConn(p.http.Serve, conn)
 	}
@@ -142,7 +141,7 @@ func (p *remoteProxies) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == failover.ReadyPath {
 		return
 	}
-	if now := p.deps.Now(); now-p.askedAt.Swap(now) > int64(quietMin) {
+	if p.arrives() {
 		p.onArrival()
 	}
 	g := f.listener.gate.Load()
@@ -158,17 +157,8 @@ func (p *remoteProxies) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// revocable is an Envoy's connection, which fails as soon as the node would decline a new one.
-type revocable struct {
-	net.Conn
-	proxies *remoteProxies
-	chain   []*x509.Certificate
-}
-
-func (c *revocable) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	if _, ok := c.proxies.frontendOf(c.chain, c.RemoteAddr().String()); !ok {
-		return 0, net.ErrClosed
-	}
-	return n, err
+// arrives records a request, and reports whether it is the first after quietMin without any.
+func (p *remoteProxies) arrives() bool {
+	now := p.deps.Now()
+	return now-p.askedAt.Swap(now) > int64(quietMin)
 }

@@ -32,10 +32,11 @@ type remoteNode struct {
 	keys      atomic.Pointer[[][]byte]
 	unready   atomic.Bool
 	forwarded atomic.Int64
+	arrivals  chan struct{}
 }
 
 func openRemote(t *testing.T) *remoteNode {
-	n := &remoteNode{}
+	n := &remoteNode{arrivals: make(chan struct{}, 100)}
 	n.keys.Store(&[][]byte{oldKey})
 	backend := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { n.forwarded.Add(1) }))
 	t.Cleanup(backend.Close)
@@ -45,11 +46,12 @@ listeners:
      rules: [{match: {network: [192.0.2.0/24]}, budget: origin, class: low}], backends: [{url: '`+backend.URL+`'}]}
   - {name: quotas, listen: '127.0.0.2:0', default: {budget: origin, class: low}, quota: {enabled: true}}
   - {name: plain, listen: '127.0.0.3:0', on_unknown: allow, backends: [{url: '`+backend.URL+`'}]}
-envoy: [{name: envoys, listen: '127.0.0.4:0', default: {budget: origin, class: low}}]
+envoy: [{name: envoys, listen: '127.0.0.4:0', trusted_peers: [10.0.0.0/8], default: {budget: origin, class: low}}]
 `), func(d *Deps) {
 		d.GossipKeys = func() [][]byte { return *n.keys.Load() }
 		d.RecentlyReady = func() (bool, string) { return !n.unready.Load(), "" }
 	})
+	n.remote.onArrival = func() { n.arrivals <- struct{}{} }
 	config, serve := n.RemoteProxies()
 	port, err := tls.Listen("tcp", "127.0.0.1:0", config)
 	if err != nil {
@@ -192,6 +194,20 @@ func TestARecoveringNodeDeclinesOnlyAProxyThatHasOtherNodes(t *testing.T) {
 		}
 		if (err != nil) != declined {
 			t.Errorf("%s: got %v", query, err)
+		}
+	}
+}
+
+func TestOnlyTheFirstRequestOfAnotherNodesProxyIsAnArrival(t *testing.T) {
+	n := openRemote(t)
+	n.remote.askedAt.Store(n.deps.Now() - 2*int64(quietMin))
+	send := n.proxy(t, oldKey, "web")
+	for _, c := range []struct {
+		path     string
+		arrivals int
+	}{{failover.ReadyPath, 0}, {"/v1/check", 1}, {"/v1/check", 1}} {
+		if send(c.path, ""); len(n.arrivals) != c.arrivals {
+			t.Errorf("%d arrivals after %s, want %d", len(n.arrivals), c.path, c.arrivals)
 		}
 	}
 }

@@ -11,7 +11,9 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/bucket"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/queue"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 func TestRequestsMayWaitForTwiceAsLongAsTheFirstShareTook(t *testing.T) {
@@ -43,4 +45,34 @@ func TestAProxyAcceptsWithoutAShareButWaitsBrieflyForItsKeys(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRequestsMayWaitForOneTermAfterAnotherNodesProxyArrives(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const term = 3 * time.Second
+		l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
+		m := &Manager{
+			cfg:   &config.Config{Gossip: config.Gossip{Term: term}},
+			deps:  Deps{waitQueue: new(queue.Queue), Budgets: func() gate.Budgets { return gate.Budgets{{Limiter: l}} }},
+			start: func(run func(context.Context) error) { go run(t.Context()) },
+		}
+		want := func(after time.Duration, open bool) {
+			t.Helper()
+			synctest.Sleep(after)
+			admitted, done := l.Savings().Arrive(0, sharedbucket.Arrival{Cost: 1, Wait: time.Second}).Try(0)
+			if admitted || done == open {
+				t.Errorf("a request without a token waits: %t, want %t", !done, open)
+			}
+		}
+		want(0, false)
+		m.awaitLoans()
+		m.endWarmUp()
+		want(term/2, true)
+		m.awaitLoans() // a second proxy does not prolong it
+		want(term/2-time.Millisecond, true)
+		want(time.Millisecond, false)
+		m.awaitLoans()
+		want(term-time.Millisecond, true)
+		want(time.Millisecond, false)
+	})
 }

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/subak-io/subak/internal/sim/rig"
 )
@@ -41,7 +42,7 @@ type envoyCluster struct {
 			} `yaml:"lb_endpoints"`
 		}
 	} `yaml:"load_assignment"`
-	HealthChecks []struct{ Interval, Timeout time.Duration } `yaml:"health_checks"`
+	HealthChecks []envoyHealthCheck `yaml:"health_checks"`
 	Matches      []struct {
 		Socket struct {
 			Config struct {
@@ -58,6 +59,15 @@ type envoyCluster struct {
 			} `yaml:"typed_config"`
 		} `yaml:"transport_socket"`
 	} `yaml:"transport_socket_matches"`
+}
+
+type envoyHeader struct{ Key, Value string }
+
+type envoyHealthCheck struct {
+	Interval, Timeout time.Duration
+	GRPC              struct {
+		Metadata []struct{ Header envoyHeader } `yaml:"initial_metadata"`
+	} `yaml:"grpc_health_check"`
 }
 
 type envoyEndpoint struct {
@@ -89,7 +99,7 @@ func (c *envoyCluster) connect(t *testing.T, m *machine) (all []*envoyEndpoint) 
 			n := &envoyEndpoint{conn: conn, priority: level.Priority}
 			n.healthy.Store(&ctx)
 			if len(c.HealthChecks) > 0 && listed.Endpoint.Unchecked == nil {
-				go n.watch(ctx, c.HealthChecks[0].Interval, c.HealthChecks[0].Timeout)
+				go n.watch(ctx, c.HealthChecks[0])
 			}
 			all = append(all, n)
 		}
@@ -108,9 +118,12 @@ func (c *envoyCluster) tls(t *testing.T) *tls.Config {
 	return config
 }
 
-func (n *envoyEndpoint) watch(ctx context.Context, interval, timeout time.Duration) {
+func (n *envoyEndpoint) watch(ctx context.Context, check envoyHealthCheck) {
+	for _, m := range check.GRPC.Metadata {
+		ctx = metadata.AppendToOutgoingContext(ctx, m.Header.Key, m.Header.Value)
+	}
 	serves := func() bool {
-		ctx, cancel := context.WithTimeout(ctx, timeout)
+		ctx, cancel := context.WithTimeout(ctx, check.Timeout)
 		defer cancel()
 		res, _ := grpc_health_v1.NewHealthClient(n.conn).Check(ctx, &grpc_health_v1.HealthCheckRequest{})
 		return res.GetStatus() == grpc_health_v1.HealthCheckResponse_SERVING
@@ -119,11 +132,11 @@ func (n *envoyEndpoint) watch(ctx context.Context, interval, timeout time.Durati
 		healthy, fail := context.WithCancel(ctx)
 		n.healthy.Store(&healthy)
 		for serves() {
-			rig.Sleep(ctx, interval)
+			rig.Sleep(ctx, check.Interval)
 		}
 		fail()
 		for ctx.Err() == nil && !serves() {
-			rig.Sleep(ctx, interval)
+			rig.Sleep(ctx, check.Interval)
 		}
 	}
 }

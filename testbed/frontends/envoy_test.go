@@ -17,6 +17,7 @@ import (
 	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"github.com/goccy/go-yaml"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/subak-io/subak/internal/sim/rig"
 )
@@ -32,7 +33,8 @@ type envoy struct {
 		FailureModeDeny bool `yaml:"failure_mode_deny"`
 		Service         struct {
 			GRPC struct {
-				Retry *struct{} `yaml:"retry_policy"`
+				Retry    *struct{}     `yaml:"retry_policy"`
+				Metadata []envoyHeader `yaml:"initial_metadata"`
 			} `yaml:"grpc_service"`
 		} `yaml:"rate_limit_service"`
 	}
@@ -64,6 +66,9 @@ func newEnvoy(t *testing.T, m *machine) sender {
 func (e *envoy) send(r *request) int {
 	ctx, cancel := context.WithTimeout(context.Background(), e.filter.Timeout)
 	defer cancel()
+	for _, h := range e.filter.Service.GRPC.Metadata {
+		ctx = metadata.AppendToOutgoingContext(ctx, h.Key, h.Value)
+	}
 	call := &rlsv3.RateLimitRequest{Domain: e.filter.Domain, Descriptors: []*commonv3.RateLimitDescriptor{e.descriptor(r)}}
 	response, err := e.call(ctx, call)
 	for err != nil && e.filter.Service.GRPC.Retry != nil && ctx.Err() == nil {

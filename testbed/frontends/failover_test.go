@@ -103,7 +103,7 @@ func TestFailoverOfASingleNodeWaitsForARestartAndThenRefuses(t *testing.T) {
 
 // A node that resumes finds the checks that other nodes have decided meanwhile.
 func TestFailoverFromAHungNodeCountsARequestOnce(t *testing.T) {
-	eachRecipe(t, 3, realProxies(), func(t *testing.T, c *cluster) {
+	eachRecipe(t, 3, append(realProxies(), "envoy"), func(t *testing.T, c *cluster) {
 		r := &run{cluster: c, faults: []fault{{0, amsterdam, hangNode}, {4 * time.Second, amsterdam, wakeNode}}}
 		guest := caller{machine: amsterdam, class: "paid", url: "/login"}
 		logins := r.atOnce(guest, 2, 100*time.Millisecond)

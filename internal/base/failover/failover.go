@@ -9,4 +9,6 @@ const (
 	// KeyParameter begins the last parameter of a check's or a poll's query. Its value is the ID of the
 	// authority that has issued the proxy's certificate.
 	KeyParameter = "&gossip_key="
+	// OtherNodesMetadata marks the gRPC calls of an Envoy that can ask other nodes.
+	OtherNodesMetadata = "x-subak-other-nodes"
 )
