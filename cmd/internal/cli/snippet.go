@@ -86,7 +86,7 @@ behind_cache: true.`,
 			if err != nil {
 				return err
 			}
-			if err := saveCredential(args[0], s.Credential); err != nil {
+			if err := saveCredential(args[0], &s); err != nil {
 				return err
 			}
 			if o.Into.Path != "" {

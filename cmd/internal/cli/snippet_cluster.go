@@ -101,7 +101,8 @@ func credentialsDir(proxy, file string) (string, error) {
 
 // saveCredential writes a file that its owner can read, and also the group that has the proxy's name. The packages of
 // Caddy, Traefik and Envoy run them in such a group, and nginx and HAProxy read their files as root.
-func saveCredential(proxy string, f snippet.File) error {
+func saveCredential(proxy string, s *snippet.Snippet) error {
+	f := s.Credential
 	if f.Path == "" {
 		return nil
 	}
@@ -110,12 +111,17 @@ func saveCredential(proxy string, f snippet.File) error {
 			return fmt.Errorf("write the proxy's certificate, or name another directory with --credentials: %w", err)
 		}
 	}
-	group, err := user.LookupGroup(proxy)
-	if err != nil {
-		return nil //nolint:nilerr // the proxy runs as another user, perhaps as this one
+	if group, err := user.LookupGroup(proxy); err == nil {
+		s.Warnings = append(s.Warnings, shareWithGroup(f.Path, group)...)
 	}
-	if id, _ := strconv.Atoi(group.Gid); os.Chown(f.Path, -1, id) != nil {
-		return nil //nolint:nilerr // only root may give a file to any group
+	return nil
+}
+
+// shareWithGroup lets a group read the file. Only root may give a file to any group, and the proxy may just as well
+// start as the file's owner, so a failure is a warning.
+func shareWithGroup(path string, group *user.Group) (warnings []string) {
+	if id, _ := strconv.Atoi(group.Gid); os.Chown(path, -1, id) != nil || os.Chmod(path, 0o640) != nil {
+		return []string{fmt.Sprintf("only you and root can read %s; if %s starts as another user, run this command again as root", path, group.Name)}
 	}
-	return os.Chmod(f.Path, 0o640)
+	return nil
 }
