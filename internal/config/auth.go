@@ -54,7 +54,7 @@ func (c *Config) CheckKeyFiles() error {
 		}
 	}
 	for _, f := range c.KeysFiles() {
-		if _, err := f.Read(); err != nil {
+		if _, err := f.Read(nil); err != nil {
 			return Faults{f.fault(err)}
 		}
 	}

@@ -42,7 +42,27 @@ func (c *Config) keyLimit(name string) *KeyLimit {
 
 // Read reads the file. Validation does not call it, because a large file takes about a second, and a
 // file that is being replaced must not block other changes of the configuration.
-func (f *KeysFile) Read() (*keyfile.List, error) {
+//
+// The keys of bad lines keep what they have in previous. If that is nil, a bad line is an error, because its key
+// would silently get the default.
+func (f *KeysFile) Read(previous *keyfile.List) (*keyfile.List, error) {
+	list, err := f.readAll(previous)
+	if err == nil && previous == nil && list.Skipped > 0 {
+		return nil, errors.New(badLines(list)[0])
+	}
+	return list, err
+}
+
+// badLines explains the first few bad lines. The first text also counts them all.
+func badLines(list *keyfile.List) []string {
+	lines := slices.Clone(list.Problems())
+	if list.Skipped > 1 {
+		lines[0] = fmt.Sprintf("%s lines are bad; %s", humanize.Comma(int64(list.Skipped)), lines[0])
+	}
+	return lines
+}
+
+func (f *KeysFile) readAll(previous *keyfile.List) (*keyfile.List, error) {
 	if info, err := os.Stat(f.Path); err == nil && !info.Mode().IsRegular() { // opening a pipe would block
 		return nil, errors.New("it is not a regular file; fix: name a file with a line for each key")
 	}
@@ -51,7 +71,7 @@ func (f *KeysFile) Read() (*keyfile.List, error) {
 		return nil, err
 	}
 	defer file.Close()
-	return keyfile.Read(file, &f.Limit, f.ParseAmounts)
+	return keyfile.Read(file, &f.Limit, f.ParseAmounts, previous)
 }
 
 // ParseAmounts implements [keyfile.ParseAmounts].
@@ -70,7 +90,7 @@ func (f *KeysFile) ParseAmounts(texts []string) (policy.Allowed, error) {
 // summary. A missing file is only a warning, so that a configuration can be checked on any machine.
 func (c *Config) CheckKeysFiles(s *Summary) (warnings []string, faults Faults) {
 	for _, f := range c.KeysFiles() {
-		list, err := f.Read()
+		list, err := f.readAll(nil)
 		if errors.Is(err, fs.ErrNotExist) {
 			warnings = append(warnings, fmt.Sprintf("key limit %s: %s is not there yet; a node needs it to run", f.Limit.Name, f.Path))
 			continue
@@ -78,11 +98,14 @@ func (c *Config) CheckKeysFiles(s *Summary) (warnings []string, faults Faults) {
 			faults = append(faults, f.fault(err))
 			continue
 		}
-		for _, problem := range append(list.Report(), list.Notes...) {
-			warnings = append(warnings, f.Path+": "+problem)
+		for _, problem := range badLines(list) {
+			faults = append(faults, f.fault(errors.New(problem)))
+		}
+		for _, note := range list.Notes {
+			warnings = append(warnings, f.Path+": "+note)
 		}
 		l := &s.KeyLimits[slices.IndexFunc(s.KeyLimits, func(l KeyLimitSummary) bool { return l.Name == f.Limit.Name })]
-		l.Details = append(l.Details, fmt.Sprintf("keys in the file: %s; skipped lines: %s", humanize.Comma(int64(list.Len())), humanize.Comma(int64(list.Skipped))))
+		l.Details = append(l.Details, "keys in the file: "+humanize.Comma(int64(list.Len())))
 	}
 	return warnings, faults
 }

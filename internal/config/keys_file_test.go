@@ -10,8 +10,8 @@ import (
 
 func TestCheckingReadsEveryFileOfKeys(t *testing.T) {
 	for text, want := range map[string]string{
-		"a.example,1/s\nb.example,7\n*.c.example,2/s\n": `skipped line 2: "b.example": "7" has no period`,
-		"a.example,1/s\n*.c.example,2/s\n":              "keys in the file: 2; skipped lines: 0",
+		"a.example,1/s\nb.example,7\n*.c.example,2/s\n": `keys_file: line 2: "b.example": "7" has no period`,
+		"a.example,1/s\n*.c.example,2/s\n":              "keys in the file: 2",
 		"domain,limit\n":                                "keys_file: the file has no keys",
 		"":                                              "is not there yet",
 	} {
@@ -30,7 +30,7 @@ func TestCheckingReadsEveryFileOfKeys(t *testing.T) {
 		if len(faults) > 0 {
 			got = faults.Error()
 		}
-		if usable := strings.Contains(text, "1/s"); !strings.Contains(got, want) || (c.CheckKeyFiles() == nil) != usable {
+		if usable := strings.HasPrefix(want, "keys in the file"); !strings.Contains(got, want) || (c.CheckKeyFiles() == nil) != usable {
 			t.Errorf("%q: %s and %v, want %q", text, got, c.CheckKeyFiles(), want)
 		}
 	}

@@ -24,12 +24,38 @@ func (a *KeyAmount) readFraction(rate *big.Rat, per policy.Amount) error {
 		}
 		return yamlfile.Wrong(fmt.Sprintf("%q is a fraction, but a calendar %s counts whole units", a.Written, per.Calendar), fix)
 	}
-	if rate.Num().Cmp(big.NewInt(policy.MaxUnits)) > 0 || rate.Denom().Cmp(big.NewInt(int64(policy.MaxPeriod/per.Period))) > 0 {
+	fits := func(r *big.Rat) bool {
+		return r.Num().Cmp(big.NewInt(policy.MaxUnits)) <= 0 && r.Denom().Cmp(big.NewInt(int64(policy.MaxPeriod/per.Period))) <= 0
+	}
+	if !fits(rate) {
+		rate = simplestNear(rate)
+	}
+	if !fits(rate) {
 		return yamlfile.Wrong(fmt.Sprintf("%q has too many decimals", a.Written), "round it")
 	}
 	a.Amount = policy.Amount{Units: rate.Num().Int64(), Period: per.Period * time.Duration(rate.Denom().Int64())}
-	a.FractionPer = per.Period
+	if !rate.IsInt() {
+		a.FractionPer = per.Period
+	}
 	return nil
+}
+
+// simplestNear returns the first convergent of x's continued fraction that is within one part in 100,000 of it.
+// That recovers 50/3 from 16.6666666666667, which is how a spreadsheet saves a quotient.
+func simplestNear(x *big.Rat) *big.Rat {
+	tolerance := new(big.Rat).Quo(x, big.NewRat(100_000, 1))
+	rest, divisor := new(big.Int).Set(x.Num()), new(big.Int).Set(x.Denom())
+	num, lastNum, den, lastDen := big.NewInt(1), big.NewInt(0), big.NewInt(0), big.NewInt(1)
+	for { // the last convergent is x itself
+		term, remainder := new(big.Int).QuoRem(rest, divisor, new(big.Int))
+		rest, divisor = divisor, remainder
+		num, lastNum = lastNum.Add(lastNum, new(big.Int).Mul(term, num)), num
+		den, lastDen = lastDen.Add(lastDen, new(big.Int).Mul(term, den)), den
+		near := new(big.Rat).SetFrac(num, den)
+		if off := new(big.Rat).Sub(near, x); off.Abs(off).Cmp(tolerance) <= 0 {
+			return near
+		}
+	}
 }
 
 // writtenPeriod returns an Amount with only the period as it was written.

@@ -11,6 +11,8 @@ import (
 func TestATokenBucketTakesAFractionalRate(t *testing.T) {
 	for fields, same := range map[string]string{
 		"limit: 2.5/s, burst: 3":                                        "limit: 5/2s, burst: 3",
+		"limit: 16.6666666666667/s, burst: 3":                           "limit: 50/3s, burst: 3",
+		"limit: 9999999999999.9/s, burst: 3":                            "limit: 9999999999999/s, burst: 3",
 		"limit: 0.1/s, classes: [{name: all, reserve: 100%}]":           "limit: 1/10s, classes: [{name: all, reserve: 100%}]",
 		"limit: [1000/hour, 1.25/min, 9k/day], burst: 3":                "limit: [5/4min, 1000/hour, 9k/day], burst: 3",
 		"limit: 5/s, burst: 3, keys: {a: 0.75/s}":                       "limit: 5/s, burst: 3, keys: {a: 3/4s}",
@@ -33,17 +35,15 @@ func TestATokenBucketTakesAFractionalRate(t *testing.T) {
 
 func TestAFractionOutsideATokenBucketIsRefusedWithItsCause(t *testing.T) {
 	for fields, want := range map[string]string{
-		"limit: 2.5/s":                        "counts in windows; fix: write 5/2s",
-		"limit: 2.5/s, window: sliding":       "counts in windows; fix: write 5/2s",
-		"limit: 5/s, keys: {a: 2.5/s}":        "counts in windows; fix: write 5/2s",
-		"limit: 2.5/day, burst: 3":            "calendar day counts whole units; fix: write 2/day or 3/day",
-		"limit: 0.5/month, burst: 3":          "calendar month counts whole units; fix: write 1/month",
-		"limit: [10/s, 2.5/min], burst: 3":    "only the amount with the shortest period is a token bucket; fix: write 5/2min",
-		"limit: [2.37/s, 100/min], burst: 3":  "237/100s, whose period must be shorter than that of 100/min; fix: write fewer decimals",
-		"limit: [2.5/s, 3/s], burst: 3":       "second amount for the same period",
-		"limit: 0.0000000001/s, burst: 3":     "too many decimals",
-		"limit: 9999999999999.9/s, burst: 3":  "too many decimals",
-		"limit: 99999999999999.9/s, burst: 3": "is more than",
+		"limit: 2.5/s":                       "counts in windows; fix: write 5/2s",
+		"limit: 2.5/s, window: sliding":      "counts in windows; fix: write 5/2s",
+		"limit: 5/s, keys: {a: 2.5/s}":       "counts in windows; fix: write 5/2s",
+		"limit: 2.5/day, burst: 3":           "calendar day counts whole units; fix: write 2/day or 3/day",
+		"limit: 0.5/month, burst: 3":         "calendar month counts whole units; fix: write 1/month",
+		"limit: [10/s, 2.5/min], burst: 3":   "only the amount with the shortest period is a token bucket; fix: write 5/2min",
+		"limit: [2.37/s, 100/min], burst: 3": "237/100s, whose period must be shorter than that of 100/min; fix: write fewer decimals",
+		"limit: [2.5/s, 3/s], burst: 3":      "second amount for the same period",
+		"limit: 0.0000000001/s, burst: 3":    "too many decimals",
 	} {
 		if _, err := loadKeyed(t, oneKeyLimit(perHeader+fields)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", fields, err, want)

@@ -24,7 +24,7 @@ func listedEntry(t *testing.T, source policy.Source, text string, env keylimit.E
 	l.Plans = map[string]policy.Allowed{"pro": keylimittest.PerMinute(2)}
 	l.Keys = map[string]policy.Allowed{"both.example": keylimittest.PerMinute(3), "*.keys.example": keylimittest.PerMinute(4)}
 	if text != "" {
-		list, err := keyfile.Read(strings.NewReader(text), &l, (&config.KeysFile{Limit: l}).ParseAmounts)
+		list, err := keyfile.Read(strings.NewReader(text), &l, (&config.KeysFile{Limit: l}).ParseAmounts, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

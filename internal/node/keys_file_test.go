@@ -57,10 +57,13 @@ func (l *testNode) showHost(r api.KeyRequest) string {
 func TestAFileOfDomainsAppliesAtEveryFrontendAndToOperators(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
-		path := writeDomains(t, "Domain;Limit\r\nBÜCHER.example;3/hour\r\n*.shop.example;3/hour\r\nbilled.example;9/month\r\nbad.example;7\r\n")
+		const lines = "Domain;Limit\r\nBÜCHER.example;3/hour\r\n*.shop.example;3/hour\r\nbilled.example;9/month\r\n"
+		path := writeDomains(t, lines)
 		a := beginText(t, setup{name: "a"}, singleWith("", siteLimit(path)+
 			"listeners: [{name: web, listen: '127.0.0.1:0'}]\nenvoy: [{name: e, listen: '127.0.0.1:0'}]\nlimit_api: {listen: '127.0.0.1:0'}\n"))
 		awaitKeyLimit(t, "2/hour", a)
+		os.WriteFile(path, []byte(lines+"bad.example;7\r\n"), 0o600)
+		eventually(t, "the alarm names the bad line", func() bool { return strings.Contains(a.alarmText(api.AlarmKeysFile), "line 5") })
 		conn := dialGRPC(t, a.node.frontends.Addrs()[1], insecure.NewCredentials())
 		frontends := []func(host string) bool{
 			a.admitsHost,
@@ -113,7 +116,6 @@ func TestAFileOfDomainsAppliesAtEveryFrontendAndToOperators(t *testing.T) {
 		if skipped, _ := metric(t, a, "budget_key_file_entries", "site", "skipped"); skipped != 1 {
 			t.Errorf("the metric has %v skipped lines", skipped)
 		}
-		eventually(t, "the alarm names the bad line", func() bool { return strings.Contains(a.alarmText(api.AlarmKeysFile), "line 5") })
 
 		a.expectRefused(t, api.ChangeRequest{File: strings.Replace(siteLimit(path), "site", "new", 1)}, http.StatusBadRequest, "key limit new would be without its keys_file")
 		a.expectRefused(t, api.ChangeRequest{File: "key_limits: [{name: site, per: {client: true}, limit: 1/s}]"}, http.StatusBadRequest, "another per or unit")

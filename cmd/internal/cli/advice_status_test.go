@@ -202,8 +202,10 @@ func TestTheCommandThatUndoesAMistakeRestoresTheLimit(t *testing.T) {
 
 func TestACorrectedFileOfKeysEndsItsAlarm(t *testing.T) {
 	const lines = "a.example,5/hour\nb.example,<<many|7/hour>>\n"
-	path := fileOf(t, unedited(lines))
+	path := fileOf(t, "a.example,5/hour\nb.example,4/hour\n")
 	withSite(t, keyLimits(fmt.Sprintf("{name: k, per: {host: true}, limit: 3/hour, keys_file: %q}", path)), func(s site) {
+		s.must(os.WriteFile(path, []byte(unedited(lines)), 0o600))
+		time.Sleep(10 * time.Second)
 		s.must(os.WriteFile(path, []byte(edited(s.t, lines, "skipped line 2.*write an amount", s.status())), 0o600))
 		time.Sleep(10 * time.Second)
 		s.wantGone("ALARM")

@@ -9,6 +9,7 @@ import (
 	"github.com/subak-io/subak/enforce/tlsfiles"
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/keylimit/keyfile"
 	"github.com/subak-io/subak/internal/ratelimit/source"
 )
 
@@ -97,7 +98,7 @@ func fileUses(cfg *config.Config) (uses []fileUse) {
 		uses = append(uses, tlsUse("limit_api", cfg.LimitAPI.TLS))
 	}
 	for _, f := range cfg.KeysFiles() {
-		uses = append(uses, fileUse{"keys_file of key limit " + f.Limit.Name, []string{f.Path}, errorOf(f.Read)})
+		uses = append(uses, fileUse{"keys_file of key limit " + f.Limit.Name, []string{f.Path}, errorOf(func() (*keyfile.List, error) { return f.Read(nil) })})
 	}
 	if cfg.Prices != nil {
 		uses = append(uses, fileUse{"prices.file", []string{cfg.Prices.File}, errorOf(cfg.Prices.ReadTable)})

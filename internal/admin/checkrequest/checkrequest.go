@@ -54,7 +54,7 @@ func (c *Checker) loadKeyLimits() error {
 	}
 	env := keylimit.Environment{Wall: time.Now}
 	for _, file := range c.cfg.KeysFiles() {
-		list, err := file.Read()
+		list, err := file.Read(nil)
 		if errors.Is(err, fs.ErrNotExist) {
 			c.notes = append(c.notes, fmt.Sprintf("%s is missing here, so the key and the amount in %s may be others at a node.", file.Path, file.Limit.Name))
 			continue

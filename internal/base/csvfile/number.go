@@ -1,6 +1,7 @@
 package csvfile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -12,6 +13,37 @@ type Number struct{ Whole, Nanos int64 }
 
 // Float is the number as a float.
 func (n Number) Float() float64 { return (float64(float64(n.Whole)*1e9) + float64(n.Nanos)) / 1e9 }
+
+// String writes the number with a decimal point. It avoids three decimals, which could be taken for thousands.
+func (n Number) String() string {
+	fraction := strings.TrimRight(fmt.Sprintf("%09d", max(n.Nanos, -n.Nanos)), "0")
+	if len(fraction) == 3 {
+		fraction += "0"
+	}
+	text := strings.TrimSuffix(fmt.Sprintf("%d.%s", max(n.Whole, -n.Whole), fraction), ".")
+	if n.Whole < 0 || n.Nanos < 0 {
+		return "-" + text
+	}
+	return text
+}
+
+// ErrTwoReadings means that a number such as 1,500 depends on a decimal mark that is not known.
+var ErrTwoReadings = errors.New("the number has two readings")
+
+// ReadNumber reads a number without its table. mark is the decimal mark for a number that has two readings, or 0.
+// shows is the only mark with which the number is valid, or 0. The error is [ErrNoNumber] or [ErrTwoReadings].
+func ReadNumber(text string, mark byte) (n Number, shows byte, err error) {
+	r := new(Numbers).readings(text)
+	switch shows = r.mark(); {
+	case !r.pointOK && !r.commaOK:
+		return n, 0, ErrNoNumber
+	case cmp.Or(shows, mark) == ',':
+		return r.comma, shows, nil
+	case cmp.Or(shows, mark) == 0 && r.point != r.comma:
+		return n, 0, ErrTwoReadings
+	}
+	return r.point, shows, nil
+}
 
 // ErrNoNumber means that a cell is not a number in any supported format. The caller adds advice
 // to the message.

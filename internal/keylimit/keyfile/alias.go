@@ -50,14 +50,23 @@ func (r *reader) checkAliases() {
 	if r.aliases == 0 {
 		return
 	}
+	var bad []entry
 	for _, e := range r.entries() {
+		if e.target != nil && e.line != keptLine && r.Find(e.target) == nil {
+			bad = append(bad, e)
+		}
+	}
+	for _, e := range bad {
+		r.skip(e.line, r.about(string(e.key), fmt.Errorf("no line gives %s an amount; fix: name a host that has one", csvfile.Quote(string(e.target)))))
+		r.keepPreviousOfAlias(e)
+	}
+	for p, e := range r.entries() {
 		switch {
 		case e.target == nil:
-		case r.Find(e.target) != nil:
+		case *r.slotOf(e.key) == p && r.Find(e.target) != nil:
 			r.addToDigest(e)
 		default:
 			r.dangling++
-			r.skip(e.line, r.about(string(e.key), fmt.Errorf("no line gives %s an amount; fix: name a host that has one", csvfile.Quote(string(e.target)))))
 		}
 	}
 }

@@ -24,7 +24,7 @@ func per(sources ...policy.Source) *policy.Limit { return &policy.Limit{Name: "s
 func perHost() *policy.Limit { return per(policy.Source{From: policy.Host}) }
 
 func read(limit *policy.Limit, text string) (*keyfile.List, error) {
-	return keyfile.Read(strings.NewReader(text), limit, (&config.KeysFile{Limit: *limit}).ParseAmounts)
+	return keyfile.Read(strings.NewReader(text), limit, (&config.KeysFile{Limit: *limit}).ParseAmounts, nil)
 }
 
 func mustRead(t *testing.T, limit *policy.Limit, text string) *keyfile.List {
@@ -216,7 +216,7 @@ func TestAnUnusableFileIsRejected(t *testing.T) {
 			t.Errorf("%.40q: %v, want %q", text, err, want)
 		}
 	}
-	if _, err := keyfile.Read(huge{}, perHost(), nil); err == nil || !strings.Contains(err.Error(), "larger than 256 MiB") {
+	if _, err := keyfile.Read(huge{}, perHost(), nil, nil); err == nil || !strings.Contains(err.Error(), "larger than 256 MiB") {
 		t.Errorf("a huge file: %v", err)
 	}
 }
@@ -311,7 +311,7 @@ func BenchmarkLoad(b *testing.B) {
 				runtime.GC()
 				var list *keyfile.List
 				before := heapInUse()
-				peak = max(peak, peakHeap(func() { list, _ = file.Read() })-before)
+				peak = max(peak, peakHeap(func() { list, _ = file.Read(nil) })-before)
 				runtime.GC()
 				kept = heapInUse() - before
 				if list.Len() != lines {

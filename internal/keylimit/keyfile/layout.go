@@ -13,7 +13,7 @@ import (
 var (
 	// amountStart matches a cell that is meant as an amount with a period, even if it is misspelled.
 	// It does not match a date.
-	amountStart = regexp.MustCompile(`(?i)^\[?\$?\s*\d[\d.,' ]*[a-z ]*(/\s*\d*\s*[a-z]+| (per|an?|each|every) \d* ?[smhdw][a-z]*|[rqbt]p[smhd])($|[\s,;+\]])`)
+	amountStart = regexp.MustCompile(`(?i)^\[?\$?\s*\d[\d.,'’\pZ]*(e[+-]\d+)?[a-z ]*(/\s*\d*\s*[a-z]+| (per|an?|each|every) \d* ?[smhdw][a-z]*|[rqbt]p[smhd])($|[\s,;+\]])`)
 	// amountEnd matches the end of an amount that another one follows in the same cell.
 	amountEnd = regexp.MustCompile(`(?i)(/\s*\d*\s*[a-z]+)(\s*[,;+]\s*|\s+and\s+|\s+)`)
 
@@ -25,8 +25,6 @@ var (
 	limitWord = regexp.MustCompile(`\b(limit|cap|quota)s?\b`)
 	// splitNumber matches two cells that an unquoted comma may have made of one number, as in 1,500/s.
 	splitNumber = regexp.MustCompile(`^\d{1,3},\d{3}(\D|$)`)
-	// decimalComma matches a number in a cell whose comma cannot separate thousands, as in 2,5 or 0,125.
-	decimalComma = regexp.MustCompile(`(^|[^\d.,])(?:(\d+),(\d{1,2})|(0),(\d+))($|[^\d.,])`)
 )
 
 func isAmount(cell string) bool {
@@ -41,7 +39,16 @@ func isAmount(cell string) bool {
 
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }
 
-func isNumber(cell string) bool { return cell != "" && strings.Trim(cell, "0123456789.,kKM") == "" }
+func isNumber(cell string) bool {
+	if cell == "" || strings.Trim(cell, "0123456789.,kKM") == "" {
+		return cell != ""
+	}
+	if !isDigit(cell[len(cell)-1]) { // saves most lines the parser
+		return false
+	}
+	_, _, err := csvfile.ReadNumber(cell, '.')
+	return err == nil
+}
 
 // score rates how much a row looks like a key with its amount, to choose the separator.
 func score(cells []string) (points int) {
@@ -228,14 +235,15 @@ func (lay *layout) appendAmounts(to []byte, cells []string) []byte {
 		if cell == "" || c.optional && !isAmount(cell) {
 			continue
 		}
-		to = append(to, withDecimalPoint(cell)...)
+		to = append(to, cell...)
 		if c.period != "" && isNumber(cell) {
-			// An unquoted comma in 1,000 splits the number. Restore it, so that it is not read as 1.
+			// An unquoted comma in 1,000 splits the number. The rest may be another column, so the
+			// line is reported, rather than read as 1 or as 1000.
 			rest := cellAt(cells, c.index+1)
 			hasExtraCell := len(cells) > len(lay.header)
 			isDigitGroup := len(rest) == 3 && rest[0] == '0' && isDigit(rest[1]) // such as 000, which is no number of its own
 			if isNumber(rest) && (hasExtraCell || isDigitGroup) {
-				to = append(append(to, ','), rest...)
+				to = append(append(to, ", "...), rest...)
 			}
 			to = append(to, c.period...)
 		}
@@ -243,17 +251,10 @@ func (lay *layout) appendAmounts(to []byte, cells []string) []byte {
 	}
 	for i := lay.further; i < len(cells) && (cells[i] == "" || isAmount(cells[i])); i++ {
 		if cells[i] != "" {
-			to = append(append(to, withDecimalPoint(cells[i])...), '\n')
+			to = append(append(to, cells[i]...), '\n')
 		}
 	}
 	return to
-}
-
-func withDecimalPoint(cell string) string {
-	if !strings.Contains(cell, ",") { // saves most lines the regular expression
-		return cell
-	}
-	return decimalComma.ReplaceAllString(cell, "$1$2$4.$3$5$6")
 }
 
 // splitAmounts returns the single amounts in the result of appendAmounts.

@@ -3,7 +3,8 @@
 //
 // A [List] holds the keys' text rather than their hashes, so it does not depend on the cluster's
 // secret. It is immutable, and safe for concurrent use. list.go stores the entries, read.go checks
-// the lines, layout.go finds the columns, and alias.go handles hosts that share another host's line.
+// the lines, layout.go finds the columns, numbers.go reads a spreadsheet's numbers, previous.go keeps
+// the keys of bad lines, and alias.go handles hosts that share another host's line.
 package keyfile
 
 import (
@@ -30,6 +31,7 @@ type List struct {
 	count    int          // of the entries
 	aliases  int          // the entries that are aliases
 	dangling int          // the aliases that have no effect, because their target has no amounts
+	kept     int          // the entries that come from the previous list, which are the last ones
 	unended  bool         // the last line has no line end
 
 	// A map of a million keys would take about 100 MB, and the garbage collector would have to follow
@@ -100,6 +102,17 @@ func (l *List) slotOf(key []byte) *place {
 	return l.byText.slot(maphash.Bytes(l.seed, key), func(p place) bool { return string(l.at(p).key) == string(key) })
 }
 
+// reserve makes room in the table for further keys.
+func (l *List) reserve(more int) {
+	if 2*(l.count+more) < len(l.byText) {
+		return
+	}
+	l.byText = newTable(l.count + more)
+	for p, e := range l.entries() {
+		*l.slotOf(e.key) = p
+	}
+}
+
 // store appends an entry, and returns its place.
 func (l *List) store(e entry) place {
 	switch n := len(l.chunks); {
@@ -149,6 +162,9 @@ func (l *List) Report() (lines []string) {
 	}
 	return lines
 }
+
+// Problems explains the first few bad lines.
+func (l *List) Problems() []string { return l.problems }
 
 // Find returns the amounts of a key in canonical form, or nil. An alias has none. It does not allocate.
 func (l *List) Find(key []byte) *policy.Allowed {
@@ -202,14 +218,19 @@ func (l *List) LooksCutOff(before *List) bool {
 	if l.unended && !before.unended {
 		last = 1
 	}
-	if l.count >= before.count || before.count <= last {
+	left := before.count - before.kept
+	if l.count-l.kept >= left || left <= last {
 		return false
 	}
-	left := before.count
 	for _, e := range before.entries() {
-		if left--; left < last && *l.slotOf(e.key) != 0 {
+		if left--; left < last && e.line != keptLine && l.hasLine(e.key) {
 			return false
 		}
 	}
 	return true
+}
+
+func (l *List) hasLine(key []byte) bool {
+	p := *l.slotOf(key)
+	return p != 0 && l.at(p).line != keptLine
 }

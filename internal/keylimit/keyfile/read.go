@@ -31,28 +31,39 @@ const (
 // ParseAmounts parses the amounts of one key in the syntax of the configuration.
 type ParseAmounts func(texts []string) (policy.Allowed, error)
 
-// Read reads the file of a limit. It skips bad lines, but fails if no line is valid, or if the file
-// ends in the middle of a line that is not valid. No message quotes the file if the limit's keys may be
-// secrets.
-func Read(file io.ReadSeeker, limit *policy.Limit, parse ParseAmounts) (*List, error) {
-	lines, err := measure(file)
+// Read reads the file of a limit. It skips bad lines, whose keys keep what they have in previous, which
+// may be nil. It fails if no line is valid, or if the file ends in the middle of a line that is not valid.
+// No message quotes the file if the limit's keys may be secrets.
+func Read(file io.ReadSeeker, limit *policy.Limit, parse ParseAmounts, previous *List) (*List, error) {
+	var r *reader
+	readWith := func(decimalMark byte) error {
+		lines, err := measure(file)
+		if err != nil {
+			return err
+		}
+		r = &reader{
+			List: &List{limit: *limit, byText: newTable(lines), seed: maphash.MakeSeed()}, rows: csvfile.OpenRows(file, score),
+			parse: parse, numbers: numbers{mark: decimalMark}, previous: previous,
+			capacity: lines, bySpelling: map[string]int{}, periods: map[string]bool{},
+		}
+		return r.readAll()
+	}
+	err := readWith(0)
+	if err == nil && r.numbers.missedMark() != 0 {
+		err = readWith(r.numbers.missedMark())
+	}
 	if err != nil {
 		return nil, err
 	}
-	r := reader{
-		List: &List{limit: *limit, byText: newTable(lines), seed: maphash.MakeSeed()}, rows: csvfile.OpenRows(file, score),
-		parse: parse, capacity: lines, bySpelling: map[string]int{}, periods: map[string]bool{},
-	}
-	if err := r.readAll(); err != nil {
-		return nil, err
-	}
+	withAmounts := r.count - r.aliases
+	r.keepPrevious()
 	r.checkAliases()
 	r.unended = r.rows.Unended != 0
 	r.Digest |= 1
 	switch {
-	case r.Len() == 0 && r.Skipped > 0:
+	case withAmounts == 0 && r.Skipped > 0:
 		return nil, fmt.Errorf("no line is valid; %s", r.problems[0])
-	case r.count == 0:
+	case withAmounts == 0:
 		return nil, errors.New("the file has no keys; fix: " + lineFix)
 	case r.unended && r.lastBad == r.rows.Unended:
 		return nil, fmt.Errorf("line %d is not valid and has no line end, so the file looks half written; fix: complete that line, or end it", r.lastBad)
@@ -89,8 +100,13 @@ type reader struct {
 	rows     *csvfile.Rows
 	parse    ParseAmounts
 	layout   layout
+	numbers  numbers
 	capacity int
 	lastBad  int // the last line that was skipped
+
+	previous *List
+	damaged  []place // the entries of previous whose keys have bad lines
+	lostKey  bool    // a bad line has no valid key
 
 	bySpelling map[string]int  // the index in amounts, by the cells' text
 	digests    []uint64        // of each of the amounts
@@ -133,6 +149,7 @@ func (r *reader) readAll() error {
 		case r.count == r.capacity:
 			return errors.New("the file has changed while it was read")
 		case next.bad != nil:
+			r.lostKey = true
 			r.skip(next.Line, errors.New(next.bad.What+"; fix: "+next.bad.Fix))
 		default:
 			r.readRow(next.Row)
@@ -204,10 +221,12 @@ func (r *reader) add(row csvfile.Row) error {
 	written := r.layout.keyOf(row.Cells, len(r.limit.Per))
 	key, err := r.canonical(written)
 	if err != nil {
+		r.lostKey = r.lostKey || !slices.Equal(row.Cells, r.layout.header)
 		return r.about(written, err)
 	}
 	e, err := r.entryOf(row)
 	if err != nil {
+		r.noteBadKey(key)
 		return r.about(written, err)
 	}
 	r.buf = append(r.buf[:0], key...)
@@ -293,16 +312,24 @@ func (r *reader) amountsOf(cells []byte) (int, error) {
 	case len(cells) > MaxKeyBytes:
 		return 0, errors.New("the amount is too long" + fix)
 	}
-	allowed, err := r.parse(splitAmounts(string(cells)))
+	amounts := splitAmounts(string(cells))
+	for i, amount := range amounts {
+		amounts[i] = r.numbers.plain(amount)
+	}
+	allowed, err := r.parse(amounts)
 	if err != nil && r.limit.KeyIsSecret() { // the error quotes the cell, which is a key if columns are swapped
 		return 0, errors.New("the amount is not valid, or not in the limit's unit" + fix)
 	} else if err != nil {
 		return 0, err
 	}
-	r.bySpelling[string(cells)] = len(r.amounts)
+	return r.addAmounts(string(cells), allowed), nil
+}
+
+func (r *reader) addAmounts(spelling string, allowed policy.Allowed) (index int) {
+	r.bySpelling[spelling] = len(r.amounts)
 	r.amounts, r.digests = append(r.amounts, allowed), append(r.digests, xxhash.Sum64String(allowed.String()))
 	r.sample(allowed)
-	return len(r.amounts) - 1, nil
+	return len(r.amounts) - 1
 }
 
 func (r *reader) sample(allowed policy.Allowed) {

@@ -53,7 +53,7 @@ func (f *file) due() bool {
 // read replaces the list if the file is usable.
 func (f *file) read() error {
 	info := stat(f.Path)
-	list, err := f.Read()
+	list, err := f.Read(f.list)
 	f.tried = info
 	if _, failed := errors.AsType[*fs.PathError](err); failed { // a permission may change while the content does not
 		f.tried = nil

@@ -195,7 +195,7 @@ func (w *Watcher) Alarms() []api.Alarm {
 		case f.problem != "":
 			problems = append(problems, fault.New("%s is not usable, so the previous keys stay in force: %s", subject, f.problem))
 		case f.list.Skipped > 0:
-			problems = append(problems, fault.New("%s has bad lines: %s", subject, strings.Join(api.Abbreviate(f.list.Report(), 3), ". ")))
+			problems = append(problems, fault.New("%s has bad lines, whose keys keep their previous amounts, and with which the node would not start: %s", subject, strings.Join(api.Abbreviate(f.list.Report(), 3), ". ")))
 		}
 	}
 	return api.AlarmOf(api.AlarmKeysFile, problems...)

@@ -100,6 +100,19 @@ func TestOnlyACompleteFileReplacesTheKeys(t *testing.T) {
 	f.expect("a short file renamed into place", 3, "skipped line 4")
 }
 
+func TestABadLineKeepsItsKeyAtAReloadAndStopsAStart(t *testing.T) {
+	f := newFixture(t, domains(2)+"big.example,900/s\n")
+	f.write(f.path, domains(3)+"big.example,lots\n")
+	f.expect("a bad line", 4, "keep their previous amounts")
+	cfg := f.config("{name: site, per: {host: true}, limit: 5/s, keys_file: PATH}")
+	if err := f.Load(cfg); err != nil || f.lists[0].Find([]byte("big.example")).String() != "900/s" {
+		t.Errorf("a reload fails (%v), or changes the key", err)
+	}
+	if err := New(f.deps).Load(cfg); !strings.Contains(fmt.Sprint(err), `line 4: "big.example"`) {
+		t.Errorf("a start gives %v", err)
+	}
+}
+
 func TestAFileIsReadOnlyOnceItHasStoppedChanging(t *testing.T) {
 	f := newFixture(t, domains(1))
 	for n := 2; n < 6; n++ {

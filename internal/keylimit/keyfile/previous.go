@@ -1,0 +1,70 @@
+package keyfile
+
+// A bad line must not take its amounts from a key, which would then fall to the limit's default.
+
+// keptLine is the line number of an entry that comes from the previous list.
+const keptLine = 0
+
+// noteBadKey records the key of a bad line, if the previous list has it.
+func (r *reader) noteBadKey(key string) {
+	if r.previous == nil {
+		return
+	}
+	if p := *r.previous.slotOf([]byte(key)); p != 0 {
+		r.damaged = append(r.damaged, p)
+	}
+}
+
+// keepPrevious gives the keys of the bad lines their previous entries. If a line's key cannot be read, it may be
+// any key that the file lacks.
+func (r *reader) keepPrevious() {
+	if r.previous == nil {
+		return
+	}
+	if r.lostKey {
+		r.damaged = nil
+		for p, e := range r.previous.entries() {
+			if *r.previous.slotOf(e.key) == p {
+				r.damaged = append(r.damaged, p)
+			}
+		}
+	}
+	var lacking []entry
+	for _, p := range r.damaged {
+		if e := r.previous.at(p); *r.slotOf(e.key) == 0 {
+			lacking = append(lacking, e)
+		}
+	}
+	r.reserve(len(lacking))
+	for _, e := range lacking {
+		if *r.slotOf(e.key) == 0 { // a key may have several bad lines
+			r.keep(e)
+		}
+	}
+}
+
+// keepPreviousOfAlias replaces an alias without a target by its key's previous entry, if that differs.
+func (r *reader) keepPreviousOfAlias(alias entry) {
+	if r.previous == nil {
+		return
+	}
+	if p := *r.previous.slotOf(alias.key); p != 0 && string(r.previous.at(p).target) != string(alias.target) {
+		r.keep(r.previous.at(p))
+	}
+}
+
+// keep adds an entry of the previous list.
+func (r *reader) keep(e entry) {
+	e.line = keptLine
+	if e.target == nil {
+		allowed := r.previous.amounts[e.amounts]
+		index, known := r.bySpelling[allowed.String()] // no spelling of the file matches, because those end in a newline
+		if !known {
+			index = r.addAmounts(allowed.String(), allowed)
+		}
+		e.amounts = index
+		r.addToDigest(e)
+	}
+	*r.slotOf(e.key) = r.store(e)
+	r.kept++
+}
