@@ -19,8 +19,9 @@ import (
 
 // remoteProxies serves the proxies of other nodes, which ask this node while their own does not respond.
 //
-// A proxy's certificate names a frontend. The proxy gets that frontend's checks and quotas as if it
-// ran on this machine, and nothing else. The node declines by closing the connection, because every
+// A proxy's certificate names a frontend. The proxy gets that frontend's checks and quotas, or with
+// behind_cache its forwarding, as if it ran on this machine, and nothing else.
+// The node declines by closing the connection, because every
 // proxy then tries its next node, whereas some would take any status for a decision.
 type remoteProxies struct {
 	deps      *Deps
@@ -36,6 +37,8 @@ type remoteFrontend struct {
 	name     string
 	listener *listener
 	envoy    *envoy.Server
+	// behindCache says that the proxy is a cache, which sends its visitors' own requests.
+	behindCache bool
 }
 
 // quietMin tells a new failure from one that continues.
@@ -46,7 +49,7 @@ const declineLogEvery = time.Minute
 
 var (
 	errKeyRemoved      = errors.New("the gossip key of its certificate has been removed")
-	errLacksFrontend   = errors.New("this node has no frontend of its name for checks or quotas")
+	errLacksFrontend   = errors.New("this node has no frontend of its name for checks, quotas or a cache's misses")
 	errCannotDecideYet = errors.New("this node is not ready")
 )
 
@@ -64,8 +67,8 @@ func newRemoteProxies(deps *Deps, onArrival func()) *remoteProxies {
 func (p *remoteProxies) offer(listeners []*frontend[*listener], envoys []*frontend[*envoyFrontend]) {
 	byTag := map[string]remoteFrontend{}
 	for _, d := range listeners {
-		if d.kind.cfg.Check.Enabled || d.kind.cfg.Quota.Enabled {
-			byTag[authority.Tag(d.name)] = remoteFrontend{name: d.name, listener: d.kind}
+		if l := &d.kind.cfg; l.Check.Enabled || l.Quota.Enabled || l.BehindCache {
+			byTag[authority.Tag(d.name)] = remoteFrontend{name: d.name, listener: d.kind, behindCache: l.BehindCache}
 		}
 	}
 	for _, d := range envoys {
@@ -138,7 +141,7 @@ func (p *remoteProxies) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !ok || f.listener == nil {
 		panic(http.ErrAbortHandler)
 	}
-	if r.URL.Path == failover.ReadyPath {
+	if r.URL.Path == failover.ReadyPath && !f.behindCache {
 		return
 	}
 	if p.arrives() {
@@ -148,6 +151,9 @@ func (p *remoteProxies) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r = r.WithContext(r.Context())
 	r.RemoteAddr, r.TLS = netip.AddrPortFrom(g.OwnProxyAddress(), 0).String(), nil // the scheme is the visitor's
 	switch q := f.listener.quotaFor(r); {
+	case f.behindCache:
+		p.deps.arrived.Add(1)
+		g.ServeHTTP(w, r)
 	case q != nil:
 		f.listener.serveProxies(w, r, q, gate.RemoteProxy)
 	case g.ServeRemoteCheck(w, r):
