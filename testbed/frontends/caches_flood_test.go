@@ -33,7 +33,7 @@ sub vcl_backend_response {
 
 func caches(setup cacheSetup) []frontend {
 	return []frontend{
-		withProxy("nginx-cache", nginxCacheSite{cacheSetup: setup}),
+		withProxy("nginx-cache", nginxCacheSite{cacheSetup: setup, location: "proxy_cache_key $scheme://$host$request_uri; proxy_cache_use_stale error timeout;"}),
 		withProxy("varnish", varnishSite{cacheSetup: setup, subroutines: forcedLifetime}),
 		withProxy("trafficserver", trafficServerSite{cacheSetup: setup}),
 	}

@@ -77,7 +77,7 @@ cond %{CLIENT-HEADER:Authorization} ="Basic YWxpY2U6c2VjcmV0" [NOT]
 set-status 401
 `
 	return []frontend{
-		withProxy("nginx-cache", nginxCacheSite{cacheSetup: setup, http: "map $uri $realm { ~^/staff/ staff; default off; }\n", location: nginxRules, toOrigin: "proxy_http_version 1.1;"}),
+		withProxy("nginx-cache", nginxCacheSite{cacheSetup: setup, http: "map $uri $realm { ~^/staff/ staff; default off; }\n", location: nginxRules + " proxy_http_version 1.1;"}),
 		withProxy("varnish", varnishSite{cacheSetup: setup, subroutines: varnishRules}),
 		withProxy("trafficserver", trafficServerSite{cacheSetup: setup, rules: trafficServerRules}),
 	}

@@ -38,7 +38,8 @@ proxy_cookie_path / /shop/;
 	const nginxLines = `proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for; proxy_set_header X-Forwarded-Proto $scheme;
 proxy_set_header X_Real_IP $remote_addr; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection $upgrade;
 proxy_cache_key $scheme$host$request_uri$slice_range; client_max_body_size 50m; proxy_read_timeout 5s;
-slice 64k; proxy_set_header Range $range;`
+slice 64k; proxy_set_header Range $range;
+`
 	const varnishLines = `sub vcl_recv {
     set req.http.X-Real-IP = client.ip;
     if (req.url == "/elsewhere") { set req.backend_hint = origin3; }
@@ -66,7 +67,7 @@ sub vcl_deliver {
 	const varnishFallback = "if (req.restarts > 0) { set req.backend_hint = origin3; }\n"
 	const trafficServerLines = "cond %{SEND_RESPONSE_HDR_HOOK}\nadd-header X-Served-By cdn\n"
 	return []frontend{
-		withProxy("nginx-cache", nginxCacheSite{cacheSetup: setup, http: nginxHTTP, location: nginxLines, toOrigin: "proxy_http_version 1.1;"}),
+		withProxy("nginx-cache", nginxCacheSite{cacheSetup: setup, http: nginxHTTP, location: nginxLines + "proxy_http_version 1.1;"}),
 		withProxy("varnish", varnishSite{cacheSetup: setup, choice: varnishFallback, subroutines: varnishLines}),
 		withProxy("trafficserver", trafficServerSite{cacheSetup: setup, rules: trafficServerLines}),
 	}
@@ -228,6 +229,10 @@ func TestACacheRespondsAsWithoutSubak(t *testing.T) {
 			t.Run("shared-connections", func(t *testing.T) { wantNoConnectionShared(t, m) })
 			if hasTLS {
 				t.Run("other-port", func(t *testing.T) {
+					if f.name == "nginx-cache" { // its default site responds
+						wantSameRawResponses(t, oracle.machines[0], m, []rawVisit{{line: "GET /", host: private.domain, status: 200, originMustSee: "origin 0"}})
+						return
+					}
 					if got := m.visitRaw(t, rawVisit{line: "GET /", host: private.domain}); got.StatusCode == http.StatusOK {
 						t.Errorf("a site was reached on a port where it does not listen: %s", got)
 					}

@@ -33,34 +33,16 @@ func TestACDNsCustomersNoticeNothingOfEachOther(t *testing.T) {
 	caps := capsOf(n.customers[:crowdFrom], cdnCap) + capsOf(n.customers[crowdFrom:], 1)
 	for _, f := range cdnCaches(n.setup()) {
 		t.Run(f.name, func(t *testing.T) {
-			f.initFlags = []string{"--listen", "0.0.0.0:8081", "--backend", secondListenerAddress}
 			c, origins := startCDN(t, shared, n, f, 3, caps)
 			for _, servers := range origins {
 				servers[deadDomain].Close()
 			}
 			hasBackup := f.name == "nginx-cache"
-			if hasBackup {
-				c.addBackup(t)
-			}
 			t.Run("faults", func(t *testing.T) { otherDomainsLoseNothing(t, c, hasBackup) })
 			t.Run("floods", func(t *testing.T) { manyFloodsDelayNoOtherDomain(t, c) })
 			t.Run("new-domain", func(t *testing.T) { aNewDomainNeedsNoReload(t, c, n) })
 		})
 	}
-}
-
-// addBackup follows the guide, so that the second machine's node serves the first one's misses if necessary.
-func (c *cluster) addBackup(t *testing.T) {
-	local, other := c.machines[0], c.machines[1]
-	other.Edit(t, scaffold.SharedFile, func(file string) string {
-		return trustingAlso(local.host.V4.String()+"/32")(t, withoutLines(file, "behind_cache"))
-	})
-	other.restartNode(t)
-	must(t, other.node.Await(t.Context(), "readiness", paced(other.ready)))
-	backup := replaceOnce(t, codeAfter(t, cachesGuide, "while the node restarts")[0], "10.0.0.2", other.host.V4.String())
-	local.killProxy()
-	local.edit(t, "site.conf", "keepalive", backup+" keepalive")
-	local.startProxy(t)
 }
 
 // visitCalmDomains schedules requests to all domains that have no trouble of their own, in turn.

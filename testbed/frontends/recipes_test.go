@@ -155,7 +155,7 @@ func (p traefikRetryingSite) install(t *testing.T, m *machine) []string {
 func TestRecipesKeepTheBoundAtAFailingOrigin(t *testing.T) {
 	shared := newComputer(t)
 	const varnishRetries = "sub vcl_backend_response { if (beresp.status == 503 && bereq.retries < 3) { return (retry); } }"
-	nginxRetries := nginxCacheSite{servers: "server " + behindCacheAddress + " backup max_fails=0;", location: "proxy_next_upstream http_503;"}
+	nginxRetries := nginxCacheSite{server: "location @again { " + nginxPass + " }", location: "proxy_intercept_errors on; error_page 503 = @again;"}
 	for _, tc := range []struct {
 		frontend
 		repeats bool

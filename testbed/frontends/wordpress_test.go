@@ -160,8 +160,7 @@ func wordPressCaches(setup cacheSetup) []frontend {
 	return []frontend{
 		withProxy("nginx-cache", nginxCacheSite{
 			cacheSetup: setup, http: "map $http_cookie $private { ~" + personal + " 1; }\n",
-			toOrigin: "proxy_http_version 1.1;",
-			location: "proxy_set_header Host $host; proxy_cache_bypass $private; proxy_no_cache $private;",
+			location: "proxy_http_version 1.1; proxy_set_header Host $host; proxy_cache_bypass $private; proxy_no_cache $private;",
 		}),
 		withProxy("varnish", varnishSite{cacheSetup: setup, subroutines: `sub vcl_recv { if (req.http.Cookie !~ "` + personal + `") { unset req.http.Cookie; } }`}),
 		withProxy("trafficserver", trafficServerSite{cacheSetup: setup, rules: "cond %{REMAP_PSEUDO_HOOK}\ncond %{CLIENT-HEADER:Cookie} /" + personal + "/\nset-config proxy.config.http.cache.http 0\n"}),

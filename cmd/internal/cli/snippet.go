@@ -77,7 +77,7 @@ behind_cache: true.`,
 			if err := readInto(&o.Into); err != nil {
 				return err
 			}
-			if !snippet.IsForCache(args[0], cfg, o) {
+			if snippet.AsksOtherNodes(args[0], cfg, o) {
 				if o.Cluster, err = clusterFor(cmd.Context(), args[0], cfg, credentials, files[0]); err != nil {
 					return err
 				}
@@ -103,10 +103,12 @@ behind_cache: true.`,
 	f.StringVar(&credentials, "credentials", "", "`DIR` for the certificate with which the proxy asks other nodes (default: that of the node's file; for /etc/subak, the proxy's in /etc)")
 	f.StringVar(&o.Module, "module", "", "`PATH` from which the proxy loads the Lua module (default: the installed one)")
 	f.StringVar(&o.Into.Path, "into", "", "HAProxy's own `FILE`: write the snippet into it, for each backend or frontend that has the line \"# subak\"")
+	f.StringVar(&o.From, "from", "", "`PATH` of the main file of nginx's cache (default: /etc/nginx/nginx.conf)")
 	f.BoolVar(&o.Server, "server", false, "print the second file of nginx with forward-auth, which belongs in each server block")
 	f.BoolVar(&o.BehindCache, "behind-cache", false, "print the settings of the second listener of nginx or Traffic Server, which stands between its cache and the origins")
 	f.BoolVar(&lua, "lua", false, "print the Lua module of nginx or HAProxy instead")
 	hideInShortHelp(cmd, "credentials")
+	hideInShortHelp(cmd, "from")
 	hideInShortHelp(cmd, "server") // new sites use --behind-cache
 	p.withFields(cmd)
 	return p.withJSON(cmd)

@@ -15,7 +15,7 @@ func Caches() []string { return []string{"varnish", "trafficserver"} }
 
 // cachePlan is the template data of a cache. Its misses go to Node, and return to its second listener at Origins.
 type cachePlan struct {
-	secondServer
+	Name          string
 	Node, Origins netip.AddrPort
 }
 
@@ -33,10 +33,7 @@ func IsForCache(proxy string, cfg *config.Config, o Options) bool {
 // cacheSnippet returns the file of a cache. A miss passes the cache twice: before the node, and again on its way to
 // the origin. That has these effects:
 //
-//   - If an origin is down, the first pass sees status 502 rather than a failed connection. So nginx's
-//     proxy_cache_use_stale needs http_502, and its second server needs a copy of the error_page.
-//   - In nginx, a proxy_redirect that rewrites Location to a path yields a relative Location.
-//   - nginx ignores a further second server with the same name, and only warns of a "conflicting server name".
+//   - If an origin is down, the first pass sees status 502 rather than a failed connection.
 //   - Varnish's probes and std.healthy still refer to the origins, and use none of the limit.
 func (w *writer) cacheSnippet() (Snippet, error) {
 	if len(w.Fallback) > 0 || w.Server || w.Domain != "" {
@@ -55,6 +52,9 @@ func (w *writer) cacheSnippet() (Snippet, error) {
 	if err != nil {
 		return Snippet{}, err
 	}
+	if w.proxy == "nginx" {
+		return w.nginxCacheSnippet(l.Name, at, origins)
+	}
 	name := w.proxy + "_cache.tmpl"
 	if w.BehindCache {
 		name = w.proxy + "_origins.tmpl"
@@ -64,7 +64,7 @@ func (w *writer) cacheSnippet() (Snippet, error) {
 		return Snippet{}, err
 	}
 	var text strings.Builder
-	err = t.Execute(&text, cachePlan{secondServer{Name: l.Name, Zone: "subak_origins"}, at, origins})
+	err = t.Execute(&text, cachePlan{l.Name, at, origins})
 	return Snippet{Text: text.String(), Warnings: w.warnings}, err
 }
 

@@ -41,6 +41,7 @@ type Options struct {
 	Fallback    []string // each [BUDGET/CLASS=]refuse|pass
 	Into        File     // the user's HAProxy configuration file, if the snippet is to be inserted into it
 	Cluster     Cluster
+	From        string // the cache's configuration, which is checked for conflicts
 }
 
 // Snippet is a proxy's configuration, with warnings about settings of the node that the proxy does
@@ -137,7 +138,9 @@ func (w *writer) render(data any) (Snippet, error) {
 }
 
 func parseTemplate(name string) (*template.Template, error) {
-	t := template.New(name).Delims("<<", ">>").Funcs(template.FuncMap{"canonical": http.CanonicalHeaderKey, "variable": nginxVariable})
+	t := template.New(name).Delims("<<", ">>").Funcs(template.FuncMap{
+		"canonical": http.CanonicalHeaderKey, "variable": nginxVariable, "word": nginxWord, "valueHeader": valueHeader,
+	})
 	return t.ParseFS(files, "templates/"+name, "templates/nginx_shared.tmpl", "templates/nginx_server.tmpl", "templates/nginx_relay.tmpl")
 }
 

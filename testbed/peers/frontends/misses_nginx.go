@@ -34,16 +34,17 @@ func nginxReturned(s *missSite) (server, error) {
 	if err := s.startReturningNode(); err != nil {
 		return server{}, err
 	}
-	forHTTP, err1 := s.saveSnippet("http.conf", "nginx", "subak.yaml")
-	forServer, err2 := s.saveSnippet("server.conf", "nginx", "subak.yaml", "--behind-cache")
-	second, err3 := s.guideBlock("include snippets/subak.conf;")
-	lines, err4 := s.guideBlock("upstream subak ")
-	if err := errors.Join(err1, err2, err3, err4); err != nil {
+	origin, err1 := s.guideBlock("location @subak_")
+	location, err2 := s.guideBlock("proxy_pass http://subak_")
+	origins, err3 := s.write("subak-origins.conf", strings.Replace(origin, "https://192.0.2.7", "http://origin", 1))
+	main, err4 := s.write("nginx.conf", "http { server { location / {\n"+nginxOwnLines+location+"} } }")
+	forLocation, err5 := s.saveSnippet("subak-site.conf", "nginx", "subak.yaml", "--behind-cache")
+	forHTTP, err6 := s.subak("snippet", "nginx", "subak.yaml", "--from", main)
+	if err := errors.Join(err1, err2, err3, err4, err5, err6); err != nil {
 		return server{}, err
 	}
-	second = strings.NewReplacer("snippets/subak.conf", forServer, "https://192.0.2.7", "http://origin").Replace(second)
-	upstream, location, _ := strings.Cut(lines, "\n")
-	return s.startNginx("include "+forHTTP+";\n"+upstream+"\n"+second, location)
+	paths := strings.NewReplacer("subak-origins.conf", origins, "subak-site.conf", forLocation)
+	return s.startNginx(paths.Replace(forHTTP), nginxCacheKey+paths.Replace(location))
 }
 
 func nginxCheckingByLua(s *missSite) (server, error) {

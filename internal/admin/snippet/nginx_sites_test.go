@@ -1,0 +1,56 @@
+package snippet
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// testbed/frontends makes the printed changes, and compares the result with a real nginx.
+func TestReadingNginxsConfiguration(t *testing.T) {
+	const (
+		shop  = "location @subak_shop { proxy_pass https://192.0.2.7; }"
+		lines = "include subak-site.conf; proxy_pass http://subak_shop;"
+		site  = "server { location / { " + lines + " } }"
+	)
+	for _, tc := range []struct{ name, http, origins, want string }{
+		{"two lines", site, shop, ""},
+		{"Lua", site + "init_by_lua_block { local s = '}' .. \"it's\" }", shop, ""},
+		{"a map and types", site + `map $a $b { "" 1; "~^a{2}$" 2; default ""; } types { text/html html; }`, shop, ""},
+		{"hidden and generated files", site + "include conf.d/*.conf;", shop, ""},
+		{"an origin's lines in http", site + "proxy_ssl_verify on; proxy_read_timeout 5s;", shop, ""},
+		{"a location that is not limited", site + "server { location / { proxy_bind 10.0.0.1; proxy_pass http://a; } }", shop, ""},
+		{"quotes", site + `proxy_set_header X 'a "b"; \d';`, shop, `+ proxy_set_header X "a \"b\"; \d";`},
+		{"a resolver", "server { resolver 10.0.0.1; location / { include subak-site.conf; proxy_pass http://$host; } }", "", "{ proxy_pass http://$host; resolver 10.0.0.1; }"},
+		{"no include", "server { location / { proxy_pass http://subak_shop; } }", shop, "+ include subak-site.conf;"},
+		{"nothing limited", "server { location / { proxy_pass http://a; } }", "", "no location is limited"},
+		{"an unknown origin", site, "", "has no location @subak_shop"},
+		{"a header in an origin", site, "location @subak_shop { proxy_set_header A b; proxy_pass http://a; }", "move it to the locations"},
+		{"a URL in the origins", site, "location / { proxy_pass http://a; }", "has only locations such as"},
+		{"the former recipe", "server { location / { proxy_set_header Subak-Site $server_name; } }", "", "a second server of its own"},
+		{"a missing file", "include missing.conf;", "", "missing.conf"},
+		{"a cycle", "include nginx.conf;", "", "includes itself"},
+		{"a syntax error", "server {", "", "nginx.conf:1"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			dir := t.TempDir()
+			for name, text := range map[string]string{
+				"nginx.conf": "http { " + tc.http + " }", nginxOriginsFile: tc.origins,
+				"conf.d/.swap.conf": "}", "conf.d/subak.conf": "# Written by subak snippet\n}",
+			} {
+				path := filepath.Join(dir, name)
+				if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+					t.Fatal(err)
+				}
+				if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			_, err := readNginxCache(filepath.Join(dir, "nginx.conf"))
+			if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
+				t.Errorf("got %v, want %q", err, tc.want)
+			}
+		})
+	}
+}
