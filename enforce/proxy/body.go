@@ -220,6 +220,9 @@ func (c *bodyCopy) readAt(p []byte, at int) (n int, _ error) {
 	return n, nil
 }
 
+// Arrived implements httpclient.ArrivedBody.
+func (*bodyCopy) Arrived() bool { return true }
+
 func (c *bodyCopy) Close() error { return nil }
 
 // bufferedBody is the extra state of an exchange whose request body is buffered.

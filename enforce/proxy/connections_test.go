@@ -45,8 +45,8 @@ func TestAnHTTP2ConnectionThatAFirewallDropsIsReplaced(t *testing.T) {
 					<-time.After(time.Second)
 				}
 				clients.Wait()
-				if failed.Load() > 5 || n.dials.Load() != 2 {
-					t.Errorf("%d requests failed on %d connections, want at most 5 on 2", failed.Load(), n.dials.Load())
+				if failed.Load() > 5 || n.http2Dials() != 2 {
+					t.Errorf("%d requests failed on %d connections, want at most 5 on 2", failed.Load(), n.http2Dials())
 				}
 			})
 		}
@@ -79,7 +79,7 @@ func TestAnIdleHTTP2ConnectionIsReused(t *testing.T) {
 			fetchStatus(h, "body")
 			<-time.After(time.Minute)
 		}
-		if got := n.dials.Load(); got != 1 {
+		if got := n.http2Dials(); got != 1 {
 			t.Errorf("%d connections, want 1", got)
 		}
 	})
@@ -122,7 +122,7 @@ func TestQuietCallsToAGRPCServerLastForHours(t *testing.T) {
 }
 
 func TestAPostDoesNotMeetAnEncryptedConnectionThatIsClosing(t *testing.T) {
-	for _, p := range []protocol{overTLS1, overTLS2} {
+	for _, p := range []protocol{overTLS1, overTLS2, overBoth} {
 		inBubble(t, p.name, func(t *testing.T) {
 			const idle = 5 * time.Second
 			n := newNetwork(t, 40*time.Millisecond)
@@ -225,8 +225,8 @@ func TestAPausedDownloadOverHTTP2StaysWithinItsSlot(t *testing.T) {
 			if got := sent.Load(); got > want {
 				t.Errorf("the proxy holds %d KiB, want at most %d", got>>10, want>>10)
 			}
-			if got := fetchStatus(h, ""); got != http.StatusOK || n.dials.Load() != 1 {
-				t.Errorf("a second download gets %d, with %d connections", got, n.dials.Load())
+			if got := fetchStatus(h, ""); got != http.StatusOK || n.http2Dials() != 1 {
+				t.Errorf("a second download gets %d, with %d connections", got, n.http2Dials())
 			}
 			client.Wait()
 		})

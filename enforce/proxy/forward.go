@@ -31,16 +31,13 @@ type Exchange struct {
 	timedOut []*backend              // those whose attempt to connect has timed out, oldest first; see connectingMax
 	failover *failover               // nil without Call.Failover
 	watched  atomic.Pointer[watched] // nil without Watch
-	ctx      exchangeContext
 	trace    httptrace.ClientTrace
-	cancel   context.CancelCauseFunc // cancels the last attempt; set only if it may use HTTP/2
-	surplus  surplusGuard
-	plain    *httpclient.Plain // the last response, or nil unless it is plain
+	cancel   context.CancelCauseFunc // cancels the last attempt; set only if it uses HTTP/2
+	plain    *httpclient.Plain       // the last response, or nil unless it is plain
 
 	shared        bool // another goroutine may have seen the request
 	connected     bool // see Connected
 	hasConnection bool // the transport has taken a connection for this attempt
-	overHTTP1     bool // the proxy's own transport has taken an HTTP/1 connection
 
 	final bool       // the attempt is over, guarded by mu
 	mu    sync.Mutex // guards the client's response against a late 1xx response
@@ -73,13 +70,9 @@ func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request
 	// may take several connections at once, so it gets the hook only if steering needs it to
 	// measure latency.
 	if p.pool.Transport == nil || p.cfg.Steering != nil {
-		x.trace.GotConn, x.trace.GotFirstResponseByte = x.gotConn, x.surplus.onFirstByte
+		x.trace.GotConn = x.gotConn
 	}
-	x.ctx = (exchangeContext{r.Context(), x})
-	if c.Context != nil {
-		x.ctx.Context = c.Context
-	}
-	var ctx context.Context = &x.ctx
+	ctx := cmp.Or(c.Context, r.Context())
 	if p.cfg.StreamIdle > 0 || c.Cuttable {
 		x.idle, ctx = newIdleTimer(ctx, cmp.Or(p.cfg.StreamIdle, math.MaxInt64), &x.body)
 	}
@@ -127,7 +120,7 @@ func (x *Exchange) setFinal(yes bool) {
 	x.mu.Unlock()
 }
 
-// informational relays a 1xx response. It runs on the transport's goroutine.
+// informational relays a 1xx response. Over HTTP/2, it runs on the transport's goroutine.
 //
 // Only an HTTP/2 client gets another status than 100. Many HTTP/1.1 clients, such as nginx and Varnish,
 // mistake it for the final response (RFC 8297, 3).

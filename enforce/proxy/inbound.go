@@ -12,9 +12,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/subak-io/subak/enforce/httpserver"
 )
 
-// inbound wraps a client's request body while it is forwarded to the backend. The transport reads
+// inbound wraps a client's request body while it is forwarded to the backend. The transport may read
 // the body on a separate goroutine, which may outlive the handler.
 type inbound struct {
 	src     io.ReadCloser // nil without a body
@@ -35,6 +37,7 @@ type inbound struct {
 	stream  bool // the body is a bidirectional stream, not an upload, so the client may be idle
 	http2   bool
 	sized   bool      // the body's length is known
+	arrived bool      // the server has the entire body in memory
 	renewal time.Time // when to extend the deadline; HTTP/1 only
 
 	from, to http.Header // trailers: the client's, and those passed on
@@ -51,7 +54,9 @@ func (b *inbound) init(w http.ResponseWriter, r *http.Request, cfg *Config, idle
 	b.src = r.Body
 	b.http2 = r.ProtoMajor >= 2
 	b.sized = r.ContentLength >= 0
-	b.stall = cfg.BodyStall
+	if b.arrived = httpserver.OnFastPath(w); !b.arrived {
+		b.stall = cfg.BodyStall
+	}
 	b.limit = cmp.Or(cfg.BodyBytes, math.MaxInt64)
 	b.idle = idle
 	if b.stream = IsCall(r); b.stream {
@@ -94,6 +99,9 @@ func (b *inbound) beginResponse(w http.ResponseWriter) {
 		_ = b.control.SetReadDeadline(time.Time{})
 	}
 }
+
+// Arrived implements httpclient.ArrivedBody.
+func (b *inbound) Arrived() bool { return b.arrived }
 
 // begun reports whether Read has been called.
 func (b *inbound) begun() bool { return b.started.Load() }

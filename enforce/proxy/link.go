@@ -1,18 +1,21 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/net/http/httpguts"
+
 	"github.com/subak-io/subak/enforce/internal/httpclient"
-	"github.com/subak-io/subak/internal/base/fastpath"
 	"github.com/subak-io/subak/internal/base/fdlimit"
 )
 
@@ -20,9 +23,8 @@ const (
 	// dialTimeout bounds one attempt to connect, so that another backend gets the request soon; see
 	// connectingMax.
 	dialTimeout = 3 * time.Second
-	// shortIdleTimeout is below the keep-alive timeouts of common servers: 2 s in gunicorn, and 5 s
-	// in Node.js, uvicorn and Apache.
-	shortIdleTimeout = 1500 * time.Millisecond
+	// idleTimeout is how long a connection without a request stays open.
+	idleTimeout = 90 * time.Second
 	// streamWindow is how much an HTTP/2 backend may send ahead of a slow client. It must fit into the
 	// memory of a request's slot, and it limits a response to this many bytes per round trip: 130 MB/s at
 	// 1 ms, 6.5 MB/s at 20 ms and 1.3 MB/s at 100 ms (go test -v -run DistantDownload).
@@ -49,21 +51,24 @@ type linkKey struct {
 	timeout      time.Duration
 }
 
-// transports holds the HTTP transports for one backend address.
+// transports holds the connections to one backend address. protocol.go chooses between the two clients.
+// Both are nil with Deps.Transport.
 type transports struct {
-	transport http.RoundTripper
-	// shortIdle is an HTTP/1.1 transport that closes idle connections before the backend would. It
-	// carries protocol upgrades, which HTTP/2 lacks. It also carries requests that are unsafe to
-	// retry, and so must not be sent on a connection that the backend is just closing.
-	shortIdle http.RoundTripper
-	fresh     http.RoundTripper // like shortIdle, but with a new connection for each request; see errStale
-	// shortIdleTLS takes the place of shortIdle for requests that are unsafe to retry, while an https://
-	// backend speaks HTTP/1.1. It offers HTTP/2, so that a change at the backend is noticed.
-	shortIdleTLS http.RoundTripper
-	closeIdle    func()
+	http1 *httpclient.Client
+	http2 *http.Transport
 
-	lacksHTTP2 atomic.Bool                 // the backend declined HTTP/2 on the connection that got the last request
-	latest     atomic.Pointer[backendConn] // the HTTP/2 connection that got the last request; see silence.go
+	// What handshakes have shown of an https:// backend.
+	hasHTTP1, lacksHTTP1 atomic.Bool
+	lacksHTTP2Until      atomic.Int64 // by the lease clock
+
+	latest atomic.Pointer[backendConn] // the HTTP/2 connection that got the last request; see silence.go
+}
+
+func (w *transports) closeIdle() {
+	if w.http1 != nil {
+		w.http1.CloseIdleConnections()
+		w.http2.CloseIdleConnections()
+	}
 }
 
 func newLink(key linkKey, deps Deps) *link {
@@ -103,39 +108,48 @@ func (l *link) renew(s *addressSet, address netip.Addr, old *transports) *transp
 }
 
 func (l *link) newTransports(address netip.Addr) *transports {
-	if given := l.deps.Transport; given != nil {
-		return &transports{transport: given, shortIdle: given, closeIdle: func() {}}
+	w := &transports{}
+	if l.deps.Transport != nil {
+		return w
 	}
 	dial := l.deps.dialing(net.Dialer{KeepAlive: 30 * time.Second, Control: fdlimit.DialControl}, address)
-	t, up := l.newTransport(dial, l.timeout), l.newTransport(dial, l.timeout)
-	up.Protocols = new(http.Protocols)
-	up.Protocols.SetHTTP1(true)
-	up.IdleConnTimeout = shortIdleTimeout
-	fresh := l.newTransport(dial, l.timeout)
-	fresh.Protocols, fresh.DisableKeepAlives = up.Protocols, true
-	secure := l.newTransport(dial, l.timeout)
-	secure.IdleConnTimeout = shortIdleTimeout
-	t.Proxy, up.Proxy, secure.Proxy = stopRepeat, stopRepeat, stopRepeat
-	long, short := l.withFastPath(t, dial), l.withFastPath(up, dial)
-	return &transports{transport: long, shortIdle: short, fresh: fresh, shortIdleTLS: secure, closeIdle: func() {
-		long.CloseIdleConnections()
-		short.CloseIdleConnections()
-		secure.CloseIdleConnections()
-	}}
-}
-
-// pooledTransport is a transport that keeps idle connections.
-type pooledTransport interface {
-	http.RoundTripper
-	CloseIdleConnections()
-}
-
-// withFastPath lets simple requests to an http:// backend bypass t.
-func (l *link) withFastPath(t *http.Transport, dial dialFunc) pooledTransport {
-	if l.scheme != "http" || !fastpath.Enabled() {
-		return t
+	w.http2 = l.newTransport(dial, l.timeout)
+	http1 := httpclient.Config{
+		Dial:            func(ctx context.Context) (net.Conn, error) { return dial(ctx, "tcp", l.hostPort()) },
+		ResponseTimeout: l.timeout, IdleMax: 1024, IdleTimeout: idleTimeout,
 	}
-	return httpclient.New(t, dial)
+	if l.scheme == "https" {
+		http1.Handshake = func(ctx context.Context, c net.Conn) (*tls.Conn, error) { return l.startHTTP1(ctx, w, c) }
+		w.http2.DialTLSContext = func(ctx context.Context, network, hostPort string) (net.Conn, error) {
+			c, err := w.http2.DialContext(ctx, network, hostPort)
+			if err != nil {
+				return nil, err
+			}
+			return l.startHTTP2(ctx, w, c)
+		}
+	}
+	w.http1 = httpclient.New(http1)
+	return w
+}
+
+// asciiHost returns the host and any port of the backend's URL, with a Unicode name in Punycode.
+func (l *link) asciiHost() string {
+	host, _ := httpguts.PunycodeHostPort(l.host) // an invalid name stays as it is, and does not resolve
+	return cmp.Or(host, l.host)
+}
+
+func (l *link) hostname() string { return (&url.URL{Host: l.asciiHost()}).Hostname() }
+
+func (l *link) hostPort() string {
+	port := "80"
+	if l.scheme == "https" {
+		port = "443"
+	}
+	return net.JoinHostPort(l.hostname(), cmp.Or((&url.URL{Host: l.host}).Port(), port))
+}
+
+func (l *link) tlsConfig(serverName string) *tls.Config {
+	return &tls.Config{RootCAs: l.deps.roots, MinVersion: tls.VersionTLS12, ServerName: serverName}
 }
 
 func (l *link) close() {
@@ -145,7 +159,7 @@ func (l *link) close() {
 	}
 }
 
-type dialFunc = httpclient.DialFunc
+type dialFunc = func(ctx context.Context, network, hostPort string) (net.Conn, error)
 
 // dialing returns a dial function that connects to address, if that is valid, instead of resolving
 // the URL's host. TLS still verifies the certificate against the URL's host.
@@ -168,8 +182,8 @@ func at(address netip.Addr, hostPort string) string {
 	return net.JoinHostPort(address.String(), port)
 }
 
-// newTransport is tuned for a proxy: no environment proxies, many idle
-// connections, bodies passed on as they are.
+// newTransport returns a transport for HTTP/2 or for probes. It ignores the environment's proxies, and
+// passes on bodies as they are.
 func (l *link) newTransport(dial dialFunc, response time.Duration) *http.Transport {
 	t := &http.Transport{
 		DialContext: func(ctx context.Context, network, hostPort string) (net.Conn, error) {
@@ -179,13 +193,12 @@ func (l *link) newTransport(dial dialFunc, response time.Duration) *http.Transpo
 			}
 			return newBackendConn(c), nil
 		},
-		TLSClientConfig:       &tls.Config{RootCAs: l.deps.roots, MinVersion: tls.VersionTLS12},
+		TLSClientConfig:       l.tlsConfig(""),
 		MaxIdleConnsPerHost:   1024,
-		IdleConnTimeout:       90 * time.Second,
-		TLSHandshakeTimeout:   5 * time.Second,
+		IdleConnTimeout:       idleTimeout,
+		TLSHandshakeTimeout:   handshakeTimeout,
 		ExpectContinueTimeout: time.Second,
 		ResponseHeaderTimeout: response,
-		ReadBufferSize:        httpclient.BufferBytes,
 		DisableCompression:    true,
 		ForceAttemptHTTP2:     true,
 		HTTP2:                 &http.HTTP2Config{MaxReceiveBufferPerStream: streamWindow},

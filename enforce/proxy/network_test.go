@@ -12,6 +12,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -30,7 +31,10 @@ type network struct {
 	roots     *x509.CertPool
 	// full reports whether an address drops new connections, as it does with a full accept queue.
 	full  func(hostPort string) bool
+	alias string // another address of the backend
 	dials atomic.Int64
+	// offers1 counts the handshakes that offered only HTTP/1.1.
+	offers1 atomic.Int64
 
 	mu    sync.Mutex
 	conns []*droppable
@@ -72,6 +76,9 @@ func (n *network) dial(_ context.Context, _, hostPort string) (net.Conn, error) 
 			return nil, &net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded}
 		}
 	}
+	if hostPort == n.alias {
+		hostPort = backendAddress
+	}
 	c, err := n.near.DialTimeout(hostPort, dialTimeout)
 	if err != nil {
 		return nil, err
@@ -83,6 +90,8 @@ func (n *network) dial(_ context.Context, _, hostPort string) (net.Conn, error) 
 	n.conns = append(n.conns, d)
 	return d, nil
 }
+
+func (n *network) http2Dials() int64 { return n.dials.Load() - n.offers1.Load() }
 
 // dropOpen imitates a firewall that loses the state of all open connections.
 func (n *network) dropOpen() {
@@ -96,6 +105,13 @@ func (n *network) dropOpen() {
 type droppable struct {
 	net.Conn
 	dropped atomic.Bool
+	taken   atomic.Int64 // the bytes that the proxy has read
+}
+
+func (c *droppable) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.taken.Add(int64(n))
+	return n, err
 }
 
 // Write never fails, because TCP reports a closed peer only after a round trip.
@@ -109,27 +125,47 @@ func (c *droppable) Write(p []byte) (int, error) {
 // protocol is a way to reach a backend.
 type protocol struct {
 	name, scheme string
-	http2        bool
+	http1, http2 bool
+	announced    []string // in the TLS handshake
 }
 
 var (
-	overTLS1 = protocol{"HTTP/1.1 with TLS", "https", false}
-	overTLS2 = protocol{"HTTP/2 with TLS", "https", true}
-	overH2C  = protocol{"HTTP/2 without TLS", "h2c", true}
+	overTLS1 = protocol{"HTTP/1.1 with TLS", "https", true, false, []string{"http/1.1"}}
+	overTLS2 = protocol{"HTTP/2 with TLS", "https", false, true, []string{"h2"}}
+	overBoth = protocol{"both with TLS", "https", true, true, []string{"h2", "http/1.1"}}
+	overH2C  = protocol{"HTTP/2 without TLS", "h2c", false, true, nil}
 )
+
+// testCertificate is valid for backendAddress.
+var testCertificate = sync.OnceValue(func() tls.Certificate {
+	s := &httptest.Server{Listener: memnet.NewListener(memnet.Unlimited), Config: &http.Server{}}
+	s.StartTLS()
+	defer s.Close()
+	return s.TLS.Certificates[0]
+})
 
 // serve starts the backend.
 func (n *network) serve(p protocol, server *http.Server) {
-	server.ErrorLog = log.New(io.Discard, "", 0)
-	s := &httptest.Server{Listener: n.listener, Config: server, EnableHTTP2: p.http2, TLS: &tls.Config{}}
+	server.ErrorLog, server.Protocols = log.New(io.Discard, "", 0), new(http.Protocols)
+	server.Protocols.SetHTTP1(p.http1)
+	server.Protocols.SetHTTP2(p.http2)
+	server.Protocols.SetUnencryptedHTTP2(p.scheme == "h2c")
+	var listener net.Listener = n.listener
 	if p.scheme == "https" {
-		s.StartTLS()
-		n.roots.AddCert(s.Certificate())
-	} else {
-		server.Protocols = new(http.Protocols)
-		server.Protocols.SetUnencryptedHTTP2(true)
-		s.Start()
+		certificate := testCertificate()
+		n.roots.AddCert(certificate.Leaf)
+		listener = tls.NewListener(listener, &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			config := &tls.Config{Certificates: []tls.Certificate{certificate}, NextProtos: p.announced}
+			if slices.Contains(hello.SupportedProtos, "h2") {
+				return config, nil
+			}
+			if n.offers1.Add(1); slices.Contains(p.announced, "strict") {
+				config.NextProtos = []string{"strict"} // crypto/tls tolerates http/1.1 at a server that announces h2
+			}
+			return config, nil
+		}})
 	}
+	go server.Serve(listener)
 	n.t.Cleanup(func() { server.Close() })
 }
 

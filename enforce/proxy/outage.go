@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/subak-io/subak/enforce/internal/httpclient"
 )
 
 // outageEvery limits the log rate for a flapping backend.
@@ -129,7 +131,7 @@ func causeOf(err error) string {
 		return "no connection to it can be opened"
 	case unprocessed(err) > 0:
 		return "it turns requests away unprocessed"
-	case errors.Is(err, errSurplus):
+	case errors.Is(err, httpclient.ErrSurplus):
 		return "it sends bytes after the end of a response"
 	case timedOut(err):
 		return "it does not answer in time"

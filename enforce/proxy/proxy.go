@@ -17,7 +17,8 @@
 //
 // A backend's name resolves to addresses (addresses.go), each with its own connections (link.go)
 // and health state (health.go). Requests (verdict.go) and probes (probe.go) update that state, and
-// pick.go reads it. An HTTP/2 connection that falls silent is replaced (silence.go). With steering, the
+// pick.go reads it. protocol.go chooses between HTTP/1.1, which package httpclient speaks, and HTTP/2.
+// An HTTP/2 connection that falls silent is replaced (silence.go). With steering, the
 // routing table gets a summary for each backend. A rule may have its own backends (pool.go), and a
 // request may be tied to one backend (placement.go).
 //

@@ -7,9 +7,9 @@ import (
 	"github.com/subak-io/subak/enforce/internal/httpclient"
 )
 
-// net/http's transport may use a request after its response, so most kinds of exchange are left to the
-// garbage collector. The exception is the commonest kind: a small GET that httpclient completes on the
-// handler's goroutine.
+// Another goroutine may use a request after its response, so most kinds of exchange are left to the
+// garbage collector. The exception is the commonest kind: a small request that httpclient completes on
+// the handler's goroutine.
 
 var exchanges = sync.Pool{New: func() any { return new(Exchange) }}
 

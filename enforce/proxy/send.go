@@ -149,27 +149,14 @@ func (x *Exchange) roundTrip() (res *http.Response, err error) {
 	x.target(b)
 	x.setFinal(false)
 	x.watchSending()
-	wire := b.link.responsive(b.addresses, x.last.endpoint.address)
-	x.wire = wire
-	switch {
-	case len(x.offers) > 0 || b.link.scheme == "http" && !repeatable(x.out):
-		res, err = wire.shortIdle.RoundTrip(x.out)
-	case b.link.scheme == "http": // plain HTTP/1 needs no replay buffer, because only HTTP/2 can declare a request unprocessed
-		res, err = wire.transport.RoundTrip(x.out)
-	case b.link.deps.Transport != nil: // skip sendOnce, because a custom transport may take several connections without retrying
-		x.enableReplay()
-		res, err = wire.transport.RoundTrip(x.out)
-	case wire.lacksHTTP2.Load() && !repeatable(x.out):
-		x.enableReplay()
-		res, err = x.sendOnce(wire.shortIdleTLS)
-	default:
-		x.enableReplay()
-		res, err = x.sendOnce(wire.transport)
+	x.wire = b.link.responsive(b.addresses, x.last.endpoint.address)
+	for range protocolTries {
+		if res, err = x.sendOnce(); !errors.Is(err, errOtherProtocol) || !x.rewind() {
+			break
+		}
+		x.endAttempt()
 	}
 	x.trackOwnership(res)
-	if res, err = x.surplus.check(x.out, res, err); errors.Is(err, errStale) {
-		res, err = wire.fresh.RoundTrip(x.out)
-	}
 	x.setFinal(true)
 	connected := err == nil || x.mayHaveWritten(err)
 	x.connected = x.connected || connected
@@ -179,21 +166,27 @@ func (x *Exchange) roundTrip() (res *http.Response, err error) {
 	return res, err
 }
 
+// sendOnce gives the request to the client for its protocol.
+func (x *Exchange) sendOnce() (*http.Response, error) {
+	given := x.proxy.pool.Transport
+	if given == nil && !x.usesHTTP2(x.wire) {
+		return x.sendHTTP1()
+	}
+	x.shared = true
+	if len(x.offers) == 0 && x.last.backend.link.scheme != "http" { // only HTTP/2 can declare a request unprocessed
+		x.enableReplay()
+	}
+	if given != nil { // it may take several connections without retrying
+		return given.RoundTrip(x.out)
+	}
+	return x.sendHTTP2()
+}
+
 // mayHaveWritten reports whether a failed round trip may have written a part of the request. The error
 // alone does not show that if a TLS handshake failed, or if the attempt was cancelled while it was
 // connecting. A custom transport need not report its connections.
 func (x *Exchange) mayHaveWritten(err error) bool {
 	return !neverConnected(err) && (x.hasConnection || x.proxy.pool.Transport != nil)
-}
-
-// repeatable reports whether a request may safely be sent again after its reused connection was
-// closed: it has a safe method and no body.
-func repeatable(r *http.Request) bool {
-	switch r.Method {
-	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace:
-		return r.Body == nil
-	}
-	return false
 }
 
 // handleResponse updates the backend's health from a response head, redacts secrets, and validates

@@ -3,6 +3,7 @@ package httpclient
 import (
 	"cmp"
 	"io"
+	"net"
 	"net/http"
 	"sync/atomic"
 )
@@ -56,6 +57,29 @@ func (b *streamedBody) Read(p []byte) (int, error) {
 func (b *streamedBody) Close() error {
 	if !b.done.Swap(true) {
 		b.conn.discard()
+	}
+	return nil
+}
+
+// tunnel is the body of a 101 response: the connection itself, without timeouts.
+type tunnel struct{ conn *conn }
+
+func (t tunnel) Read(p []byte) (int, error) {
+	if in := t.conn.in; in.Buffered() > 0 {
+		return in.Read(p)
+	}
+	return t.conn.stream.Read(p)
+}
+
+func (t tunnel) Write(p []byte) (int, error) { return t.conn.stream.Write(p) }
+func (t tunnel) Close() error                { return t.conn.stream.Close() }
+
+// CloseWrite passes on the client's half-close.
+func (t tunnel) CloseWrite() error {
+	for _, c := range [...]net.Conn{t.conn.stream, t.conn.socket} {
+		if c, ok := c.(interface{ CloseWrite() error }); ok {
+			return c.CloseWrite()
+		}
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ package httpclient
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -68,17 +69,16 @@ type peer struct {
 	in *bufio.Reader
 }
 
-var errFallback = errors.New("the fallback was used")
-
-func newRig(t *testing.T, settings *http.Transport) *rig {
+func newRig(t *testing.T, cfg Config) *rig {
 	g := &rig{t: t, dialed: make(chan *peer, 8)}
-	settings.DialContext = func(context.Context, string, string) (net.Conn, error) { return nil, errFallback }
-	g.Client = New(settings, func(context.Context, string, string) (net.Conn, error) {
+	cfg.IdleMax = cmp.Or(cfg.IdleMax, 2)
+	cfg.Dial = func(context.Context) (net.Conn, error) {
 		near, far := socketPair()
 		far.SetDeadline(time.Now().Add(generous))
 		g.dialed <- &peer{far, t, bufio.NewReader(far)}
 		return near, nil
-	})
+	}
+	g.Client = New(cfg)
 	t.Cleanup(g.CloseIdleConnections)
 	return g
 }
@@ -179,7 +179,7 @@ var framings = map[string]struct{ method, response, body string }{
 func TestAFinishedResponseIsIndependentOfItsConnection(t *testing.T) {
 	for name, f := range framings {
 		t.Run(name, func(t *testing.T) {
-			g := newRig(t, &http.Transport{})
+			g := newRig(t, Config{})
 			ctx, cancel := context.WithCancel(t.Context())
 			done := g.send(request(ctx, f.method, "http://backend/"))
 			p := g.accept().respond(f.response)
@@ -209,7 +209,7 @@ func TestSurplusBytesReachNoRequest(t *testing.T) {
 		} {
 			for when, parts := range map[string][2]string{"with the response": {surplus, ""}, "while idle": {"", surplus}} {
 				t.Run(name+"/"+kind+"/"+when, func(t *testing.T) {
-					g := newRig(t, &http.Transport{})
+					g := newRig(t, Config{})
 					done := g.start(f.method)
 					p := g.accept().respond(f.response + parts[0])
 					g.wantBody(done, f.body)
@@ -226,9 +226,9 @@ func TestResponsesThatEndTheConnection(t *testing.T) {
 	for _, head := range []string{
 		"HTTP/1.1 204 No Content\r\nContent-Length: 45", "HTTP/1.1 304 Not Modified\r\nTransfer-Encoding: chunked",
 		"HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close", "HTTP/1.0 200 OK\r\nContent-Length: 0",
-		"HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: websocket",
+		"HTTP/1.1 101 Switching Protocols",
 	} {
-		g := newRig(t, &http.Transport{})
+		g := newRig(t, Config{})
 		done := g.start("GET")
 		g.accept().respond(head + "\r\n\r\n").wantClosed()
 		g.wantBody(done, "")
@@ -239,7 +239,7 @@ func TestALateResponseReachesNoRequest(t *testing.T) {
 	for _, begun := range []string{"", "HTTP/1.", "HTTP/1.1 200 OK\r\nCont", "HTTP/1.1 102 Processing\r\n\r\n"} {
 		for _, timeout := range []time.Duration{0, 1, 2 * watchAfter} {
 			t.Run(fmt.Sprintf("%q/%v", begun, timeout), func(t *testing.T) {
-				g := newRig(t, &http.Transport{})
+				g := newRig(t, Config{})
 				p := g.overNewConnection()
 				g.timeout = timeout
 				ctx, cancel := context.WithCancelCause(t.Context())
@@ -266,7 +266,7 @@ func TestALateResponseReachesNoRequest(t *testing.T) {
 func TestAnAbandonedBodyReachesNoRequest(t *testing.T) {
 	for _, how := range []string{"cancel", "close", "close during a read"} {
 		t.Run(how, func(t *testing.T) {
-			g := newRig(t, &http.Transport{})
+			g := newRig(t, Config{})
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			done := g.send(request(ctx, "GET", "http://backend/"))
@@ -303,7 +303,7 @@ func (s *deadlineSpy) SetReadDeadline(t time.Time) error {
 }
 
 func TestTheLimitsOfTheHeadSpareTheBody(t *testing.T) {
-	g := newRig(t, &http.Transport{ResponseHeaderTimeout: time.Hour, MaxResponseHeaderBytes: 100})
+	g := newRig(t, Config{ResponseTimeout: time.Hour, HeadBytes: 100})
 	p, spy := g.overNewConnection(), &deadlineSpy{}
 	spy.Conn, g.pool.idle[0].socket = g.pool.idle[0].socket, spy
 	done := g.start("GET")
@@ -325,7 +325,7 @@ func TestOnlyAnUnansweredIdempotentRequestOnAReusedConnectionIsStale(t *testing.
 		{"GET", "Accept", "", ErrStale}, {"POST", "Idempotency-Key", "", ErrStale},
 		{"POST", "Accept", "", io.EOF}, {"GET", "Accept", "HTTP/1.1 200 OK\r\n", io.ErrUnexpectedEOF},
 	} {
-		g := newRig(t, &http.Transport{})
+		g := newRig(t, Config{})
 		r := request(t.Context(), tc.method, "http://backend/")
 		r.Header.Set(tc.field, "1")
 		p := g.overNewConnection()
@@ -340,7 +340,7 @@ func TestOnlyAnUnansweredIdempotentRequestOnAReusedConnectionIsStale(t *testing.
 }
 
 func TestARequestThatWasNotWrittenIsStale(t *testing.T) {
-	g := newRig(t, &http.Transport{})
+	g := newRig(t, Config{})
 	p := g.overNewConnection()
 	ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { p.Close() }})
 	g.wantError(g.send(request(ctx, "POST", "http://backend/")), ErrStale)
@@ -348,7 +348,7 @@ func TestARequestThatWasNotWrittenIsStale(t *testing.T) {
 
 func TestAWriteToAFullSocketEnds(t *testing.T) {
 	for timeout, want := range map[time.Duration]error{0: context.Canceled, watchAfter: errTimeout} {
-		g := newRig(t, &http.Transport{})
+		g := newRig(t, Config{})
 		g.overNewConnection()
 		g.pool.idle[0].raw.Control(func(fd uintptr) {
 			for socket.WriteNow(fd, make([]byte, 16)) > 0 {
@@ -366,7 +366,7 @@ func TestAWriteToAFullSocketEnds(t *testing.T) {
 
 func TestIdleConnections(t *testing.T) {
 	t.Run("closed by the backend", func(t *testing.T) {
-		g := newRig(t, &http.Transport{})
+		g := newRig(t, Config{})
 		g.overNewConnection().Close()
 		p := g.overNewConnection()
 		g.pool.sweep() // keeps it, and schedules the next sweep
@@ -374,10 +374,10 @@ func TestIdleConnections(t *testing.T) {
 		p.wantClosed()
 	})
 	t.Run("expired", func(t *testing.T) {
-		newRig(t, &http.Transport{IdleConnTimeout: time.Millisecond}).overNewConnection().wantClosed()
+		newRig(t, Config{IdleTimeout: time.Millisecond}).overNewConnection().wantClosed()
 	})
 	t.Run("expired before a sweep", func(t *testing.T) {
-		g := newRig(t, &http.Transport{IdleConnTimeout: time.Hour})
+		g := newRig(t, Config{IdleTimeout: time.Hour})
 		p := g.overNewConnection()
 		g.pool.mu.Lock()
 		g.pool.idle[0].idleSince = time.Now().Add(-time.Hour)
@@ -387,7 +387,7 @@ func TestIdleConnections(t *testing.T) {
 	})
 	for name, idleMax := range map[string]int{"too many": 1, "closed by the caller": 2} {
 		t.Run(name, func(t *testing.T) {
-			g := newRig(t, &http.Transport{MaxIdleConnsPerHost: idleMax})
+			g := newRig(t, Config{IdleMax: idleMax})
 			done := g.start("GET")
 			busy := g.accept().respond("")
 			idle := g.overNewConnection()
@@ -403,14 +403,14 @@ func TestIdleConnections(t *testing.T) {
 }
 
 func TestASlowDialDelaysNoRequest(t *testing.T) {
-	g := newRig(t, &http.Transport{})
+	g := newRig(t, Config{})
 	first := g.start("GET")
 	p := g.accept().respond("")
 	dial, dialing, proceed := g.pool.dial, make(chan bool), make(chan bool)
-	g.pool.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+	g.pool.dial = func(ctx context.Context) (net.Conn, error) {
 		dialing <- true
 		<-proceed
-		return dial(ctx, network, address)
+		return dial(ctx)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancelled := g.send(request(ctx, "GET", "http://backend/"))
@@ -432,9 +432,9 @@ func TestASlowDialDelaysNoRequest(t *testing.T) {
 }
 
 func TestABackendThatClosesEveryConnectionCausesNoEndlessDialing(t *testing.T) {
-	g := newRig(t, &http.Transport{})
+	g := newRig(t, Config{})
 	dials := make(chan chan net.Conn, 8)
-	g.pool.dial = func(context.Context, string, string) (net.Conn, error) {
+	g.pool.dial = func(context.Context) (net.Conn, error) {
 		result := make(chan net.Conn)
 		dials <- result
 		return <-result, nil
@@ -455,21 +455,6 @@ func TestABackendThatClosesEveryConnectionCausesNoEndlessDialing(t *testing.T) {
 	own <- closed()
 }
 
-func TestOtherRequestsGoToTheFallback(t *testing.T) {
-	for name, change := range map[string]func(*http.Request){
-		"body":    func(r *http.Request) { r.Body = io.NopCloser(strings.NewReader("a")) },
-		"upgrade": func(r *http.Request) { r.Header.Set("Upgrade", "websocket") },
-		"TLS":     func(r *http.Request) { r.URL.Scheme = "https" },
-		"large":   func(r *http.Request) { r.Header.Set("Cookie", strings.Repeat("a", requestBytesMax)) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			g, r := newRig(t, &http.Transport{}), request(t.Context(), "GET", "http://backend/")
-			change(r)
-			g.wantError(g.send(r), errFallback)
-		})
-	}
-}
-
 func TestConcurrentRequestsGetTheirOwnResponses(t *testing.T) {
 	bodyOf := func(id int) string { return strings.Repeat(strconv.Itoa(id), 1+id%2*2000) }
 	backend := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -477,7 +462,7 @@ func TestConcurrentRequestsGetTheirOwnResponses(t *testing.T) {
 		io.WriteString(w, bodyOf(id))
 	}))
 	defer backend.Close()
-	client := New(&http.Transport{MaxIdleConnsPerHost: 4}, new(net.Dialer).DialContext)
+	client := New(Config{IdleMax: 4, Dial: func(context.Context) (net.Conn, error) { return net.Dial("tcp", backend.Listener.Addr().String()) }})
 	defer client.CloseIdleConnections()
 	var wg sync.WaitGroup
 	for worker := range 8 {

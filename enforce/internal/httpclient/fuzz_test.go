@@ -40,7 +40,7 @@ func sampleResponses() (all []string) {
 	}
 	return append(all, "", "HTTP/1.1 200 OK\r\n\r\nuntil the end",
 		strings.Repeat("HTTP/1.1 103 \r\nLink: "+strings.Repeat("a", 3000)+"\r\n\r\n", 3)+okWith("a"),
-		chunkedHead+"0\r\nSum: "+strings.Repeat("a", BufferBytes)+"\r\n\r\n")
+		chunkedHead+"0\r\nSum: "+strings.Repeat("a", bufferBytes)+"\r\n\r\n")
 }
 
 // describe consumes a response, and returns all that a proxy can observe of it.
@@ -106,8 +106,8 @@ func FuzzResponse(f *testing.F) {
 			})
 			return &splitConn{near, int(split), len(response)}, nil
 		}
-		transport := &http.Transport{DialContext: dial, DisableCompression: true, MaxResponseHeaderBytes: 5000, ReadBufferSize: BufferBytes}
-		client := New(transport, dial)
+		transport := &http.Transport{DialContext: dial, DisableCompression: true, MaxResponseHeaderBytes: 5000, ReadBufferSize: bufferBytes}
+		client := New(Config{HeadBytes: 5000, IdleMax: 2, Dial: func(ctx context.Context) (net.Conn, error) { return dial(ctx, "", "") }})
 		defer client.CloseIdleConnections()
 		observe := func(rt http.RoundTripper) string {
 			informational := ""
@@ -197,7 +197,7 @@ func FuzzRequest(f *testing.F) {
 		}
 		r.Header[name] = []string{value, "second"}
 		var got requestHead
-		if !simple(r) || !got.encode(r) {
+		if got.encode(r) != nil {
 			return
 		}
 		var want bytes.Buffer

@@ -1,30 +1,37 @@
 package httpclient
 
 import (
-	"cmp"
 	"container/list"
 	"context"
+	"crypto/tls"
 	"net"
-	"net/url"
 	"slices"
 	"sync"
 	"time"
 )
 
-// sweepEvery bounds how long an idle connection stays open after the backend has closed it.
-const sweepEvery = time.Second
+const (
+	// sweepEvery bounds how long an idle connection stays open after the backend has closed it.
+	sweepEvery = time.Second
+	// safeIdle is below the keep-alive timeouts of common servers: 2 s in gunicorn, and 5 s in Node.js,
+	// uvicorn and Apache.
+	safeIdle = 1500 * time.Millisecond
+)
 
 // pool opens connections and keeps the idle ones.
 type pool struct {
-	dial        DialFunc
+	dial        func(context.Context) (net.Conn, error)
+	handshake   func(context.Context, net.Conn) (*tls.Conn, error) // nil without TLS
 	idleMax     int
 	idleTimeout time.Duration // 0 means none
 
 	mu      sync.Mutex
 	idle    []*conn     // oldest first
-	waiters list.List   // of *waiter, oldest first; empty unless idle is
+	waiters list.List   // of *waiter, oldest first
 	closing bool        // there has been no request since closeIdle
 	sweeper *time.Timer // nil if no sweep is due
+	// tolerated is how long the backend has been seen to leave an idle connection open.
+	tolerated time.Duration
 }
 
 // waiter is a request that found no idle connection. It gets the result of its own dial, or a
@@ -38,23 +45,29 @@ type waiter struct {
 }
 
 // get returns the most recently used idle connection, or waits for a connection.
-func (p *pool) get(ctx context.Context, to *url.URL) (*conn, error) {
+func (p *pool) get(ctx context.Context, repeatable bool) (*conn, error) {
+	var unfit *conn
 	p.mu.Lock()
 	p.closing = false
-	if last := len(p.idle) - 1; last >= 0 && !p.expired(p.idle[last]) {
+	if last := len(p.idle) - 1; last >= 0 {
 		c := p.idle[last]
-		p.idle[last], p.idle = nil, p.idle[:last]
-		p.mu.Unlock()
-		return c, nil
+		fit := p.fitLocked(time.Since(c.idleSince), repeatable)
+		if fit || p.handshake == nil { // with TLS, it stays to show how long the backend tolerates it
+			p.idle[last], p.idle, unfit = nil, p.idle[:last], c
+		}
+		if fit {
+			p.mu.Unlock()
+			return c, nil
+		}
 	}
-	expired := p.idle
 	w := &waiter{ready: make(chan struct{})}
-	p.idle = nil
 	w.place = p.waiters.PushBack(w)
 	p.mu.Unlock()
-	closeAll(expired)
+	if unfit != nil {
+		unfit.socket.Close() // some backends serve only one connection at a time
+	}
 
-	go p.dialFor(w, net.JoinHostPort(to.Hostname(), cmp.Or(to.Port(), "80")))
+	go p.dialFor(w)
 	select {
 	case <-w.ready:
 	case <-ctx.Done():
@@ -67,13 +80,29 @@ func (p *pool) get(ctx context.Context, to *url.URL) (*conn, error) {
 	return w.conn, w.err
 }
 
-// dialFor opens a connection for w, or for a later request if w no longer needs it.
-func (p *pool) dialFor(w *waiter, hostPort string) {
-	var c *conn
-	socket, err := p.dial(context.Background(), "tcp", hostPort)
-	if err == nil {
-		c, err = newConn(socket, p)
+// fitLocked reports whether a request may use a connection that has been idle for so long. One that
+// cannot be repeated must not meet a connection that the backend is just closing. A new connection
+// with TLS takes two round trips, so there the pool relies on what it has seen of the backend's timeout.
+func (p *pool) fitLocked(idle time.Duration, repeatable bool) bool {
+	switch {
+	case p.expired(idle):
+		return false
+	case repeatable, idle < safeIdle:
+		return true
 	}
+	return p.handshake != nil && idle < p.tolerated/2
+}
+
+// foundClosed records that the backend has ended an idle connection.
+func (p *pool) foundClosed(c *conn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.tolerated = min(p.tolerated, time.Since(c.idleSince)-sweepEvery)
+}
+
+// dialFor opens a connection for w, or for a later request if w no longer needs it.
+func (p *pool) dialFor(w *waiter) {
+	c, err := p.open(context.Background())
 	if !p.deliver(w, c, err) && err == nil {
 		p.put(c)
 	}
@@ -101,8 +130,9 @@ func (p *pool) deliverLocked(w *waiter, c *conn, err error) bool {
 // put takes over a connection on which no response is outstanding.
 func (p *pool) put(c *conn) {
 	c.idleSince = time.Now()
+	c.readWhileIdle()
 	if !p.keep(c) {
-		c.socket.Close()
+		c.stream.Close()
 	}
 }
 
@@ -125,8 +155,8 @@ func (p *pool) keep(c *conn) bool {
 	return true
 }
 
-func (p *pool) expired(c *conn) bool {
-	return p.idleTimeout > 0 && time.Since(c.idleSince) >= p.idleTimeout
+func (p *pool) expired(idle time.Duration) bool {
+	return p.idleTimeout > 0 && idle >= p.idleTimeout
 }
 
 // scheduleLocked replaces the timer of the next sweep. An empty pool gets none.
@@ -146,13 +176,18 @@ func (p *pool) scheduleLocked() {
 }
 
 // sweep closes the idle connections that have expired, or that the backend has closed or written
-// to. It only frees resources: each request makes the same checks.
+// to. Each request makes the same checks, so a late sweep only delays what the pool learns.
 func (p *pool) sweep() {
 	var dead []*conn
 	p.mu.Lock()
 	p.idle = slices.DeleteFunc(p.idle, func(c *conn) bool {
-		if !p.expired(c) && c.silent() {
+		switch idle := time.Since(c.idleSince); {
+		case p.expired(idle):
+		case c.silent():
+			p.tolerated = max(p.tolerated, idle)
 			return false
+		default:
+			p.tolerated = min(p.tolerated, idle-sweepEvery)
 		}
 		dead = append(dead, c)
 		return true
@@ -173,6 +208,6 @@ func (p *pool) closeIdle() {
 
 func closeAll(conns []*conn) {
 	for _, c := range conns {
-		c.socket.Close()
+		c.stream.Close()
 	}
 }

@@ -19,7 +19,8 @@ type Plain struct {
 var plains = sync.Pool{New: func() any { return new(Plain) }}
 
 // PlainOf returns the memory of a response that a Client has just returned, or nil unless that is a
-// plain response with a body. If the result is not nil, the round trip is over: no other goroutine has
+// plain response with a body, to a request without an upload.
+// If the result is not nil, the round trip is over: no other goroutine has
 // seen the request, and the Client no longer uses it.
 func PlainOf(res *http.Response) *Plain {
 	if res != nil {

@@ -1,4 +1,4 @@
-// Package fastpath lets tests turn off the code that bypasses net/http, so that the same tests cover
+// Package fastpath lets tests turn off the code that bypasses net/http's server, so that the same tests cover
 // both paths. See package fastpathtest.
 package fastpath
 
@@ -6,7 +6,7 @@ import "sync/atomic"
 
 var disabled atomic.Bool
 
-// Enabled reports whether a server or client that is created now may bypass net/http. It is always
+// Enabled reports whether a server that is created now may bypass net/http. It is always
 // true outside tests.
 func Enabled() bool { return !disabled.Load() }
 

@@ -8,14 +8,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// NoWait reports whether this platform has Empty and WriteNow.
+// NoWait reports whether this platform has ReadNow and WriteNow.
 const NoWait = true
 
-// Empty reports whether a non-blocking socket is open and has nothing to read. It may consume a byte.
-func Empty(fd uintptr) bool {
-	c := call{bytes: make([]byte, 1)}
+// ReadNow reads from a non-blocking socket. It returns 0 and false if the socket is closed or has failed.
+func ReadNow(fd uintptr, p []byte) (n int, empty bool) {
+	c := call{bytes: p}
 	c.receive(fd)
-	return c.errno == syscall.EAGAIN
+	return c.n, c.errno == syscall.EAGAIN
 }
 
 // WriteNow returns how much of p a non-blocking socket has accepted, which is 0 after an error.

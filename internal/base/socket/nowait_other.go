@@ -2,11 +2,11 @@
 
 package socket
 
-// NoWait reports whether this platform has Empty and WriteNow.
+// NoWait reports whether this platform has ReadNow and WriteNow.
 const NoWait = false
 
-// Empty is always false on this platform.
-func Empty(uintptr) bool { return false }
+// ReadNow reads nothing on this platform.
+func ReadNow(uintptr, []byte) (n int, empty bool) { return 0, false }
 
 // WriteNow writes nothing on this platform.
 func WriteNow(uintptr, []byte) int { return 0 }

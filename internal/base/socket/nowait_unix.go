@@ -7,13 +7,13 @@ import (
 	"syscall"
 )
 
-// NoWait reports whether this platform has Empty and WriteNow.
+// NoWait reports whether this platform has ReadNow and WriteNow.
 const NoWait = true
 
-// Empty reports whether a non-blocking socket is open and has nothing to read. It may consume a byte.
-func Empty(fd uintptr) bool {
-	_, err := syscall.Read(int(fd), make([]byte, 1))
-	return errors.Is(err, syscall.EAGAIN)
+// ReadNow reads from a non-blocking socket. It returns 0 and false if the socket is closed or has failed.
+func ReadNow(fd uintptr, p []byte) (n int, empty bool) {
+	n, err := syscall.Read(int(fd), p)
+	return max(n, 0), errors.Is(err, syscall.EAGAIN)
 }
 
 // WriteNow returns how much of p a non-blocking socket has accepted, which is 0 after an error.
