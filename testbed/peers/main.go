@@ -71,7 +71,8 @@ func driveCommand() *cobra.Command {
 
 // serveCommand returns the hidden subcommand that runs a baseline server in a separate process.
 func serveCommand(out io.Writer) *cobra.Command {
-	var collect, size int
+	var collect int
+	var response bare.Response
 	c := &cobra.Command{
 		Use: "serve KIND [BACKEND|PEM]", Hidden: true, Args: cobra.RangeArgs(1, 2),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -97,14 +98,17 @@ func serveCommand(out io.Writer) *cobra.Command {
 			case "uncounted":
 				return store.ServeUncounted(l)
 			case "backend":
-				return bare.Backend(l, size)
+				return bare.Backend(l, response)
+			case "distant":
+				return bare.Distant(l, backend)
 			case "proxy", "proxy-tuned":
 				return bare.Proxy(l, backend, args[0] == "proxy-tuned")
 			}
 			return fmt.Errorf("serve: no server %q", args[0])
 		},
 	}
-	c.Flags().IntVar(&size, "size", bare.SmallResponse, "bytes in each response of a backend")
+	c.Flags().IntVar(&response.Size, "size", bare.SmallResponse, "bytes in each response of a backend")
+	c.Flags().BoolVar(&response.Chunked, "chunked", false, "a backend sends its responses in chunks")
 	c.Flags().IntVar(&collect, "gogc", 0, "as the variable GOGC; 0 is Go's own")
 	return c
 }

@@ -6,13 +6,11 @@
 //   - [AlwaysOK]: grpc-go with a RateLimitService that always returns OK
 //   - [Proxy]: httputil.ReverseProxy, with default or tuned settings
 //   - [Backend]: the server behind the proxies; not a baseline, but cheap enough not to be the
-//     bottleneck
+//     bottleneck. [Distant] puts a slow link in front of it.
 package bare
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -95,53 +93,3 @@ func (p *pool) Get() []byte {
 }
 
 func (p *pool) Put(b []byte) { p.p.Put(&b) }
-
-// SmallResponse is the usual size of the backend's response body in bytes, like a small API object.
-const SmallResponse = 512
-
-// LoginPath is the path at which [Backend] confirms a visitor. The response asks Subak for a
-// clearance, and sets the cookie [VisitorCookie] for other proxies.
-const LoginPath, VisitorCookie = "/login", "visitor"
-
-const loginResponse = "HTTP/1.1 200 OK\r\nSubak-Clear: true\r\nSet-Cookie: " + VisitorCookie + "=1\r\nContent-Length: 0\r\n\r\n"
-
-// Backend responds to every request but a login with the same 200 response, as cheaply as possible.
-// It only scans for the end of the headers, so requests must have no body.
-func Backend(l net.Listener, responseSize int) error {
-	answer := fmt.Appendf(nil, "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s",
-		responseSize, bytes.Repeat([]byte("x"), responseSize))
-	for {
-		c, err := l.Accept()
-		if errors.Is(err, net.ErrClosed) {
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("bare server: %w", err)
-		}
-		go respondToAll(c, answer)
-	}
-}
-
-func respondToAll(c net.Conn, answer []byte) {
-	defer c.Close()
-	buf := make([]byte, 16<<10)
-	have := 0
-	for {
-		n, err := c.Read(buf[have:])
-		if err != nil || have+n == len(buf) {
-			return
-		}
-		have += n
-		if !bytes.HasSuffix(buf[:have], []byte("\r\n\r\n")) {
-			continue // requests are not pipelined, so the headers end the buffer
-		}
-		have = 0
-		response := answer
-		if bytes.HasPrefix(buf, []byte("GET "+LoginPath+" ")) {
-			response = []byte(loginResponse)
-		}
-		if _, err := c.Write(response); err != nil {
-			return
-		}
-	}
-}

@@ -48,7 +48,7 @@ type Kind string
 // The supported protocols.
 const (
 	HTTP  Kind = "http"  // HTTP/1.1
-	HTTP2 Kind = "h2"    // a GET over HTTP/2
+	HTTP2 Kind = "h2"    // a GET over HTTP/2, or a POST if there is a Body
 	RPC   Kind = "grpc"  // one unary method over HTTP/2 with prior knowledge
 	Redis Kind = "redis" // one command, whose reply is a list of two integers
 )
@@ -63,6 +63,8 @@ type Target struct {
 	Streams int
 	// Request is the entire HTTP request or Redis command, or the gRPC request message.
 	Request []byte
+	// Body is that of a POST over HTTP/2. It must fit into one frame.
+	Body []byte
 	// Method is the path of an HTTP/2 request. For gRPC, that is /package.Service/Method.
 	Method string
 	// Host is the authority of an HTTP/2 request. Empty means the server's address.

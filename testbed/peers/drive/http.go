@@ -57,7 +57,7 @@ func (c *httpConn) exchange() error {
 	return nil
 }
 
-// readResponse reads one response, which must not be chunked.
+// readResponse reads one response, which must fit into c.buf if it is chunked.
 func (c *httpConn) readResponse() error {
 	have := 0
 	for {
@@ -84,6 +84,9 @@ func (c *httpConn) readResponse() error {
 			return fmt.Errorf("%w: answer %q, want success", errStatus, line)
 		}
 		length, err := bodyLength(c.buf[:head+2])
+		if errors.Is(err, errChunked) && !c.d.target.Empty {
+			return c.restOfChunks(have)
+		}
 		if err != nil {
 			return err
 		}
@@ -109,6 +112,24 @@ func (c *httpConn) rest(missing int) error {
 	return nil
 }
 
+// restOfChunks reads until the response in c.buf ends with the last chunk. The benchmarks' bodies contain
+// no line ends.
+func (c *httpConn) restOfChunks(have int) error {
+	for !bytes.HasSuffix(c.buf[:have], []byte("\r\n0\r\n\r\n")) {
+		if have == len(c.buf) {
+			return errChunked
+		}
+		n, err := c.raw.Read(c.buf[have:])
+		if err != nil {
+			return fmt.Errorf("body: %w", err)
+		}
+		have += n
+	}
+	return nil
+}
+
+var errChunked = errors.New("answer is of no stated length")
+
 // bodyLength returns the Content-Length, or 0 if there is none.
 func bodyLength(head []byte) (int, error) {
 	const field = "\r\nContent-Length: "
@@ -118,7 +139,7 @@ func bodyLength(head []byte) (int, error) {
 	}
 	if i < 0 {
 		if bytes.Contains(head, []byte("\r\nTransfer-Encoding:")) {
-			return 0, fmt.Errorf("answer is of no stated length")
+			return 0, errChunked
 		}
 		return 0, nil
 	}

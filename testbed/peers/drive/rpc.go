@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net"
+	"strconv"
 	"strings"
 	"time"
 
@@ -16,7 +17,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/load"
 )
 
-// rpcConn is an HTTP/2 connection with several unary calls or GET requests in flight. Like a busy
+// rpcConn is an HTTP/2 connection with several unary calls or other requests in flight. Like a busy
 // client, it buffers its writes until it has handled all input. Write errors are reported by the
 // next flush.
 type rpcConn struct {
@@ -25,7 +26,7 @@ type rpcConn struct {
 	frames  *http2.Framer
 	head    []byte // HPACK header block for later requests, fully indexed
 	first   []byte // header block of the first request, which fills the HPACK table; nil once sent
-	request []byte // the gRPC message with its length prefix
+	request []byte // the gRPC message with its length prefix, or the body of a POST
 	dec     *hpack.Decoder
 
 	next       uint32 // the next stream's number
@@ -61,6 +62,9 @@ func newRPC(d *Driver, raw net.Conn) *rpcConn {
 	_ = c.frames.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: windowMax})
 	_ = c.frames.WriteWindowUpdate(0, windowMax-65535)
 	c.request = append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(d.target.Request))), d.target.Request...)
+	if !c.isGRPC() {
+		c.request = d.target.Body
+	}
 	c.dec = hpack.NewDecoder(4096, c.field)
 	c.first, c.head = headerBlocks(cmp.Or(d.target.Host, raw.RemoteAddr().String()), &d.target)
 	for range max(d.target.Streams, 1) {
@@ -76,6 +80,8 @@ func headerBlocks(authority string, t *Target) (first, later []byte) {
 	rest := [][2]string{{"user-agent", "bench-peers"}}
 	if t.Kind == RPC {
 		method, rest = "POST", append(rest, [2]string{"content-type", "application/grpc"}, [2]string{"te", "trailers"})
+	} else if len(t.Body) > 0 {
+		method, rest = "POST", append(rest, [2]string{"content-type", "application/json"}, [2]string{"content-length", strconv.Itoa(len(t.Body))})
 	}
 	if t.Certificate != nil {
 		scheme = "https"
@@ -127,8 +133,8 @@ func (c *rpcConn) send() {
 	for _, at := range c.d.target.VaryToo {
 		c.d.vary(c.request, prefixLen+at)
 	}
-	_ = c.frames.WriteHeaders(http2.HeadersFrameParam{StreamID: c.next, BlockFragment: head, EndHeaders: true, EndStream: !c.isGRPC()})
-	if c.isGRPC() {
+	_ = c.frames.WriteHeaders(http2.HeadersFrameParam{StreamID: c.next, BlockFragment: head, EndHeaders: true, EndStream: len(c.request) == 0})
+	if len(c.request) > 0 {
 		_ = c.frames.WriteData(c.next, true, c.request)
 		c.window -= int64(len(c.request))
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -27,6 +28,7 @@ type harness struct {
 	orders  []io.Closer // closing one makes its generator exit
 	servers []server    // one per contender
 	backend string      // address of the backend behind nginx or HAProxy
+	roots   string      // if set, the file with the certificates that the next node trusts
 }
 
 // server is a process that is measured.
@@ -117,7 +119,7 @@ func (b *Bench) cores(backend bool) []int {
 // baseline starts one of this program's baseline servers and reads its listen address.
 func (r *harness) baseline(ctx context.Context, kind string, args ...string) (s server, err error) {
 	b := r.bench
-	s.process, s.addr, err = r.rig.StartAndReadLine(ctx, b.launch(kind, b.cores(kind == "backend"), b.Self, append([]string{"serve", kind}, args...)...))
+	s.process, s.addr, err = r.rig.StartAndReadLine(ctx, b.launch(kind, b.cores(kind == "backend" || kind == "distant"), b.Self, append([]string{"serve", kind}, args...)...))
 	return s, err
 }
 
@@ -146,6 +148,9 @@ func (r *harness) nodeWithLimit(ctx context.Context, perSecond int, tenants, tex
 func (r *harness) launchNode(ctx context.Context, n *rig.Node, addr string) (server, error) {
 	l := r.bench.launch("", r.bench.Place.Server, r.bench.Node, "run", "--config", n.File, "--bootstrap")
 	l.Dir = filepath.Dir(n.File) // subak init writes relative paths
+	if r.roots != "" {
+		l.Env = append(os.Environ(), "SSL_CERT_FILE="+r.roots)
+	}
 	if err := n.Launch(l); err != nil {
 		return server{}, err
 	}
@@ -163,7 +168,7 @@ func nodeFile(gossip, admin, frontend string, perSecond int, tenants, text strin
 const unreachedLimit = 10_000_000
 
 // nodeText configures a single node.
-const nodeText = `cluster: {name: peers, single: true}
+const nodeText = `cluster: {name: peers, single: true, data_dir: ""}
 node: {name: here}
 gossip: {listen: %q, profile: local, tick: 200ms, term: 2s}
 admin: {listen: %q}

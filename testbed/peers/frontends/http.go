@@ -131,6 +131,7 @@ func (b *Bench) Noise() []measure.Case {
 func (b *Bench) Cases() []measure.Case {
 	all := []measure.Case{b.rls(), b.check(), b.proxy(), b.accessLog()}
 	all = append(all, b.proxyCases()...)
+	all = append(all, b.trafficCases()...)
 	all = append(all, b.http2Refusals(1, 2.6), b.http2Refusals(16, 4), b.hostRules(), b.idleBudgets())
 	all = append(all, b.floodCases()...)
 	all = append(all, b.quotaCases()...)

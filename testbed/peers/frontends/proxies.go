@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/peers/bare"
@@ -29,9 +30,11 @@ var caddy = otherProxy{name: "caddy", main: "{\n admin off\n auto_https off\n}\n
 type traffic struct {
 	id, what string
 	target   drive.Target
-	size     int     // of the backend's response body; 0 means small
-	tls      bool    // between the client and the proxy
-	goal     float64 // for Subak's CPU time per request, as a multiple of nginx's; 0 means none
+	size     int           // of the backend's response body; 0 means small
+	chunked  bool          // the backend's response
+	origin   *secureOrigin // nil for a plain backend
+	tls      bool          // between the client and the proxy
+	goal     float64       // for Subak's CPU time per request, as a multiple of nginx's; 0 means none
 
 	pem []byte // with tls, the certificate and its key
 }
@@ -126,10 +129,14 @@ func (t *traffic) limit() int {
 // prepare starts the backend that all proxies of the case share, and writes the certificate.
 func (t *traffic) prepare(ctx context.Context, r *harness) (pemFile string, err error) {
 	pemFile = filepath.Join(r.rig.Dir, "site.pem")
+	size := cmp.Or(t.size, bare.SmallResponse)
+	if t.origin != nil {
+		return pemFile, t.origin.start(ctx, r, size)
+	}
 	if r.backend != "" {
 		return pemFile, nil
 	}
-	backend, err := r.baseline(ctx, "backend", "--size", strconv.Itoa(cmp.Or(t.size, bare.SmallResponse)))
+	backend, err := r.baseline(ctx, "backend", "--size", strconv.Itoa(size), "--chunked="+strconv.FormatBool(t.chunked))
 	r.backend = backend.addr
 	return pemFile, cmp.Or(err, os.WriteFile(pemFile, t.pem, 0o600))
 }
@@ -140,6 +147,9 @@ func (t *traffic) startNode(ctx context.Context, r *harness) (server, error) {
 		return server{}, err
 	}
 	listener := proxyListener(r.backend)
+	if t.origin != nil {
+		listener, r.roots = strings.Replace(listener, "http://", "https://", 1), t.origin.pemFile
+	}
 	if t.tls {
 		listener += nodeTLS(pemFile)
 	}
@@ -156,19 +166,30 @@ func (t *traffic) other(p otherProxy, site func(pemFile string) string) contende
 		if err != nil {
 			return s, err
 		}
-		return s, s.process.Await(ctx, "a connection", func() bool {
-			conn, err := net.DialTimeout("tcp", s.addr, timeout)
-			return err == nil && conn.Close() == nil
-		})
+		return s, s.awaitListening(ctx)
 	}}
 }
 
+func (s server) awaitListening(ctx context.Context) error {
+	return s.process.Await(ctx, "a connection", func() bool {
+		conn, err := net.DialTimeout("tcp", s.addr, timeout)
+		return err == nil && conn.Close() == nil
+	})
+}
+
 // nginxSite turns off nginx's log line for each refusal and its temporary files for large
-// responses, because Subak writes neither.
+// bodies, because Subak writes neither.
 func (t *traffic) nginxSite(pemFile string) string {
 	var secure string
 	if t.tls {
 		secure = nginxTLS(pemFile)
+	}
+	forward := nginxForward
+	if t.origin != nil {
+		forward = t.origin.nginxForward()
+	}
+	if len(t.target.Request) > largeBody {
+		forward += " client_max_body_size 0; proxy_request_buffering off;"
 	}
 	return fmt.Sprintf(`limit_req_zone $server_port zone=api:1m rate=%[1]dr/s;
 limit_req_status 429;
@@ -177,7 +198,7 @@ proxy_max_temp_file_size 0;
 server {
     listen SITE%[2]s;
     location /api/ { limit_req zone=api burst=%[1]d nodelay; %[3]s }
-}`, t.limit(), secure, nginxForward)
+}`, t.limit(), secure, forward)
 }
 
 func (t *traffic) haproxySite(pemFile string) string {
