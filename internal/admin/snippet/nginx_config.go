@@ -30,6 +30,7 @@ type directive struct {
 	args   []string
 	file   string
 	line   int
+	source *crossplane.Directive // the same for each inclusion of its file
 	parent *directive
 	block  []*directive
 }
@@ -133,7 +134,7 @@ func (r *nginxReader) read(path string, into *directive, depth int) error {
 
 func (r *nginxReader) add(path string, lines crossplane.Directives, into *directive, depth int) (err error) {
 	for _, line := range lines {
-		d := &directive{name: line.Directive, args: line.Args, file: path, line: line.Line, parent: into}
+		d := &directive{name: line.Directive, args: line.Args, file: path, line: line.Line, source: line, parent: into}
 		if d.name == "include" && !d.includesSite() {
 			err = r.include(d, depth)
 		} else {

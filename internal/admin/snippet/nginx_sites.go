@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"net/url"
 	"slices"
 	"strings"
@@ -18,7 +19,7 @@ type limitedLocation struct {
 
 // readNginxCache reads nginx's main file. It fails, with the changes to make, if a setting would lose its effect.
 func readNginxCache(path string) (c *nginxCache, err error) {
-	c = &nginxCache{byText: map[string]*origin{}, values: map[string]bool{}}
+	c = &nginxCache{byText: map[string]*origin{}, values: map[string]bool{}, edits: edits{at: map[*directive][]edit{}}}
 	if c.http, c.originsFile, err = readNginx(path); err != nil {
 		return nil, err
 	}
@@ -49,7 +50,7 @@ func readNginxCache(path string) (c *nginxCache, err error) {
 			c.values[name] = true
 		}
 	}
-	return c, c.edits.refusal()
+	return c, c.edits.refusal(c.http)
 }
 
 // limitedLocations returns the locations that name an origin, or that lie within a block with the site's include.
@@ -294,10 +295,10 @@ func (c *nginxCache) keepErrorPages(l limitedLocation) {
 	}
 	name := "@subak-failure"
 	if lines != "" {
-		name = fmt.Sprint(name, "-", slices.Index(server.all(), l.directive))
 		for _, d := range l.effective("recursive_error_pages") {
 			lines += d.String() + " "
 		}
+		name = fmt.Sprintf("%s-%08x", name, crc32.ChecksumIEEE([]byte(lines)))
 	}
 	c.edits.add(l.anchor, why, newDirective("proxy_set_header", failureHeader, name).String())
 	if locations := server.own("location"); !slices.ContainsFunc(locations, func(d *directive) bool { return d.arg(0) == name }) {

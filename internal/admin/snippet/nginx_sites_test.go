@@ -28,6 +28,9 @@ func TestReadingNginxsConfiguration(t *testing.T) {
 		{"an unknown origin", site, "", "has no location @subak_shop"},
 		{"a header in an origin", site, "location @subak_shop { proxy_set_header A b; proxy_pass http://a; }", "move it to the locations"},
 		{"a URL in the origins", site, "location / { proxy_pass http://a; }", "has only locations such as"},
+		{"a shared file", "include subak-site.conf; server { include shared.conf; } server { include shared.conf; }", "", "+ proxy_pass http://subak_a;"},
+		{"a shared file with different headers", "include subak-site.conf; server { proxy_set_header Host a; include shared.conf; } server { include shared.conf; }", "", "its own copy"},
+		{"a shared file that is limited only once", "server { include subak-site.conf; include shared.conf; } server { include shared.conf; }", "", "its own copy"},
 		{"the former recipe", "server { location / { proxy_set_header Subak-Site $server_name; } }", "", "a second server of its own"},
 		{"a missing file", "include missing.conf;", "", "missing.conf"},
 		{"a cycle", "include nginx.conf;", "", "includes itself"},
@@ -36,7 +39,7 @@ func TestReadingNginxsConfiguration(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			dir := t.TempDir()
 			for name, text := range map[string]string{
-				"nginx.conf": "http { " + tc.http + " }", nginxOriginsFile: tc.origins,
+				"nginx.conf": "http { " + tc.http + " }", nginxOriginsFile: tc.origins, "shared.conf": "location / { proxy_pass http://a; }",
 				"conf.d/.swap.conf": "}", "conf.d/subak.conf": "# Written by subak snippet\n}",
 			} {
 				path := filepath.Join(dir, name)
