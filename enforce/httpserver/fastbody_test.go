@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -60,6 +61,33 @@ func TestSmallBodiesTakeTheFastPathAndKeepTheirBoundaries(t *testing.T) {
 				if string(got) != want {
 					t.Errorf("got %s, want %s", got, want)
 				}
+			}
+		})
+	}
+}
+
+// Python's http.client, for one, writes the head and the body separately.
+func TestABodyThatFollowsItsHeadAtOnceStaysOnTheFastPath(t *testing.T) {
+	for delay, want := range map[time.Duration]bool{time.Millisecond: true, time.Second: false} {
+		synctest.Test(t, func(t *testing.T) {
+			called := make(chan bool, 1)
+			c := newServerPair(t, func(w http.ResponseWriter, r *http.Request) {
+				called <- OnFastPath(w)
+				io.Copy(w, r.Body)
+			}).fast.dial()
+			defer c.Close()
+			io.WriteString(c, "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\n\r\nbo")
+			<-time.After(delay)
+			if !want && len(called) == 0 {
+				t.Errorf("the handler cannot refuse the request within %v", delay)
+			}
+			io.WriteString(c, "dy")
+			res, err := http.ReadResponse(bufio.NewReader(c), nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if body, _ := io.ReadAll(res.Body); string(body) != "body" || <-called != want {
+				t.Errorf("after %v: got %q, want it with the fast path: %t", delay, body, want)
 			}
 		})
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"os"
 	"runtime/debug"
 	"sync/atomic"
 	"time"
@@ -22,7 +23,7 @@ import (
 type FastHandler interface {
 	http.Handler
 	// FastPathAwaitsBodies reports whether the server may wait for a small body before it calls the
-	// handler. Otherwise a request whose body has not arrived with its head goes to net/http.
+	// handler. Otherwise a request whose body has not arrived within bodyGrace goes to net/http.
 	FastPathAwaitsBodies() bool
 }
 
@@ -78,6 +79,9 @@ const (
 	// hands the connection to net/http. It exceeds the number of reads that the largest request needs
 	// on Ethernet.
 	fastPiecesMax = 10
+	// bodyGrace is how long any handler waits for a small body. Many clients write it just after the
+	// head, and their connection would otherwise leave the fast path for good.
+	bodyGrace = 10 * time.Millisecond
 	// requestStart is the number of bytes after which net/http no longer considers a connection idle.
 	requestStart = 4
 )
@@ -120,24 +124,29 @@ func (c *fastConn) startHeaderTimeout() {
 
 // next waits for a request. It returns nil without an error if net/http must handle the input.
 func (c *fastConn) next() (*fastRequest, error) {
-	for pieces, awaitsBody := 0, false; ; {
+	for pieces, awaitsBody, briefly := 0, false, false; ; {
 		if c.unread = c.unread[c.client.framing.skip(c.unread):]; len(c.unread) > 0 {
 			r, result := c.parse()
 			switch pieces++; {
 			case result == simple:
 				return r, nil
-			case result == notSimple, pieces > fastPiecesMax, result == partialBody && !c.server.fast.FastPathAwaitsBodies():
+			case result == notSimple, pieces > fastPiecesMax:
 				return nil, nil
-			case result == partialBody && !awaitsBody: // a body gets as much time as a head
+			case result == partialBody && awaitsBody:
+			case result == partialBody && c.server.fast.FastPathAwaitsBodies(): // a body gets as much time as a head
 				awaitsBody = true
 				c.startHeaderTimeout()
+			case result == partialBody:
+				awaitsBody, briefly = true, true
+				_ = c.client.SetReadDeadline(time.Now().Add(bodyGrace))
 			case c.headBy.IsZero() && len(c.unread) >= requestStart:
 				c.startHeaderTimeout()
 			}
 		}
-		if err := c.fill(); errors.Is(err, io.EOF) && len(c.unread) > 0 {
+		switch err := c.fill(); {
+		case errors.Is(err, io.EOF) && len(c.unread) > 0, briefly && errors.Is(err, os.ErrDeadlineExceeded):
 			return nil, nil
-		} else if err != nil {
+		case err != nil:
 			return nil, err
 		}
 	}

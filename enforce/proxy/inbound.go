@@ -39,6 +39,9 @@ type inbound struct {
 	sized   bool      // the body's length is known
 	arrived bool      // the server has the entire body in memory
 	renewal time.Time // when to extend the deadline; HTTP/1 only
+	// For HTTP/2: stalled runs expire, and waiting is set during a read.
+	stalled *time.Timer
+	waiting bool
 
 	from, to http.Header // trailers: the client's, and those passed on
 }
@@ -120,14 +123,14 @@ func (b *inbound) Read(p []byte) (int, error) {
 	}
 	b.deadline(true)
 	n, err := b.src.Read(p)
+	if b.http2 {
+		b.deadline(false)
+	}
 	b.idle.touch()
 	if b.read.Add(int64(n)) > b.limit {
 		return 0, b.fail(errTooLarge)
 	}
 	if err == nil {
-		if b.http2 {
-			b.deadline(false)
-		}
 		return n, nil
 	}
 	switch {
@@ -231,8 +234,8 @@ func (b *inbound) fail(f *Problem) error {
 
 // deadline sets or clears the body's read deadline. For HTTP/1, the deadline is 1.5 times the stall
 // limit, and is extended only after a third of that time has passed, so that a busy upload rarely
-// sets a timer. For HTTP/2, it is set and cleared around each read, because a deadline that expires
-// between reads would end the stream.
+// sets a timer. For HTTP/2, a timer runs during each read. A deadline that expired between reads
+// would end the stream, and each change of one wakes the connection's goroutine.
 func (b *inbound) deadline(on bool) {
 	if b.stall <= 0 {
 		return
@@ -240,17 +243,37 @@ func (b *inbound) deadline(on bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
+	case b.http2:
+		b.timeReadLocked(on)
 	case b.ended, b.stream:
 	case !on:
 		b.renewal = time.Time{}
 		_ = b.control.SetReadDeadline(time.Time{})
-	case b.http2:
-		_ = b.control.SetReadDeadline(time.Now().Add(b.stall))
 	default:
 		if now := time.Now(); now.After(b.renewal) {
 			b.renewal = now.Add(b.stall / 2)
 			_ = b.control.SetReadDeadline(now.Add(b.stall + b.stall/2))
 		}
+	}
+}
+
+func (b *inbound) timeReadLocked(on bool) {
+	switch b.waiting = on; {
+	case on && b.stalled == nil:
+		b.stalled = time.AfterFunc(b.stall, b.expire)
+	case on:
+		b.stalled.Reset(b.stall)
+	case b.stalled != nil:
+		b.stalled.Stop()
+	}
+}
+
+// expire ends a read of an HTTP/2 client's body that has stalled.
+func (b *inbound) expire() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.waiting && !b.ended && !b.stream {
+		_ = b.control.SetReadDeadline(longAgo())
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/subak-io/subak/enforce/internal/httpclient"
 	"github.com/subak-io/subak/enforce/internal/match"
 )
 
@@ -72,6 +73,9 @@ func (rs *Response) Relay(pacer Pacer) *Problem {
 	if _, ok := h["Content-Type"]; !ok {
 		h["Content-Type"] = nil // nil keeps net/http from guessing a type from the body
 	}
+	if res.ContentLength < 0 && httpclient.Whole(res) {
+		h["Content-Length"] = nil // nil keeps net/http from adding a length that the backend has not sent
+	}
 	rs.body.beginResponse(rs.w)
 	rs.w.WriteHeader(res.StatusCode)
 	if err := rs.relayBody(&out, announced > 0); err != nil {
@@ -114,9 +118,10 @@ func trail(h, trailer http.Header, announced int) {
 }
 
 // relayBody copies the response body to the client. An event stream or a body of unknown length is
-// flushed after every write, and any other body whenever the backend has sent no more yet.
+// flushed after every write, and any other body whenever the backend has sent no more yet. A body that
+// has arrived whole needs no flush.
 func (rs *Response) relayBody(out *responseWriter, trailers bool) error {
-	out.stream = rs.res.ContentLength < 0 || IsEventStream(rs.res.Header)
+	out.stream = (rs.res.ContentLength < 0 || IsEventStream(rs.res.Header)) && !httpclient.Whole(rs.res)
 	out.unread = rs.res.ContentLength
 	if rs.in.ProtoMajor >= 2 {
 		out.stall = rs.proxy.cfg.WriteStall
@@ -188,6 +193,7 @@ type responseWriter struct {
 	stream       bool          // flush every piece
 	unread       int64         // of a body with a known length; not positive for any other
 	stall        time.Duration // the write timeout; 0 if the connection's own timeout is enough
+	bounded      bool          // the deadline is set
 	control      *http.ResponseController
 }
 
@@ -201,7 +207,7 @@ func (o *responseWriter) copy(from io.Reader, buffers *sync.Pool) (readErr, writ
 	for {
 		n, err := from.Read(buf[:])
 		if n > 0 {
-			if err := o.write(buf[:n]); err != nil {
+			if err := o.write(buf[:n], err == io.EOF); err != nil {
 				return nil, err
 			}
 		}
@@ -218,7 +224,8 @@ func (o *responseWriter) copy(from io.Reader, buffers *sync.Pool) (readErr, writ
 	}
 }
 
-func (o *responseWriter) write(p []byte) error {
+// write sends p. If that ends the body, the deadline stays set for the bytes that net/http has buffered.
+func (o *responseWriter) write(p []byte, last bool) error {
 	for len(p) > 0 {
 		n := len(p)
 		if o.pacer != nil {
@@ -235,8 +242,9 @@ func (o *responseWriter) write(p []byte) error {
 		if o.stream && o.control.Flush() != nil {
 			return ErrClient
 		}
-		o.deadline(false)
-		p = p[n:]
+		if p = p[n:]; len(p) > 0 || !last {
+			o.deadline(false)
+		}
 	}
 	return nil
 }
@@ -249,9 +257,10 @@ func (o *responseWriter) flush() {
 }
 
 func (o *responseWriter) deadline(on bool) {
-	if o.stall <= 0 {
+	if o.stall <= 0 || o.bounded == on {
 		return
 	}
+	o.bounded = on
 	var t time.Time
 	if on {
 		t = time.Now().Add(o.stall)

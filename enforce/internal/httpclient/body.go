@@ -14,6 +14,12 @@ type wholeBody struct {
 	of   *Plain
 }
 
+// Whole reports whether a response has a body, and all of it is in memory.
+func Whole(res *http.Response) bool {
+	_, ok := res.Body.(*wholeBody)
+	return ok
+}
+
 // Read returns io.EOF with the last bytes, as net/http's bodies do.
 func (b *wholeBody) Read(p []byte) (int, error) {
 	n := copy(p, b.rest)

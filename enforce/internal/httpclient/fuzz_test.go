@@ -38,6 +38,12 @@ func sampleResponses() (all []string) {
 	for _, length := range []string{"+2", "02", "2, 2", "0x2", "-2", "18446744073709551618"} {
 		all = append(all, "HTTP/1.1 200 OK\r\nContent-Length: "+length+"\r\n\r\nab")
 	}
+	for _, chunks := range []string{
+		"0\r\n\r\n", "1\r\na\r\n02\r\nbc\r\n0\r\n\r\n", "1\r\na\r\n0\r\n\r\n\r\n", "1;x\r\na\r\n0\r\n\r\n", "+1\r\na\r\n0\r\n\r\n", "1\na\r\n0\r\n\r\n",
+		"1\r\nab\r\n0\r\n\r\n", "ffff\r\na\r\n0\r\n\r\n", "00000000000000001\r\na\r\n0\r\n\r\n", "7\r\n\r\n0\r\n\r\n", "0x1\r\na\r\n0\r\n\r\n",
+	} {
+		all = append(all, chunkedHead+chunks, strings.Replace(chunkedHead, "\r\n", "\r\nContent-Length: 1\r\n", 1)+chunks)
+	}
 	return append(all, "", "HTTP/1.1 200 OK\r\n\r\nuntil the end",
 		strings.Repeat("HTTP/1.1 103 \r\nLink: "+strings.Repeat("a", 3000)+"\r\n\r\n", 3)+okWith("a"),
 		chunkedHead+"0\r\nSum: "+strings.Repeat("a", bufferBytes)+"\r\n\r\n")

@@ -13,9 +13,13 @@ import (
 // plainMax bounds the size of a plain response, which is copied once more than another.
 const plainMax = 4 << 10
 
+// plainChunksMax bounds the copying of a plain response in chunks.
+const plainChunksMax = 8
+
 // parsePlain returns what http.ReadResponse would, if received is exactly one plain response, and
 // otherwise nil. A plain response is a final HTTP/1.1 response that keeps the connection open, and
-// has a body framed by a single Content-Length. All its lines are valid, end in CRLF and are not
+// has a body framed by a single Content-Length, or by chunks without extensions and trailers. All its lines
+// are valid, end in CRLF and are not
 // folded. The result shares no memory with received.
 func parsePlain(received []byte, r *http.Request) *http.Response {
 	if r.Method == http.MethodHead || len(received) >= plainMax {
@@ -26,9 +30,9 @@ func parsePlain(received []byte, r *http.Request) *http.Response {
 	if !ok || code == 0 {
 		return nil
 	}
-	type field struct{ name, value string }
-	fields := make([]field, 0, 24) // on the stack
-	length := ""
+	type pair struct{ name, value string }
+	fields := make([]pair, 0, 24) // on the stack
+	length, chunked := "", false
 	for {
 		if line, rest, ok = cutLine(rest); !ok {
 			return nil
@@ -42,7 +46,13 @@ func parsePlain(received []byte, r *http.Request) *http.Response {
 		}
 		name, value = textproto.CanonicalMIMEHeaderKey(name), textproto.TrimString(value)
 		switch name {
-		case "Transfer-Encoding", "Trailer", "Pragma": // for Pragma, net/http may add Cache-Control
+		case "Transfer-Encoding":
+			if chunked || value != "chunked" {
+				return nil
+			}
+			chunked = true
+			continue
+		case "Trailer", "Pragma": // for Pragma, net/http may add Cache-Control
 			return nil
 		case "Connection":
 			if value != "keep-alive" && value != "Keep-Alive" {
@@ -54,9 +64,10 @@ func parsePlain(received []byte, r *http.Request) *http.Response {
 			}
 			length = value
 		}
-		fields = append(fields, field{name, value})
+		fields = append(fields, pair{name, value})
 	}
-	if n, err := strconv.ParseUint(length, 10, 63); err != nil || n != uint64(len(rest)) {
+	body, ok := plainBody(rest, length, chunked)
+	if !ok {
 		return nil
 	}
 
@@ -76,12 +87,35 @@ func parsePlain(received []byte, r *http.Request) *http.Response {
 	}
 	p.res = http.Response{
 		Status: status, StatusCode: code, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
-		Header: header, ContentLength: int64(len(rest)), Body: http.NoBody, Request: r,
+		Header: header, ContentLength: int64(len(body)), Body: http.NoBody, Request: r,
 	}
-	if rest != "" {
-		p.body, p.res.Body = wholeBody{rest, p}, &p.body
+	if chunked {
+		p.res.ContentLength, p.res.TransferEncoding = -1, []string{"chunked"}
+	}
+	if body != "" || chunked {
+		p.body, p.res.Body = wholeBody{body, p}, &p.body
 	}
 	return &p.res
+}
+
+// plainBody returns the body of a plain response, if rest is exactly that. length is its Content-Length.
+func plainBody(rest, length string, chunked bool) (body string, ok bool) {
+	if !chunked {
+		n, err := strconv.ParseUint(length, 10, 63)
+		return rest, err == nil && n == uint64(len(rest))
+	}
+	for range plainChunksMax {
+		var line string
+		line, rest, _ = cutLine(rest)
+		n, err := strconv.ParseUint(line, 16, 16)
+		if err != nil || len(line) > len("00000fff") || int(n) > len(rest) || !strings.HasPrefix(rest[n:], "\r\n") {
+			break
+		}
+		if body, rest = body+rest[:n], rest[int(n)+len("\r\n"):]; n == 0 {
+			return body, rest == "" && length == ""
+		}
+	}
+	return "", false
 }
 
 // cutLine splits s after its first line. ok is false unless that line ends in CRLF.

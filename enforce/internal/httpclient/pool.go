@@ -52,7 +52,8 @@ func (p *pool) get(ctx context.Context, repeatable bool) (*conn, error) {
 	if last := len(p.idle) - 1; last >= 0 {
 		c := p.idle[last]
 		fit := p.fitLocked(time.Since(c.idleSince), repeatable)
-		if fit || p.handshake == nil { // with TLS, it stays to show how long the backend tolerates it
+		// With TLS, an unfit one stays to show how long the backend tolerates it, unless its place is needed.
+		if fit || p.handshake == nil || len(p.idle) >= p.idleMax {
 			p.idle[last], p.idle, unfit = nil, p.idle[:last], c
 		}
 		if fit {

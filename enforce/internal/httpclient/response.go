@@ -28,6 +28,7 @@ func (c *conn) receive(r *http.Request, headBytes int64) (*http.Response, error)
 		if body, ok := res.Body.(*wholeBody); ok && c.upload != nil {
 			body.of = nil // see PlainOf
 		}
+		c.upload.decide(false)
 		_, _ = c.in.Discard(len(received))
 		c.release(!r.Close)
 		return res, nil

@@ -61,9 +61,11 @@ func (c *conn) gotConn() {
 	}
 }
 
-func wroteRequest(trace *httptrace.ClientTrace, err error) {
+// beforeLastWrite calls the hook WroteRequest, as early as net/http does. After that write, the goroutine
+// could be paused while the backend works, and a latency that begins with the hook would be too short.
+func beforeLastWrite(trace *httptrace.ClientTrace) {
 	if trace != nil && trace.WroteRequest != nil {
-		trace.WroteRequest(httptrace.WroteRequestInfo{Err: err})
+		trace.WroteRequest(httptrace.WroteRequestInfo{})
 	}
 }
 
@@ -82,13 +84,13 @@ func fitsOneWrite(r *http.Request, head *requestHead) bool {
 func (c *conn) writeWhole(fd uintptr) {
 	err := c.head.appendBody(c.unsent.Body)
 	if c.bodyErr = err; err == nil {
+		beforeLastWrite(c.trace)
 		c.wire.fd, c.wire.now = fd, true
 		_, err = c.stream.Write(c.head.bytes)
 		c.wire.now = false
 	}
 	c.head.recycle()
 	c.unsent, c.head, c.broken = nil, nil, err != nil
-	wroteRequest(c.trace, err)
 }
 
 // Write tries first without waiting, if the connection's owner is writing a whole request.

@@ -111,3 +111,22 @@ func TestWhatABackendToleratesShrinksWhenItClosesSooner(t *testing.T) {
 		t.Error("a POST may meet the backend's new timeout")
 	}
 }
+
+func TestAFullPoolOfOldConnectionsMakesRoomForNewOnes(t *testing.T) {
+	g, secured := secureRig(t)
+	g.pool.idleMax = 1
+	done := g.start("POST")
+	respondOver(t, await(t, "handshake", secured), okWith("old"))
+	g.wantBody(done, "old")
+	g.pool.mu.Lock()
+	g.pool.idle[0].idleSince = time.Now().Add(-time.Minute)
+	g.pool.mu.Unlock()
+
+	done = g.start("POST")
+	far := await(t, "new connection", secured)
+	respondOver(t, far, okWith("new"))
+	g.wantBody(done, "new")
+	done = g.start("GET")
+	respondOver(t, far, okWith("reused"))
+	g.wantBody(done, "reused")
+}

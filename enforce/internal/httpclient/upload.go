@@ -18,8 +18,8 @@ const (
 	sizeRoom, endRoom = len("8000\r\n"), len("\r\n")
 	// continueTimeout is how long a body waits for 100 Continue, which not every backend sends.
 	continueTimeout = time.Second
-	// lastWriteTimeout is how long a connection whose response has ended waits for the request's last
-	// write to return. The response can overtake the goroutine that made that write.
+	// lastWriteTimeout is how long an upload may go on after its response has ended, as in net/http. A
+	// backend may respond before it reads the body, and a response can overtake the goroutine's last step.
 	lastWriteTimeout = 50 * time.Millisecond
 )
 
@@ -49,8 +49,8 @@ type upload struct {
 	mu   sync.Mutex   // held to write the head
 	head *requestHead // nil once its write has begun
 
-	begun, finishing atomic.Bool // the first write, and the last, has begun
-	done             chan struct{}
+	begun atomic.Bool // the first write has begun
+	done  chan struct{}
 	// These are set before done is closed.
 	end               time.Time
 	readErr, writeErr error
@@ -70,7 +70,6 @@ func (u *upload) run() {
 	buf := pieces.Get().(*piece)
 	defer pieces.Put(buf)
 	atEOF := u.copy(buf)
-	wroteRequest(u.trace, errors.Join(u.readErr, u.writeErr))
 	u.end = time.Now()
 	close(u.done)
 	switch {
@@ -87,10 +86,11 @@ func (u *upload) run() {
 // copy writes the request, and reports whether it has read the body's end.
 func (u *upload) copy(buf *piece) (atEOF bool) {
 	if u.length == 0 {
-		u.write(nil, true)
+		beforeLastWrite(u.trace)
+		u.write(nil)
 		return true
 	}
-	if u.proceed != nil && (!u.write(nil, false) || !u.awaitContinue()) {
+	if u.proceed != nil && (!u.write(nil) || !u.awaitContinue()) {
 		return false
 	}
 	for left := u.length; left != 0 && !atEOF; {
@@ -111,7 +111,12 @@ func (u *upload) copy(buf *piece) (atEOF bool) {
 		case atEOF && !last:
 			u.readErr = errBodyLength
 			return false
-		case (len(out) > 0 || last) && !u.write(out, last):
+		case last:
+			beforeLastWrite(u.trace)
+		case len(out) == 0:
+			continue
+		}
+		if !u.write(out) {
 			return false
 		}
 	}
@@ -142,8 +147,7 @@ func (u *upload) dropFraming() bool {
 }
 
 // write sends p, after the head if that is still due. It reports whether it has succeeded.
-func (u *upload) write(p []byte, last bool) bool {
-	u.finishing.Store(last)
+func (u *upload) write(p []byte) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.writeErr = u.writeLocked(p)
@@ -234,7 +238,7 @@ func (u *upload) succeeded() bool {
 	if u == nil {
 		return true
 	}
-	if !u.ended() && u.finishing.Load() {
+	if !u.ended() {
 		select {
 		case <-u.done:
 		case <-time.After(lastWriteTimeout):

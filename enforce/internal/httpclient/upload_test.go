@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 	"time"
 )
 
@@ -294,4 +295,15 @@ func TestATunnelOutlastsItsRequest(t *testing.T) {
 	io.WriteString(p, "late")
 	p.wantInput(back, "late")
 	back.Close()
+}
+
+// A backend may acknowledge a request before it reads the body.
+func TestAnUploadThatEndsJustAfterItsResponseIsComplete(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		u := &upload{done: make(chan struct{})}
+		time.AfterFunc(lastWriteTimeout/2, func() { close(u.done) })
+		if !u.succeeded() {
+			t.Error("the upload was aborted")
+		}
+	})
 }
