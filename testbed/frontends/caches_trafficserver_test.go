@@ -15,6 +15,8 @@ import (
 type trafficServerSite struct {
 	cacheSetup
 	rules string // for header_rewrite
+	// files has further lines for files of the configuration. Those for remap.config stand before the customers' rules.
+	files map[string]string
 }
 
 const trafficServerLayout = `prefix: /usr
@@ -58,15 +60,30 @@ func (s trafficServerSite) install(t *testing.T, m *machine) []string {
 		ports, records = "8444:ssl:ip-in=127.0.0.1 ", fmt.Sprintf(trafficServerTLS, s.certificate.file)
 		m.Write(t, "etc/ssl_multicert.config", fmt.Sprintf("dest_ip=* ssl_cert_name=%s ssl_key_name=%s\n", s.certificate.file, s.certificate.keyFile))
 	}
-	if !s.withoutSubak {
-		m.generateFiles(t, "Traffic Server", "/etc/trafficserver", "etc")
-		added := codeAfter(t, cachesGuide, "subak-origins.conf\n```\n\nAdd")
-		ports += added[0]
-		m.Write(t, "etc/plugin.config", added[2]+"\n")
+	var plugin, ownRules string
+	switch {
+	case s.withoutSubak:
+	case m.hasReleasedFiles():
+		ports, plugin = ports+"8082:ip-in=127.0.0.1", "header_rewrite.so subak-origins.conf"
+		m.mustRun(t, fmt.Sprintf("%s > etc/subak.conf; %[1]s --behind-cache > etc/subak-origins.conf", m.generator+" snippet trafficserver subak.yaml"))
+	default:
+		added := codeAfter(t, cachesGuide, "## Traffic Server\n\nAdd")
+		ports, plugin, ownRules = ports+added[0], added[2], blockOf(t, cachesGuide, "Traffic Server", 0)
 	}
-	m.Write(t, "etc/records.config", readFile(t, "/etc/trafficserver/records.config")+fmt.Sprintf(trafficServerRecords, ports)+records)
+	for name, text := range s.files {
+		m.Write(t, "etc/"+name, text)
+	}
+	rules := s.files["remap.config"] + s.remap(t, m)
+	if !s.withoutSubak && m.hasReleasedFiles() {
+		rules = splitAsReleased(rules)
+	}
+	m.Write(t, "etc/remap.config", ownRules+rules)
+	m.Write(t, "etc/plugin.config", plugin+"\n"+s.files["plugin.config"])
+	m.Write(t, "etc/records.config", readFile(t, "/etc/trafficserver/records.config")+fmt.Sprintf(trafficServerRecords, ports)+records+s.files["records.config"])
 	m.Write(t, "etc/storage.config", m.Dir+" 256M\n")
-	m.Write(t, "etc/remap.config", s.remap(t, m))
+	if ownRules != "" {
+		m.generateAndFix(t, strings.NewReplacer("subak.yaml", "subak.yaml --from etc", "/etc/trafficserver", "etc").Replace(blockOf(t, cachesGuide, "Traffic Server", 1)))
+	}
 	return []string{manager, "--run-root=" + m.Write(t, "runroot.yaml", fmt.Sprintf(trafficServerLayout, m.Dir))}
 }
 
@@ -85,34 +102,50 @@ func (s trafficServerSite) remap(t *testing.T, m *machine) (text string) {
 		}
 		for _, name := range c.names() {
 			if !c.onlyHTTPS {
-				text += s.rulesFor(t, "http", name, c.originURL(), ofSite, ofOrigin)
+				text += ruleFor("http", name, c.originURL(), ofSite+ofOrigin)
 			}
 			if !c.onlyHTTPS && name != "" {
-				text += s.rulesFor(t, "ws", name, strings.Replace(c.originURL(), "http", "ws", 1), ofSite, ofOrigin)
+				text += ruleFor("ws", name, strings.Replace(c.originURL(), "http", "ws", 1), ofSite+ofOrigin)
 			}
 			if s.certificate != nil {
-				text += s.rulesFor(t, "https", name, c.originURL()+"/secure", ofSite, ofOrigin)
+				text += ruleFor("https", name, c.originURL()+"/secure", ofSite+ofOrigin)
 			}
 		}
 	}
 	return text
 }
 
-// rulesFor returns one rule, or with Subak the two that the guide makes of it. A rule without a name is for all hosts.
-func (s trafficServerSite) rulesFor(t *testing.T, scheme, name, origin, ofSite, ofOrigin string) string {
-	rules := "map http://example.com/ https://192.0.2.7/" + ofSite + ofOrigin + "\n"
-	if !s.withoutSubak {
-		first, second, _ := strings.Cut(strings.TrimSpace(blockOf(t, cachesGuide, "Traffic Server", 1)), "\n")
-		rules = first + ofSite + "\n" + second + ofOrigin + "\n"
-	}
-	if scheme == "ws" {
-		rules = strings.ReplaceAll(rules, "http://"+behindCacheAddress, "ws://"+behindCacheAddress)
-	}
+// ruleFor returns a rule. One without a name is for all hosts.
+func ruleFor(scheme, name, origin, options string) string {
 	if name == "" {
-		rules = strings.NewReplacer("map_with_recv_port ", "regex_map_with_recv_port ", "http://example.com/", "/").Replace(rules)
-		name = ".*"
+		return fmt.Sprintf("map / %s/%s\n", origin, options)
 	}
-	return strings.NewReplacer("http://example.com", scheme+"://"+name, "https://192.0.2.7", origin).Replace(rules)
+	return fmt.Sprintf("map %s://%s/ %s/%s\n", scheme, name, origin, options)
+}
+
+// splitAsReleased makes two rules of each, as the guide of the last release has asked.
+func splitAsReleased(rules string) (split string) {
+	const toNode = " @plugin=header_rewrite.so @pparam=subak.conf @plugin=cachekey.so @pparam=--uri-type=pristine"
+	for line := range strings.Lines(rules) {
+		words := strings.Fields(line)
+		if len(words) < 3 || words[0] != "map" {
+			split += line
+			continue
+		}
+		ofSite, ofOrigin, found := strings.Cut(" "+strings.Join(words[3:], " "), visitorsHost)
+		if found {
+			ofOrigin = visitorsHost + ofOrigin
+		}
+		node, second := "http://"+behindCacheAddress, "map_with_recv_port "+strings.TrimSuffix(words[1], "/")+":8082/"
+		if strings.HasPrefix(words[1], "ws") {
+			node = "ws://" + behindCacheAddress
+		}
+		if words[1] == "/" {
+			second = "regex_map_with_recv_port http://.*:8082/"
+		}
+		split += fmt.Sprintf("map %s %s/%s%s\n%s %s%s\n", words[1], node, toNode, ofSite, second, words[2], ofOrigin)
+	}
+	return split
 }
 
 func (trafficServerSite) reload(t *testing.T, m *machine) {

@@ -3,6 +3,7 @@
 package frontends
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"regexp"
@@ -15,27 +16,40 @@ import (
 // varnishSite has the operator's own subroutines.
 type varnishSite struct {
 	cacheSetup
-	probe       string // for each backend
-	choice      string // further lines that choose a backend
-	subroutines string
+	probe        string // for each backend
+	declarations string // further backends, and vcl_init
+	choice       string // further lines that choose a backend
+	subroutines  string
+	poolSize     int // of each of the two pools; 0 is Varnish's default
 }
 
 func (s varnishSite) install(t *testing.T, m *machine) []string {
 	backends, choice := s.backends(t)
-	text := "sub vcl_recv {\n" + choice + "}\n"
-	command := []string{
-		operator.Program(t, "varnishd"), "-F", "-j", "none", "-n", m.Path("varnish"), "-a", siteAddress, "-f", m.Path("default.vcl"),
-		"-s", "malloc,64m", "-p", "vsl_space=1M", "-p", "vcl_path=" + m.Dir,
+	varnishd := operator.Program(t, "varnishd")
+	common := fmt.Sprintf(" -F -j none -p vsl_space=1M -p vcl_path=%s", m.Dir)
+	if s.poolSize > 0 {
+		common += fmt.Sprintf(" -p thread_pool_min=5 -p thread_pool_max=%d -p thread_pool_min=%[1]d", s.poolSize)
 	}
-	if !s.withoutSubak {
-		m.generateFiles(t, "Varnish", "/etc/varnish", "")
-		example := regexp.MustCompile(`(?m)^.*backend_hint.*\n`)
-		text = example.ReplaceAllLiteralString(blockOf(t, cachesGuide, "Varnish", 1), choice)
-		text = replaceOnce(t, text, "sub vcl_recv {\n", "sub vcl_recv {\n"+s.classLines(t, 1))
-		command = append(command, strings.Fields(codeAfter(t, cachesGuide, "Start `varnishd` with")[0])...)
+	first := fmt.Sprintf("%s -n %s -a %s -f %s -s malloc,64m%s", varnishd, m.Path("varnish"), siteAddress, m.Path("default.vcl"), common)
+	write := func(start string) {
+		m.Write(t, "default.vcl", "vcl 4.1;\nimport std;\n"+backends+s.declarations+"\n"+start+"}\n"+s.subroutines+"\n")
 	}
-	m.Write(t, "default.vcl", "vcl 4.1;\nimport std;\n"+backends+text+s.subroutines+"\n")
-	return command
+	switch {
+	case s.withoutSubak:
+		write("sub vcl_recv {\n" + choice)
+		return strings.Fields(first)
+	case m.hasReleasedFiles():
+		m.mustRun(t, m.generator+" snippet varnish subak.yaml > subak.vcl")
+		write("include \"subak.vcl\";\nsub choose_origin {\n" + choice + "}\nsub vcl_recv {\ncall choose_origin;\n")
+		return strings.Fields(first + " -a origins=" + secondListenerAddress)
+	}
+	write(blockOf(t, cachesGuide, "Varnish", 0) + "sub vcl_recv {\n" + s.classLines(t, 1) + choice)
+	// Varnish does not run yet, so it cannot be asked for its threads.
+	flags := fmt.Sprintf("subak.yaml --from %s --threads %d", m.Path("default.vcl"), 2*cmp.Or(s.poolSize, 5000))
+	m.generateAndFix(t, strings.NewReplacer("subak.yaml", flags, "/etc/varnish", m.Dir).Replace(blockOf(t, cachesGuide, "Varnish", 1)))
+	second := strings.NewReplacer("varnishd", varnishd+common, "-n origins", "-n "+m.Path("second"), "/etc/varnish", m.Dir).Replace(blockOf(t, cachesGuide, "Varnish", 2))
+	// Both are in one process group, and the first listens last.
+	return []string{"sh", "-c", fmt.Sprintf("%s &\nuntil varnishadm -t 60 -n %s status 2>&1 | grep -q running; do kill -0 $! || exit 1; done\nexec %s", strings.TrimSpace(second), m.Path("second"), first)}
 }
 
 // backends returns a backend for each origin, and the lines that choose one. Varnish has no TLS.
@@ -61,5 +75,7 @@ func (s varnishSite) backends(t *testing.T) (backends, choice string) {
 }
 
 func (varnishSite) reload(t *testing.T, m *machine) {
-	m.mustRun(t, "varnishadm -t 60 -n $PWD/varnish vcl.load new $PWD/default.vcl; varnishadm -n $PWD/varnish vcl.use new")
+	m.mustRun(t, `for n in second varnish; do
+		if [ -d $n ]; then varnishadm -t 60 -n $PWD/$n vcl.load new $PWD/default.vcl; varnishadm -n $PWD/$n vcl.use new; fi
+	done`)
 }

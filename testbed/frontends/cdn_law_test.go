@@ -188,6 +188,7 @@ func lawVisits(hasTLS bool) (visits []rawVisit) {
 		rawVisit{line: "GET /pragma", host: telling, headers: "X-Second: visit\r\n", status: 200},
 		rawVisit{line: "GET /relayed", host: telling, status: 200},
 		rawVisit{line: "GET /piped", host: telling, status: 200},
+		rawVisit{line: "GET /elsewhere", host: telling, status: 200},
 		rawVisit{line: "HEAD /", host: telling, status: 200},
 		rawVisit{line: "PUT /", host: telling, body: "a", status: 200},
 		rawVisit{line: "GET /", host: telling, headers: statusHeader + ": 503\r\n", status: 503},
@@ -235,13 +236,6 @@ func TestACacheRespondsAsWithoutSubak(t *testing.T) {
 					}
 					if got := m.visitRaw(t, rawVisit{line: "GET /", host: private.domain}); got.StatusCode == http.StatusOK {
 						t.Errorf("a site was reached on a port where it does not listen: %s", got)
-					}
-				})
-			}
-			if f.name == "varnish" { // its site has a line outside choose_origin that sends this URL to another origin
-				t.Run("other-backend", func(t *testing.T) {
-					if got := m.visitRaw(t, rawVisit{line: "GET /elsewhere", host: domainName(0)}); got.StatusCode != http.StatusMisdirectedRequest {
-						t.Errorf("the two passes have chosen different origins, and the visitor got %s", got)
 					}
 				})
 			}

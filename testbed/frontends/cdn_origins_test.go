@@ -155,6 +155,9 @@ func (n *customerBase) apacheHosts(origin int) string {
 	return text
 }
 
+// locationHeader has the Location with which a tellingOrigin responds.
+const locationHeader = "X-Location"
+
 // tellingOrigin responds with all that it has seen of a request. The last part of the path selects other responses.
 type tellingOrigin struct {
 	number   int
@@ -167,6 +170,9 @@ func (o *tellingOrigin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Cache-Control", "no-store")
+	if location := r.Header.Get(locationHeader); location != "" {
+		w.Header().Set("Location", location)
+	}
 	o.arrivals.ServeHTTP(w, r)
 	switch path.Base(r.URL.Path) {
 	case "socket":
@@ -194,6 +200,19 @@ func (o *tellingOrigin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Expires", "Fri, 01 Jan 2100 00:00:00 GMT")
 	case "cookie":
 		w.Header().Set("Set-Cookie", "a=1; Path=/")
+	case "redirects":
+		w.Header().Set("Cache-Control", "max-age=600")
+		http.Redirect(w, r, "http://"+r.Host+"/target/stored", http.StatusFound)
+		return
+	case "assembled":
+		fmt.Fprint(w, `<p><esi:include src="/part"/></p>`)
+		return
+	case "missing":
+		w.Header().Del("Cache-Control")
+		w.WriteHeader(http.StatusNotFound)
+	case "peer":
+		peer, _, _ := strings.Cut(r.RemoteAddr, ":")
+		fmt.Fprintln(w, "from", peer)
 	case "relayed":
 		w.Header().Set("Via", "1.1 own")
 	}

@@ -14,7 +14,7 @@ func TestReleasedSnippetsWorkWithThisNode(t *testing.T) {
 	released := fleet.Released(t)
 	shared := newComputer(t)
 	for _, f := range frontends() {
-		if !slices.Contains([]string{"nginx-4", "haproxy-4", "caddy", "traefik", "envoy"}, f.name) {
+		if !slices.Contains([]string{"nginx-4", "haproxy-4", "caddy", "traefik", "envoy", "varnish", "trafficserver"}, f.name) {
 			continue
 		}
 		t.Run(f.name, func(t *testing.T) {

@@ -36,7 +36,8 @@ a certificate from the gossip key, and writes it to a file that the snippet load
 responds within 5 s, the proxy refuses the request.
 
 Varnish, Traffic Server and nginx's cache send their misses through a listener that has
-behind_cache: true.`,
+behind_cache: true. This command reads the cache's configuration. If a line of it would lose
+its effect, the command fails, and prints what to write instead.`,
 		Example: `  subak snippet nginx /etc/subak/subak.yaml > /etc/nginx/conf.d/subak.conf
   subak snippet nginx /etc/subak/subak.yaml --behind-cache > /etc/nginx/snippets/subak.conf
   subak snippet haproxy subak.yaml --into /etc/haproxy/haproxy.cfg
@@ -82,6 +83,11 @@ behind_cache: true.`,
 					return err
 				}
 			}
+			if args[0] == "varnish" && !cmd.Flags().Changed("threads") {
+				if o.Threads, err = varnishThreads(cmd.Context()); err != nil {
+					return err
+				}
+			}
 			s, err := writeSnippet(args[0], cfg, o)
 			if err != nil {
 				return err
@@ -103,12 +109,14 @@ behind_cache: true.`,
 	f.StringVar(&credentials, "credentials", "", "`DIR` for the certificate with which the proxy asks other nodes (default: that of the node's file; for /etc/subak, the proxy's in /etc)")
 	f.StringVar(&o.Module, "module", "", "`PATH` from which the proxy loads the Lua module (default: the installed one)")
 	f.StringVar(&o.Into.Path, "into", "", "HAProxy's own `FILE`: write the snippet into it, for each backend or frontend that has the line \"# subak\"")
-	f.StringVar(&o.From, "from", "", "`PATH` of the main file of nginx's cache (default: /etc/nginx/nginx.conf)")
+	f.StringVar(&o.From, "from", "", "`PATH` of the cache's configuration (default: /etc/nginx/nginx.conf, /etc/varnish/default.vcl, or the directory /etc/trafficserver)")
+	f.IntVar(&o.Threads, "threads", 0, "Varnish's thread_pools times its thread_pool_max, as a number `N` (default: ask varnishadm)")
 	f.BoolVar(&o.Server, "server", false, "print the second file of nginx with forward-auth, which belongs in each server block")
-	f.BoolVar(&o.BehindCache, "behind-cache", false, "print the settings of the second listener of nginx or Traffic Server, which stands between its cache and the origins")
+	f.BoolVar(&o.BehindCache, "behind-cache", false, "print the settings of the second listener of nginx, which stands between its cache and the origins")
 	f.BoolVar(&lua, "lua", false, "print the Lua module of nginx or HAProxy instead")
 	hideInShortHelp(cmd, "credentials")
 	hideInShortHelp(cmd, "from")
+	hideInShortHelp(cmd, "threads")
 	hideInShortHelp(cmd, "server") // new sites use --behind-cache
 	p.withFields(cmd)
 	return p.withJSON(cmd)

@@ -55,17 +55,7 @@ func (w *writer) cacheSnippet() (Snippet, error) {
 	if w.proxy == "nginx" {
 		return w.nginxCacheSnippet(l.Name, at, origins)
 	}
-	name := w.proxy + "_cache.tmpl"
-	if w.BehindCache {
-		name = w.proxy + "_origins.tmpl"
-	}
-	t, err := parseTemplate(name)
-	if err != nil {
-		return Snippet{}, err
-	}
-	var text strings.Builder
-	err = t.Execute(&text, cachePlan{l.Name, at, origins})
-	return Snippet{Text: text.String(), Warnings: w.warnings}, err
+	return w.checkedSnippet(cachePlan{l.Name, at, origins})
 }
 
 // secondListener returns the address of the listener's backend. The cache applies no limit there, and believes the

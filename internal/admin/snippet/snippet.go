@@ -42,6 +42,7 @@ type Options struct {
 	Into        File     // the user's HAProxy configuration file, if the snippet is to be inserted into it
 	Cluster     Cluster
 	From        string // the cache's configuration, which is checked for conflicts
+	Threads     int    // the most threads that Varnish has in all its pools
 }
 
 // Snippet is a proxy's configuration, with warnings about settings of the node that the proxy does
@@ -91,8 +92,12 @@ func Write(proxy string, cfg *config.Config, o Options) (Snippet, error) {
 	case err != nil:
 	case o.Into.Path != "" && proxy != "haproxy":
 		err = errors.New("--into applies only to haproxy; other proxies can include a file")
-	case o.BehindCache && (!slices.Contains([]string{"nginx", "trafficserver"}, proxy) || o.Server):
-		err = errors.New("--behind-cache applies only to nginx and trafficserver, and replaces --server")
+	case o.BehindCache && (proxy != "nginx" || o.Server):
+		err = errors.New("--behind-cache applies only to nginx, and replaces --server")
+	case o.From != "" && !IsForCache(proxy, cfg, o):
+		err = errors.New("--from applies only to a cache, whose listener has behind_cache")
+	case o.Threads != 0 && proxy != "varnish":
+		err = errors.New("--threads applies only to varnish")
 	case IsForCache(proxy, cfg, o):
 		return w.cacheSnippet()
 	case proxy == "envoy":

@@ -90,7 +90,8 @@ type missSite struct {
 	dir string
 	// These are the addresses of the cache's two listeners, and of the node's.
 	addr, secondAddr, nodeAddr string
-	edge                       *server // the node, or nil
+	edge                       *server      // the node, or nil
+	secondProcess              *rig.Process // the cache's process for its second listener, or nil
 }
 
 // serialHeader differs between any two responses of the origin.
@@ -124,7 +125,11 @@ func (route missRoute) open(ctx context.Context, r *harness) (server, error) {
 	if serialAt(ctx, s.addr) == first {
 		return s, errors.New("the cache has stored the response, so the requests would be hits")
 	}
-	s.children, err = childrenOf(s.process.PID())
+	if s.children, err = childrenOf(s.process.PID()); err == nil && site.secondProcess != nil {
+		var others []int
+		others, err = childrenOf(site.secondProcess.PID())
+		s.children = append(append(s.children, site.secondProcess.PID()), others...)
+	}
 	return s, err
 }
 

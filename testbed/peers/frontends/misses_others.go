@@ -5,40 +5,53 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 )
 
-// startVarnish runs Varnish with one backend, and with the given subroutines and further flags.
-func (s *missSite) startVarnish(backend, subroutines string, flags ...string) (server, error) {
-	file, err := s.write("default.vcl", fmt.Sprintf("vcl 4.1;\nbackend example { .host = %q; .port = %q; }\n%s", host, portOf(backend), subroutines))
-	if err != nil {
-		return server{}, err
-	}
+// writeVCL writes a file with one backend, and then the given lines.
+func (s *missSite) writeVCL(backend, lines string) (string, error) {
+	return s.write("default.vcl", fmt.Sprintf("vcl 4.1;\nbackend example { .host = %q; .port = %q; }\n%s", host, portOf(backend), lines))
+}
+
+// startVarnish runs a varnishd with that file.
+func (s *missSite) startVarnish(name string, flags ...string) (server, error) {
 	return s.startCache("varnishd", append([]string{
-		"-F", "-j", "none", "-n", filepath.Join(s.dir, "varnish"), "-a", s.addr, "-f", file, "-s", "malloc,64m",
+		"-F", "-j", "none", "-n", filepath.Join(s.dir, name), "-f", filepath.Join(s.dir, "default.vcl"), "-s", "malloc,64m",
 		"-p", "vcl_path=" + s.dir, "-p", "timeout_idle=3600",
 	}, flags...)...)
 }
 
-func varnishAlone(s *missSite) (server, error) { return s.startVarnish(s.backend, "") }
+func (s *missSite) startPlainVarnish(backend string) (server, error) {
+	if _, err := s.writeVCL(backend, ""); err != nil {
+		return server{}, err
+	}
+	return s.startVarnish("varnish", "-a", s.addr)
+}
+
+func varnishAlone(s *missSite) (server, error) { return s.startPlainVarnish(s.backend) }
 
 func varnishForwarded(s *missSite) (server, error) {
 	if err := s.startForwardingNode(); err != nil {
 		return server{}, err
 	}
-	return s.startVarnish(s.nodeAddr, "")
+	return s.startPlainVarnish(s.nodeAddr)
 }
 
 func varnishReturned(s *missSite) (server, error) {
 	if err := s.startReturningNode(); err != nil {
 		return server{}, err
 	}
-	_, err1 := s.saveSnippet("subak.vcl", "varnish", "subak.yaml")
-	lines, err2 := s.guideBlock(`include "subak.vcl";`)
-	if err := errors.Join(err1, err2); err != nil {
+	include, err1 := s.guideBlock(`include "subak.vcl";`)
+	file, err2 := s.writeVCL(s.backend, include)
+	_, err3 := s.saveSnippet("subak.vcl", "varnish", "subak.yaml", "--from", file, "--threads", "10000")
+	if err := errors.Join(err1, err2, err3); err != nil {
 		return server{}, err
 	}
-	return s.startVarnish(s.backend, lines, "-a", "origins="+s.secondAddr)
+	second, err := s.startVarnish("origins", "-i", "origins", "-a", "origins="+s.secondAddr, "-p", "http_max_hdr=256", "-p", "http_req_hdr_len=32k")
+	if err != nil {
+		return server{}, err
+	}
+	s.secondProcess = second.process
+	return s.startVarnish("varnish", "-a", s.addr)
 }
 
 const trafficServerLayout = `prefix: /usr
@@ -99,11 +112,12 @@ func trafficServerReturned(s *missSite) (server, error) {
 	if err := s.startReturningNode(); err != nil {
 		return server{}, err
 	}
-	_, err1 := s.saveSnippet("subak.conf", "trafficserver", "subak.yaml")
-	_, err2 := s.saveSnippet("subak-origins.conf", "trafficserver", "subak.yaml", "--behind-cache")
-	rules, err3 := s.guideBlock("map_with_recv_port")
+	rules, err1 := s.guideBlock("map_with_recv_port")
+	rules += fmt.Sprintf("map http://%s/ http://%s/\n", domain, s.backend)
+	_, err2 := s.write("remap.config", rules)
+	_, err3 := s.saveSnippet("subak.lua", "trafficserver", "subak.yaml", "--from", s.dir)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return server{}, err
 	}
-	return s.startTrafficServer(strings.ReplaceAll(rules, "https://192.0.2.7", "http://"+s.backend), "header_rewrite.so subak-origins.conf\n")
+	return s.startTrafficServer(rules, "tslua.so subak.lua\n")
 }
