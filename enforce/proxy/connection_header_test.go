@@ -35,7 +35,8 @@ func TestConnectionRemovesHeadersExceptBehindACache(t *testing.T) {
 			"Subak-Client": {"198.51.100.1"}, "Subak-Host": {"shop.example"}, "Subak-Origin": {"shop"},
 		}
 		var f match.Request
-		if f.Read(r, &match.Trust{Hops: 1, BehindCache: behindCache}); f.Problem != "" {
+		f.Read(r, &match.Trust{Hops: 1, BehindCache: behindCache})
+		if f.Problem != "" {
 			t.Errorf("behind a cache %t: %s", behindCache, f.Problem)
 		}
 		kept := map[string]bool{"X-Class for rules": f.Header.Get("X-Class") == "low"}

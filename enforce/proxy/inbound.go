@@ -258,7 +258,8 @@ func (b *inbound) deadline(on bool) {
 }
 
 func (b *inbound) timeReadLocked(on bool) {
-	switch b.waiting = on; {
+	b.waiting = on
+	switch {
 	case on && b.stalled == nil:
 		b.stalled = time.AfterFunc(b.stall, b.expire)
 	case on:

@@ -159,7 +159,8 @@ func (n *network) serve(p protocol, server *http.Server) {
 			if slices.Contains(hello.SupportedProtos, "h2") {
 				return config, nil
 			}
-			if n.offers1.Add(1); slices.Contains(p.announced, "strict") {
+			n.offers1.Add(1)
+			if slices.Contains(p.announced, "strict") {
 				config.NextProtos = []string{"strict"} // crypto/tls tolerates http/1.1 at a server that announces h2
 			}
 			return config, nil

@@ -74,7 +74,7 @@ func (l *link) startHTTP2(ctx context.Context, w *transports, c net.Conn) (net.C
 	if secure.ConnectionState().NegotiatedProtocol == "h2" {
 		return secure, nil
 	}
-	secure.Close()
+	_ = secure.Close()
 	w.lacksHTTP2Until.Store(l.deps.Now() + int64(recheckHTTP2))
 	w.hasHTTP1.Store(true)
 	w.lacksHTTP1.Store(false)

@@ -36,7 +36,8 @@ func TestADistantDownloadIsAsFastIfTheBackendOffersHTTP2(t *testing.T) {
 			r := httptest.NewRequest(method, "/", strings.NewReader(body))
 			r.ProtoMajor, r.Header["Te"] = 2, []string{"trailers"} // as from Firefox
 			forwardAll(n.proxy(p.scheme, backendAddress), Call{})(w, r)
-			if took = time.Since(began); w.Body.Len() != megabytes<<20 {
+			took = time.Since(began)
+			if w.Body.Len() != megabytes<<20 {
 				t.Errorf("%s: got %d bytes", p.name, w.Body.Len())
 			}
 		})
@@ -132,7 +133,8 @@ func TestAnUnverifiedBackendGetsNoRequest(t *testing.T) {
 				n.serve(overBoth, &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the backend got the request") })})
 				r, w := httptest.NewRequest(http.MethodPost, "/", strings.NewReader("secret")), httptest.NewRecorder()
 				r.Header.Set("Content-Type", kind)
-				if forwardAll(n.proxy("https", spoil(n)), Call{})(w, r); w.Code != http.StatusBadGateway || n.dials.Load() != 1 {
+				forwardAll(n.proxy("https", spoil(n)), Call{})(w, r)
+				if w.Code != http.StatusBadGateway || n.dials.Load() != 1 {
 					t.Errorf("status %d after %d connections", w.Code, n.dials.Load())
 				}
 			})

@@ -61,11 +61,11 @@ func records() map[string]record {
 		"scale/hosts":       {1.08, mean},
 		"scale/budgets":     {1.41, mean},
 
-		"traffic/post":        {1.7, mean},
-		"traffic/post-http2":  {2.6, mean},
-		"traffic/https":       {1.7, mean},
-		"traffic/https-http2": {1.7, mean},
-		"traffic/distant":     {1.0, mean},
+		"traffic/post":        {1.96, mean},
+		"traffic/post-http2":  {3.37, mean},
+		"traffic/https":       {1.46, mean},
+		"traffic/https-http2": {1.49, mean},
+		"traffic/distant":     {1.01, mean},
 
 		"flood/cpu":                 {0.163, paced},
 		"flood/pages-http1":         {1.31, pages},

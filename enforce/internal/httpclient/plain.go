@@ -111,7 +111,8 @@ func plainBody(rest, length string, chunked bool) (body string, ok bool) {
 		if err != nil || len(line) > len("00000fff") || int(n) > len(rest) || !strings.HasPrefix(rest[n:], "\r\n") {
 			break
 		}
-		if body, rest = body+rest[:n], rest[int(n)+len("\r\n"):]; n == 0 {
+		body, rest = body+rest[:n], rest[int(n)+len("\r\n"):]
+		if n == 0 {
 			return body, rest == "" && length == ""
 		}
 	}

@@ -192,7 +192,7 @@ func (h *requestHead) appendBody(body io.ReadCloser) error {
 	for {
 		n, err := body.Read(h.bytes[len(h.bytes) : end+1])
 		h.bytes = h.bytes[:len(h.bytes)+n]
-		atEOF := err == io.EOF //nolint:errorlint // only a bare EOF means that the body is complete
+		atEOF := err == io.EOF // only a bare EOF means that the body is complete
 		switch {
 		case atEOF && len(h.bytes) == end:
 			return nil

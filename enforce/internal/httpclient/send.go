@@ -83,7 +83,8 @@ func fitsOneWrite(r *http.Request, head *requestHead) bool {
 // writeWhole writes the unsent request on the caller's goroutine.
 func (c *conn) writeWhole(fd uintptr) {
 	err := c.head.appendBody(c.unsent.Body)
-	if c.bodyErr = err; err == nil {
+	c.bodyErr = err
+	if err == nil {
 		beforeLastWrite(c.trace)
 		c.wire.fd, c.wire.now = fd, true
 		_, err = c.stream.Write(c.head.bytes)

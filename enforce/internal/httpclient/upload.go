@@ -96,7 +96,7 @@ func (u *upload) copy(buf *piece) (atEOF bool) {
 	for left := u.length; left != 0 && !atEOF; {
 		data := buf[sizeRoom:][:min(uint64(left), pieceBytes)]
 		n, err := u.body.Read(data)
-		atEOF = err == io.EOF //nolint:errorlint // only a bare EOF means that the body is complete
+		atEOF = err == io.EOF // only a bare EOF means that the body is complete
 		out, last := data[:n], atEOF
 		if u.length < 0 {
 			out = u.chunk(buf, n, atEOF)

@@ -206,7 +206,8 @@ func TestTheTimeoutRunsFromTheEndOfTheUpload(t *testing.T) {
 	}
 	ended := time.Now()
 	io.WriteString(client, "a")
-	if g.wantError(done, errTimeout); time.Since(ended) < timeout {
+	g.wantError(done, errTimeout)
+	if time.Since(ended) < timeout {
 		t.Error("the timeout was early")
 	}
 }
@@ -256,7 +257,8 @@ func TestABodyStaysUnreadWithoutAConnection(t *testing.T) {
 	g, refused, body := newRig(t, Config{}), errors.New("refused"), strings.NewReader("a")
 	g.overNewConnection().Close()
 	g.pool.dial = func(context.Context) (net.Conn, error) { return nil, refused }
-	if g.wantError(g.send(g.post(arrived{body}, 1)), refused); body.Len() != 1 {
+	g.wantError(g.send(g.post(arrived{body}, 1)), refused)
+	if body.Len() != 1 {
 		t.Error("the body was read")
 	}
 }

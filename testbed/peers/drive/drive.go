@@ -81,6 +81,8 @@ type Target struct {
 	Zipf float64
 	// Empty requires HTTP responses to have no body. Any 2xx status is accepted.
 	Empty bool
+	// Chunked also accepts a small HTTP/1.1 response in chunks.
+	Chunked bool
 	// Refusals also accepts the status 429. A batch's Value is the number of those.
 	Refusals bool
 	// Reconnect opens a connection for each HTTP/1.1 request. The request should ask the server to

@@ -84,7 +84,7 @@ func (c *httpConn) readResponse() error {
 			return fmt.Errorf("%w: answer %q, want success", errStatus, line)
 		}
 		length, err := bodyLength(c.buf[:head+2])
-		if errors.Is(err, errChunked) && !c.d.target.Empty {
+		if errors.Is(err, errChunked) && c.d.target.Chunked {
 			return c.restOfChunks(have)
 		}
 		if err != nil {

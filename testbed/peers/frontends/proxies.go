@@ -31,7 +31,6 @@ type traffic struct {
 	id, what string
 	target   drive.Target
 	size     int           // of the backend's response body; 0 means small
-	chunked  bool          // the backend's response
 	origin   *secureOrigin // nil for a plain backend
 	tls      bool          // between the client and the proxy
 	goal     float64       // for Subak's CPU time per request, as a multiple of nginx's; 0 means none
@@ -136,7 +135,7 @@ func (t *traffic) prepare(ctx context.Context, r *harness) (pemFile string, err 
 	if r.backend != "" {
 		return pemFile, nil
 	}
-	backend, err := r.baseline(ctx, "backend", "--size", strconv.Itoa(size), "--chunked="+strconv.FormatBool(t.chunked))
+	backend, err := r.baseline(ctx, "backend", "--size", strconv.Itoa(size), "--chunked="+strconv.FormatBool(t.target.Chunked))
 	r.backend = backend.addr
 	return pemFile, cmp.Or(err, os.WriteFile(pemFile, t.pem, 0o600))
 }

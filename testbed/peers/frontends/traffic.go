@@ -44,6 +44,8 @@ func (b *Bench) trafficCases() (cases []measure.Case) {
 		return drive.Target{Kind: drive.HTTP, Conns: conns, Request: request}
 	}
 	get := http1(proxyConns, request(proxyPath))
+	chunked := get
+	chunked.Chunked = true
 	multiplexed := drive.Target{Kind: drive.HTTP2, Conns: proxyConns / rpcStreams, Streams: rpcStreams, Method: proxyPath, Body: make([]byte, smallBody)}
 	for _, t := range []traffic{
 		{id: "post", what: "a POST of 1 KB", target: http1(proxyConns, post(smallBody)), goal: 1.7},
@@ -51,7 +53,7 @@ func (b *Bench) trafficCases() (cases []measure.Case) {
 		{id: "https", what: "a small GET from an https:// backend", target: get, origin: &secureOrigin{}, goal: 1.7},
 		{id: "https-http2", what: "the same if the backend offers HTTP/2", target: get, origin: &secureOrigin{http2: true}, goal: 1.7},
 		{id: "browser", what: "a small GET with a browser's headers", target: http1(proxyConns, request(proxyPath, browserFields()...))},
-		{id: "chunks", what: "a small GET whose response is in chunks", target: get, chunked: true},
+		{id: "chunks", what: "a small GET whose response is in chunks", target: chunked},
 		{id: "download", what: "a download of 20 MB", target: http1(largeConns, request(proxyPath)), size: largeBody},
 		{id: "upload", what: "an upload of 20 MB", target: http1(largeConns, post(largeBody))},
 	} {
