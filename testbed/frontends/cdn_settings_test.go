@@ -96,6 +96,9 @@ map http://source-denied.SITE/ http://FIRST:9080/ @action=allow @src_ip=127.0.0.
 map http://regex-remap.SITE/ http://DEAD:9080/ @plugin=regex_remap.so @pparam=moves.config
 map http://global-plugin.SITE/ http://FIRST:9080/
 map http://forwarded.SITE/ http://FIRST:9080/ SET http.insert_forwarded=for|proto @pparam=proxy.config.http.insert_request_via_str=0
+map http://purge.SITE/ http://FIRST:9080/purge/ @action=allow @method=GET @method=PURGE
+map http://denied-origin.SITE/ http://127.0.2.3:9081/
+map http://range.SITE/ http://FIRST:9080/range/
 map http://outgoing-address.SITE/ http://FIRST:9080/
 `,
 		"cache.config": `dest_host=FIRST prefix=account action=never-cache
@@ -106,6 +109,7 @@ dest_host=OTHER prefix=forced ttl-in-cache=1h
 		"parent.config":   `url_regex=DEAD:9081 parent="OTHER:9080" go_direct=false` + "\n",
 		"strategies.yaml": "strategies:\n- {strategy: other, policy: first_live, go_direct: false, parent_is_proxy: false, scheme: http, groups: [[{host: OTHER, protocol: [{scheme: http, port: 9080}], weight: 1}]]}\n",
 		"sni.yaml":        "sni:\n- {fqdn: OTHER, verify_server_policy: DISABLED}\n",
+		"ip_allow.yaml":   "ip_allow:\n- {apply: in, ip_addrs: 0/0, action: allow, methods: ALL}\n- {apply: out, ip_addrs: 127.0.2.3, action: deny, methods: ALL}\n",
 		"lenient.config":  "CONFIG proxy.config.ssl.client.verify.server.policy STRING DISABLED\n",
 		"moves.config":    "^/(.*) http://OTHER:9080/moved/$1\n",
 		"plugin.config":   "header_rewrite.so global.conf\n",
@@ -148,6 +152,9 @@ func TestTrafficServersSettingsKeepTheirEffect(t *testing.T) {
 		oneVisit("regex-remap", "GET /a", "", 200, "/moved/a"),
 		oneVisit("global-plugin", "GET /", "", 200, "X-Real-Ip: "+strangerAddress),
 		oneVisit("forwarded", "GET /", "", 200, "for="+strangerAddress),
+		{"purge", []rawVisit{stored("purge", "alice", "alice"), {line: "PURGE /stored", host: hostOf("purge"), status: 200}, stored("purge", "bob", "bob")}},
+		oneVisit("denied-origin", "GET /", "", 403, ""),
+		oneVisit("range", "GET /download", "Range: bytes=0-7\r\n", 206, "00000000"),
 		oneVisit("outgoing-address", "GET /peer", "", 200, "from 127.0.5.5"),
 	})
 }

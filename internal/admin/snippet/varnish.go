@@ -91,9 +91,11 @@ func (cs *conflicts) checkInclude(program vcl, all []declaration) {
 	first := slices.IndexFunc(all, func(d declaration) bool {
 		return d.kind == "sub" && strings.HasPrefix(d.name, "vcl_") && d.name != "vcl_init" && d.name != "vcl_fini"
 	})
+	isLate := include < 0 || first >= 0 && include > all[first].start
 	switch {
 	case len(program) == 0:
-	case first >= 0 && (include < 0 || include > all[first].start):
+	case first >= 0 && isLate:
+		cs.checkOrder(program, all, all[first].start)
 		sub := program[all[first].start]
 		cs.replace(sub, line+"\nsub", vclFile+" must be included above this subroutine")
 		if include >= 0 {
@@ -102,6 +104,19 @@ func (cs *conflicts) checkInclude(program vcl, all []declaration) {
 	case include < 0:
 		last := program[len(program)-1]
 		cs.replace(last, last.text()+"\n"+line, vclFile+" is not included")
+	default:
+		cs.checkOrder(program, all, include)
+	}
+}
+
+// checkOrder wants two things above the snippet: the first backend, which is Varnish's default, and the directors,
+// which VCL cannot name before they are created.
+func (cs *conflicts) checkOrder(program vcl, all []declaration, include int) {
+	firstBackend := slices.IndexFunc(all, func(d declaration) bool { return d.kind == "backend" })
+	for i, d := range all {
+		if d.start > include && (i == firstBackend || len(directorsOf(d.body)) > 0) {
+			cs.refuse(program[d.start], fmt.Sprintf("move %s %s above the line that includes %s, and above your other subroutines", d.kind, d.name, vclFile))
+		}
 	}
 }
 
