@@ -142,7 +142,7 @@ func together(all []server) server {
 }
 
 // keyNodeText is the configuration of one of three nodes, without its limit and frontend.
-const keyNodeText = `cluster: {name: peers}
+const keyNodeText = `cluster: {name: peers, data_dir: ""}
 node: {name: %s, key_table: %d}
 gossip: {listen: %q, seeds: [%q, %q, %q], keys: [%q], profile: lan, term: 2s}
 admin: {listen: %q}
