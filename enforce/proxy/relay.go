@@ -36,6 +36,7 @@ func (rs *Response) Head() http.Header {
 			h[name] = v
 		}
 	}
+	rs.passOnFailure(h)
 	return h
 }
 

@@ -5,6 +5,7 @@ package frontends
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,10 +16,14 @@ import (
 
 func TestNginxSendsMissesToOtherNodesWhileItsOwnIsDown(t *testing.T) {
 	n := newCustomerBase(t, int(originKinds), int(originKinds))
+	dead := customer{domain: domainName(int(originKinds) + 1), plain: "127.0.3.1:9080"}
+	n.customers = append(n.customers, n.customer(int(originKinds)), dead)
 	c, _ := startCDN(t, newComputer(t), n, cdnCaches(n.setup())[0], 3, capsOf(n.customers, 10))
 	m := c.machines[0]
-	// The other nodes respond to a check of their health at the last path.
-	visits := append(lawVisits(true), rawVisit{line: "GET " + failover.ReadyPath, host: domainName(0)})
+	// A dead origin must not make nginx take the other nodes for dead.
+	visits := slices.Concat(slices.Repeat([]rawVisit{{line: "GET /", host: dead.domain}}, 4), lawVisits(true))
+	// The other nodes respond to a check of their health at this path.
+	visits = append(visits, rawVisit{line: "GET " + failover.ReadyPath, host: domainName(0)})
 	var before []page
 	for _, v := range visits {
 		before = append(before, m.visitRaw(t, v))

@@ -56,10 +56,11 @@ func nginxLocationSettings() []nginxSetting {
 			location / { proxy_pass http://ONE; } location /admin/ { deny all; proxy_pass http://TWO; } }`,
 			[]rawVisit{get("//admin/users", 200, "origin 0"), get("/admin/users", 403, ""), get("/a//../admin/", 200, "origin 0")}},
 		{"forged-headers", `server { SITE location / { proxy_pass http://ONE; } location /admin/ { deny all; proxy_pass http://TWO; }
-			location /dead { proxy_pass http://DEAD; } location /private { internal; return 200 private; } }`,
+			location /silent { proxy_read_timeout 200ms; proxy_pass http://SILENT; } location /private { internal; return 200 private; } }`,
 			[]rawVisit{
 				get("/", 200, "origin 0", "Subak-Origin: subak_127_0_2_2_9080", "Subak_Origin: subak_127_0_2_2_9080"),
-				get("/", 200, "origin 0", "Host: subak_127_0_2_2_9080"), get("/dead", 502, "", "Subak-Failure: /private"),
+				get("/", 200, "origin 0", "Host: subak_127_0_2_2_9080"), get("/silent", 504, "", "Subak-Timeout: /private", "Subak-Expired: 1"),
+				get("/", 200, "origin 0", "X-Respond: Subak-Failed: 1"),
 			}},
 		{"named-location", `server { SITE location / { try_files /none @app; } location @app { proxy_pass http://TWO; } }`,
 			[]rawVisit{get("/a?b", 200, "origin 1"), put("/a", 200, "100000 bytes")}},
@@ -182,7 +183,14 @@ func nginxFailureSettings() []nginxSetting {
 			server { SITE server_name b.cdn.example; location / { proxy_pass http://ONE; } location /dead { proxy_pass http://DEAD; } }`,
 			[]rawVisit{
 				get("/?1", 200, "", "X-Respond: X-Accel-Expires: @1"), get("/dead?1", 200, "origin 0"), get("/silent?1", 200, "origin 0"),
-				get("/?1", 503, "", statusHeader+": 503"), get("/dead?1", 502, "", otherSite),
+				get("/?1", 503, "", statusHeader+": 503"), get("/?1", 502, "", statusHeader+": 502"), get("/dead?1", 502, "", otherSite),
+			}},
+		{"stale-if-error", `proxy_cache site; proxy_cache_key $args; server { SITE location / { proxy_pass http://ONE; }
+			location /dead { proxy_pass http://DEAD; } location /silent { proxy_read_timeout 200ms; proxy_pass http://SILENT; }
+			location /late { proxy_read_timeout 2100ms; proxy_pass http://SILENT; } }`,
+			[]rawVisit{
+				get("/?1", 200, "", "X-Respond: Cache-Control: max-age=1, stale-if-error=600"), get("/late?2", 504, ""), // meanwhile the page expires
+				get("/dead?1", 200, "origin 0"), get("/silent?1", 200, "origin 0"), get("/?1", 502, "origin 0", statusHeader+": 502"),
 			}},
 	}
 }
@@ -261,7 +269,9 @@ func TestNginxsSettingsKeepTheirEffect(t *testing.T) {
 				}
 				for i, got := range s.responses(t, m, names) {
 					v, want := s.visits[i], before[i]
-					want.body = withoutLines(want.body, "Subak-") // no origin gets the recipe's headers from a visitor
+					// Neither a visitor nor an origin can send the recipe's headers to the other.
+					want.body, got.body = withoutLines(want.body, "Subak-"), withoutLines(got.body, "X-Respond: Subak-")
+					want.Header.Del("Subak-Failed")
 					if want.StatusCode != v.status || !strings.Contains(want.body, names.Replace(v.originMustSee)) {
 						t.Errorf("%s with %q: without Subak, want %d with %q; got %s", v.line, v.headers, v.status, v.originMustSee, want)
 					} else if got.String() != want.String() || got.Header.Get("Set-Cookie") != want.Header.Get("Set-Cookie") {

@@ -152,7 +152,7 @@ func (c *nginxCache) keepHeaders(l limitedLocation) {
 }
 
 func isSubaksHeader(d *directive) bool {
-	return d.arg(0) == failureHeader || strings.HasPrefix(d.arg(0), valueHeader(""))
+	return d.arg(0) == timeoutHeader || strings.HasPrefix(d.arg(0), valueHeader(""))
 }
 
 // hostAndPort returns the values that $proxy_host and $proxy_port have for an origin.
@@ -253,15 +253,8 @@ func (c *nginxCache) keepCacheKey(l limitedLocation) {
 func (c *nginxCache) keepStalePages(l limitedLocation) {
 	const name = "proxy_cache_use_stale"
 	c.inherit(l, name)
-	var missing []string
-	if l.says(name, "error", "invalid_header") && !l.says(name, "http_502") {
-		missing = append(missing, "http_502")
-	}
-	if l.says(name, "timeout") && !l.says(name, "http_504") {
-		missing = append(missing, "http_504")
-	}
-	if missing != nil {
-		c.edits.add(l.anchor, "the site sees a failed origin as a status", newDirective(name, missing...).String())
+	if l.says(name, "error", "timeout") && !l.says(name, "invalid_header") {
+		c.edits.add(l.anchor, "the node reports a failed origin with an invalid header", name+" invalid_header;")
 	}
 }
 
@@ -273,14 +266,14 @@ func (c *nginxCache) storeNoRefusals(l limitedLocation) {
 	}
 }
 
-// failureHeader names the location at which the site continues if the origin has not responded.
-const failureHeader = "Subak-Failure"
+// timeoutHeader names the location at which the site continues if the origin has timed out.
+const timeoutHeader = "Subak-Timeout"
 
-// keepErrorPages leads a failure of the origin to the site's error_page. proxy_intercept_errors would do that too, but
+// keepErrorPages leads a timeout of the origin to the site's error_page. proxy_intercept_errors would do that too, but
 // would also replace the origin's own error pages.
 func (c *nginxCache) keepErrorPages(l limitedLocation) {
-	const why = "error_page does not apply to a failure that the second pass reports"
-	if !l.says("error_page", "502", "504") || l.says("proxy_intercept_errors", "on") || l.setsHeader(failureHeader) {
+	const why = "error_page does not apply to a timeout that the second pass reports"
+	if !l.says("error_page", "504") || l.says("proxy_intercept_errors", "on") || l.setsHeader(timeoutHeader) {
 		return
 	}
 	outermost := l.directive
@@ -293,15 +286,15 @@ func (c *nginxCache) keepErrorPages(l limitedLocation) {
 			lines += d.String() + " "
 		}
 	}
-	name := "@subak-failure"
+	name := "@subak-timeout"
 	if lines != "" {
 		for _, d := range l.effective("recursive_error_pages") {
 			lines += d.String() + " "
 		}
 		name = fmt.Sprintf("%s-%08x", name, crc32.ChecksumIEEE([]byte(lines)))
 	}
-	c.edits.add(l.anchor, why, newDirective("proxy_set_header", failureHeader, name).String())
+	c.edits.add(l.anchor, why, newDirective("proxy_set_header", timeoutHeader, name).String())
 	if locations := server.own("location"); !slices.ContainsFunc(locations, func(d *directive) bool { return d.arg(0) == name }) {
-		c.edits.add(locations[0], why, "location "+name+" { "+lines+"if ($upstream_status ~ 504$) { return 504; } return 502; }")
+		c.edits.add(locations[0], why, "location "+name+" { "+lines+"return 504; }")
 	}
 }

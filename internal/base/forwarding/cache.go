@@ -14,3 +14,6 @@ const (
 	// CacheCookie is the visitor's Cookie, which the cache may have removed from the request. It is optional.
 	CacheCookie = "Subak-Cookie"
 )
+
+// CacheFailed marks the response with which nginx's second listener reports that an origin has not responded.
+const CacheFailed = "Subak-Failed"
