@@ -112,7 +112,7 @@ its effect, the command fails, and prints what to write instead.`,
 	f.StringVar(&o.From, "from", "", "`PATH` of the cache's configuration (default: /etc/nginx/nginx.conf, /etc/varnish/default.vcl, or the directory /etc/trafficserver)")
 	f.IntVar(&o.Threads, "threads", 0, "Varnish's thread_pools times its thread_pool_max, as a number `N` (default: ask varnishadm)")
 	f.BoolVar(&o.Server, "server", false, "print the second file of nginx with forward-auth, which belongs in each server block")
-	f.BoolVar(&o.BehindCache, "behind-cache", false, "print the settings of the second listener of nginx, which stands between its cache and the origins")
+	f.BoolVar(&o.BehindCache, "behind-cache", false, "print the second file of nginx: with behind_cache, the lines for each location, and otherwise those for a second server")
 	f.BoolVar(&lua, "lua", false, "print the Lua module of nginx or HAProxy instead")
 	hideInShortHelp(cmd, "credentials")
 	hideInShortHelp(cmd, "from")

@@ -33,7 +33,7 @@ func IsForCache(proxy string, cfg *config.Config, o Options) bool {
 // cacheSnippet returns the file of a cache. A miss passes the cache twice: before the node, and again on its way to
 // the origin. That has these effects:
 //
-//   - If an origin is down, the first pass sees status 502 rather than a failed connection.
+//   - If an origin is down, the first pass of Varnish or Traffic Server sees a status rather than a failed connection.
 //   - Varnish's probes and std.healthy still refer to the origins, and use none of the limit.
 func (w *writer) cacheSnippet() (Snippet, error) {
 	if len(w.Fallback) > 0 || w.Server || w.Domain != "" {
