@@ -3,7 +3,6 @@
 package frontends
 
 import (
-	"cmp"
 	"regexp"
 	"strings"
 	"testing"
@@ -64,12 +63,6 @@ func (s cacheSetup) classLines(t *testing.T, block int) string {
 		return ""
 	}
 	return blockOf(t, cachesReference, "Set the class", block)
-}
-
-// generateFiles runs the guide's commands for a cache. The directory that the guide names becomes one on the machine.
-func (m *machine) generateFiles(t *testing.T, heading, guideDirectory, directory string) {
-	commands := strings.ReplaceAll(blockOf(t, cachesGuide, heading, 0), guideDirectory, m.Path(directory))
-	m.mustRun(t, "mkdir -p conf.d snippets\n"+strings.ReplaceAll(commands, "subak snippet", cmp.Or(m.generator, "subak")+" snippet"))
 }
 
 func behindCache(name, title string, site proxy) frontend {

@@ -45,7 +45,8 @@ func wantSameEffects(t *testing.T, before, after *machine, cases []settingCase) 
 			v, req := c.visits[0], after.cluster.origin.expect(caller{})
 			v.headers += requestHeader + ": " + req.path + "\r\n"
 			v.line = strings.Replace(v.line, " /", " /new/", 1)
-			if got := after.visitRaw(t, v); len(after.cluster.origin.arrivalsOf(req)) > 0 {
+			got := after.visitRaw(t, v)
+			if len(after.cluster.origin.arrivalsOf(req)) > 0 {
 				t.Errorf("%s has reached the origin: %s", c.name, got)
 			}
 		}

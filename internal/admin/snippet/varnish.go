@@ -67,7 +67,8 @@ func directorsOf(program vcl) map[string]string {
 		if program.at(i) != "new" || !ok {
 			continue
 		}
-		switch name := program.at(i + 1); kind {
+		name := program.at(i + 1)
+		switch kind {
 		case "hash", "shard_param":
 			directors[name] = ""
 		case "shard":
