@@ -126,7 +126,8 @@ func (c *nginxCache) originNamed(name string) *origin {
 func (c *nginxCache) passOf(location, d *directive) (pass, error) {
 	p, want := pass{directive: d}, &origin{URL: d.arg(0), Redirects: true}
 	if found := namedOrigin.FindStringSubmatch(want.URL); found != nil {
-		if p.origin, p.path = c.originNamed(found[1]), found[2]; p.origin == nil {
+		p.origin, p.path = c.originNamed(found[1]), found[2]
+		if p.origin == nil {
 			return p, fmt.Errorf("%s: %s has no location @%s; add it, with the origin's proxy_pass", d.place(), c.originsFile.file, found[1])
 		}
 		want.URL, want.lines = p.origin.URL, slices.Clone(p.origin.lines)

@@ -181,13 +181,15 @@ func (c *nginxCache) carryValues(l limitedLocation) {
 		for _, group := range c.groupsOf(p.origin) {
 			for _, hash := range group.own("hash") {
 				want := rewritten(hash, carry).String()
-				if uses += want; want != hash.String() {
+				uses += want
+				if want != hash.String() {
 					c.edits.replace(hash, why, want)
 				}
 			}
 		}
 		for _, name := range carriedIn(uses) {
-			if c.values[name] = true; !l.setsHeader(valueHeader(name)) {
+			c.values[name] = true
+			if !l.setsHeader(valueHeader(name)) {
 				c.edits.add(l.anchor, why, newDirective("proxy_set_header", valueHeader(name), "$"+name).String())
 			}
 		}
@@ -243,7 +245,8 @@ func (c *nginxCache) keepCacheKey(l limitedLocation) {
 	if !strings.Contains(key, "proxy_host") && !strings.Contains(key, "proxy_port") || strings.HasPrefix(key, chosen) {
 		return
 	}
-	if want := newDirective("proxy_cache_key", chosen+key).String(); l.own("proxy_cache_key") != nil {
+	want := newDirective("proxy_cache_key", chosen+key).String()
+	if l.own("proxy_cache_key") != nil {
 		c.edits.replace(keys[0], why, want)
 	} else {
 		c.edits.add(l.anchor, why, want)
