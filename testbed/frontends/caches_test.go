@@ -67,7 +67,11 @@ func (s cacheSetup) classLines(t *testing.T, block int) string {
 
 func behindCache(name, title string, site proxy) frontend {
 	flags := []string{"--listen", behindCacheAddress, "--backend", secondListenerAddress}
-	return frontend{name: name, title: title, initFlags: flags, edit: trustTheCache, proxy: site, withoutNode: fails, cost: 3}
+	f := frontend{name: name, title: title, initFlags: flags, edit: trustTheCache, proxy: site, withoutNode: fails, cost: 3}
+	if _, isNginx := site.(nginxCacheSite); isNginx {
+		f.withoutNode = asksOthers
+	}
+	return f
 }
 
 // trustTheCache adds the guide's line to the end of the file of subak init.
