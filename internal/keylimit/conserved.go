@@ -1,6 +1,7 @@
 package keylimit
 
 import (
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/internal/keylimit/count"
@@ -10,6 +11,9 @@ import (
 
 // LongestFill returns the longest time in which the bucket of a conserved limit fills, or 0 if no limit is
 // conserved. A burst scales with a key's rate, so the amounts in the configuration stand for all keys.
+//
+// After a repeated loss, all buckets are idle for twice that time. A limit on cleared visitors alone is not worth
+// that, because a visitor escapes it anyway by leaving out the cookie.
 func LongestFill(limits []policy.Limit) (longest time.Duration) {
 	for i := range limits {
 		e := &Entry{Limit: limits[i]}
@@ -17,6 +21,9 @@ func LongestFill(limits []policy.Limit) (longest time.Duration) {
 			continue
 		}
 		longest = max(longest, time.Second) // of a window, or of a limit with classes whose amounts are all in its file
+		if !slices.ContainsFunc(e.Matches(), func(m policy.Match) bool { return m.Cleared == nil || !*m.Cleared }) {
+			continue
+		}
 		for _, allowed := range e.All() {
 			if a := shortest(&allowed); a.Period > 0 && e.IsBucket() {
 				var r count.Rule

@@ -202,11 +202,13 @@ func (c *cdn) load(node int, host string, waves ...int) (refused int, took time.
 	return int(failures.Load()), time.Since(began)
 }
 
-// offer sends requests at a fixed rate to the given nodes in turn, and returns how many passed.
+// offer sends requests at a fixed rate to the given nodes in turn, and returns how many passed within that time.
+// Those that are still in a queue at its end pass later, at the rate of the cap.
 func (c *cdn) offer(host string, at []int, rate int, length time.Duration, navigation bool) int {
 	var passed atomic.Int64
-	fleet.Send(time.Now(), rate, length, func(i int) {
-		if c.get(at[i%len(at)], host, "/", navigation).status == http.StatusOK {
+	began := time.Now()
+	fleet.Send(began, rate, length, func(i int) {
+		if c.get(at[i%len(at)], host, "/", navigation).status == http.StatusOK && time.Since(began) <= length {
 			passed.Add(1)
 		}
 	})

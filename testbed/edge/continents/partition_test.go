@@ -97,7 +97,7 @@ func TestADeployAndARemovalReturnANodesPartOfTheCaps(t *testing.T) {
 	f.nodes[3].Kill()
 	f.settle("a dead node")
 	f.wantPercent("a dead node", 72, 76.5, 0, 1)
-	f.wantOutput(t, 0, "status", "n4 is unreachable, so 25 % of what each key has left under key limit site is out of reach", "subak forget n4")
+	f.wantOutput(t, 0, "status", "n4 is unreachable, so 25 % of what each key has left under the key limits site, visitor is out of reach", "subak forget n4")
 	if out, err := f.machines[0].Run("subak", "forget", "n4", "--yes"); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
