@@ -33,6 +33,8 @@ type network struct {
 	full  func(hostPort string) bool
 	alias string // another address of the backend
 	dials atomic.Int64
+	// accepts, if set, wraps the backend's listener.
+	accepts func(net.Listener) net.Listener
 	// offers1 counts the handshakes that offered only HTTP/1.1.
 	offers1 atomic.Int64
 
@@ -151,6 +153,9 @@ func (n *network) serve(p protocol, server *http.Server) {
 	server.Protocols.SetHTTP2(p.http2)
 	server.Protocols.SetUnencryptedHTTP2(p.scheme == "h2c")
 	var listener net.Listener = n.listener
+	if n.accepts != nil {
+		listener = n.accepts(listener)
+	}
 	if p.scheme == "https" {
 		certificate := testCertificate()
 		n.roots.AddCert(certificate.Leaf)

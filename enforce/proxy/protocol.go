@@ -95,8 +95,10 @@ func (l *link) startHTTP1(ctx context.Context, w *transports, c net.Conn) (*tls.
 		return secure, err
 	}
 	speaks, reusable := l.askForHTTP1(secure)
-	w.hasHTTP1.Store(speaks)
-	w.lacksHTTP1.Store(!speaks)
+	if speaks {
+		w.hasHTTP1.Store(true)
+	}
+	w.lacksHTTP1.Store(!w.hasHTTP1.Load()) // another request may have found out meanwhile
 	if !reusable {
 		return nil, errOtherProtocol
 	}

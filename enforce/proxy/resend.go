@@ -42,7 +42,7 @@ func (x *Exchange) sendHTTP1() (*http.Response, error) {
 		x.shared = true
 		res, err = x.wire.http1.Resend(x.out)
 	}
-	if err != nil && x.hasConnection && x.out.Context().Err() == nil {
+	if err != nil && x.hasConnection && x.out.Context().Err() == nil && !timedOut(err) && x.body.failure() == nil {
 		x.wire.hasHTTP1.Store(false) // another server may have taken the address
 	}
 	return res, err

@@ -151,7 +151,9 @@ func (x *Exchange) roundTrip() (res *http.Response, err error) {
 	x.watchSending()
 	x.wire = b.link.responsive(b.addresses, x.last.endpoint.address)
 	for range protocolTries {
-		if res, err = x.sendOnce(); !errors.Is(err, errOtherProtocol) || !x.rewind() {
+		res, err = x.sendOnce()
+		noProtocolFits := len(x.offers) > 0 && x.wire.lacksHTTP1.Load()
+		if !errors.Is(err, errOtherProtocol) || noProtocolFits || !x.rewind() {
 			break
 		}
 		x.endAttempt()
@@ -220,6 +222,9 @@ func (a *attempt) failed(err error) (again bool) {
 	}
 	b := a.backend
 	a.proxy.pool.log.Debug("backend failed", "backend", b.name, "err", b.loggable(err))
+	if errors.Is(err, errOtherProtocol) && len(a.offers) > 0 { // the backend serves all but upgrades
+		return a.rewind()
+	}
 	if neverConnected(err) {
 		a.notConnected(err)
 		return a.rewind()

@@ -61,11 +61,15 @@ func (p *pool) get(ctx context.Context, repeatable bool) (*conn, error) {
 			return c, nil
 		}
 	}
+	keepsUnfit := len(p.idle) > 0 && unfit == nil
 	w := &waiter{ready: make(chan struct{})}
 	w.place = p.waiters.PushBack(w)
 	p.mu.Unlock()
 	if unfit != nil {
 		unfit.socket.Close() // some backends serve only one connection at a time
+	}
+	if keepsUnfit { // such a backend does not finish the handshake until then
+		defer time.AfterFunc(safeIdle, p.closeIdle).Stop()
 	}
 
 	go p.dialFor(w)
