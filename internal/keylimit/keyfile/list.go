@@ -34,6 +34,8 @@ type List struct {
 	kept     int          // the entries that come from the previous list, which are the last ones
 	unended  bool         // the last line has no line end
 
+	withoutKey map[uint64]int // counts the bad lines that have no valid key, by their hash
+
 	// A map of a million keys would take about 100 MB, and the garbage collector would have to follow
 	// its pointers. So the entries are packed into chunks, each as its key's length, its key, 1 + the
 	// index of its amounts, and its line. An alias has 0 for its amounts, and ends with its target's length

@@ -1,5 +1,11 @@
 package keyfile
 
+import (
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+)
+
 // A bad line must not take its amounts from a key, which would then fall to the limit's default.
 
 // keptLine is the line number of an entry that comes from the previous list.
@@ -15,16 +21,25 @@ func (r *reader) noteBadKey(key string) {
 	}
 }
 
-// keepPrevious gives the keys of the bad lines their previous entries. If a line's key cannot be read, it may be
-// any key that the file lacks.
+// noteLostKey records a bad line whose key cannot be read.
+func (r *reader) noteLostKey(cells []string) {
+	if r.withoutKey == nil {
+		r.withoutKey = map[uint64]int{}
+	}
+	line := xxhash.Sum64String(strings.Join(cells, "\n"))
+	r.withoutKey[line]++
+	r.newlyLostKey = r.newlyLostKey || r.previous != nil && r.withoutKey[line] > r.previous.withoutKey[line]
+}
+
+// keepPrevious gives the keys of the bad lines their previous entries. A new line whose key cannot be read may
+// be that of any key which the file lacks. An old one is that of a key which was kept before.
 func (r *reader) keepPrevious() {
 	if r.previous == nil {
 		return
 	}
-	if r.lostKey {
-		r.damaged = nil
+	if len(r.withoutKey) > 0 {
 		for p, e := range r.previous.entries() {
-			if *r.previous.slotOf(e.key) == p {
+			if (r.newlyLostKey || e.line == keptLine) && *r.previous.slotOf(e.key) == p {
 				r.damaged = append(r.damaged, p)
 			}
 		}

@@ -56,3 +56,14 @@ func TestKeptKeysNeitherOverfillAShortFileNorHideThatItIsCutOff(t *testing.T) {
 		t.Error("the corrected file looks cut off")
 	}
 }
+
+func TestALineWithoutAKeyDoesNotKeepKeysThatAreDeletedLater(t *testing.T) {
+	const footer, big, revoked = "Exported on Monday,by Ann\n", "big.example,900/s\n", "revoked.example,7/s\n"
+	list := reread(t, mustRead(t, perHost(), domains(2)+big+revoked), domains(2)+big+revoked+footer)
+	if list = reread(t, list, domains(2)+big+footer); list.Len() != 3 {
+		t.Errorf("%d keys remain, want 3", list.Len())
+	}
+	if list = reread(t, list, domains(2)+"https://"+big+footer); amountOf(list, "big.example") != "900/s" || list.Len() != 3 {
+		t.Errorf("after a further bad line, big.example has %s, among %d keys", amountOf(list, "big.example"), list.Len())
+	}
+}

@@ -104,9 +104,9 @@ type reader struct {
 	capacity int
 	lastBad  int // the last line that was skipped
 
-	previous *List
-	damaged  []place // the entries of previous whose keys have bad lines
-	lostKey  bool    // a bad line has no valid key
+	previous     *List
+	damaged      []place // the entries of previous whose keys have bad lines
+	newlyLostKey bool    // a bad line has no valid key, and previous did not have that line
 
 	bySpelling map[string]int  // the index in amounts, by the cells' text
 	digests    []uint64        // of each of the amounts
@@ -149,7 +149,7 @@ func (r *reader) readAll() error {
 		case r.count == r.capacity:
 			return errors.New("the file has changed while it was read")
 		case next.bad != nil:
-			r.lostKey = true
+			r.noteLostKey(nil)
 			r.skip(next.Line, errors.New(next.bad.What+"; fix: "+next.bad.Fix))
 		default:
 			r.readRow(next.Row)
@@ -221,7 +221,9 @@ func (r *reader) add(row csvfile.Row) error {
 	written := r.layout.keyOf(row.Cells, len(r.limit.Per))
 	key, err := r.canonical(written)
 	if err != nil {
-		r.lostKey = r.lostKey || !slices.Equal(row.Cells, r.layout.header)
+		if !slices.Equal(row.Cells, r.layout.header) {
+			r.noteLostKey(row.Cells)
+		}
 		return r.about(written, err)
 	}
 	e, err := r.entryOf(row)
