@@ -206,7 +206,8 @@ func TestOnlyTheFirstRequestOfAnotherNodesProxyIsAnArrival(t *testing.T) {
 		path     string
 		arrivals int
 	}{{failover.ReadyPath, 0}, {"/v1/check", 1}, {"/v1/check", 1}} {
-		if send(c.path, ""); len(n.arrivals) != c.arrivals {
+		send(c.path, "")
+		if len(n.arrivals) != c.arrivals {
 			t.Errorf("%d arrivals after %s, want %d", len(n.arrivals), c.path, c.arrivals)
 		}
 	}
