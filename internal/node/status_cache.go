@@ -112,6 +112,9 @@ func (n *Node) staleStatus() api.Status {
 // status says that the node is ready, and only asks for a newer one.
 func (n *Node) recentlyReady() (bool, string) {
 	last := n.lastStatus.Load()
+	if last == nil { // proxies can connect to the gossip port as soon as it is open
+		return false, "the node is starting"
+	}
 	if !last.Ready {
 		return n.Ready()
 	}
