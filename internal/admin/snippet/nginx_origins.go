@@ -12,7 +12,7 @@ import (
 // Behind nginx's cache, a location names its origin: proxy_pass http://subak_NAME leads to the node, and the one second
 // server continues at its location @subak_NAME. So nginx chooses a location only once, whatever the URL.
 //
-// This file finds the origin that each proxy_pass needs. nginx_sites.go finds the lines that must change with it.
+// This file finds the origin that each proxy_pass needs. nginx_sites.go and nginx_lines.go find the lines that must change with it.
 
 // carried begins the name of a variable that has the value which another variable had in the first pass.
 const carried = "subak_value_"
@@ -57,7 +57,9 @@ type nginxCache struct {
 	http, originsFile *directive
 	Origins           []*origin
 	byText            map[string]*origin
-	values            map[string]bool // the variables that are carried to the second pass
+	values            map[string]bool   // the variables that are carried to the second pass
+	lines             map[string]bool   // the variables that are used without line breaks
+	assigned          map[string]string // all that the configuration assigns to each variable
 	edits             edits
 }
 
@@ -213,11 +215,17 @@ func carry(text string) string {
 		if strings.HasPrefix(name, carried) || slices.Contains([]string{"host", "remote_addr", "binary_remote_addr", "proxy_host", "proxy_port"}, name) {
 			return use
 		}
-		if name[0] <= '9' { // a letter may follow $1
-			return "${" + carried + name + "}"
-		}
-		return strings.Replace(use, name, carried+name, 1)
+		return prefixed(carried, use)
 	})
+}
+
+// prefixed returns the use of a variable with a prefix before its name.
+func prefixed(prefix, use string) string {
+	name := strings.Trim(use, "${}")
+	if name[0] <= '9' { // a letter may follow $1
+		return "${" + prefix + name + "}"
+	}
+	return strings.Replace(use, name, prefix+name, 1)
 }
 
 // uncarry is the inverse of carry.
@@ -230,10 +238,10 @@ func uncarry(text string) string {
 	})
 }
 
-// carriedIn returns the names of the variables whose carried values a text uses.
-func carriedIn(text string) (names []string) {
+// usedWith returns the names of the variables that a text uses with a prefix.
+func usedWith(prefix, text string) (names []string) {
 	for _, use := range variableUse.FindAllString(text, -1) {
-		if name, ok := strings.CutPrefix(strings.Trim(use, "${}"), carried); ok && name != "" {
+		if name, ok := strings.CutPrefix(strings.Trim(use, "${}"), prefix); ok && name != "" {
 			names = append(names, name)
 		}
 	}

@@ -17,15 +17,28 @@ type limitedLocation struct {
 	anchor *directive
 }
 
+// outermost returns the location that stands directly in the server.
+func (l limitedLocation) outermost() *directive {
+	location := l.directive
+	for location.parent.name == "location" {
+		location = location.parent
+	}
+	return location
+}
+
 // readNginxCache reads nginx's main file. It fails, with the changes to make, if a setting would lose its effect.
 func readNginxCache(path string) (c *nginxCache, err error) {
-	c = &nginxCache{byText: map[string]*origin{}, values: map[string]bool{}, edits: edits{at: map[*directive][]edit{}}}
+	c = &nginxCache{
+		byText: map[string]*origin{}, values: map[string]bool{}, lines: map[string]bool{}, assigned: map[string]string{},
+		edits: edits{at: map[*directive][]edit{}},
+	}
 	if c.http, c.originsFile, err = readNginx(path); err != nil {
 		return nil, err
 	}
 	if err := c.readOrigins(); err != nil {
 		return nil, err
 	}
+	c.readVariables()
 	locations, err := c.limitedLocations()
 	if err != nil {
 		return nil, err
@@ -35,7 +48,12 @@ func readNginxCache(path string) (c *nginxCache, err error) {
 			p.origin.Redirects = p.origin.Redirects && l.hasPlainRedirects()
 		}
 	}
+	guarded := map[*directive]bool{}
 	for _, l := range locations {
+		if server := l.outermost().parent; !guarded[server] {
+			guarded[server] = true
+			c.guardQueries(server)
+		}
 		c.nameOrigins(l)
 		c.keepHeaders(l)
 		c.carryValues(l)
@@ -46,7 +64,7 @@ func readNginxCache(path string) (c *nginxCache, err error) {
 		c.keepErrorPages(l)
 	}
 	for _, o := range c.Origins { // nginx needs the variables of an unused origin too
-		for _, name := range carriedIn(o.text()) {
+		for _, name := range usedWith(carried, o.text()) {
 			c.values[name] = true
 		}
 	}
@@ -108,8 +126,12 @@ func (c *nginxCache) nameOrigins(l limitedLocation) {
 		c.edits.add(l.anchor, "without the include, visitors could write Subak's headers", "include "+nginxSiteFile+";")
 	}
 	for _, p := range l.passes {
-		if to := "http://" + p.origin.Name + p.path; to != p.arg(0) {
-			c.edits.replace(p.directive, "the request goes through the node, to an origin that has this location's settings", newDirective("proxy_pass", to).String())
+		why := "the request goes through the node, to an origin that has this location's settings"
+		if p.arg(0) == "http://"+p.origin.Name+p.path {
+			why = "a visitor could choose another origin with this path"
+		}
+		if to := "http://" + p.origin.Name + c.guardPath(p.path); to != p.arg(0) {
+			c.edits.replace(p.directive, why, newDirective("proxy_pass", to).String())
 		}
 	}
 	for _, d := range l.block {
@@ -138,14 +160,23 @@ func (c *nginxCache) keepHeaders(l limitedLocation) {
 	}
 	host, port := l.passes[0].origin.hostAndPort()
 	spelled := strings.NewReplacer("$proxy_host", host, "${proxy_host}", host, "$proxy_port", port, "${proxy_port}", port)
+	for _, d := range l.own("proxy_set_header") {
+		if isSubaksHeader(d) {
+			headers = append(headers, d)
+		}
+	}
 	for _, d := range headers {
-		want := rewritten(d, spelled.Replace).String()
+		safe := rewritten(d, c.inOneLine)
+		want := rewritten(safe, spelled.Replace).String()
 		if strings.EqualFold(d.arg(0), "Host") && d.arg(1) == "$proxy_host" { // the second server replaces that
 			want = d.String()
 		}
-		if d.parent != l.directive {
+		switch {
+		case d.parent != l.directive:
 			c.edits.add(l.anchor, "a location with its own proxy_set_header inherits none, and the include has some", want)
-		} else if want != d.String() {
+		case safe.String() != d.String():
+			c.edits.replace(d, whyLineBreak, want)
+		case want != d.String():
 			c.edits.replace(d, "$proxy_host and $proxy_port no longer describe the origin", want)
 		}
 	}
@@ -187,10 +218,10 @@ func (c *nginxCache) carryValues(l limitedLocation) {
 				}
 			}
 		}
-		for _, name := range carriedIn(uses) {
+		for _, name := range usedWith(carried, uses) {
 			c.values[name] = true
 			if !l.setsHeader(valueHeader(name)) {
-				c.edits.add(l.anchor, why, newDirective("proxy_set_header", valueHeader(name), "$"+name).String())
+				c.edits.add(l.anchor, why, newDirective("proxy_set_header", valueHeader(name), c.inOneLine("$"+name)).String())
 			}
 		}
 	}
@@ -279,14 +310,10 @@ func (c *nginxCache) keepErrorPages(l limitedLocation) {
 	if !l.says("error_page", "504") || l.says("proxy_intercept_errors", "on") || l.setsHeader(timeoutHeader) {
 		return
 	}
-	outermost := l.directive
-	for outermost.parent.name == "location" {
-		outermost = outermost.parent
-	}
-	server, lines := outermost.parent, ""
+	server, lines := l.outermost().parent, ""
 	for _, d := range l.effective("error_page") {
 		if d.parent.name == "location" {
-			lines += d.String() + " "
+			lines += rewritten(d, c.inOneLine).String() + " "
 		}
 	}
 	name := "@subak-timeout"
