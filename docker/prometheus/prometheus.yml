@@ -7,7 +7,7 @@ global:
 rule_files: [alerts.yml]
 scrape_configs:
   - job_name: subak
-    authorization: {credentials: compose-cluster-may-only-read} # from docker/read.token
+    authorization: {credentials: "bMfn6ocR+QdJbQlsfvbtqFRXVSbBCUs5wGhAV9DRic4="} # from docker/read.token
     static_configs:
       - {targets: ["ams:7947"], labels: {pop: ams}}
       - {targets: ["fra:7947"], labels: {pop: fra}}

@@ -37,6 +37,16 @@ func TestTheClusterIsReadFromTheNodesFile(t *testing.T) {
 	}
 }
 
+func TestTheNodesAcceptTheirTokens(t *testing.T) {
+	cfg, err := config.LoadToCheck([]string{"../subak.yaml"}, nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := cfg.Secrets(); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestEveryFileNamesTheSameNodes(t *testing.T) {
 	for file, pattern := range map[string]string{
 		"../compose.yaml":              "SUBAK_NODE: NAME,",

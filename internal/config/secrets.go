@@ -84,6 +84,17 @@ func (c *Config) Secrets() (Secrets, error) {
 	return s, nil
 }
 
+// CheckSecrets returns the faults in those files of Secrets that this user can read, so that a configuration
+// can still be checked on any machine.
+func (c *Config) CheckSecrets() Faults {
+	_, err := c.Secrets()
+	faults, _ := errors.AsType[Faults](err)
+	return slices.DeleteFunc(faults, func(f Fault) bool {
+		_, err := os.ReadFile(f.File)
+		return err != nil
+	})
+}
+
 // SecretFiles names the files that Secrets reads. Some names may be empty.
 func (c *Config) SecretFiles() []string {
 	return []string{c.Gossip.KeyFile, c.Admin.TokenFile, c.Admin.ReadTokenFile, c.Admin.KeysTokenFile, c.LimitAPI.tokenFile()}

@@ -96,7 +96,7 @@ func (c *checkResult) addConfig(cfg *config.Config, err error) error {
 	}
 	c.Warnings, c.Summary = slices.Concat(c.Warnings, cfg.Warnings(), cfg.CertificateWarnings(time.Now())), cfg.Summary()
 	warnings, faults := cfg.CheckKeysFiles(c.Summary)
-	c.Warnings, c.Faults = append(c.Warnings, warnings...), append(c.Faults, faults...)
+	c.Warnings, c.Faults = append(c.Warnings, warnings...), slices.Concat(c.Faults, faults, cfg.CheckSecrets())
 	c.addEnvoyFrontends(cfg.Envoy)
 	return nil
 }
