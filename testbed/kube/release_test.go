@@ -71,7 +71,8 @@ func (r release) call(method, path, body string) {
 func (r release) helm(verb string, args ...string) string {
 	r.Helper()
 	out, err := helm(append([]string{verb, "--namespace=" + r.namespace, "subak"}, args...)...)
-	if err != nil || strings.Contains(out, "Warning") {
+	// Helm sometimes logs that it has cancelled a watch of its own, which says nothing about the chart.
+	if err != nil || strings.Contains(strings.ReplaceAll(out, "Warning: watch ended with error", ""), "Warning") {
 		r.Fatalf("helm %s %v: %v\n%s", verb, args, err, out)
 	}
 	return out
