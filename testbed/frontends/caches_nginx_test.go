@@ -49,9 +49,13 @@ func (m *machine) installNginxCache(t *testing.T, http string) (command []string
 	return command
 }
 
+func (m *machine) nginxCommands(t *testing.T) string {
+	return strings.NewReplacer("/etc/nginx", m.Dir, "subak snippet", m.generator+" snippet").Replace(blockOf(t, cachesGuide, "nginx", 2))
+}
+
 // addSubakToNginx runs the guide's commands. If they print changes, it makes them once, and returns them.
 func (m *machine) addSubakToNginx(t *testing.T) (refusal string) {
-	commands := strings.NewReplacer("/etc/nginx", m.Dir, "subak snippet", m.generator+" snippet").Replace(blockOf(t, cachesGuide, "nginx", 2))
+	commands := m.nginxCommands(t)
 	refusal, err := m.shell("mkdir -p conf.d\n" + commands)
 	if err == nil {
 		return ""

@@ -41,6 +41,7 @@ its effect, the command fails, and prints what to write instead.`,
 		Example: `  subak snippet nginx /etc/subak/subak.yaml > /etc/nginx/conf.d/subak.conf
   subak snippet nginx /etc/subak/subak.yaml --behind-cache > /etc/nginx/snippets/subak.conf
   subak snippet haproxy subak.yaml --into /etc/haproxy/haproxy.cfg
+  subak snippet varnish subak.yaml --into /etc/varnish/subak.vcl
   subak snippet nginx subak.yaml --fallback origin/confirmed=pass
   subak snippet nginx --lua > nginx.lua`,
 		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
@@ -75,7 +76,8 @@ its effect, the command fails, and prints what to write instead.`,
 			if err != nil {
 				return err
 			}
-			if err := readInto(&o.Into); err != nil {
+			forCache := snippet.IsForCache(args[0], cfg, o)
+			if err := readInto(&o.Into, forCache); err != nil {
 				return err
 			}
 			if snippet.AsksOtherNodes(args[0], cfg, o) {
@@ -95,10 +97,13 @@ its effect, the command fails, and prints what to write instead.`,
 			if err := saveCredential(args[0], &s); err != nil {
 				return err
 			}
-			if o.Into.Path != "" {
-				return p.saveInto(o.Into, s)
+			switch {
+			case o.Into.Path == "":
+				return p.printSnippet(s)
+			case forCache:
+				return p.replaceGenerated(o.Into.Path, s)
 			}
-			return p.printSnippet(s)
+			return p.saveInto(o.Into, s)
 		},
 	}
 	f := cmd.Flags()
@@ -108,7 +113,7 @@ its effect, the command fails, and prints what to write instead.`,
 	f.StringArrayVar(&o.Fallback, "fallback", nil, "`POLICY` while no node responds: refuse or pass; with quotas also BUDGET/CLASS=POLICY (default: refuse)")
 	f.StringVar(&credentials, "credentials", "", "`DIR` for the certificate with which the proxy asks other nodes (default: that of the node's file; for /etc/subak, the proxy's in /etc)")
 	f.StringVar(&o.Module, "module", "", "`PATH` from which the proxy loads the Lua module (default: the installed one)")
-	f.StringVar(&o.Into.Path, "into", "", "HAProxy's own `FILE`: write the snippet into it, for each backend or frontend that has the line \"# subak\"")
+	f.StringVar(&o.Into.Path, "into", "", "a cache's generated `FILE`, which is replaced only on success; or HAProxy's own, which gets the snippet in each backend or frontend that has the line \"# subak\"")
 	f.StringVar(&o.From, "from", "", "`PATH` of the cache's configuration (default: /etc/nginx/nginx.conf, /etc/varnish/default.vcl, or the directory /etc/trafficserver)")
 	f.IntVar(&o.Threads, "threads", 0, "Varnish's thread_pools times its thread_pool_max, as a number `N` (default: ask varnishadm)")
 	f.BoolVar(&o.Server, "server", false, "print the second file of nginx with forward-auth, which belongs in each server block")

@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -9,8 +11,8 @@ import (
 	"github.com/subak-io/subak/internal/base/atomicfile"
 )
 
-// readInto reads the file that --into names, if it names one.
-func readInto(f *snippet.File) (err error) {
+// readInto reads the file that --into names, if it names one. A generated file may be missing.
+func readInto(f *snippet.File, generated bool) (err error) {
 	if f.Path == "" {
 		return nil
 	}
@@ -18,11 +20,22 @@ func readInto(f *snippet.File) (err error) {
 		return err
 	}
 	text, err := os.ReadFile(f.Path)
+	if generated && errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("--into: %w", err)
 	}
 	f.Text = string(text)
 	return nil
+}
+
+// replaceGenerated writes a cache's file, so that the cache never finds a part of it.
+func (p *program) replaceGenerated(path string, s snippet.Snippet) error {
+	if err := atomicfile.Rewrite(path, []byte(s.Text)); err != nil {
+		return fmt.Errorf("--into: %w", err)
+	}
+	return p.printSnippet(snippet.Snippet{Text: "wrote " + path + "\n", Warnings: s.Warnings})
 }
 
 // saveInto backs up the file to FILE.bak and then overwrites it in place, which preserves its

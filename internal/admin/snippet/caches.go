@@ -39,6 +39,9 @@ func (w *writer) cacheSnippet() (Snippet, error) {
 	if len(w.Fallback) > 0 || w.Server || w.Domain != "" {
 		return Snippet{}, errors.New("--fallback, --server and --domain do not apply to a listener with behind_cache")
 	}
+	if w.Into.Text != "" && !isGenerated(w.Into.Text) {
+		return Snippet{}, fmt.Errorf("--into would replace all of %s, which this command has not written", w.Into.Path)
+	}
 	l, at, err := w.listener(func(l *config.Listener) string {
 		if !l.BehindCache {
 			return "behind_cache: true"
@@ -56,6 +59,11 @@ func (w *writer) cacheSnippet() (Snippet, error) {
 		return w.nginxCacheSnippet(l.Name, at, origins)
 	}
 	return w.checkedSnippet(cachePlan{l.Name, at, origins})
+}
+
+// isGenerated reports whether a file begins with the comment that each cache's template has.
+func isGenerated(text string) bool {
+	return strings.HasPrefix(strings.TrimLeft(text, "#- "), "Written by subak snippet")
 }
 
 // secondListener returns the address of the listener's backend. The cache applies no limit there, and believes the

@@ -21,6 +21,9 @@ const (
 	nginxOriginsFile = "subak-origins.conf"
 )
 
+// nginxHTTPFile is the generated file for the block http.
+const nginxHTTPFile = "subak.conf"
+
 // includesMax is the depth of includes that is taken for a cycle.
 const includesMax = 50
 
@@ -155,6 +158,9 @@ func (r *nginxReader) include(d *directive, depth int) error {
 	}
 	paths, err := filepath.Glob(pattern)
 	if !strings.ContainsAny(pattern, "*?[") {
+		if _, err := os.Stat(pattern); filepath.Base(pattern) == nginxHTTPFile && errors.Is(err, fs.ErrNotExist) {
+			return nil // it is about to be written
+		}
 		paths = []string{pattern}
 	}
 	for _, path := range paths {
@@ -169,7 +175,7 @@ func (r *nginxReader) include(d *directive, depth int) error {
 // parseNginx returns the directives of one file. A generated file has none, because it is about to be replaced.
 func parseNginx(path string) (crossplane.Directives, error) {
 	text, err := os.ReadFile(path)
-	if err != nil || bytes.HasPrefix(text, []byte("# Written by subak snippet")) {
+	if err != nil || isGenerated(string(text)) {
 		return nil, err
 	}
 	lua := &crossplane.Lua{}

@@ -39,7 +39,7 @@ type Options struct {
 	// BehindCache prints the settings of a second server of nginx, which limits what the site passes to it.
 	BehindCache bool
 	Fallback    []string // each [BUDGET/CLASS=]refuse|pass
-	Into        File     // the user's HAProxy configuration file, if the snippet is to be inserted into it
+	Into        File     // HAProxy's own file, into which the snippet is inserted, or the cache's file that it replaces
 	Cluster     Cluster
 	From        string // the cache's configuration, which is checked for conflicts
 	Threads     int    // the most threads that Varnish has in all its pools
@@ -90,8 +90,8 @@ func Write(proxy string, cfg *config.Config, o Options) (Snippet, error) {
 	var data any
 	switch {
 	case err != nil:
-	case o.Into.Path != "" && proxy != "haproxy":
-		err = errors.New("--into applies only to haproxy; other proxies can include a file")
+	case o.Into.Path != "" && proxy != "haproxy" && !IsForCache(proxy, cfg, o):
+		err = errors.New("--into applies only to haproxy and to caches; other proxies can include a file")
 	case o.BehindCache && (proxy != "nginx" || o.Server):
 		err = errors.New("--behind-cache applies only to nginx, and replaces --server")
 	case o.From != "" && !IsForCache(proxy, cfg, o):

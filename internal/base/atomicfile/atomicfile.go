@@ -108,6 +108,36 @@ func Publish(path string, write func(io.Writer) error) error {
 	return fmt.Errorf("write %s: %w", path, err)
 }
 
+// Rewrite atomically replaces a file that another program reads. It follows links, and keeps the file's mode and owner.
+// A new file is world-readable.
+func Rewrite(path string, data []byte) error {
+	old, err := os.Stat(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return Publish(path, Bytes(data))
+	}
+	if err != nil {
+		return err
+	}
+	if !old.Mode().IsRegular() {
+		return fmt.Errorf("%s is not a regular file", path)
+	}
+	if path, err = filepath.EvalSymlinks(path); err != nil {
+		return err
+	}
+	written, err := writeTemp(filepath.Join(filepath.Dir(path), ".subak-*"), old.Mode().Perm(), Bytes(data))
+	if err == nil {
+		err = copyOwner(written, old)
+	}
+	if err == nil {
+		err = os.Rename(written, path)
+	}
+	if err != nil {
+		_ = os.Remove(written)
+		return fmt.Errorf("write %s: %w", path, err)
+	}
+	return nil
+}
+
 // ReplaceUnsynced replaces a file without fsync. The file survives a process crash, but a machine
 // crash may tear it. Only one process may write the path.
 func ReplaceUnsynced(f File) error {
