@@ -4,9 +4,11 @@ package frontends
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,6 +17,14 @@ import (
 )
 
 func TestNginxSendsMissesToOtherNodesWhileItsOwnIsDown(t *testing.T) {
+	wantMissesAtOtherNodes(t, stopNode)
+}
+
+func TestNginxSendsMissesToOtherNodesWhileItsOwnHangs(t *testing.T) {
+	wantMissesAtOtherNodes(t, hangNode)
+}
+
+func wantMissesAtOtherNodes(t *testing.T, fail func(*machine, *testing.T)) {
 	n := newCustomerBase(t, int(originKinds), int(originKinds))
 	dead := customer{domain: domainName(int(originKinds) + 1), plain: "127.0.3.1:9080"}
 	n.customers = append(n.customers, n.customer(int(originKinds)), dead)
@@ -28,7 +38,7 @@ func TestNginxSendsMissesToOtherNodesWhileItsOwnIsDown(t *testing.T) {
 	for _, v := range visits {
 		before = append(before, m.visitRaw(t, v))
 	}
-	m.node.Stop(patience)
+	fail(m, t)
 	for i, v := range visits {
 		if got := m.visitRaw(t, v); got.String() != before[i].String() {
 			t.Errorf("%.60s at %s with %q:\ngot  %.1000s\nwant %.1000s", v.line, v.host, v.headers, got, before[i])
@@ -46,6 +56,67 @@ func TestNginxSendsMissesToOtherNodesWhileItsOwnIsDown(t *testing.T) {
 	if most, window := excess(flood, cdnCap); most > cdnCap || flood.served() == 0 {
 		t.Errorf("in %s the origin got %.0f requests beyond the cap: %s", window, most, flood)
 	}
+}
+
+func TestNginxServesMissesThroughALongFreeze(t *testing.T) {
+	c := startCluster(t, newComputer(t), frontendNamed("nginx-cache"), 3, policy{limit: 15, classes: paidAndFree})
+	const start, freeze = 2100 * time.Millisecond, 22 * time.Second
+	r := &run{cluster: c, faults: []fault{{start, amsterdam, hangNode}, {start + freeze, amsterdam, wakeNode}}}
+	flood := r.steady(caller{machine: amsterdam, class: "free"}, 44, freeze+8*time.Second)
+	visitors := r.steady(caller{machine: amsterdam, class: "paid"}, 2, freeze+8*time.Second)
+	r.play(t) // checks the bound
+
+	if 100*visitors.served() < 97*len(visitors) {
+		t.Errorf("want 97 %% of the visitors: %s", visitors)
+	}
+	// A miss that the node has received just before it froze cannot be sent again.
+	during := slices.Concat(flood, visitors).since(start + 500*time.Millisecond)
+	undecided := during.where(func(req *request) bool {
+		return req.took > 5*time.Second || req.status != http.StatusOK && req.status != http.StatusTooManyRequests
+	})
+	if len(undecided) > 0 {
+		t.Errorf("want a timely decision on every miss: %s", undecided)
+	}
+	t.Logf("%d of %d visitors; the flood: %s", visitors.served(), len(visitors), flood)
+}
+
+// An origin that is slower than the wait for a sign of life, or that fails, must not look like a node that hangs.
+func TestNginxSendsAMissOnceInACluster(t *testing.T) {
+	c := startCluster(t, newComputer(t), frontendNamed("nginx-cache"), 3, policy{limit: 1000})
+	var arrivals atomic.Int64
+	address := originHost(0) + ":9080"
+	for _, m := range c.machines {
+		m.Serve(t, address, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			arrivals.Add(1)
+			_, _ = io.Copy(io.Discard, r.Body) // a close with unread bytes would reset the response
+			switch r.URL.Path {
+			case "/slow":
+				time.Sleep(1500 * time.Millisecond)
+			case "/fails":
+				panic(http.ErrAbortHandler)
+			}
+		}))
+		m.replaceNginx(t, nginxInclude+"server { listen "+siteAddress+"; location / { proxy_pass http://"+address+"; } }")
+		m.addSubakToNginx(t)
+		m.startProxy(t)
+	}
+	m := c.machines[0]
+	visits := []rawVisit{get("/", 200, ""), put("/", 200, ""), get("/fails", 502, ""), get("/slow", 200, ""), put("/fails", 502, ""), get("/*", 200, "")}
+	check := func(state string) {
+		for _, v := range visits {
+			arrivals.Store(0)
+			if got := m.visitRaw(t, v); got.StatusCode != v.status || arrivals.Load() != 1 {
+				t.Fatalf("%s while the node %s: %d arrivals, and %s", v.line, state, arrivals.Load(), got)
+			}
+		}
+	}
+	check("runs")
+	hangNode(m, t)
+	check("hangs")
+	wakeNode(m, t)
+	check("has resumed")
+	killNode(m, t)
+	check("is dead")
 }
 
 // releasedNginxCache has the lines of the last release's guide.

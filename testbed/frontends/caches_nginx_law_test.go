@@ -220,7 +220,12 @@ func (o *settingsOrigin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // startSettingsOrigins returns a machine with a node, and what the names in a setting stand for.
 func startSettingsOrigins(t *testing.T, p policy) (*machine, *strings.Replacer) {
-	m := startCluster(t, newComputer(t), frontendNamed("nginx-cache"), 1, p).machines[0]
+	return startSettingsOriginsIn(t, 1, p)
+}
+
+// startSettingsOriginsIn is startSettingsOrigins for the first machine of a cluster.
+func startSettingsOriginsIn(t *testing.T, size int, p policy) (*machine, *strings.Replacer) {
+	m := startCluster(t, newComputer(t), frontendNamed("nginx-cache"), size, p).machines[0]
 	one, two, secure, dead, silent := originHost(0)+":9080", originHost(1)+":9080", originHost(0)+":9443", originHost(2)+":9080", originHost(3)+":9080"
 	first := m.Serve(t, one, &settingsOrigin{tellingOrigin{number: 0}})
 	m.Serve(t, two, &settingsOrigin{tellingOrigin{number: 1}})
@@ -255,8 +260,13 @@ func (s nginxSetting) responses(t *testing.T, m *machine, names *strings.Replace
 }
 
 // The names are TestNginxsSettingsKeepTheirEffect/SETTING.
-func TestNginxsSettingsKeepTheirEffect(t *testing.T) {
-	m, names := startSettingsOrigins(t, policy{limit: 1000})
+func TestNginxsSettingsKeepTheirEffect(t *testing.T) { wantNginxsSettingsKept(t, 1) }
+
+// In a cluster, a miss passes one more server of nginx.
+func TestNginxsSettingsKeepTheirEffectInACluster(t *testing.T) { wantNginxsSettingsKept(t, 3) }
+
+func wantNginxsSettingsKept(t *testing.T, size int) {
+	m, names := startSettingsOriginsIn(t, size, policy{limit: 1000})
 	for _, settings := range [][]nginxSetting{nginxLocationSettings(), nginxHostSettings(), nginxConnectionSettings(), nginxFailureSettings()} {
 		for _, s := range settings {
 			t.Run(s.name, func(t *testing.T) {

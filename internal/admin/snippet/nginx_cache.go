@@ -16,6 +16,11 @@ type nginxCachePlan struct {
 	Sites *nginxCache
 }
 
+// Switch returns the address of the server that chooses between this machine's node and the relay to the others.
+func (p nginxCachePlan) Switch() netip.AddrPort {
+	return netip.AddrPortFrom(p.Relay.Addr(), p.Relay.Port()+1)
+}
+
 // AsksOtherNodes reports whether a snippet needs [Options.Cluster]. Of the caches' files, only nginx's first one does.
 func AsksOtherNodes(proxy string, cfg *config.Config, o Options) bool {
 	return !IsForCache(proxy, cfg, o) || proxy == "nginx" && !o.BehindCache
