@@ -47,7 +47,7 @@ func (s varnishSite) install(t *testing.T, m *machine) []string {
 	// Varnish does not run yet, so it cannot be asked for its threads.
 	flags := fmt.Sprintf("subak.yaml --from %s --threads %d", m.Path("default.vcl"), 2*cmp.Or(s.poolSize, 5000))
 	m.generateAndFix(t, strings.NewReplacer("subak.yaml", flags, "/etc/varnish", m.Dir).Replace(blockOf(t, cachesGuide, "Varnish", 1)))
-	second := strings.NewReplacer("varnishd", varnishd+common, "-n origins", "-n "+m.Path("second"), "/etc/varnish", m.Dir).Replace(blockOf(t, cachesGuide, "Varnish", 2))
+	second := strings.Replace(m.unitCommand(t, "ExecStart"), "/usr/sbin/varnishd -F", varnishd+common, 1)
 	// Both are in one process group, and the first listens last.
 	return []string{"sh", "-c", fmt.Sprintf("%s &\nuntil varnishadm -t 60 -n %s status 2>&1 | grep -q running; do kill -0 $! || exit 1; done\nexec %s", strings.TrimSpace(second), m.Path("second"), first)}
 }
@@ -74,8 +74,14 @@ func (s varnishSite) backends(t *testing.T) (backends, choice string) {
 	return backends, choice + s.choice
 }
 
+// unitCommand returns a command of the guide's unit for the second varnishd, with this machine's paths.
+func (m *machine) unitCommand(t *testing.T, name string) string {
+	_, rest, _ := strings.Cut(blockOf(t, cachesGuide, "Varnish", 2), name+"=")
+	command, _, _ := strings.Cut(rest, "\n")
+	return strings.NewReplacer("-n origins", "-n "+m.Path("second"), "/etc/varnish", m.Dir).Replace(command)
+}
+
 func (varnishSite) reload(t *testing.T, m *machine) {
-	m.mustRun(t, `for n in second varnish; do
-		if [ -d $n ]; then varnishadm -t 60 -n $PWD/$n vcl.load new $PWD/default.vcl; varnishadm -n $PWD/$n vcl.use new; fi
-	done`)
+	m.mustRun(t, "if [ -d second ]; then "+m.unitCommand(t, "ExecReload")+"; fi")
+	m.mustRun(t, "varnishadm -t 60 -n $PWD/varnish vcl.load new $PWD/default.vcl; varnishadm -n $PWD/varnish vcl.use new")
 }
