@@ -48,6 +48,8 @@ func TestVarnishsConflictsAreFoundInAllItsFiles(t *testing.T) {
 		{"no subroutine", "backend a { }", "", "backend a { }\n    include \"subak.vcl\";"},
 		{"a late include", "sub vcl_recv { }\ninclude \"subak.vcl\";", "", ":2: subak.vcl must be included further up; delete the line"},
 		{"a dynamic backend", start + "sub vcl_recv { set req.backend_hint = d.backend(\"a\"); }", "", "a backend that a module creates"},
+		{"a rollback", start + "sub vcl_synth {\n std.rollback(req);\n}", "", "by:\n    call subak_rollback;"},
+		{"a rollback of a fetch", start + "sub vcl_backend_error { std.rollback(bereq); }", "", "backend subak {"},
 		{"a label", start + "sub vcl_recv { return (vcl(other)); }", "", "labelled VCL"},
 		{"a truncated file", start + "sub vcl_recv { beresp.backend ==", "", "refused"},
 	} {
@@ -78,6 +80,40 @@ func TestTrafficServersConflictsAreFoundInAllItsFiles(t *testing.T) {
 		{"an operator without conditions", "plugin.config", "header_rewrite.so tls.conf", "=8082 [NOT]\n    set-config"},
 	} {
 		files := map[string]string{"remap.config": ".include sites\n", "tls.conf": `set-config proxy.config.ssl.client.sni_policy "remap"`, "sites/a": ""}
+		files[tc.file] = tc.text
+		for name, lines := range trafficServerInstallation() {
+			files[name] = lines + files[name]
+		}
+		if got := conflictsIn(t, "trafficserver", files); !strings.Contains(got, tc.want) {
+			t.Errorf("%s: want %q in %.600s", tc.name, tc.want, got)
+		}
+	}
+}
+
+// trafficServerInstallation returns the lines that the guide adds.
+func trafficServerInstallation() map[string]string {
+	return map[string]string{
+		"plugin.config":  "tslua.so subak.lua\n",
+		"records.config": "CONFIG proxy.config.http.server_ports STRING 80 8082:ip-in=127.0.0.1\n",
+		"remap.config": "map_with_recv_port http://origins.subak:8082/ http://origins.subak/\n" +
+			"map_with_recv_port ws://origins.subak:8082/ ws://origins.subak/\n",
+	}
+}
+
+func TestTrafficServerGetsNoSnippetThatItWouldNotUse(t *testing.T) {
+	const ports = "CONFIG proxy.config.http.server_ports STRING "
+	whole := trafficServerInstallation()
+	for _, tc := range []struct{ name, file, text, want string }{
+		{"no plugin", "plugin.config", "# tslua.so subak.lua", "plugin.config: no miss would reach the node; add this line at the top:\n    tslua.so subak.lua"},
+		{"no rules", "remap.config", "", "\n    map_with_recv_port http://origins.subak:8082/ http://origins.subak/"},
+		{"one rule", "remap.config", strings.Split(whole["remap.config"], "\n")[0], "\n    map_with_recv_port ws://origins.subak:8082/ ws://origins.subak/"},
+		{"no port", "records.config", ports + "80 18082", "add 8082:ip-in=127.0.0.1 to"},
+		{"a later line", "records.config", whole["records.config"] + ports + "80", "add 8082:ip-in=127.0.0.1 to"},
+		{"a public port", "records.config", ports + "80 8082", "write 8082:ip-in=127.0.0.1 for 8082 in"},
+		{"another spelling", "records.config", ports + "80,ip-in=127.0.0.1:8082", "-- Written by"},
+		{"YAML", "records.yaml", "records:\n  http:\n    server_ports: '80 8082:ip-in=127.0.0.1'", "-- Written by"},
+	} {
+		files := trafficServerInstallation()
 		files[tc.file] = tc.text
 		if got := conflictsIn(t, "trafficserver", files); !strings.Contains(got, tc.want) {
 			t.Errorf("%s: want %q in %.600s", tc.name, tc.want, got)

@@ -24,6 +24,7 @@ type trafficServerFiles struct {
 	directory string
 	found     conflicts
 	errs      []error
+	rules     []string // the type and both URLs of each rule for the second pass
 }
 
 func (w *writer) trafficServer(c cachePlan) (trafficServerPlan, error) {
@@ -48,6 +49,7 @@ func (w *writer) trafficServer(c cachePlan) (trafficServerPlan, error) {
 			t.found.refuse(l, "the second pass has no TLS name from the visitor; set proxy.config.ssl.client.sni_policy in the site's rule of remap.config instead")
 		}
 	}
+	t.checkInstallation()
 	return trafficServerPlan{c, rand.Text()}, errors.Join(append(t.errs, t.found.err())...)
 }
 
@@ -125,7 +127,7 @@ func (t *trafficServerFiles) checkGlobalPlugin(l span) {
 		for _, name := range words[1:] {
 			t.checkGlobalRewrites(name)
 		}
-	case plugin == "tslua.so" && filepath.Base(words[len(words)-1]) == luaFile:
+	case loadsSnippet(l):
 	case slices.Contains([]string{"tslua.so", "authproxy.so", "esi.so"}, plugin):
 		t.found.refuse(l, "this plugin would run in both passes; load it in the rules of remap.config instead, with @plugin="+plugin)
 	}

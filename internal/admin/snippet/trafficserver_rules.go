@@ -30,6 +30,7 @@ func (t *trafficServerFiles) checkRules(name string, depth int) {
 			}
 		case len(words) < 3 || !strings.Contains(words[0], "map") || words[0] == "reverse_map":
 		case strings.Contains(words[1], fmt.Sprintf(".subak:%d/", t.Origins.Port())):
+			t.rules = append(t.rules, strings.Join(words[:3], " "))
 		case strings.Contains(words[2]+"/", "://"+t.Node.String()+"/"):
 			t.found.refuse(l, "this rule leads to the node, which hides the origin from cache.config; give it the origin's URL")
 		default:

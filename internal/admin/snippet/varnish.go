@@ -141,6 +141,9 @@ func (cs *conflicts) checkToken(p vcl, i int, directors map[string]string) {
 		cs.replace(p[i].through(p[min(i+2, len(p)-1)]), fmt.Sprintf(`%s %s "" + %s`, fetchedFrom, p.at(i+1), p.at(i+2)), whyNot)
 	case token == "beresp.backend", token == "beresp.backend.name":
 		cs.replace(p[i], fetchedFrom, whyNot)
+	case strings.HasSuffix(token, ".rollback") && p.at(i+1) == "(" && !strings.HasPrefix(p.at(i+2), "be"):
+		// Only the moment after a rollback still has the visitor's Host. A rollback of bereq keeps the snippet's headers.
+		cs.replace(p.statement(i), "call subak_rollback;", "this rollback would remove the visitor's address and host, which the node needs")
 	case p.has(i, "return", "(", "vcl", "("):
 		cs.refuse(p[i], "the misses of a labelled VCL would skip the node; move its lines into this VCL")
 	case p.has(i, "set", "req.backend_hint", "="), p.has(i, "set", "bereq.backend", "="):

@@ -80,8 +80,8 @@ CONFIG proxy.config.exec_thread.affinity INT 0
 CONFIG proxy.config.url_remap.pristine_host_hdr INT 1
 `
 
-// startTrafficServer runs Traffic Server with one thread for requests, and with the given remap.config and plugin.config.
-func (s *missSite) startTrafficServer(remap, plugins string) (server, error) {
+// configureTrafficServer gives Traffic Server one thread for requests, and the given remap.config and plugin.config.
+func (s *missSite) configureTrafficServer(remap, plugins string) error {
 	for name, text := range map[string]string{
 		"records.config": fmt.Sprintf(trafficServerRecords, portOf(s.addr), portOf(s.secondAddr)),
 		"storage.config": s.dir + " 256M\n",
@@ -91,8 +91,15 @@ func (s *missSite) startTrafficServer(remap, plugins string) (server, error) {
 		"runroot.yaml":   fmt.Sprintf(trafficServerLayout, s.dir),
 	} {
 		if err := os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o600); err != nil {
-			return server{}, err
+			return err
 		}
+	}
+	return nil
+}
+
+func (s *missSite) startTrafficServer(remap, plugins string) (server, error) {
+	if err := s.configureTrafficServer(remap, plugins); err != nil {
+		return server{}, err
 	}
 	return s.startCache("traffic_server", "--run-root="+filepath.Join(s.dir, "runroot.yaml"))
 }
@@ -114,10 +121,11 @@ func trafficServerReturned(s *missSite) (server, error) {
 	}
 	rules, err1 := s.guideBlock("map_with_recv_port")
 	rules += fmt.Sprintf("map http://%s/ http://%s/\n", domain, s.backend)
-	_, err2 := s.write("remap.config", rules)
+	const plugins = "tslua.so subak.lua\n"
+	err2 := s.configureTrafficServer(rules, plugins)
 	_, err3 := s.saveSnippet("subak.lua", "trafficserver", "subak.yaml", "--from", s.dir)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return server{}, err
 	}
-	return s.startTrafficServer(rules, "tslua.so subak.lua\n")
+	return s.startTrafficServer(rules, plugins)
 }
