@@ -81,7 +81,16 @@ func (m *machine) unitCommand(t *testing.T, name string) string {
 	return strings.NewReplacer("-n origins", "-n "+m.Path("second"), "/etc/varnish", m.Dir).Replace(command)
 }
 
+// reload does without varnishreload, which waits only 5 s for each step. A VCL for hundreds of sites can take longer.
 func (varnishSite) reload(t *testing.T, m *machine) {
-	m.mustRun(t, "if [ -d second ]; then "+m.unitCommand(t, "ExecReload")+"; fi")
-	m.mustRun(t, "varnishadm -t 60 -n $PWD/varnish vcl.load new $PWD/default.vcl; varnishadm -n $PWD/varnish vcl.use new")
+	m.mustRun(t, `for n in second varnish; do
+		if [ -d $n ]; then varnishadm -t 60 -n $PWD/$n vcl.load new $PWD/default.vcl; varnishadm -n $PWD/$n vcl.use new; fi
+	done`)
+}
+
+func TestTheGuidesUnitReloadsTheSecondVarnishd(t *testing.T) {
+	m := startCluster(t, newComputer(t), withProxy("varnish", varnishSite{}), 1, policy{limit: 1000}).machines[0]
+	m.mustRun(t, m.unitCommand(t, "ExecReload"))
+	m.mustRun(t, "varnishadm -n $PWD/second vcl.list | grep 'active.*reload_'")
+	m.fetch(t, caller{}, "/")
 }
