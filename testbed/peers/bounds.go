@@ -52,7 +52,7 @@ func records() map[string]record {
 
 		"misses/nginx":         {1.35, mean},
 		"misses/varnish":       {1.83, mean},
-		"misses/trafficserver": {1.65, mean},
+		"misses/trafficserver": {2.46, mean}, // an accepted cost: only a Lua script in both passes keeps cache.config in effect
 
 		"proxies/refused":   {1.63, mean},
 		"proxies/forwarded": {1.65, mean},
