@@ -157,7 +157,8 @@ func (c *nginxCache) settingsOf(location *directive, o *origin) (lines []*direct
 	for i, level := range levels {
 		for _, d := range level.block {
 			resolves := isForResolver(d.name) && o.IsVariable()
-			if from[d.name] = cmp.Or(from[d.name], level); from[d.name] != level || !isForOrigin(d.name) && !resolves && i != 1 {
+			isNeeded := isForOrigin(d.name) || resolves || i == 1
+			if from[d.name] = cmp.Or(from[d.name], level); from[d.name] != level || !isNeeded {
 				continue
 			}
 			// The second server inherits from http too.

@@ -91,7 +91,7 @@ func Write(proxy string, cfg *config.Config, o Options) (Snippet, error) {
 	switch {
 	case err != nil:
 	case o.Into.Path != "" && proxy != "haproxy" && !IsForCache(proxy, cfg, o):
-		err = errors.New("--into applies only to haproxy and to caches; other proxies can include a file")
+		err = errors.New("--into applies only to haproxy and to a cache, whose listener needs behind_cache: true; other proxies can include a file")
 	case o.BehindCache && (proxy != "nginx" || o.Server):
 		err = errors.New("--behind-cache applies only to nginx, and replaces --server")
 	case o.From != "" && !IsForCache(proxy, cfg, o):
