@@ -31,6 +31,22 @@ func TestGreetingsPassBetweenLineagesAndANodeCanChangeItsOwn(t *testing.T) {
 	})
 }
 
+// A wait for a mutex stops virtual time, so this test would never end if Close waited for the announcement.
+func TestCloseDoesNotWaitForTheAnnouncementOfAFingerprint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 42)
+		defer c.stop()
+		c.startAll(2)
+		n := c.nodes[0]
+		c.within(15*time.Second, "they meet", func() bool { return slices.Contains(n.fingerprints("accepted"), nameOf(1)) })
+		go n.SetFingerprint(n.Fingerprint() + 1)
+		synctest.Wait()
+		if err := n.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func tableWith(fingerprint uint64, now time.Time) *peerTable {
 	table := newPeerTable(7)
 	table.joined(&memberlist.Node{Name: "b", Meta: encodeMeta(fingerprint)}, fingerprint, now)

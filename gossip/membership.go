@@ -37,9 +37,7 @@ func (m *membership) SetFingerprint(fp uint64) {
 	if len(foreignPeers) > 0 {
 		m.log.Warn("members refused: they were bootstrapped with a different configuration", "peers", strings.Join(foreignPeers, ","), "ours", fmt.Sprintf("%016x", fp))
 	}
-	m.shutdownMu.RLock()
-	defer m.shutdownMu.RUnlock()
-	if !m.closed && !m.offline.Load() {
+	if m.ctx.Err() == nil && !m.offline.Load() { // a concurrent Close does no harm, so it need not wait
 		m.announce()
 		// The broadcast may miss some foreign peers, and the others do not relay what they refuse.
 		for _, name := range foreignPeers {
