@@ -18,6 +18,10 @@ import (
 // FetchWaitMax is how long a request may wait for fetched tokens.
 const FetchWaitMax = bucket.FetchWaitMax
 
+// LoanWaitMax replaces FetchWaitMax while the node awaits the end of its loans to a lost peer. It covers the
+// default term and a second to earn tokens, and is less than the time for which proxies hold a request.
+const LoanWaitMax = 4 * time.Second
+
 // MayFetch reports whether some refused requests of the class may wait for fetched tokens.
 func (l *Limiter) MayFetch(class int) bool {
 	return l.Has(class) && l.buckets.Waiters(class).Open(l.Fair(class))

@@ -30,6 +30,8 @@ const FetchPoll, pollMax = 5 * time.Millisecond, 100 * time.Millisecond
 type Wait struct {
 	// Explicit means that the caller has asked to wait. It must not change during the wait.
 	Explicit bool
+	// Resent means that the caller sends the request again if it gets no decision; see [Wait.StaysUndecided].
+	Resent bool
 
 	registrations []registration // by ticket; empty unless the request waits
 	most          time.Duration
@@ -37,6 +39,7 @@ type Wait struct {
 	depth         queue.Depth // zero until the request's first turn
 	retry         queue.AttemptResult
 	last          bool // the next attempt is the last one
+	forLoans      bool // the wait has begun while the node awaited the end of its loans
 }
 
 // registration is the Fetch of one ticket, with what is needed to count that ticket if its caller leaves.
@@ -138,7 +141,7 @@ func (w *Wait) register(now int64, ts []Ticket, most func() time.Duration) bool 
 	}
 	w.tried = now
 	if w.Waiting() {
-		if w.Late() || !lacksOnlyTokens(ts) {
+		if outOfTime := w.Late() && !w.StaysUndecided(); outOfTime || !lacksOnlyTokens(ts) {
 			return false
 		}
 	} else if !w.begin(now, ts, most) {
@@ -153,7 +156,11 @@ func (w *Wait) begin(now int64, ts []Ticket, most func() time.Duration) bool {
 	if !canFetch(ts, FetchWaitMax) { // spares a flood the call of most
 		return false
 	}
-	w.began, w.most = now, min(most(), FetchWaitMax)
+	longest := FetchWaitMax
+	if w.forLoans = awaitsLoans(ts); w.forLoans {
+		longest = LoanWaitMax
+	}
+	w.began, w.most = now, min(most(), longest)
 	return canFetch(ts, w.most)
 }
 
@@ -259,6 +266,10 @@ func (w *Wait) Most() time.Duration { return w.most }
 // Late reports whether the request had no time left when it was last refused.
 func (w *Wait) Late() bool { return w.tried-w.began >= int64(w.most) }
 
+// StaysUndecided reports whether the request gets no last attempt when its time is up, and is not counted. A
+// check's deadline is shorter than a loan, so its proxy has to continue the wait.
+func (w *Wait) StaysUndecided() bool { return w.Resent && w.forLoans && !w.last }
+
 // GiveUp makes the next attempt the last one. On arrival, it keeps the request from waiting.
 func (w *Wait) GiveUp() { w.last = true }
 
@@ -305,7 +316,7 @@ func (t *Ticket) UseLatest() {
 	}
 }
 
-// The next four functions share no predicate argument, which would move the tickets to the heap.
+// The next five functions share no predicate argument, which would move the tickets to the heap.
 
 func anyRefuses(ts []Ticket) bool {
 	for i := range ts {
@@ -341,4 +352,13 @@ func canFetch(ts []Ticket, most time.Duration) bool {
 		}
 	}
 	return true
+}
+
+func awaitsLoans(ts []Ticket) bool {
+	for i := range ts {
+		if ts[i].Refuses() && ts[i].waiters().AwaitsLoans() {
+			return true
+		}
+	}
+	return false
 }

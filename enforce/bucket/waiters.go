@@ -21,6 +21,7 @@ type Waiters struct {
 	all, behind, earned atomic.Int64 // its other fields
 	shortest            atomic.Int64 // see ShortestWait
 	cold                atomic.Bool  // see SetCold
+	forLoans            atomic.Int64 // see AwaitLoans
 	wakeup              atomic.Pointer[sharedbucket.Wakeup]
 	signal              atomic.Pointer[sharedbucket.Signal] // see Group.Watch
 }
@@ -50,10 +51,24 @@ func (g *Group) SetCold(cold bool) {
 	}
 }
 
+// AwaitLoans lets that many units of each class wait for capacity that was lent to a lost peer, whatever the
+// estimate of the supply says. 0 ends that.
+func (g *Group) AwaitLoans(units int64) {
+	if g.HoldsPeriod() {
+		return
+	}
+	for _, w := range g.waiters {
+		w.forLoans.Store(units)
+	}
+}
+
+// AwaitsLoans reports whether [Group.AwaitLoans] is in effect.
+func (w *Waiters) AwaitsLoans() bool { return w.forLoans.Load() > 0 }
+
 // Open reports whether any request may wait. orBehind includes the tenants that have received far
 // less than their fair share.
 func (w *Waiters) Open(orBehind bool) bool {
-	openToAll := w.all.Load() > 0 || w.cold.Load()
+	openToAll := w.all.Load() > 0 || w.cold.Load() || w.AwaitsLoans()
 	return openToAll || orBehind && w.behind.Load() > 0
 }
 
@@ -87,6 +102,9 @@ func (w *Waiters) Admits(cost int64, rank Rank, most time.Duration) bool {
 		limit = max(limit, w.behind.Load())
 	}
 	tooLate := wide.MulDiv(w.earned.Load(), int64(max(time.Second-most, 0)), int64(time.Second), limit)
+	if forLoans := w.forLoans.Load(); forLoans > limit-tooLate {
+		limit, tooLate = forLoans, 0
+	}
 	// The limits are estimates. A large request with nobody ahead of it delays no one, so it may try.
 	return waiting+cost <= limit-tooLate || waiting == 0 && cost <= limit
 }

@@ -19,10 +19,13 @@ type FetchWait struct {
 	// ForClient is set if nobody serves the request once its connection is closed. That is not so for a
 	// check, which a proxy may admit when it gives up.
 	ForClient bool
+	Resent    bool // see [enforce.Wait]
 
 	// The outcome. Took is 0 if the request did not wait.
 	Took   time.Duration
 	Ending queue.EndReason
+	// Undecided is set if the request was neither admitted nor refused, and must be sent again.
+	Undecided bool
 }
 
 // MayFetch reports whether the request might be allowed to wait for tokens from peers. It is false
@@ -43,7 +46,7 @@ func (bill *Bill) MayFetch() bool {
 // key limit refuses never gets here, and costs no second decision.
 func (bill *Bill) PayOrFetch(ctx context.Context, w *FetchWait, pay func() (admitted bool)) (admitted bool) {
 	bill.shadowWait = shadowWait{request: ctx, most: w.Most}
-	var wait enforce.Wait
+	wait := enforce.Wait{Resent: w.Resent}
 	try := func() (done bool) {
 		step := enforce.TryNow
 		for step == enforce.TryNow {
@@ -65,6 +68,7 @@ func (bill *Bill) PayOrFetch(ctx context.Context, w *FetchWait, pay func() (admi
 		w.Ending = tokenwait.Block(ctx, w.Queue, call, &wait, try)
 		w.Waiting.Add(-1)
 		w.Took = max(time.Since(began), 1)
+		w.Undecided = !admitted && w.Ending == queue.TimedOut && wait.StaysUndecided()
 	}
 	bill.setMode(enforce.Mode{})
 	return admitted

@@ -8,6 +8,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/modelcall"
 	"github.com/subak-io/subak/enforce/proxy"
+	"github.com/subak-io/subak/internal/base/failover"
 	"github.com/subak-io/subak/internal/base/forwarding"
 	"github.com/subak-io/subak/internal/edge/clearance"
 )
@@ -249,7 +250,13 @@ func (g *Gate) serveCheck(w http.ResponseWriter, r *http.Request, c *call) {
 		return
 	}
 	g.match(c)
+	c.wait.proxyHolds = c.origin == RemoteProxy && r.URL.Query().Has(failover.HoldsParameter)
 	c.verdict = g.admitter.decide(r.Context(), c, nil)
+	if c.wait.undecided {
+		w.Header()[undecidedField] = []string{"true"}
+		w.WriteHeader(http.StatusGatewayTimeout) // which no decision has
+		return
+	}
 	g.respondToCheck(w, r, c)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/proxy"
+	"github.com/subak-io/subak/internal/base/failover"
 )
 
 const (
@@ -25,8 +26,8 @@ const (
 	// floodedField marks a refusal that the proxy may briefly repeat for the whole class. With the value
 	// "0.050 origin/uncleared/1", it may refuse requests of that budget, class and cost for 0.05 s.
 	floodedField = "X-Subak-Flooded"
-	// startingField marks a response that is no decision, because the node has just started.
-	startingField = "X-Subak-Starting"
+	// undecidedField marks a response that is no decision. The proxy must ask again.
+	undecidedField = "X-Subak-Starting"
 	// maxRefusalTTL bounds how long an external proxy caches a refusal. After an operator resets a
 	// key or raises its limit, the key's requests are therefore admitted again within a second.
 	maxRefusalTTL = time.Second
@@ -49,7 +50,7 @@ const (
 //
 // With a query such as timeout=1500ms, which states how long the proxy waits for the decision, the
 // request may wait for tokens from peers as a check does. With the query holds, a node that has just
-// started responds 503 instead of refusing for lack of tokens, and the proxy asks again.
+// started, or awaits the end of its loans, responds 503 instead of refusing for lack of tokens, and the proxy asks again.
 //
 // With the query scheme=http or scheme=https, an admission offers a clearance cookie as a check does.
 // A proxy must opt in like this, because earlier Lua modules pass all headers of a decision to the client.
@@ -79,13 +80,13 @@ func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, from Origin, may
 	}
 	// The proxy would reuse a refusal for visitors with another clearance, or a page for an API client.
 	mayKeep = mayKeep && g.pages == nil
-	described, c := parseDescribedRequest(lines).WithContext(r.Context()), &call{viaServeAsk: true, mayKeep: mayKeep, deadline: deadline}
+	described, c := parseDescribedRequest(lines).WithContext(r.Context()), &call{viaServeAsk: true, mayKeep: mayKeep, deadline: deadline, origin: from}
 	if g.isStale(r, c) {
 		g.responder.style.ProblemTo(w, nil, http.StatusServiceUnavailable, "the proxy has closed the connection")
 		return
 	}
 	query := r.URL.Query()
-	c.wait.proxyHolds = query.Has("holds")
+	c.wait.proxyHolds = query.Has(failover.HoldsParameter)
 	c.asker = askerOf(query.Get("proxy"))
 	if g.cfg.Clearance != nil {
 		scheme := query.Get("scheme")
@@ -128,8 +129,8 @@ func (g *Gate) serveAsked(w http.ResponseWriter, r *http.Request, c *call) {
 	c.verdict = g.admitter.decide(r.Context(), c, nil)
 	r.Header.Del("Content-Type") // the proxy treats status 200 as an admission, so a refused gRPC call must get 429 too
 	if c.wait.undecided {
-		w.Header()[startingField] = []string{"true"}
-		g.responder.writeProblem(w, r, &proxy.Problem{Status: http.StatusServiceUnavailable, Detail: "the node has just started; ask again"})
+		w.Header()[undecidedField] = []string{"true"}
+		g.responder.writeProblem(w, r, &proxy.Problem{Status: http.StatusServiceUnavailable, Detail: "the node expects its share of the limit soon; ask again"})
 		return
 	}
 	switch c.verdict {

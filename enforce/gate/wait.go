@@ -38,7 +38,7 @@ type waitState struct {
 	never      bool             // its rules also forbid the wait for fetched tokens
 	attempt    keycheck.Attempt // the current one
 	proxyHolds bool             // its proxy sends it again if it stays undecided
-	undecided  bool             // the node has just started, and has no token for it yet
+	undecided  bool             // it has found no token while the node has just started, or awaits the end of its loans
 	took       time.Duration
 }
 
@@ -56,12 +56,12 @@ func (a *admitter) payOrFetch(ctx context.Context, c *call, proxied *http.Reques
 	if forbidden || c.wait.attempt.Kind != keycheck.Only || !c.bill.MayFetch() {
 		return c.pay(a.biller, proxied)
 	}
-	w := charging.FetchWait{Queue: a.queue, Most: enforce.FetchWaitMax, Waiting: &a.counters.waits.current, ForClient: proxied != nil}
+	w := charging.FetchWait{Queue: a.queue, Most: enforce.LoanWaitMax, Waiting: &a.counters.waits.current, ForClient: proxied != nil}
 	if proxied == nil {
-		w.Most = c.deadline.fetchWait(c.wait.limit)
+		w.Most, w.Resent = c.deadline.fetchWait(c.wait.limit), c.wait.proxyHolds && c.origin == RemoteProxy
 	}
 	admitted = c.bill.PayOrFetch(ctx, &w, func() bool { return c.pay(a.biller, proxied) })
-	c.wait.took = w.Took
+	c.wait.took, c.wait.undecided = w.Took, w.Undecided
 	if !admitted && w.ForClient && w.Ending == queue.Canceled {
 		c.Problem = errLeftQueue
 	}

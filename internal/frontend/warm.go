@@ -38,11 +38,16 @@ func (m *Manager) warmUp(ctx context.Context) error {
 func (m *Manager) setCold(cold bool) {
 	m.deps.waitQueue.SetCold(cold)
 	for _, b := range m.deps.Budgets() {
-		b.Limiter.Savings().SetCold(cold || m.awaitsLoans)
+		b.Limiter.Savings().SetCold(cold)
+		var units allocator.Rate
+		if m.awaitsLoans { // as many as the limit admits in the second after the loans
+			units = max(m.deps.Limit(b.Name)/allocator.Unit, 1)
+		}
+		b.Limiter.Buckets().AwaitLoans(int64(units))
 	}
 }
 
-// awaitLoans lets every request wait for tokens during one term, after another node's proxy has turned to this one.
+// awaitLoans lets requests wait for tokens during one term, after another node's proxy has turned to this one.
 // That node has probably just died with capacity that this one has lent to it. The capacity returns when the loans
 // expire, which the estimate of the supply cannot foresee.
 func (m *Manager) awaitLoans() {

@@ -56,6 +56,7 @@ func TestRequestsMayWaitForOneTermAfterAnotherNodesProxyArrives(t *testing.T) {
 			deps:  Deps{waitQueue: new(queue.Queue), Budgets: func() gate.Budgets { return gate.Budgets{{Limiter: l}} }},
 			start: func(run func(context.Context) error) { go run(t.Context()) },
 		}
+		m.deps.Limit = func(string) allocator.Rate { return 10 * allocator.Unit }
 		want := func(after time.Duration, open bool) {
 			t.Helper()
 			synctest.Sleep(after)

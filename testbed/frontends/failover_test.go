@@ -68,11 +68,7 @@ func TestFailoverKeepsTheLimitsAndServesVisitors(t *testing.T) {
 		if logins.served() > loginAmount || logins.served() == 0 {
 			t.Errorf("want up to %d logins: %s", loginAmount, logins)
 		}
-		// For one term after a crash, the flood's loans are unusable, and up to six visitors find no token.
-		const term = 3 * time.Second
-		crash := r.faults[0].due
-		promised := visitors.where(func(req *request) bool { return req.due < crash || req.due >= crash+term })
-		if 100*promised.served() < 97*len(promised) {
+		if 100*visitors.served() < 97*len(visitors) {
 			t.Errorf("want 97 %% of the visitors: %s", visitors)
 		}
 		undecided := slices.Concat(flood, logins).where(func(req *request) bool {

@@ -12,8 +12,8 @@ import (
 )
 
 // Block queues a request whose first attempt has begun the wait w, and calls try whenever it is the
-// request's turn. When Block returns, the request has been counted and is no longer registered. If ctx
-// has ended, the outcome of the latest attempt stands.
+// request's turn. When Block returns, the request is no longer registered, and has been counted unless
+// it stays undecided. If ctx has ended, the outcome of the latest attempt stands.
 func Block(ctx context.Context, q *queue.Queue, call queue.Call, w *enforce.Wait, try func() (done bool)) queue.EndReason {
 	defer w.End() // in case try panics
 	call.Most = w.Most()
@@ -27,6 +27,7 @@ func Block(ctx context.Context, q *queue.Queue, call queue.Call, w *enforce.Wait
 	switch {
 	case ending == queue.Canceled, ending == queue.Infeasible: // a last attempt could take the tokens of those ahead
 		w.Abandon()
+	case ending == queue.TimedOut && w.StaysUndecided():
 	case ending != queue.Done:
 		w.GiveUp()
 		try()

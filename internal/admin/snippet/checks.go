@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/subak-io/subak/internal/base/failover"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/edge/page"
 )
@@ -124,6 +125,8 @@ func (p *checkPlan) CaddyAttempts() (all []netip.AddrPort) {
 	count := 4
 	if p.Pass {
 		count = min(len(p.Nodes), 1)
+	} else if p.Holds() { // an attempt that stays undecided takes only a second
+		count++
 	}
 	for i := range uint16(count) {
 		all = append(all, netip.AddrPortFrom(p.Relay.Addr(), relayPort+i))
@@ -134,4 +137,16 @@ func (p *checkPlan) CaddyAttempts() (all []netip.AddrPort) {
 // CaddyLast returns the address of the site that responds after those attempts.
 func (p *checkPlan) CaddyLast() netip.AddrPort {
 	return netip.AddrPortFrom(p.Relay.Addr(), relayPort+uint16(len(p.CaddyAttempts())))
+}
+
+// Holds reports whether the proxy repeats a check that another node has left undecided.
+func (p *checkPlan) Holds() bool { return len(p.Nodes) > 0 && !p.Pass }
+
+// Query returns the query of a check.
+func (p *checkPlan) Query() string {
+	query := "timeout=" + p.Timeout
+	if p.Holds() {
+		query += "&" + failover.HoldsParameter
+	}
+	return query + p.KeyQuery
 }

@@ -9,6 +9,8 @@ const (
 	// KeyParameter begins the last parameter of a check's or a poll's query. Its value is the ID of the
 	// authority that has issued the proxy's certificate.
 	KeyParameter = "&gossip_key="
+	// HoldsParameter is in the query of a check or a question that its proxy sends again if it gets no decision.
+	HoldsParameter = "holds"
 	// OtherNodesMetadata marks the gRPC calls of an Envoy that can ask other nodes.
 	OtherNodesMetadata = "x-subak-other-nodes"
 )

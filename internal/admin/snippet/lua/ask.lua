@@ -52,7 +52,7 @@ local function keep(id, decision, now)
 	end
 end
 
--- ask_on returns the node's decision. With holds, it returns nothing if the node is starting and has no token yet.
+-- ask_on returns the node's decision. With holds, it returns nothing if the node has no token yet, but expects its share soon.
 local function ask_on(socket, own, request, holds)
 	local keys = own.keys
 	local lines = { request.client, request.method, request.target, request.host }

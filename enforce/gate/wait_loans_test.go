@@ -1,0 +1,68 @@
+package gate_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/gate"
+)
+
+// newLenderGate returns a gate whose whole rate is lent for the next 3 s, and at which two requests may wait for that.
+func newLenderGate(t *testing.T) *waitingGate {
+	p := newWaitingGate(t, enforce.LimiterConfig{}, gate.Config{Check: gate.Check{Enabled: true}})
+	p.limiter.Schedule().Set(p.now(), nil)
+	p.limiter.Buckets().AwaitLoans(2)
+	time.AfterFunc(3*time.Second, func() {
+		p.share()
+		p.limiter.Buckets().AwaitLoans(0)
+	})
+	return p
+}
+
+func TestProxiedRequestsWaitForTheEndOfLoansAndAFloodDoesNot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newLenderGate(t)
+		p.batch(t, numbered(0, 2), http.StatusOK)
+		if status, took := p.do(t.Context(), p.Gate, "batch", "/"); status != http.StatusTooManyRequests || took > 0 {
+			t.Errorf("a third request got %d after %v", status, took)
+		}
+		p.clients.Wait()
+	})
+}
+
+func TestOnlyARemoteProxyThatHoldsGetsNoDecisionDuringLoans(t *testing.T) {
+	for name, tc := range map[string]struct {
+		from   gate.Origin
+		query  string
+		status int
+	}{
+		"remote, holds":  {gate.RemoteProxy, "&holds", http.StatusOK},
+		"remote, passes": {gate.RemoteProxy, "", http.StatusTooManyRequests},
+		"own":            {gate.OwnProxy, "&holds", http.StatusTooManyRequests},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newLenderGate(t)
+			status := http.StatusGatewayTimeout
+			for attempt := 0; status == http.StatusGatewayTimeout && attempt < 5; attempt++ {
+				r, w, began := httptest.NewRequest(http.MethodGet, "/v1/check?timeout=1500ms"+tc.query, nil), httptest.NewRecorder(), time.Now()
+				if tc.from == gate.RemoteProxy {
+					p.ServeRemoteCheck(w, r)
+				} else {
+					p.ServeHTTP(w, r)
+				}
+				if status = w.Code; time.Since(began) > time.Second {
+					t.Errorf("%s: a check took %v", name, time.Since(began))
+				}
+			}
+			counts := make([]enforce.Counts, 1)
+			p.limiter.Counts(counts)
+			if status != tc.status || counts[0].Offered != 1 {
+				t.Errorf("%s: got %d, counted as %d requests; want %d, counted once", name, status, counts[0].Offered, tc.status)
+			}
+		})
+	}
+}
