@@ -3,6 +3,8 @@ package keylimits
 import (
 	"testing"
 	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
 // restartUnderLoad stops and starts a node. Each key sends the given number of requests while the
@@ -86,4 +88,33 @@ func TestAStoppingNodeWaitsForTheResponsesThatItForwards(t *testing.T) {
 	next.Pause(second / 2)
 	w.Run(5 * second)
 	useUp(t, w, keys)
+}
+
+// Peers send to a restarted node only once gossip has told them that it is back. Across continents that takes
+// longer than noticing a failure does.
+func TestARestartedNodeThatItsPeersFindLateRefusesNothing(t *testing.T) {
+	t.Parallel()
+	w := running(5)
+	keys, restarted := w.clients(40, perMinute(100)), w.Nodes[4]
+	for _, c := range keys {
+		c.spread(60, 2*second)
+	}
+	w.Run(3 * second)
+	w.stop(restarted)
+	w.isolate(restarted.Index)
+	restarted.Start()
+	for at := 500 * ms; at < 2*second; at += 100 * ms {
+		w.After(at, func() {
+			restarted.With(func(core *replication.Core, now int64) { core.ExpectPeers(now, restarted.Members) })
+		})
+	}
+	for i, c := range keys {
+		w.After(time.Duration(i)*60*ms, func() { c.call(restarted) })
+	}
+	w.Run(1900 * ms)
+	w.cut(func(int, int) bool { return false })
+	w.Run(4 * second)
+	for _, c := range keys {
+		c.want(t, 61, 0)
+	}
 }

@@ -103,6 +103,7 @@ func (n *Node) newKeys(secrets config.Secrets) *keylimits.Keys {
 	deps.Wall = n.opts.Host.wall
 	deps.ClockSpread = n.clocks.Spread
 	deps.Awake = n.opts.Host.Awake
+	deps.LivePeers = n.keyAdmin.peers
 	deps.RefuseOutdated = func(peer string) { n.gossip.RefuseOutdated(peer) } // packets arrive only once gossip is open
 	if m := n.cfg.Membership; m.WithoutMajority.Recovers() {
 		deps.Recovery = keylimits.Recovery{Mode: string(m.WithoutMajority), After: m.RemoveAfter, Partitions: m.WithoutMajority == config.Regroup}

@@ -38,6 +38,15 @@ func TestANodeServesOnceEveryLivePeerHasHandedItsSlotsOver(t *testing.T) {
 	})
 }
 
+func TestAStartingNodeWaitsUpToTwiceAsLongForAMemberThatGossipHasFound(t *testing.T) {
+	for running, want := range map[string]time.Duration{"b": 1200 * time.Millisecond, "c": 2400 * time.Millisecond} {
+		n := newNode(t, "a", "b", "c")
+		n.connect("b")
+		n.connect("c", absent)
+		about(t, "the wait with "+running, n.until(3*time.Second, func() bool { return !n.ExpectPeers(n.now, []string{running}) }), want)
+	}
+}
+
 func TestAStartingNodeDecidesNothingUntilItKnowsAnOwner(t *testing.T) {
 	n := newNode(t, "a", "b")
 	n.connect("b", joining, func(p *peer) { p.hello.HandedOver = false })

@@ -34,6 +34,7 @@ const (
 type network struct {
 	Config
 	now, began int64
+	expectedAt int64 // see [Core.ExpectPeers]
 	// rosterChangedAt is 0 while the node has its first roster.
 	rosterChangedAt int64
 	self            *peer
@@ -123,7 +124,23 @@ func (n *network) hasGivenUpOn(p *peer) bool {
 // metAll reports whether every member is live, or the startup grace period for reaching them has
 // passed.
 func (n *network) metAll() bool {
-	return n.now-n.began > n.heartbeat()*deadHeartbeats || !slices.ContainsFunc(n.peers, func(p *peer) bool { return p.member && !p.live })
+	return n.now-max(n.began, n.expectedAt) > n.heartbeat()*deadHeartbeats || !slices.ContainsFunc(n.peers, isAbsentMember)
+}
+
+func isAbsentMember(p *peer) bool { return p.member && !p.live }
+
+// ExpectPeers passes in the nodes that run according to gossip, and reports whether the startup grace period still lasts.
+// Such a node sends nothing until gossip has told it of this process in turn, so its silence prolongs that period. It
+// at most doubles it, because requests wait meanwhile.
+func (c *Core) ExpectPeers(now int64, running []string) (starting bool) {
+	n := c.cluster
+	if n.now = now; n.metAll() {
+		return false
+	}
+	if slices.ContainsFunc(n.peers, func(p *peer) bool { return isAbsentMember(p) && slices.Contains(running, p.name) }) {
+		n.expectedAt = min(now, n.began+n.heartbeat()*deadHeartbeats)
+	}
+	return true
 }
 
 // knowsItsSide reports whether the peers have had the time to state their parts, after a start or a change of the roster.

@@ -60,6 +60,7 @@ type Deps struct {
 	Wall           func() time.Time     // the clock of calendar days and months
 	ClockSpread    func() time.Duration // the largest offset of a peer's wall clock
 	Awake          func()               // see node.Host
+	LivePeers      func() []string      // see gossip.Gossip.LivePeers
 	RefuseOutdated func(peer string)    // see gossip.Gossip.RefuseOutdated
 }
 

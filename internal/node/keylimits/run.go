@@ -100,8 +100,24 @@ func (k *Keys) startLocked() {
 	if k.deps.DataDir != "" {
 		k.wg.Go(func() { k.saveChangedParts(ctx, r) })
 	}
+	if k.deps.LivePeers != nil {
+		k.wg.Go(func() { k.expectPeers(ctx, counter) })
+	}
 	if k.admin != nil {
 		k.wg.Go(func() { k.admin.Run(ctx) })
+	}
+}
+
+// expectPeers tells a starting counter which nodes gossip has found.
+func (k *Keys) expectPeers(ctx context.Context, counter *keylimit.Counter) {
+	for starting := true; starting; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(tickEvery):
+		}
+		running := k.deps.LivePeers()
+		counter.With(func(core *replication.Core, now int64) { starting = core.ExpectPeers(now, running) })
 	}
 }
 
