@@ -1,12 +1,14 @@
 package proxy
 
 import (
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/iotest"
 	"testing/synctest"
 	"time"
 
@@ -68,6 +70,27 @@ func TestATimeoutDoesNotRepeatTheQuestionForHTTP1(t *testing.T) {
 		})})
 		h := forwardAll(n.proxy("https", backendAddress), Call{})
 		for range 3 {
+			fetchStatus(h, "")
+		}
+		if asked.Load() != 1 {
+			t.Errorf("the backend was asked %d times", asked.Load())
+		}
+	})
+}
+
+func TestAClientsBrokenBodyDoesNotRepeatTheQuestionForHTTP1(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 10*time.Millisecond)
+		var asked atomic.Int64
+		n.serve(unannounced1, &http.Server{DisableGeneralOptionsHandler: true, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodOptions {
+				asked.Add(1)
+			}
+			readsBody(w, r)
+		})})
+		h := forwardAll(n.proxy("https", backendAddress), Call{})
+		for range 3 {
+			h(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", iotest.ErrReader(io.ErrUnexpectedEOF)))
 			fetchStatus(h, "")
 		}
 		if asked.Load() != 1 {
