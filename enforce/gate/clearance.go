@@ -30,6 +30,7 @@ type visitor struct {
 	overloadedAt  int32 // the index of that charge
 	challenged    bool
 	paysUncleared bool // this is the second attempt of payUncleared
+	getsNoPage    bool // its proxy is not prepared for the refusal page
 	proxyGrants   bool // it came through ServeAsk, from a proxy that handles grantField
 }
 

@@ -101,7 +101,7 @@ func (w *fixture) overload() {
 	w.now.Add(int64(time.Second))
 }
 
-var pageToken = regexp.MustCompile(`<script data-token="([a-z]+)\.([0-9a-f]+)`)
+var pageToken = regexp.MustCompile(`<script data-token="(?:visitor\.)?([a-z]+)\.([0-9a-f]+)`)
 
 // kind returns the status for a response without a page, and otherwise the kind of page.
 func (a response) kind() string {

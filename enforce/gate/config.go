@@ -133,6 +133,8 @@ type Config struct {
 	// RefusalHTML, if not empty, replaces the built-in page.
 	RefusalPage bool
 	RefusalHTML string
+	// PageIsDefault is set if the operator has not asked for the RefusalPage. See Gate.withholdsPage.
+	PageIsDefault bool
 
 	// SpentStatus, if not 0, replaces 429 where a client should give up instead of waiting.
 	SpentStatus int

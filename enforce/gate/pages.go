@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/proxy"
 	"github.com/subak-io/subak/internal/edge/clearance"
@@ -26,11 +27,11 @@ const (
 func (g *Gate) pageFor(c *call) (p page.Page, ok bool) {
 	f, keys := &c.Parsed, g.clearanceKeys()
 	if keys != nil && g.rules.challenges(c) {
-		p = page.Page{Kind: page.Challenge, Seconds: g.ttlSeconds()}
+		p = page.Page{Kind: page.Challenge, Seconds: g.ttlSeconds(), Visitor: c.exceedsOwnLimit()}
 		g.challenge(&p, keys, c)
 		return p, true
 	}
-	if !g.cfg.RefusalPage || !page.IsNavigation(f.Header) {
+	if !g.cfg.RefusalPage || c.visitor.getsNoPage || !page.IsNavigation(f.Header) {
 		return p, false
 	}
 	var retryAfter int64
@@ -38,11 +39,31 @@ func (g *Gate) pageFor(c *call) (p page.Page, ok bool) {
 		retryAfter = answer.Seconds(no.Binding.Reset) + int64(no.Jitter/time.Second)
 	}
 	p = page.Refusal(f.Method, retryAfter)
+	p.Visitor = c.exceedsOwnLimit()
 	// Going back to the form makes no request, so only this page can clear its visitor.
 	if keys != nil && c.visitor.maySolve && p.WithPuzzle(g.ttlSeconds()) {
 		g.challenge(&p, keys, c)
 	}
 	return p, true
+}
+
+// exceedsOwnLimit reports whether a refusal is due to its visitor, and not to a shared limit or a fault of the cluster.
+func (c *call) exceedsOwnLimit() bool {
+	binding := c.binding(c.bill.Decided)
+	switch why := binding.Limit.Cause; {
+	case !why.OfTenant(), binding.Limit.Reduced, why == cause.NoMajority, why == cause.NoOwner, why == cause.TableFull:
+		return false
+	case binding.Name != "":
+		return binding.Personal
+	}
+	charge, _ := c.bill.Primary()
+	return charge.Tenant.Header != "Host"
+}
+
+// withholdsPage reports whether the proxy that has sent r gets no refusal page. Unless its query has the parameter
+// page, a proxy may limit the size of a response, or reuse a browser's refusal for an API client.
+func (g *Gate) withholdsPage(r *http.Request) bool {
+	return g.cfg.PageIsDefault && !strings.Contains(r.URL.RawQuery, "&page")
 }
 
 func (g *Gate) ttlSeconds() int64 { return int64(g.cfg.Clearance.TTL / time.Second) }
@@ -125,7 +146,9 @@ func (g *Gate) rejectWithPage(w http.ResponseWriter, r *http.Request, c *call, p
 		g.responder.limitDrain(w, r)
 	}
 	g.responder.startProblem(w, r, problem)
-	g.pages.Write(w, problem.Status, new(page.Refusal(r.Method, 1)))
+	p := page.Refusal(r.Method, 1)
+	p.Visitor = problem.Status == http.StatusTooManyRequests && g.cfg.Tenant.Canonical().Header != "Host" // a tenant's requests in flight
+	g.pages.Write(w, problem.Status, &p)
 	return true
 }
 
@@ -136,6 +159,7 @@ func (g *Gate) respondToCheck(w http.ResponseWriter, r *http.Request, c *call) {
 	case c.verdict == http.StatusOK:
 		g.offerGrant(w.Header(), r, c)
 	case c.verdict == http.StatusTooManyRequests:
+		c.visitor.getsNoPage = !wantsOnlyToken(r) && g.withholdsPage(r)
 		if p, ok := g.pageFor(c); ok {
 			g.refuseCheckWithPage(w, r, &p)
 			return
@@ -150,13 +174,15 @@ func (g *Gate) refuseCheckWithPage(w http.ResponseWriter, r *http.Request, p *pa
 	h := w.Header()
 	h[pageField] = []string{string(p.AppendToken(make([]byte, 0, page.TokenBytes)))}
 	status := g.responder.startCheckRefusal(h, r, http.StatusTooManyRequests)
-	if len(r.Header["X-Original-Uri"]) == 0 {
+	if !wantsOnlyToken(r) {
 		g.pages.Write(w, status, p)
 		return
 	}
 	g.pages.SetHeaders(h, p)
 	w.WriteHeader(status)
 }
+
+func wantsOnlyToken(check *http.Request) bool { return len(check.Header["X-Original-Uri"]) > 0 }
 
 func (g *Gate) isPageRequest(r *http.Request) bool {
 	return g.cfg.Check.Enabled && r.URL.Path == g.cfg.Check.Path+pagePath

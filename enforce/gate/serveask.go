@@ -78,14 +78,15 @@ func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, from Origin, may
 		g.responder.style.ProblemTo(w, nil, http.StatusBadRequest, "the description of the request is incomplete or too large")
 		return
 	}
-	// The proxy would reuse a refusal for visitors with another clearance, or a page for an API client.
-	mayKeep = mayKeep && g.pages == nil
+	forcesPage := g.cfg.RefusalPage && !g.cfg.PageIsDefault
+	mayKeep = mayKeep && g.cfg.Clearance == nil && !forcesPage // or another visitor gets the refusal, or an API client the page
 	described, c := parseDescribedRequest(lines).WithContext(r.Context()), &call{viaServeAsk: true, mayKeep: mayKeep, deadline: deadline, origin: from}
 	if g.isStale(r, c) {
 		g.responder.style.ProblemTo(w, nil, http.StatusServiceUnavailable, "the proxy has closed the connection")
 		return
 	}
 	query := r.URL.Query()
+	c.visitor.getsNoPage = g.withholdsPage(r)
 	c.wait.proxyHolds = query.Has(failover.HoldsParameter)
 	c.asker = askerOf(query.Get("proxy"))
 	if g.cfg.Clearance != nil {

@@ -29,10 +29,15 @@ func (c *Config) HasClearance() bool {
 	return slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.Clearance != nil })
 }
 
-// RefusalPage is a listener's refusal_page: empty for none, "true" for the built-in page, or a path.
+// RefusalPage is a listener's refusal_page: empty for the default, "true", "false", or a path.
 type RefusalPage string
 
-const builtInPage RefusalPage = "true"
+const builtInPage, noPage RefusalPage = "true", "false"
+
+// Requested reports whether the file asks for a page. Every refused browser must then get it, whatever that costs a proxy.
+func (p RefusalPage) Requested() bool { return p != "" && p != noPage }
+
+func (p RefusalPage) isFile() bool { return p.Requested() && p != builtInPage }
 
 // UnmarshalText parses a boolean or a path.
 func (p *RefusalPage) UnmarshalText(text []byte) error {
@@ -42,22 +47,22 @@ func (p *RefusalPage) UnmarshalText(text []byte) error {
 	case on:
 		*p = builtInPage
 	default:
-		*p = ""
+		*p = noPage
 	}
 	return nil
 }
 
 // MarshalYAML writes the form that was read.
 func (p RefusalPage) MarshalYAML() (any, error) {
-	if p == "" || p == builtInPage {
-		return p == builtInPage, nil
+	if !p.isFile() {
+		return p != noPage, nil
 	}
 	return string(p), nil
 }
 
 // Read returns the HTML of the operator's own page, or "" if there is none. The error is a [Faults].
 func (p RefusalPage) Read() (string, error) {
-	if p == "" || p == builtInPage {
+	if !p.isFile() {
 		return "", nil
 	}
 	const fix = "name an HTML file, or write true for the built-in page"
@@ -179,7 +184,7 @@ func (l *Listener) clearanceDetails() (lines []string) {
 		lines = append(lines, line)
 	}
 	switch l.RefusalPage {
-	case "":
+	case "", noPage:
 	case builtInPage:
 		lines = append(lines, "refused browsers get the built-in page")
 	default:

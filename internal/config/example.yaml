@@ -450,7 +450,7 @@ listeners:
     # with the header Subak-Clear: true. With challenge, a browser also gets it for a proof of work,
     # under overload. ttl: 10s to 30 days. Default none; within it, 1h and false.
     clearance: {ttl: 1h, challenge: false}
-    # Refused browsers get a page that retries by itself: true, or an HTML file. Default false.
+    # What refused browsers get: false for JSON, or an HTML file. Default the built-in page.
     refusal_page: false
     # A budget in bytes that paces response bodies. Default none.
     egress: {budget: egress, class: pages}

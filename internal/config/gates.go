@@ -22,7 +22,8 @@ func (l *Listener) Gate() (gate.Config, error) {
 		Default: l.Default.target(), TLS: l.TLS.Files(), Limits: l.Limits.bounds(), Retry: l.Retry.choice(),
 		Tenant: l.Tenant.source(), Egress: l.Egress.target(),
 		Charges: gateCharges(l.Charges), Concurrency: l.Concurrency.bounds(), Shed: l.Shed.load(), RewriteHost: l.RewriteHost,
-		BehindCache: l.BehindCache, ProxyProtocolFrom: l.ProxyProtocolFrom, Wait: gateWait(l.Wait), Clearance: l.Clearance.setting(), RefusalPage: l.RefusalPage != "",
+		BehindCache: l.BehindCache, ProxyProtocolFrom: l.ProxyProtocolFrom, Wait: gateWait(l.Wait), Clearance: l.Clearance.setting(),
+		RefusalPage: l.RefusalPage != noPage, PageIsDefault: l.RefusalPage == "",
 		Check: gate.Check{
 			Enabled: l.Check.Enabled, Path: l.Check.Path, RefusalStatus: l.Check.RefusalStatus, AdmittedFields: l.Check.AdmittedHeaders,
 		},

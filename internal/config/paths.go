@@ -125,7 +125,7 @@ func (l *Listener) pathFields(at string) []pathField {
 	if l.Auth != nil {
 		all = append(all, pathField{at + ".auth.key_file", &l.Auth.KeyFile})
 	}
-	if l.RefusalPage != builtInPage {
+	if l.RefusalPage != builtInPage && l.RefusalPage != noPage {
 		all = append(all, pathField{at + ".refusal_page", (*string)(&l.RefusalPage)})
 	}
 	if w := l.ExportWeights; w != nil && w.Envoy != nil {

@@ -168,6 +168,7 @@ listeners:
 			HeaderTimeout: 5 * time.Second, BodyStall: -1, WriteStall: 6 * time.Second, IdleTimeout: 8 * time.Second, StreamIdle: 9 * time.Second,
 		},
 		Retry: gate.Retry{Attempts: -1}, Tenant: charging.TenantSource{Client: true}, Egress: gate.Target{Budget: "out", Class: "hi"},
+		RefusalPage: true, PageIsDefault: true,
 		Rules: []gate.Rule{{
 			Match: matchspec.Match{
 				Methods: []string{"GET"}, Path: "/a*", Host: "h", Headers: map[string]string{"X-A": "1"},

@@ -98,9 +98,10 @@ type Listener struct {
 	// Clearance lets the listener check and issue the cookie that marks a confirmed visitor. true
 	// selects its defaults. Default none. See docs/reference/clearance.md.
 	Clearance *Clearance `yaml:"clearance,omitempty"`
-	// RefusalPage gives refused browsers a page that retries by itself: true for the built-in one, or
-	// an HTML file of at most 64 KiB, which a reload reads again. Default false: they get JSON.
-	RefusalPage RefusalPage `yaml:"refusal_page,omitempty" default:"false"`
+	// RefusalPage selects what a refused browser gets: false for JSON, or an HTML file of at most 64 KiB, which a
+	// reload reads again. Default the built-in page, which says when to return. true also makes a proxy
+	// with quotas ask its node about every page, so that the page retries by itself in a flood too.
+	RefusalPage RefusalPage `yaml:"refusal_page,omitempty"`
 	// Egress names a budget in bytes that paces response bodies, in addition to the request's
 	// charge. Default none.
 	Egress *Target `yaml:"egress,omitempty"`

@@ -48,6 +48,9 @@ func startPageServer(t *testing.T, own string, p page.Page) *pageServer {
 		if r.URL.Path != "/" {
 			t.Errorf("the page has requested %s", r.URL)
 		}
+		if r.Referer() != "" {
+			t.Errorf("a typed address is repeated with the referrer %s", r.Referer())
+		}
 		if c, _ := keys.Check(r.Header["Cookie"], v, time.Now(), time.Hour); c.ID == uint64(len(s.loads)-1) && c.ID != 0 {
 			s.solved++
 		}
@@ -116,6 +119,7 @@ func TestThePagesFitAPhoneInBothColorSchemes(t *testing.T) {
 	for _, p := range []page.Page{
 		{Kind: page.Challenge, Puzzle: clearance.Token{1, 255}}, page.Refusal("GET", 300), page.Refusal("GET", 0), page.Refusal("POST", 1),
 		{Kind: page.Resend, Seconds: 1, TTL: 60, Puzzle: clearance.Token{1, 1}},
+		{Kind: page.Later, Visitor: true, Seconds: 3600},
 	} {
 		browserOpen(t, tab, startPageServer(t, "", p).url) // the challenge has no solution, so its page stays
 		if p.Kind == page.Resend {

@@ -34,11 +34,15 @@ type proxiedSite struct {
 }
 
 func newProxiedSite(t *testing.T, p proxySetup, listener, firstClass string) *proxiedSite {
-	f := fleet.New(t, fmt.Sprintf(proxiedNodes, p.listener+listener)+fmt.Sprintf(guestLimit, proxiedCap, firstClass))
+	return startProxiedSite(t, p, listener, fmt.Sprintf(guestLimit, proxiedCap, firstClass), newGuestOrigin(t))
+}
+
+func startProxiedSite(t *testing.T, p proxySetup, listener, limits, origin string) *proxiedSite {
+	f := fleet.New(t, fmt.Sprintf(proxiedNodes, p.listener+listener)+limits)
 	f.Patience = 20 * time.Second
 	f.Start(fleet.Options{Flags: []string{"--bootstrap"}}, "ams", "fra")
 	f.AwaitCounting(f.Running()...)
-	s := &proxiedSite{Fleet: f, t: t, node: f.Node("ams"), origin: newGuestOrigin(t), plain: f.FreeAddress(), secure: f.FreeAddress()}
+	s := &proxiedSite{Fleet: f, t: t, node: f.Node("ams"), origin: origin, plain: f.FreeAddress(), secure: f.FreeAddress()}
 	p.start(s)
 	newGuest(t, "ready.example").awaitPage(f, "the proxy serves", s.url("/"), guestResponse.served)
 	return s

@@ -8,5 +8,5 @@ http:
           X-Original-Method: ""
     subak:
       forwardAuth:
-        address: http://127.0.0.1:8082/v1/check?timeout=1500ms
+        address: http://127.0.0.1:8082/v1/check?timeout=1500ms&page
         trustForwardHeader: false

@@ -82,7 +82,8 @@ type Result struct {
 	Problem string // the explanation for cause.BadKey
 	// Lasts is set if a refusal applies to every request with the same keys, regardless of which
 	// listener rule it matches.
-	Lasts bool
+	Lasts    bool
+	Personal bool // the key tells the request's sender from the other visitors of the site
 }
 
 // Refuses reports whether the limit refused the request.

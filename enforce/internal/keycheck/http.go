@@ -78,6 +78,9 @@ func (ks *keySet) appendPart(it *item, k int, f *match.Request, part string, amb
 	} else if s.From == policy.Clearance && f.Clearance != 0 {
 		ks.text = strconv.AppendUint(ks.text, f.Clearance, 16)
 	}
+	// All requests that lack a value share one key, and a header or a tenant may be the host.
+	isSendersValue := s.From != policy.Host && s.From != policy.Path && part != "" && part != f.Hostname
+	it.personal = it.personal || isSendersValue || s.From == policy.Client || s.From == policy.Clearance
 	part = s.Normalize(part)
 	if k < len(it.per)-1 {
 		ks.text = policy.AppendPart(ks.text, part)

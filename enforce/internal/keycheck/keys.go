@@ -51,6 +51,7 @@ type item struct {
 	avoidable        bool // with a clearance, the limit would not apply
 	clearable        bool // it is avoidable, or the class would be higher
 	team             bool // the key is a team name, and therefore not a secret
+	personal         bool // see keyapi.Result.Personal
 	listed           bool // an operator has listed the key, and it is not a secret
 	// The limit takes its costs from a budget (cost_of), and this request is not charged to that
 	// budget.

@@ -61,7 +61,7 @@ func (o Outcome) each(it *item, visit func(keyapi.Result, *keylimit.Charge)) {
 }
 
 func (it *item) toResult(l binding.Limit, cost int64) keyapi.Result {
-	return keyapi.Result{Answers: it.responses, Limit: l, Cost: cost, Name: it.Name, Key: it.key.ID, Problem: it.problem, Lasts: !it.readsRule}
+	return keyapi.Result{Answers: it.responses, Limit: l, Cost: cost, Name: it.Name, Key: it.key.ID, Problem: it.problem, Lasts: !it.readsRule, Personal: it.personal}
 }
 
 func (l *limit) unit() string { return cmp.Or(l.Unit, "requests") }

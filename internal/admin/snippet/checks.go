@@ -44,8 +44,8 @@ type checkPlan struct {
 	OlderFields []string
 }
 
-// hasPages reports whether the listener may send browsers a page in place of a refusal.
-func hasPages(l *config.Listener) bool { return l.Clearance != nil || l.RefusalPage != "" }
+// hasPages reports whether the listener's file asks for a challenge or a refusal page.
+func hasPages(l *config.Listener) bool { return l.Clearance != nil || l.RefusalPage.Requested() }
 
 // lacksForChecks describes the settings that a listener lacks for a proxy that needs refusals with
 // the given status, or returns "" if it has them.
@@ -95,7 +95,8 @@ func (w *writer) checks(l *config.Listener, at netip.AddrPort) (p *checkPlan, er
 	}
 	p = &checkPlan{
 		Name: l.Name, Zone: "subak_no", Path: l.Check.Path, Address: at, Clearance: l.Clearance != nil,
-		Timeout: checkTimeout, BodyBytesMax: 1024, OwnPort: OwnPort(w.proxy), BehindCache: w.BehindCache, BehindBalancer: l.TrustedHops > 1,
+		Timeout: checkTimeout, OwnPort: OwnPort(w.proxy), BehindCache: w.BehindCache, BehindBalancer: l.TrustedHops > 1,
+		BodyBytesMax: 2 * page.FileBytesMax, // the node appends a script to the file
 	}
 	if at.Port() == p.OwnPort {
 		p.OwnPort++
@@ -105,9 +106,6 @@ func (w *writer) checks(l *config.Listener, at netip.AddrPort) (p *checkPlan, er
 	}
 	if l.Check.AdmittedHeaders {
 		p.AdmittedFields = rateLimitFields(l.Headers)
-	}
-	if hasPages(l) {
-		p.BodyBytesMax = 2 * page.FileBytesMax // the node appends a script to the file
 	}
 	if p.Pass, err = w.passesAll(); err != nil {
 		return nil, err

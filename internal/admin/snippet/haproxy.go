@@ -127,7 +127,6 @@ func (f *frontend) decide() {
 		nodeOnly = " { var(txn.subak_ask) -m found }"
 		// The upper bound ends the refusals if the clock is set back.
 		notQuiet = " !{ var(txn.subak),map_str(" + quiet + ",0),sub(txn.subak_lacks) -m int 1:1000 }"
-		lookup   = "%[var(txn.subak),map_str(" + refusals + ",1),field("
 	)
 	sc := fmt.Sprint("sc", f.counters.bucket)
 	orNodeOnly := ""
@@ -143,7 +142,7 @@ func (f *frontend) decide() {
 	if f.OnUnknown == config.Deny {
 		f.do("deny", " { var(txn.subak) -m int lt 0 }")
 	}
-	f.refuse(f.refusalHeaders(), lookup+"1,:)]", lookup+"3,:)]", lacks)
+	f.refuse(lacks)
 }
 
 // trackActions names the track-sc actions that the user's own rules must not use. HAProxy honours
@@ -234,13 +233,18 @@ func (f *frontend) condition(r route) (text string) {
 	return text
 }
 
-func (f *frontend) refuse(headers [][2]string, wait, rateLimit, condition string) {
-	marks := strings.NewReplacer("%", "%%", rateLimitMark, rateLimit, waitMark, wait, originMark, "%[req.fhdr(origin)]")
-	action := "return status 429"
-	for _, h := range headers {
+// refuse emits the rules for HAProxy's own refusals, with the fields of set_wait and the test of is_browser in the Lua module.
+func (f *frontend) refuse(condition string) {
+	const lookup = "%[var(txn.subak),map_str(" + refusals + ",1),field("
+	marks := strings.NewReplacer("%", "%%", rateLimitMark, lookup+"3,:)]", waitMark, lookup+"1,:)]", originMark, "%[req.fhdr(origin)]")
+	headers := ""
+	for _, h := range f.refusalHeaders() {
 		if h[1] != "" {
-			action += " hdr " + haproxyQuote(h[0]) + " " + haproxyQuote(marks.Replace(h[1]))
+			headers += " hdr " + haproxyQuote(h[0]) + " " + haproxyQuote(marks.Replace(h[1]))
 		}
 	}
-	f.do(action, condition)
+	if html := strings.NewReplacer("%", "%%", waitMark, lookup+"4,:)]").Replace(f.Page(waitMark)); html != "" {
+		f.do("return status 429 content-type text/html lf-string "+haproxyQuote(html)+headers, condition+" { req.fhdr(accept) -m beg text/html,application/xhtml+xml }")
+	}
+	f.do("return status 429"+headers, condition)
 }

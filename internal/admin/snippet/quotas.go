@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/edge/page"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
@@ -106,7 +107,7 @@ func routesWithPages(l *config.Listener) []route {
 	switch {
 	case l.Clearance != nil: // a backend may clear the visitor of any request
 		return []route{{}}
-	case l.RefusalPage != "":
+	case l.RefusalPage.Requested():
 		return []route{
 			{match: config.Match{Header: map[string]string{"Sec-Fetch-Mode": "navigate"}}},
 			{match: config.Match{Header: map[string]string{"Accept": "text/html*"}}},
@@ -220,6 +221,14 @@ const (
 
 	rateLimitMark = `"` + classMark + `";r=0;t=` + waitMark
 )
+
+// Page returns the page for the proxy's own refusal of a browser, or "". A page that the file names comes from the node.
+func (p *plan) Page(wait string) string {
+	if p.RefusalPage != "" {
+		return ""
+	}
+	return page.Plain(wait)
+}
 
 // refusalHeaders lists the names and values of a refusal's headers.
 func (p *plan) refusalHeaders() [][2]string {

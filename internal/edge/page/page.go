@@ -2,7 +2,7 @@
 // refusal pages. It also renders the script with which an application clears its visitor.
 //
 // No page contains anything from the request, so nothing needs escaping. A page is a constant text
-// around a short token, which its script reads. The token describes the page completely, so a proxy
+// around the wait and a short token, which its script reads. The token describes the page completely, so a proxy
 // that cannot pass on the body of a forward-auth response can fetch the page with it.
 //
 // A [Set] is immutable, and safe for concurrent use.
@@ -24,21 +24,23 @@ type Kind uint8
 const (
 	Challenge Kind = iota // solves a puzzle and reloads
 	Retry                 // reloads after a wait
-	Later                 // does nothing, because the wait is long or endless
+	Later                 // does nothing, because the wait is long
 	Form                  // does nothing, because a reload would submit a form again
 	Resend                // is Form, but solves a puzzle, so that the form passes when the visitor sends it again
+	Never                 // does nothing, because no wait helps
 	kinds
 )
 
 func (k Kind) String() string {
-	return [kinds]string{"challenge", "retry", "later", "form", "resend"}[k]
+	return [kinds]string{"challenge", "retry", "later", "form", "resend", "never"}[k]
 }
 
 func (k Kind) hasPuzzle() bool { return k == Challenge || k == Resend }
 
 // Page describes one response.
 type Page struct {
-	Kind Kind
+	Kind    Kind
+	Visitor bool // the limit is the visitor's own, and not one that the site's visitors share
 	// Seconds is the lifetime of the cookie for a challenge. For a refusal it is the Retry-After, or 0
 	// if waiting does not help.
 	Seconds int64
@@ -56,18 +58,20 @@ const retryMax = int64(10 * time.Minute / time.Second)
 // Refusal returns the refusal page for a request. retryAfter is as in [Page].
 func Refusal(method string, retryAfter int64) Page {
 	switch {
+	case retryAfter == 0:
+		return Page{Kind: Never}
 	case method != "GET" && method != "HEAD":
 		return Page{Kind: Form, Seconds: retryAfter}
-	case retryAfter == 0 || retryAfter > retryMax:
+	case retryAfter > retryMax:
 		return Page{Kind: Later, Seconds: retryAfter}
 	}
 	return Page{Kind: Retry, Seconds: retryAfter}
 }
 
 // WithPuzzle turns the refusal of a form into Resend, and reports whether it did. It does not if the
-// wait is long or endless, because the limit is then not one that a flood has exhausted.
+// wait is long, because the limit is then not one that a flood has exhausted.
 func (p *Page) WithPuzzle(ttl int64) (changed bool) {
-	if p.Kind != Form || p.Seconds == 0 || p.Seconds > retryMax {
+	if p.Kind != Form || p.Seconds > retryMax {
 		return false
 	}
 	p.Kind = Resend
@@ -75,9 +79,12 @@ func (p *Page) WithPuzzle(ttl int64) (changed bool) {
 	return true
 }
 
-// AppendToken appends the page's description, such as retry.5, challenge.PUZZLE.3600 or
+// AppendToken appends the page's description, such as retry.5, visitor.later.3600, challenge.PUZZLE.3600 or
 // resend.5.PUZZLE.3600. For a site, .SEAL.LABELS follows a puzzle's lifetime.
 func (p *Page) AppendToken(dst []byte) []byte {
+	if p.Visitor {
+		dst = append(dst, "visitor."...)
+	}
 	dst = append(dst, p.Kind.String()...)
 	ttl := p.Seconds
 	if p.Kind != Challenge {
@@ -98,7 +105,8 @@ func (p *Page) AppendToken(dst []byte) []byte {
 
 // Parse reads the result of AppendToken, and accepts no other spelling.
 func Parse(token string) (p Page, ok bool) {
-	rest := token
+	rest := strings.TrimPrefix(token, "visitor.")
+	p.Visitor = rest != token
 	next := func() (field string) {
 		field, rest, _ = strings.Cut(rest, ".")
 		return field
@@ -129,4 +137,4 @@ func Parse(token string) (p Page, ok bool) {
 }
 
 // TokenBytes is enough for the token of any page that a node sends.
-const TokenBytes = 160
+const TokenBytes = 168

@@ -54,10 +54,41 @@ func TestOnlyAGetWithAShortWaitReloads(t *testing.T) {
 	}
 }
 
+func TestAPageSaysWhenToReturnAndWhoseLimitItIs(t *testing.T) {
+	const you, busy, spent = "You have reached your limit", "This site is very busy", "This site has reached its limit"
+	for _, c := range []struct {
+		method      string
+		wait        int64
+		visitor     bool
+		title, text string
+	}{
+		{"GET", 1, false, busy, "try again in a second."},
+		{"GET", 119, true, you, "try again in 119 seconds."},
+		{"GET", 121, false, busy, "try again in 3 minutes."},
+		{"GET", 3600, true, you, "try again in 60 minutes."},
+		{"GET", 7201, false, spent, "try again in 3 hours."},
+		{"GET", 30 * 86400, false, spent, "try again in 30 days."},
+		{"POST", 3599, true, you, "send it again in 60 minutes."},
+		{"POST", 86400, false, spent, "send it again in 24 hours."},
+		{"GET", 0, true, "This request is not allowed", "will not help"},
+		{"POST", 0, false, "This request is not allowed", "will not help"},
+	} {
+		p := Refusal(c.method, c.wait)
+		p.Visitor = c.visitor
+		if _, body := render(New(""), p); !strings.Contains(body, "<h1>"+c.title+"</h1>") || !strings.Contains(body, c.text) {
+			t.Errorf("%+v: got %s", c, body)
+		}
+		if _, body := render(New("<h1>WAIT</h1>"), p); !strings.HasPrefix(body, "<h1>WAIT</h1>") {
+			t.Errorf("%+v: got %s for the operator's page", c, body)
+		}
+	}
+}
+
 func TestThePolicyAllowsOnlyThePagesOwnCode(t *testing.T) {
 	inline := regexp.MustCompile(`(?s)<(style|script)[^>]*>(.*?)</(?:style|script)>`)
-	for kind := range kinds {
-		h, body := render(New(""), Page{Kind: kind, Seconds: 3600, TTL: 3600, Seal: clearance.Seal{1}})
+	for i := range 2 * kinds {
+		kind := i / 2
+		h, body := render(New(""), Page{Kind: kind, Visitor: i%2 == 1, Seconds: 3600, TTL: 3600, Seal: clearance.Seal{1}})
 		want := "default-src 'none'; base-uri 'none'; form-action 'none'; img-src data:"
 		for _, m := range inline.FindAllStringSubmatch(body, -1) {
 			want += "; " + m[1] + "-src " + hashSource(m[2])
@@ -73,7 +104,10 @@ func TestThePolicyAllowsOnlyThePagesOwnCode(t *testing.T) {
 
 func TestCompactingKeepsTheStrings(t *testing.T) {
 	quoted, comment := regexp.MustCompile(`"[^"\n]*"`), regexp.MustCompile(`//.*`)
-	for _, source := range []string{solveScript, challengeScript, formScript, retryScript, style} {
+	all, _ := files.ReadDir(".")
+	for _, file := range all {
+		content, _ := files.ReadFile(file.Name())
+		source := string(content)
 		for _, text := range quoted.FindAllString(comment.ReplaceAllString(source, ""), -1) {
 			if !strings.Contains(compact(source), text) {
 				t.Errorf("%s was changed", text)
@@ -85,7 +119,7 @@ func TestCompactingKeepsTheStrings(t *testing.T) {
 // A token can come from a client, so nothing but its canonical form may reach the page.
 func FuzzParse(f *testing.F) {
 	for _, p := range []Page{
-		{Kind: Challenge, Seconds: 3600, Puzzle: clearance.Token{1, 15, 3}}, {Kind: Retry, Seconds: 5}, {Kind: Later}, {Kind: Form, Seconds: 1},
+		{Kind: Challenge, Seconds: 3600, Puzzle: clearance.Token{1, 15, 3}}, {Kind: Retry, Seconds: 5}, {Kind: Later, Visitor: true}, {Kind: Never}, {Kind: Form, Seconds: 1},
 		{Kind: Resend, Seconds: 2, TTL: 60, Puzzle: clearance.Token{1, 15, 3}, Seal: clearance.Seal{7}, Labels: 2},
 	} {
 		token := string(p.AppendToken(nil))

@@ -2,7 +2,7 @@ package page
 
 import (
 	"crypto/sha256"
-	_ "embed"
+	"embed"
 	"encoding/base64"
 	"net/http"
 	"regexp"
@@ -11,63 +11,89 @@ import (
 	"sync"
 )
 
-var (
-	//go:embed solve.js
-	solveScript string
-	//go:embed form.js
-	formScript string
-	//go:embed challenge.js
-	challengeScript string
-	//go:embed retry.js
-	retryScript string
-	//go:embed pictures.js
-	picturesScript string
-	//go:embed page.css
-	style string
-)
+//go:embed *.js *.css
+var files embed.FS
+
+// source returns the compacted text of some of the files.
+func source(names ...string) (text string) {
+	for _, name := range names {
+		content, _ := files.ReadFile(name) // they are embedded
+		text += compact(string(content))
+	}
+	return text
+}
 
 // FileBytesMax bounds an operator's own page, which a flood makes the node send many times a second.
 const FileBytesMax = 64 << 10
 
 // Set holds the pages of a listener.
 type Set struct {
-	templates [kinds]template
-	module    template
+	site, visitor [kinds]template // by Page.Visitor
+	module        template
 	// The header values that all responses share.
 	contentType, noStore, challengeRetry []string
 }
 
-// template is the text of a page. If it has a script, the token goes between head and tail.
+// template is the text of a page. The wait precedes afterWait, and the token precedes tail, unless those are empty.
 type template struct {
-	head, tail string
-	policy     []string // the Content-Security-Policy; nil for an operator's own page
+	head, afterWait, tail string
+	policy                []string // the Content-Security-Policy; nil for an operator's own page
 }
+
+const (
+	siteBusy, siteSpent, visitorSpent = "This site is very busy", "This site has reached its limit", "You have reached your limit"
+
+	waitMark     = "WAIT" // stands for a duration in words
+	tryAgain     = `<p id="subak-retry">Please try again in ` + waitMark + ".</p>"
+	notProcessed = "<p>What you sent was not processed. Please go back, and send it again in " + waitMark + ".</p>"
+	solveQuietly = "solve(document.currentScript.dataset.token,()=>{})"
+)
 
 // New returns the pages. If own is not empty, that HTML replaces the refusal pages.
 func New(own string) *Set {
-	const busy = "This site is very busy"
-	const notProcessed = "<p>What you sent was not processed. Please wait a moment, go back, and send it again.</p>"
-	s := &Set{contentType: []string{"text/html; charset=utf-8"}, noStore: []string{"no-store"}, challengeRetry: []string{"5"}}
-	s.templates = [kinds]template{
-		Challenge: builtIn(busy, "<p>Please try again later. With JavaScript and cookies enabled, you can get in sooner.</p><button hidden>Try again</button>", solveScript+challengeScript),
-		Retry:     builtIn(busy, `<p id="subak-retry">Please try again in a moment.</p>`, retryScript),
-		Later:     builtIn("Too many requests", "<p>Please try again later.</p>", ""),
-		Form:      builtIn(busy, notProcessed, ""),
-		Resend:    builtIn(busy, notProcessed+"<button hidden>Go back</button>", solveScript+formScript),
-	}
-	s.module = template{head: compact(solveScript) + `await new Promise(done=>solve("`, tail: `",done));` + compact(picturesScript)}
+	s := *builtInSet()
 	if own != "" {
-		s.templates[Retry] = withScript(own, compact(retryScript))
-		s.templates[Later] = template{head: own}
-		s.templates[Form] = template{head: own}
+		s.site[Retry] = withScript(own, repeating("retry.js"))
+		s.site[Later], s.site[Form], s.site[Never] = template{head: own}, template{head: own}, template{head: own}
 		// The braces keep the script's names apart from those of the page.
-		s.templates[Resend] = withScript(own, "{"+compact(solveScript)+"solve(document.currentScript.dataset.token,()=>{})}")
+		s.site[Resend] = withScript(own, "{"+source("solve.js")+solveQuietly+"}")
+		copy(s.visitor[Retry:], s.site[Retry:])
 	}
+	return &s
+}
+
+// builtInSet is shared, because every listener needs it, and again after each change of its limits.
+var builtInSet = sync.OnceValue(func() *Set {
+	pages := func(brief, lasting string) [kinds]template {
+		return [kinds]template{
+			Challenge: builtIn(brief, "<p>Please try again later, or allow JavaScript and cookies.</p><button hidden>Try again</button>", repeating("solve.js", "show.js", "challenge.js")),
+			Retry:     builtIn(brief, tryAgain, repeating("retry.js")),
+			Later:     builtIn(lasting, tryAgain, ""),
+			Form:      builtIn(lasting, notProcessed, ""),
+			Never:     builtIn("This request is not allowed", "<p>The site has refused it, and trying again will not help.</p>", ""),
+		}
+	}
+	s := &Set{contentType: []string{"text/html; charset=utf-8"}, noStore: []string{"no-store"}, challengeRetry: []string{"5"}}
+	s.site, s.visitor = pages(siteBusy, siteSpent), pages(visitorSpent, visitorSpent)
+	s.site[Resend] = builtIn(siteBusy, notProcessed+"<button hidden>Go back</button>", source("solve.js", "show.js", "form.js"))
+	s.visitor[Resend] = builtIn(visitorSpent, notProcessed, source("solve.js")+solveQuietly) // a clearance need not lift the visitor's own limit
+	s.module = template{head: source("solve.js") + `await new Promise(done=>solve("`, tail: `",done));` + source("pictures.js")}
 	return s
+})
+
+// Plain returns a page without a script, for a proxy's own refusals. wait is its expression for a duration in words.
+func Plain(wait string) string {
+	t := builtIn(siteBusy, tryAgain, "")
+	return t.head + wait + t.afterWait
+}
+
+// repeating returns a script that calls again.js, whose copy of the page must only go back.
+func repeating(names ...string) string {
+	return `if(location.protocol=="blob:")history.back();else{` + source("again.js") + source(names...) + "}"
 }
 
 func builtIn(title, body, script string) template {
-	css, script := compact(style), compact(script)
+	css := source("page.css")
 	// The empty icon keeps the browser from requesting one.
 	t := withScript(`<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">`+
 		`<title>`+title+`</title><link rel="icon" href="data:,"><style>`+css+`</style><h1>`+title+`</h1>`+body, script)
@@ -76,6 +102,7 @@ func builtIn(title, body, script string) template {
 		policy += "; script-src " + hashSource(script)
 	}
 	t.policy = []string{policy}
+	t.head, t.afterWait, _ = strings.Cut(t.head, waitMark)
 	return t
 }
 
@@ -92,16 +119,16 @@ func hashSource(text string) string {
 	return "'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"
 }
 
-// Comments, and the spaces around operators. The scripts and the style sheet are written so that
-// these patterns match nothing inside a string.
 var (
 	commentLine = regexp.MustCompile(`(?m)^\s*//.*$`)
-	paddedSign  = regexp.MustCompile(`\s*([-+*/%^&|<>=?:;{}])\s*|(,)\s+([^a-z]|[a-z]\b)`)
+	// paddedSign matches a string, which stays as it is, or a sign with the spaces around it.
+	paddedSign = regexp.MustCompile(`("[^"]*"|` + "`[^`]*`" + `)|\s*([-+*/%^&|<>=?:;{}(),![])\s*`)
+	shorter    = strings.NewReplacer("const ", "let ", "const[", "let[", ";}", "}")
 )
 
 // compact shortens a script or style sheet, because a flood gets a page with every request.
 func compact(source string) string {
-	return strings.TrimSpace(paddedSign.ReplaceAllString(commentLine.ReplaceAllString(source, ""), "$1$2$3"))
+	return shorter.Replace(strings.TrimSpace(paddedSign.ReplaceAllString(commentLine.ReplaceAllString(source, ""), "$1$2")))
 }
 
 // SetHeaders sets the headers that belong to a page even if its body is not sent.
@@ -118,10 +145,16 @@ var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // Write sends a page. Headers that are already set on w are sent too.
 func (s *Set) Write(w http.ResponseWriter, status int, p *Page) {
-	t := &s.templates[p.Kind]
+	t := &s.site[p.Kind]
+	if p.Visitor {
+		t = &s.visitor[p.Kind]
+	}
 	h := w.Header()
 	buf := buffers.Get().(*[]byte)
 	*buf = append((*buf)[:0], t.head...)
+	if t.afterWait != "" {
+		*buf = append(appendWait(*buf, p.Seconds), t.afterWait...)
+	}
 	if t.tail != "" {
 		*buf = append(p.AppendToken(*buf), t.tail...)
 	}
@@ -133,6 +166,17 @@ func (s *Set) Write(w http.ResponseWriter, status int, p *Page) {
 	w.WriteHeader(status)
 	_, _ = w.Write(*buf) // the client may be gone
 	buffers.Put(buf)
+}
+
+// appendWait appends a duration in words. It rounds up, so that the visitor does not return too early.
+func appendWait(dst []byte, seconds int64) []byte {
+	lengths, units := [...]int64{86400, 3600, 60, 1}, [...]string{" days", " hours", " minutes", " seconds"}
+	for i, length := range lengths {
+		if seconds >= 2*length {
+			return append(strconv.AppendInt(dst, (seconds-1)/length+1, 10), units[i]...)
+		}
+	}
+	return append(dst, "a second"...)
 }
 
 // WriteModule sends a JavaScript module that solves the puzzle of a challenge, and ends once the visitor is

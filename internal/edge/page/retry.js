@@ -1,7 +1,7 @@
-// Reloads a refused page after its Retry-After, with exponential backoff and jitter. It also runs in an
+// Repeats a refused request after its Retry-After, with exponential backoff and jitter. It also runs in an
 // operator's own page, which need not have the element for the countdown.
 (() => {
-  const wait = Number(document.currentScript.dataset.token.split(".")[1]);
+  const wait = Number(document.currentScript.dataset.token.split(".").pop());
   // Returns the number of this attempt, and stores it for the next load.
   const record = (known) => {
     try {
@@ -19,15 +19,15 @@
   if (attempt > 20) return;
 
   const due = Date.now() + 1000 * Math.max(wait, Math.min(2 ** attempt, 60)) * (1 + Math.random() / 2);
-  const countdown = document.getElementById("subak-retry");
+  const countdown = document.getElementById("subak-retry") ?? {};
   const tick = () => {
     const left = due - Date.now();
     if (left <= 0) {
       record(attempt);
-      location.reload();
-      return;
+      countdown.textContent = "Trying again. If this is a download, look for it among your downloads.";
+      return again();
     }
-    if (countdown) countdown.textContent = `This page will try again in ${Math.ceil(left / 1000)}s.`;
+    countdown.textContent = `This page will try again in ${Math.ceil(left / 1000)}s.`;
     setTimeout(tick, left % 1000 || 1000);
   };
   tick();

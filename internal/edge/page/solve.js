@@ -9,8 +9,7 @@ const solve = (token, done) => {
   const primes = [];
   for (let n = 2; primes.length < 64; n++) if (primes.every((p) => n % p)) primes.push(n);
   const roots = (root) => Int32Array.from(primes, (p) => (root(p) % 1) * 2 ** 32);
-  const H = roots(Math.sqrt);
-  const K = roots(Math.cbrt);
+  const H = roots(Math.sqrt), K = roots(Math.cbrt);
   const w = new Int32Array(64);
   w.set(puzzle.match(/.{8}/g).map((word) => parseInt(word, 16)));
   w[9] = 1 << 31;

@@ -10,6 +10,7 @@
 --   describe()           returns the current request
 --   nodes                see nodes_of
 --   refuses              whether a request without a bucket is refused if no node decides it
+--   has_error_page       whether the site shows its own page for a refusal
 --   polling()            returns the number of the node that assigns the quotas
 --   with_socket(node, use)  calls a function with a socket to a node
 --   polled_at()          returns the time of the latest successful quota request
@@ -33,11 +34,15 @@ local NO_NODE = { status = 429, headers = { ["Retry-After"] = "1", ["Cache-Contr
 local kept, kept_bytes, kept_till = {}, 0, 0
 local failed_at -- when a request last got no decision because of errors; nil after a decision
 
--- identity returns a cache key, which is equal for requests with the same rate limit keys.
-local function identity(keys, request)
+local function takes_page(request, own) return not own.has_error_page and is_browser((request.headers.accept or {})[1]) end
+
+-- identity returns a cache key, which is equal for requests with the same rate limit keys and the same form of refusal.
+local function identity(request, own)
+	local keys = own.keys
 	local path, query = request.target:match "^([^?]*)(.*)"
 	local parts = { request.method, request.host, keys.path and path or "", keys.query and query or "", keys.client and request.client or "" }
 	parts[#parts + 1] = table.concat(request.headers.host or {}, "\r") -- in nginx, it can differ from request.host
+	parts[#parts + 1] = tostring(takes_page(request, own))
 	for _, name in ipairs(keys.headers) do
 		parts[#parts + 1] = table.concat(request.headers[name] or {}, "\r")
 	end
@@ -60,6 +65,7 @@ local function ask_on(socket, own, request, holds)
 		for _, value in ipairs(values) do lines[#lines + 1] = name .. ": " .. value end
 	end
 	local path = ("/v1/quota/ask?timeout=%.0fms"):format(request.at_once and 1 or ASK_TIMEOUT * 1000)
+	if takes_page(request, own) then path = path .. "&page" end
 	if holds then path = path .. "&holds" end
 	if keys and keys.client then path = path .. "&proxy=" .. own.name end
 	-- With the scheme, the node offers the cookie that the visitor gets if the backend sends Subak-Clear.
@@ -162,7 +168,7 @@ end
 -- proxy must decide alone.
 local function key_decision(strict, holds, own)
 	local request, now = own.describe(), own.clock()
-	local id = identity(own.keys, request)
+	local id = identity(request, own)
 	if kept[id] and now < kept[id].till then return kept[id] end
 	local decision = ask_node(request, holds, own)
 	if not decision then return strict and NO_NODE or nil end

@@ -14,6 +14,17 @@ local RESPONSE_MAX = 8388608 -- bytes; enough for the 16,384 buckets that a requ
 local UNLIMITED = 1e9 -- tokens
 local NAME_MAX, NAME_KEPT = 128, 64 -- bytes of a tenant's name, and of a longer one before its hash
 
+-- Every browser's navigation has this Accept header.
+local function is_browser(accept) return (accept or ""):find "^text/html,application/xhtml%+xml" ~= nil end
+
+-- in_words writes a wait for a refused browser, rounded up as on the node's pages.
+local function in_words(seconds)
+	for _, unit in ipairs { { 86400, "days" }, { 3600, "hours" }, { 60, "minutes" }, { 1, "seconds" } } do
+		if seconds >= 2 * unit[1] then return ("%d %s"):format(math.ceil(seconds / unit[1]), unit[2]) end
+	end
+	return "a second"
+end
+
 -- The state of a bucket has tokens as of the time `at`, and an assignment: rate and burst
 -- until `till`. The tokens end with it.
 local function begin(state, now)

@@ -85,7 +85,7 @@ end
 -- set_wait stores the fields of a refusal. The third is the whole RateLimit header, which saves a lookup.
 local function set_wait(bucket, seconds)
 	local class = bucket.budget .. "/" .. bucket.class
-	core.set_map(REFUSALS, tostring(bucket.id), ('%d:%s:"%s";r=0;t=%d'):format(seconds, class, class, seconds))
+	core.set_map(REFUSALS, tostring(bucket.id), ('%d:%s:"%s";r=0;t=%d:%s'):format(seconds, class, class, seconds, in_words(seconds)))
 end
 
 -- HAProxy can interrupt a task between any two Lua instructions. So only the task that refills changes

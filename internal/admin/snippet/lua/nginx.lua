@@ -156,6 +156,8 @@ function own.with_socket(node, use) return with_socket(node, ASK_TIMEOUT, use) e
 
 own.describe = describe
 
+local with_error_page = setmetatable({ has_error_page = true }, { __index = own })
+
 -- is_decided reports whether limit has seen the request, which nginx has since redirected, or whose
 -- subrequest this is. Not every redirect follows a decision: error_page also redirects a request that nginx has
 -- rejected while reading it.
@@ -235,10 +237,10 @@ end
 
 local TEXTS = { [400] = "Bad Request\n", [403] = "Forbidden\n", [429] = "Too Many Requests\n" }
 
-local function reject(status, page)
+local function reject(status, page, html)
 	if page then return ngx.exit(status) end
-	ngx.header.content_type = "text/plain"
-	return respond(status, TEXTS[status])
+	ngx.header.content_type = html and "text/html" or "text/plain"
+	return respond(status, html or TEXTS[status])
 end
 
 -- admit_or_end returns only if the request is admitted. With page, refusals go to the site's error pages, unless
@@ -250,7 +252,7 @@ local function admit_or_end(page)
 	local asks, strict, despite_exemption
 	if settings.keys then asks, strict, despite_exemption = settings.asks(as_sent, M) end
 	if asks and (despite_exemption or source ~= "exempt") then
-		decision = ask_about_keys(bucket, strict, source == "exempt", own)
+		decision = ask_about_keys(bucket, strict, source == "exempt", page and with_error_page or own)
 		if decision == PASS and number == "deny" then return reject(403, page) end
 	elseif bucket then
 		local now = clock()
@@ -260,7 +262,7 @@ local function admit_or_end(page)
 			if source and bucket.usage then count_admitted(bucket, tenant_name(source)) end
 			return
 		end
-		decision = ask_for_token(bucket, now, own)
+		decision = ask_for_token(bucket, now, page and with_error_page or own)
 	elseif number == "deny" then
 		return reject(403, page)
 	else
@@ -268,7 +270,7 @@ local function admit_or_end(page)
 	end
 	if decision then return obey(decision, page) end
 	refuse_by(bucket)
-	return reject(429, page)
+	return reject(429, page, settings.page and is_browser(var.http_accept) and settings.page(in_words(bucket.wait)))
 end
 
 -- limit decides each request of a server once. Its argument is nothing or "error_page".

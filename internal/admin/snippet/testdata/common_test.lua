@@ -44,4 +44,8 @@ for length = 0, #good - 2 do
 	assert(not pcall(decode, good:sub(1, length), 0), "a truncated answer was accepted")
 end
 
+for seconds, want in pairs { [1] = "a second", [119] = "119 seconds", [121] = "3 minutes", [7201] = "3 hours", [30 * 86400] = "30 days" } do
+	assert(in_words(seconds) == want, seconds .. " s are written as " .. in_words(seconds))
+end
+
 print "all checks passed"
