@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -46,18 +47,13 @@ func TestChromiumIsClearedInAFloodAndGetsWholePagesAtEveryNode(t *testing.T) {
 			}
 
 			defer site.flood(t)()
-			ctx, cancel := context.WithTimeout(t.Context(), browser.Wait)
-			defer cancel()
-			must(t, rig.Await(ctx, 200*time.Millisecond, func() bool { return site.challengesAt(1) && site.challengesAt(2) }))
 			for _, address := range []string{"https://" + site.secure[2], "http://" + site.plain[1]} { // each needs its own cookie
-				url, before, began := address+"/flood/?a=%3Cb%3E#part", site.challenges(), time.Now()
-				browserOpen(t, tab, url)
-				browserAwait(t, tab, `document.title == "gallery"`)
-				t.Logf("%s: cleared after %v", address, time.Since(began).Round(time.Millisecond))
-				if got, n := browserValue[string](t, tab, "location.href"), site.challenges()-before; got != url || n != 1 {
+				url := address + "/flood/?a=%3Cb%3E#part"
+				n := site.visitInFlood(t, tab, url)
+				if got := browserValue[string](t, tab, "location.href"); got != url || n != 1 {
 					t.Errorf("got %s after %v challenges, want %s after one", got, n, url)
 				}
-				must(t, rig.Sleep(ctx, time.Second))
+				must(t, rig.Sleep(t.Context(), time.Second))
 			}
 			before := site.challenges()
 			site.wantWholePages(t, tab, "cleared")
@@ -72,6 +68,10 @@ func TestChromiumIsClearedInAFloodAndGetsWholePagesAtEveryNode(t *testing.T) {
 type browsedSite struct {
 	nodes         []*fleet.Node
 	secure, plain []string // browserHost with the port of each node
+
+	mu sync.Mutex
+	// The flood has been refused without a pause from floodBegan until floodSeen.
+	floodBegan, floodSeen time.Time
 }
 
 func startBrowsedSite(t *testing.T, limits, rules string) *browsedSite {
@@ -135,10 +135,59 @@ func (s *browsedSite) challengesAt(node int) bool {
 func (s *browsedSite) flood(t *testing.T) (stop func()) {
 	// With fewer senders than may queue for a key's class, the flood would only be slowed down.
 	const senders, rate = 150, 300
-	end := fleet.Pace(t, rate, senders, func(i int) { s.get(0, fmt.Sprintf("/%d.png", i), "*/*") })
+	end := fleet.Pace(t, rate, senders, func(i int) {
+		if strings.Contains(s.get(0, fmt.Sprintf("/%d.png", i), "*/*"), `"status":429`) {
+			s.noteRefusal()
+		}
+	})
 	return func() {
 		end()
 		http.DefaultClient.CloseIdleConnections()
+	}
+}
+
+// floodPause is half of the time for which the nodes go on challenging after a flood's last refusal.
+const floodPause = time.Second
+
+func (s *browsedSite) noteRefusal() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	if now.Sub(s.floodSeen) > floodPause {
+		s.floodBegan = now
+	}
+	s.floodSeen = now
+}
+
+func (s *browsedSite) floodedSince(at time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.floodBegan.Before(at) && time.Since(s.floodSeen) <= floodPause
+}
+
+// visitInFlood loads a gallery as an uncleared visitor, and returns the number of its challenges. A busy machine can
+// stall the flood for seconds, and the nodes then rightly admit everybody. So a visit counts only if the flood
+// has lasted throughout, whatever the visit's result.
+func (s *browsedSite) visitInFlood(t *testing.T, tab context.Context, url string) (challenges float64) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), browser.Wait)
+	defer cancel()
+	for {
+		var began time.Time
+		must(t, rig.Await(ctx, 200*time.Millisecond, func() bool {
+			began = time.Now()
+			return s.floodedSince(began) && s.challengesAt(1) && s.challengesAt(2)
+		}))
+		before := s.challenges()
+		browserOpen(t, tab, url)
+		browserAwait(t, tab, `document.title == "gallery"`)
+		if s.floodedSince(began) {
+			t.Logf("%s: cleared after %v", url, time.Since(began).Round(time.Millisecond))
+			return s.challenges() - before
+		}
+		t.Logf("%s: the flood has paused during the visit", url)
+		browserValue[string](t, tab, `document.cookie = (isSecureContext ? "__Host-subak_proof=;Secure" : "subak_proof=") + ";Path=/;Max-Age=0"`)
+		browserOpen(t, tab, "about:blank")
 	}
 }
 
