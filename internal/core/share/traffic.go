@@ -14,7 +14,8 @@ import (
 //
 // The traffic that operators see for a peer is normally estimated from the peer's demand. That
 // estimate is wrong for budgets whose demand depends on the bucket level, as it does during bursts,
-// so gossip rows carry the measured traffic of those budgets, for display only.
+// or omits repeats or a tenant's excess. So gossip rows carry the measured traffic of those budgets,
+// for display only.
 //
 // The row's extension field has three varints per class: an index for the budget and class, the
 // admitted rate, and the refused rate.
@@ -34,7 +35,8 @@ func trafficPlace(section, class int) uint64 {
 func (tr *Traffic) AppendPart(now int64, dst []byte) []byte {
 	end := len(dst) + trafficMax
 	for _, b := range tr.set.awake {
-		if !b.FollowsLevel() && !b.HasBursts() {
+		omitsRefusals := b.Pressure.Repeats != nil || b.Pressure.Tenants != 0
+		if !b.FollowsLevel() && !b.HasBursts() && !omitsRefusals {
 			continue
 		}
 		for k := 0; k < b.Classes() && len(dst) < end; k++ {
