@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger/internal/ballot"
 )
 
 // Standing is the protocol state of this node's incarnation, for simulators and operators.
@@ -61,6 +62,7 @@ type MemberStatus struct {
 	Epoch    EpochID
 	Acked    bool
 	Digest   uint32
+	Leaving  bool // the peer has announced a planned stop
 }
 
 // BudgetStatus is one budget on this node.
@@ -112,6 +114,7 @@ func (l *Ledger) Status(now int64, s *Status) {
 			x.Epoch = r.Epoch
 			x.Acked = r.Acked
 			x.Digest = r.Digest
+			x.Leaving = ballot.Ballot(r.Tagged.Part(TagTakeover)).Has(ballot.Leaving)
 		}
 		s.Members = append(s.Members, x)
 		if x.Self || !x.Live {

@@ -147,7 +147,7 @@ func (n *Node) openParts(secrets config.Secrets) error {
 			Listen: n.cfg.Admin.Listen.String(), Tokens: adminTokens(secrets), Hosts: n.cfg.Admin.Hosts, Open: n.opts.Host.Listen,
 			GossipKeys: n.gossip.Keys, Names: n.hostNames(),
 			Gatherer: metrics, Registerer: n.reg, Log: n.log, Brief: n.cachedStatus, Keys: n.keyAdmin.Manager, Overload: n.overload.Collect,
-			Overview: n.refusals.Overview, Matches: n.refusals.Matches, Usage: n.usage, Losses: losses{n}, Snapshots: n.backups,
+			Overview: n.refusals.Overview, KeyRefusals: n.refusals.OfKey, Matches: n.refusals.Matches, Usage: n.usage, Losses: losses{n}, Snapshots: n.backups,
 		}, admin{n, n.changes, n.accounts})
 		if err != nil {
 			return config.ListenError("admin.listen", err)

@@ -136,6 +136,10 @@ func TestTheDashboardAndTopShowAFloodedDomain(t *testing.T) {
 	page.await("#headline", `refused .*key shop\.example \(class uncleared\) of key limit site, at fra and syd`)
 	page.await("#refusals", `shop\.example \(class uncleared\).*fra.*syd.*100/s`)
 
+	page.await("#limits", `key limit site 5/s per host; keys with their own limits: 100002`)
+	must(t, chromedp.Do(page.ctx, chromedp.Click("#refusals button")))
+	page.await("#key-why", `Refused in the last seconds: \d+/s of class uncleared, at fra and syd`)
+
 	// Over a whole period, the reported rate is the one that the origin sees.
 	began, before := time.Now(), arrived.Load()
 	f.Await("a whole period is measured", func() bool { return time.Since(began) > 30*time.Second })
@@ -151,7 +155,7 @@ func TestTheDashboardAndTopShowAFloodedDomain(t *testing.T) {
 	for command, pattern := range map[string]string{
 		"top":                        `(?s)\nshop\.example in site: .*limit 100/s.*class cleared.*class uncleared.*node fra.*node syd.*node ams.*\n` + long + ` in site`,
 		"status":                     `(?s)site .*token bucket.*\n +cleared +reserve 60% +[1-9]`,
-		"key show site shop.example": `classes +cleared 60%, uncleared 40%`,
+		"key show site shop.example": `(?s)classes +cleared 60%, uncleared 40%.*refused +in the last seconds: \d+/s of class uncleared, at fra and syd`,
 	} {
 		out := ams.MustRun(strings.Fields(command)...)
 		t.Logf("subak %s\n%s", command, out)
@@ -194,4 +198,45 @@ func TestTheDashboardOpensOnTheAttackedOfAThousandBudgets(t *testing.T) {
 	if code, text := nodes[0].Get("/v1/history?budget=d900"); code != http.StatusOK {
 		t.Errorf("the budget has no history: %s", text)
 	}
+}
+
+const dashboardBudgets = `
+nodes: [{name: n1}, {name: n2}, {name: n3}]
+budgets: [{name: api, limit: 30/s}, {name: search, limit: 30/s}]
+listeners:
+  - {name: web, listen: "$LISTENER", backends: [{url: %q}], rules: [{match: {path: /search}, budget: search}], default: {budget: api}}
+`
+
+func TestTheDashboardFollowsAFloodOfOneURLACrashAndItsOwnStop(t *testing.T) {
+	f := fleet.New(t, fmt.Sprintf(dashboardBudgets, "http://"+fleet.Origin(t, nil)))
+	nodes := f.Start(fleet.Options{Disk: true, Flags: []string{"--bootstrap"}}, "n1", "n2", "n3")
+	f.AwaitShared(nodes...)
+	client, page := dashboardClient(t), newDashboardTab(t)
+	page.open(nodes[0])
+	page.await("#limits", `budget api limit 30/s\s+budget search limit 30/s`)
+	page.look("idle")
+
+	// The refused requests of one URL are repeats, which the nodes' demand leaves out.
+	must(t, chromedp.Do(page.ctx, chromedp.Click("#headline")))
+	fleet.Pace(t, 3, 4, func(int) { dashboardSend(client, nodes[2], "shop.example", "/search") })
+	stop := fleet.Pace(t, 100, 64, func(int) { dashboardSend(client, nodes[1], "shop.example", "/search") })
+	const about100 = `(9\d|10\d|11\d)`
+	page.await(".flow-panel:not([hidden])", `Loans of budget search.*n1`)
+	page.await("#budgets", `search\s+`+about100+`/s arriving`)
+	page.await("#plot-legend", `Arriving `+about100+`/s`)
+	page.await("#heat", `n2\s+`+about100)
+	began := time.Now()
+	f.Await("the chart has a past", func() bool { return time.Since(began) > 6*time.Second })
+	page.look("repeats")
+
+	nodes[1].Kill()
+	stop()
+	page.await("#totals", "No figures from n2")
+	page.open(nodes[0])
+	page.await("#chart-panel:not([hidden])", `Budget search.*Arriving.*Partial: lacks n2`)
+	page.look("crash")
+
+	nodes[0].Stop(time.Minute)
+	page.await("#headline", `Last known: n1 is stopping\.`)
+	page.look("stopped")
 }

@@ -290,6 +290,9 @@ func (p *page) key(k *api.Key, plan string) *page {
 	if len(left) > 0 && k.Unreached > 0 {
 		left = append(left, "this node does not reach "+count(k.Unreached, "member", "members")+", so less may be left")
 	}
+	if len(k.Refusals) > 0 {
+		p.labelled("refused", "in the last seconds: "+strings.Join(k.Refusals, "; ")+onlyIf(k.Shadow, " (but for shadow mode)"))
+	}
 	p.labelled("left", left...)
 	p.labelled("used", used...)
 	if s := k.Slots; s != nil && s.Used != nil {

@@ -33,11 +33,11 @@ func TestTheChartMarksThePastThatANodeHasTakenWithIt(t *testing.T) {
 		expect("while all run", "", 0)
 		dir := b.kill()
 		time.Sleep(30 * time.Second)
-		expect("after a crash", "Unknown: lacks n1", 30*time.Second)
+		expect("after a crash", "Partial: lacks n1", 30*time.Second)
 		file := fmt.Sprintf(countingNode, dir, 1, a.cfg.Gossip.Keys[0]) + countingLimits + fmt.Sprintf(countingListener, 1)
 		startVirtualNode(c.t, a.network, time.Now().Add(-time.Hour), strings.Replace(file, "state: new, ", "", 1))
 		time.Sleep(time.Minute)
-		expect("after the restart", "Unknown: lacks n1", time.Minute) // its new past begins with its start
+		expect("after the restart", "Partial: lacks n1", time.Minute) // its new past begins with its start
 		time.Sleep(5 * time.Minute)
 		expect("when the crash has left the chart", "", 0)
 	})

@@ -68,12 +68,12 @@ func missingCapacity(in Input, b *api.Budget, idle api.Idle) problem {
 	if idle.Cause.MayBeInUse() {
 		p.Kind = "missing"
 	}
-	if idle.Cause != api.CauseStopped && idle.Cause != api.CauseStarting && idle.Cause != api.CauseChange {
+	if !slices.Contains([]api.Cause{api.CauseStopping, api.CauseStopped, api.CauseStarting, api.CauseChange}, idle.Cause) {
 		p.Level = api.LevelBad
 	}
 	// A node that answers knows better than its peers what it waits for.
 	for i := range in.Reports {
-		if r := &in.Reports[i]; r.Health.Unready != "" && slices.Contains(idle.Nodes, r.Node) {
+		if r := &in.Reports[i]; r.Health.Unready != "" && idle.Cause != api.CauseStopping && slices.Contains(idle.Nodes, r.Node) {
 			why := r.Health.Readiness
 			p.ifGone, why.IfGone = why.IfGone, ""
 			p.Words += fmt.Sprintf(" %s is not ready: %s", r.Node, sentence(why.String()))

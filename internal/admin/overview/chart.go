@@ -2,6 +2,7 @@ package overview
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/internal/model/api"
@@ -14,9 +15,15 @@ const (
 )
 
 // Focus returns the limit to chart: the one that refuses most, or else the last one that refused, or
-// else the first. It stays with shown unless another is clearly worse, so that the chart does not
-// alternate between two floods. The result is zero if there are no limits.
+// else a budget with traffic, or else the first. The reports' series must be those of shown. The result is
+// zero if there are no limits.
 func Focus(in Input, shown Subject) Subject {
+	return cmp.Or(worstOf(in, shown), busyOf(in, shown), firstOf(in.Status))
+}
+
+// worstOf stays with shown unless another limit is clearly worse, so that the chart does not alternate
+// between two floods.
+func worstOf(in Input, shown Subject) Subject {
 	const clearlyWorse = 2
 	var first Subject
 	weights := map[Subject]float64{}
@@ -26,12 +33,27 @@ func Focus(in Input, shown Subject) Subject {
 			weights[r.Subject] += r.weight
 		}
 	}
-	latest, _ := latestRefusals(in.Reports)
-	switch s := in.Status; {
-	case weights[shown] > 0 && clearlyWorse*weights[shown] >= weights[first]:
+	if weights[shown] > 0 && clearlyWorse*weights[shown] >= weights[first] {
 		return shown
-	case first.Name != "" || latest.Name != "":
-		return cmp.Or(first, latest)
+	}
+	latest, _ := latestRefusals(in.Reports)
+	return cmp.Or(first, latest)
+}
+
+// busyOf avoids an empty chart, as after the crash of the only node that refused. It stays with shown while that has a past.
+func busyOf(in Input, shown Subject) Subject {
+	hasPast := slices.ContainsFunc(in.Reports, func(r Report) bool { return len(r.Series.Admitted) > 0 })
+	if hasPast && shown.Kind == api.OfBudget && in.Status.Budget(shown.Name) != nil {
+		return shown
+	}
+	if at := slices.IndexFunc(in.Status.Budgets, func(b api.Budget) bool { return b.SumOffered > 0 }); at >= 0 {
+		return Subject{api.OfBudget, in.Status.Budgets[at].Name}
+	}
+	return Subject{}
+}
+
+func firstOf(s *api.Status) Subject {
+	switch {
 	case len(s.Budgets) > 0:
 		return Subject{api.OfBudget, s.Budgets[0].Name}
 	case s.Keys != nil && len(s.Keys.Limits) > 0:
@@ -106,7 +128,7 @@ func gapOf(in Input, steps int) *api.ChartGap {
 	if lacking == nil {
 		return nil
 	}
-	return &api.ChartGap{Age: age, Words: "Unknown: lacks " + listWords(lacking)}
+	return &api.ChartGap{Age: age, Words: "Partial: lacks " + listWords(lacking)}
 }
 
 // sumOf adds the intervals of equal age, so the nodes need no common clock.

@@ -5,6 +5,7 @@
 // and all wording happen here, so the dashboard and the commands only print the result.
 //
 //	report.go     what a node contributes; health.go has its problems
+//	limits.go     the limits in force
 //	refusals.go   the table of refusals; reasons.go explains its rows
 //	problems.go   the problems of all nodes, each cause once; absences.go has those of absent nodes
 //	miscounts.go  the warnings that a limit counts other requests than were meant
@@ -51,6 +52,7 @@ func Judge(in Input) api.Overview {
 
 	t := newTable(in)
 	problems := problemsOf(in)
+	o.Limits = limitsOf(in.Status)
 	o.Problems = listed(problems)
 	o.Change = t.suspect.describe(in.Status.Time)
 	o.Refusals, o.Omitted = t.listed()
@@ -157,7 +159,7 @@ func (t *table) who(r *row) string {
 }
 
 func (t *table) sentenceAbout(who string, limit Subject, r *row) string {
-	return fmt.Sprintf("%s of %s, at %s", who, shorten(t.limitName(limit), headlineNameLength), t.whereBriefly(r))
+	return fmt.Sprintf("%s of %s, at %s", who, shortenName(t.limitName(limit), headlineNameLength), t.whereBriefly(r))
 }
 
 func totalsWords(in Input, t *table, o *api.Overview) string {

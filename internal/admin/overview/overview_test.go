@@ -206,7 +206,7 @@ func TestJudge(t *testing.T) {
 			hostile := keyCell("fp:1", "a\x1b[2J\n\u202e"+strings.Repeat("b", 1000), 20)
 			hostile.Name = "x'; rm"
 			in.refuse(2, hostile)
-		}, []string{"key a□[2J□□" + strings.Repeat("b", 40) + "… of", "", `subak key set 'x'\''; rm' fp:1`}},
+		}, []string{"key a□[2J□□" + strings.Repeat("b", 17) + "…" + strings.Repeat("b", 23) + " of", "", `subak key set 'x'\''; rm' fp:1`}},
 		{"shadow mode", func(in *Input) {
 			in.refuse(4, Cell{Subject: theBudget(), Class: "free", Cause: CauseClass, Refused: 60, Shadow: true})
 		}, []string{"ok Nothing is refused, but without shadow mode 60/s would be: class free", "refused 0/s", "(60/s)|class free|n4|budget api (limit 40/s)|Shadow mode admits"}},

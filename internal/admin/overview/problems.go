@@ -201,8 +201,12 @@ func unreadyProblems(in Input, absent absences) (list []problem) {
 		return r.Health.Readiness
 	}
 	for _, g := range groupsOf(in, unexplained) {
-		title := g.names() + byCount(len(g.nodes), " is", " are") + " not ready"
-		p := newProblem("unready", api.LevelBad, title, title+": "+g.fault.What, remedyOf(g.fault))
+		state, level, why := "not ready", api.LevelBad, g.fault.What
+		if g.id == api.Stopping {
+			state, level, why = "stopping", api.LevelWarn, "new requests should go to other nodes"
+		}
+		title := g.names() + byCount(len(g.nodes), " is ", " are ") + state
+		p := newProblem("unready", level, title, title+": "+why, remedyOf(g.fault))
 		p.ifGone = g.fault.IfGone
 		list = append(list, p)
 	}

@@ -35,7 +35,7 @@ func (in *Input) absent(state string) *api.Member {
 func TestTheCauseOfMissingCapacityDecidesItsLevelAndKind(t *testing.T) {
 	for cause, want := range map[api.Cause]string{
 		api.CauseStopped: "warn idle", api.CauseStarting: "warn idle", api.CauseChange: "warn idle", api.CauseUnconfirmed: "bad idle",
-		api.CauseDown: "bad missing", api.CauseOneWay: "bad missing", api.CauseWithheld: "bad missing",
+		api.CauseStopping: "warn idle", api.CauseDown: "bad missing", api.CauseOneWay: "bad missing", api.CauseWithheld: "bad missing",
 	} {
 		in := calm(5)
 		in.Status.Budgets[0].Idle = idleOf(cause, "n5")
@@ -62,6 +62,11 @@ func TestAnAbsentNodeIsOneProblem(t *testing.T) {
 		}, []string{"", "", "is not shared. n5 is not ready: it waits for n3.|", "unready|n2 is not ready: it is leaving."}},
 		{"that is taken over", func(in *Input) { in.absent(api.DownWords) }, []string{"bad n5 is unreachable.", "", "n5 is unreachable, and taken over by n1."}},
 		{"that is stopped", func(in *Input) { in.absent("stopped") }, []string{"warn n5 is stopped.", "", ""}},
+		{"that is stopping", func(in *Input) { in.at(1).Health = NotReady(fault.New("leaving").WithID(api.Stopping)) }, []string{"warn n1 is stopping.", "", ""}},
+		{"that is stopping, and has given up its part", func(in *Input) {
+			in.at(1).Health = NotReady(fault.New("leaving").WithID(api.Stopping))
+			in.Status.Budgets[0].Idle = idleOf(api.CauseStopping, "n1")
+		}, []string{"warn n1 is stopping.", "", "is idle.|"}},
 		{"that is starting", func(in *Input) { in.absent("starting") }, []string{"warn n5 is starting.", "", ""}},
 		{"that is no member", func(in *Input) { in.absent("stopped").Listed = false }, []string{"ok", ""}},
 		{"that is the asking node", func(in *Input) { in.absent("stopped").Self = true }, []string{"ok", ""}},

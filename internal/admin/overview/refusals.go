@@ -44,7 +44,7 @@ type rowID struct {
 
 func newTable(in Input) *table {
 	t := &table{in: in, rows: rowsOf(in.Reports), unit: "/s"}
-	if b := t.budget(Focus(in, Subject{})); b != nil {
+	if b := t.budget(cmp.Or(worstOf(in, Subject{}), firstOf(in.Status))); b != nil {
 		t.unit = api.InPeriod("/s", b.PeriodSeconds)
 	}
 	t.suspect = findSuspect(t)
@@ -224,7 +224,7 @@ func (r *row) who(length int, b *api.Budget) string {
 	case r.Key.Empty:
 		key = "requests without a key"
 	default:
-		key = "key " + shorten(printable(cmp.Or(r.Key.Text, r.Key.Fingerprint)), length)
+		key = "key " + shortenName(printable(cmp.Or(r.Key.Text, r.Key.Fingerprint)), length)
 	}
 	if r.Class != "" {
 		key += " (class " + r.Class + ")"
@@ -242,12 +242,8 @@ func (t *table) limitName(limit Subject) string {
 func (t *table) limitWords(r *row) string {
 	name, b := t.limitName(r.Subject), t.budget(r.Subject)
 	switch {
-	case b != nil && b.Blocked:
-		return name + " (blocked)"
-	case b != nil && b.Lowered():
-		return name + " (lowered to " + rateWords(b.Adapt.Rate, b.ShownUnit()) + ")"
 	case b != nil:
-		return name + " (limit " + api.RateWords(b.Limit, b.ShownUnit()) + ")"
+		return name + " (" + budgetValue(b) + ")"
 	case r.Allowed != "":
 		return name + " (" + printable(r.Allowed) + ")"
 	}
@@ -317,4 +313,22 @@ func Elsewhere(in Input, budget, class, node string) string {
 		}
 	}
 	return ""
+}
+
+// OfKey describes the refusals of one key, with one entry for each class that is refused.
+func OfKey(in Input, fingerprint string) (words []string) {
+	in.Reports = slices.Clone(in.Reports)
+	for i := range in.Reports {
+		r := &in.Reports[i]
+		r.Cells = slices.DeleteFunc(slices.Clone(r.Cells), func(c Cell) bool { return c.Key.Fingerprint != fingerprint })
+	}
+	t := newTable(in)
+	for _, r := range t.rows {
+		what := t.rate(r)
+		if r.Class != "" {
+			what += " of class " + r.Class
+		}
+		words = append(words, what+", at "+t.whereBriefly(r))
+	}
+	return words
 }

@@ -332,7 +332,7 @@ func TestTheGapOfAChartBeginsWhenANodeFellSilent(t *testing.T) {
 	in.kill()
 	in.Status.Uptime, in.Status.Members[2].AgeMillis = time.Hour.Seconds(), 42_000
 	in.Presences = []Presence{{Node: "n2", FirstAgo: time.Hour}, {Node: "n3", FirstAgo: time.Hour, LastAgo: time.Second}} // gossip still suspects n3
-	if gap := ChartOf(*in, theBudget()).Gap; gap == nil || *gap != (api.ChartGap{Age: 21, Words: "Unknown: lacks n3"}) {
+	if gap := ChartOf(*in, theBudget()).Gap; gap == nil || *gap != (api.ChartGap{Age: 21, Words: "Partial: lacks n3"}) {
 		t.Errorf("got %+v", gap)
 	}
 }

@@ -14,7 +14,7 @@ func OfStatus(s *api.Status) api.Overview {
 	s = withParts(*s)
 	problems := problemsOf(Input{Status: s, Reports: []Report{{Node: s.Node, Health: HealthOf(s)}}})
 	o := api.Overview{
-		Level: levelOf(problems), Problems: listed(problems), Refusals: []api.Refusal{},
+		Level: levelOf(problems), Limits: limitsOf(s), Problems: listed(problems), Refusals: []api.Refusal{},
 		Headline: problemsTitle(problems, "This node reports no fault."),
 		Totals:   "This is only the view of " + s.Node + ", which gave no overview of the cluster.",
 	}

@@ -27,6 +27,15 @@ func shorten(text string, length int) string {
 	return string([]rune(text)[:length-1]) + "…"
 }
 
+// shortenName is like shorten, but drops the middle, because similar names mostly differ at an end.
+func shortenName(name string, length int) string {
+	letters := []rune(name)
+	if len(letters) <= length {
+		return name
+	}
+	return string(letters[:length/2]) + "…" + string(letters[len(letters)-(length-1)/2:])
+}
+
 // printable makes a name that a client has chosen safe for a terminal and for the text around it.
 func printable(name string) string {
 	return strings.Map(func(r rune) rune {
@@ -34,7 +43,7 @@ func printable(name string) string {
 			return r
 		}
 		return '□'
-	}, shorten(name, nameLength))
+	}, shortenName(name, nameLength))
 }
 
 var plainWord = regexp.MustCompile(`^[\w./][\w./:-]*$`)

@@ -54,7 +54,7 @@ func (v *view) budgetStatus(b *core.Budget, withCells bool) api.Budget {
 			Borrowed: uint64(counts[k].Borrowed), RefusedRate: Units(b.Refused(v.Now, k, counts)), AdmittedRate: Units(b.Admitted(v.Now, k, counts)),
 		})
 	}
-	v.cells(&s, b, withCells)
+	v.cells(&s, b, counts, withCells)
 	return s
 }
 
@@ -107,9 +107,20 @@ func repeats(v *ledger.View, class, position int) allocator.Rate {
 	return 0
 }
 
+// offered returns what arrives for class k at roster position i. counts is a reading of this node's limiter.
+func (v *view) offered(b *core.Budget, i, k int, counts []enforce.Counts) float64 {
+	if i == v.Core.Position() {
+		return Units(b.Admitted(v.Now, k, counts) + b.Refused(v.Now, k, counts))
+	}
+	if t, ok := v.Core.PeerTraffic(v.Core.Epoch().Roster[i].ID, b, k); ok && b.View.Live[i] {
+		return Units(t.Admitted + t.Refused)
+	}
+	return Units(b.View.Demand[k*len(b.Total)+i] + repeats(&b.View, k, i))
+}
+
 // cells adds the traffic of all roster nodes to the totals in s, from their latest gossip rows. If
 // keep is set, it also stores each node's own figures, and the loans, in s.
-func (v *view) cells(s *api.Budget, b *core.Budget, keep bool) {
+func (v *view) cells(s *api.Budget, b *core.Budget, counts []enforce.Counts, keep bool) {
 	unlowered := slices.Concat(v.nonAdaptingPeers(b))
 	shares := v.shares(b, unlowered)
 	nodes, classes := len(b.Total), b.Classes()
@@ -122,16 +133,17 @@ func (v *view) cells(s *api.Budget, b *core.Budget, keep bool) {
 			s.Loans = append(s.Loans, api.Loan{From: v.Core.NodeName(loan.From), To: v.Core.NodeName(loan.To), Amount: Units(loan.Amount)})
 		}
 	}
-	figures := make([]float64, 3*kept*classes) // one allocation for the figures of all cells
+	figures := make([]float64, 4*kept*classes) // one allocation for the figures of all cells
 	for i, m := range v.Core.Epoch().Roster {
 		c := api.Location{Node: v.Core.NodeName(m.ID), Live: b.View.Live[i], Ceiling: Units(b.View.Ceilings[i]), Share: shares[i]}
 		if i == v.Core.Position() {
 			c.Ceiling = s.Ceiling
 		}
-		own := figures[i%kept*3*classes:]
+		own := figures[i%kept*4*classes:]
 		c.Demand = own[:classes:classes]
 		c.Target = own[classes : 2*classes : 2*classes]
 		c.Refused = own[2*classes : 3*classes : 3*classes]
+		c.Offered = own[3*classes : 4*classes : 4*classes]
 		targets, total := b.ShedTargets(), Units(b.ShedTarget(i))
 		if slices.Contains(unlowered, i) {
 			targets, total = b.Target, Units(b.Total[i])
@@ -146,17 +158,16 @@ func (v *view) cells(s *api.Budget, b *core.Budget, keep bool) {
 			c.Demand[k] = demand
 			c.Target[k] = target
 			c.Refused[k] = max(0, asked-target*reached)
-			admitted := asked - c.Refused[k]
 			if i == v.Core.Position() {
-				admitted = s.Classes[k].AdmittedRate
 				c.Refused[k] = s.Classes[k].RefusedRate
 			} else if t, ok := v.Core.PeerTraffic(m.ID, b, k); ok && c.Live {
-				admitted = Units(t.Admitted)
 				c.Refused[k] = Units(t.Refused)
 			} else if asked > demand && asked >= 0.99*s.Limit { // gossip rows cap the retry rate at the limit, so the true rate may be higher
 				s.RefusesMore = true
 			}
-			s.SumAdmitted += admitted
+			c.Offered[k] = v.offered(b, i, k, counts)
+			s.SumOffered += c.Offered[k]
+			s.SumAdmitted += max(0, c.Offered[k]-c.Refused[k])
 			s.SumRefused += c.Refused[k]
 			s.SumDemand += demand
 		}

@@ -82,6 +82,8 @@ func (v *view) missingBaseCause(i int) api.Cause {
 	// confirmed its start, unless another incarnation has superseded it.
 	ownStartComplete := v.ledger.Quarantine <= 0 && v.ledger.Proved && !v.ledger.Superseded
 	switch {
+	case m.Self && v.Leaving, m.Leaving:
+		return api.CauseStopping
 	case m.Self && v.Fenced():
 		return api.CauseNoMajority
 	case m.Self && v.ledger.Recovering && v.ledger.Quarantine == 0, row != nil && row.Recovering && row.Acked:
@@ -127,7 +129,7 @@ func (v *view) idle(b *core.Budget) (list []api.Idle) {
 			list[i].Nodes = v.Change.Awaited
 		}
 		list[i].Describe(v.shownUnit(b), time.Now())
-		if v.inMinority() && !list[i].Cause.MayBeInUse() && v.ledger.Quarantine == 0 {
+		if v.inMinority() && !list[i].Cause.MayBeInUse() && v.ledger.Quarantine == 0 && !v.Leaving {
 			list[i].DescribeWithoutMajority(v.shownUnit(b), time.Now())
 		}
 		v.adviseOnAbsence(b, &list[i])

@@ -109,7 +109,7 @@ func (v *view) obstacleFault(o core.Obstacle) fault.Fault {
 	tenure := v.Core.Ledger().Tenure(v.Now)
 	switch o {
 	case core.Leaving:
-		return fault.New("leaving: requests under way are drained, new ones should go elsewhere")
+		return fault.New("leaving: requests under way are drained, new ones should go elsewhere").WithID(api.Stopping)
 	case core.CountsUnsaved:
 		return fault.New("cannot save its usage of the allowances, so it will refuse their requests").WithFix("free or replace the disk of cluster.data_dir")
 	case core.CountsMissing:

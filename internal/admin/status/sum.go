@@ -5,6 +5,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/api"
 )
@@ -85,6 +86,13 @@ func (v *view) sum(b *core.Budget) api.Sum {
 	s := api.Sum{Budget: b.Name, Unit: b.Doc.Unit, Limit: Units(b.Doc.Spec.Budget), Share: Units(v.enforced(b))}
 	for _, demand := range b.View.Demand {
 		s.Demand += Units(demand)
+	}
+	counts := make([]enforce.Counts, b.Classes())
+	b.Limiter.Counts(counts)
+	for i := range b.Total {
+		for k := range counts {
+			s.Offered += v.offered(b, i, k, counts)
+		}
 	}
 	return s
 }

@@ -67,6 +67,15 @@ func TestDashboard(t *testing.T) {
 		{"matches come in pages, and stay text", testMatchesComeInPagesAndStayText},
 		{"refused keys stay text", testRefusedKeysStayText},
 		{"labels do not overprint, and views have no hashes", testLabelsAreApartAndViewsHaveNoHashes},
+		{"every limit is on the first screen", testEveryLimitIsOnTheFirstScreen},
+		{"a key with quota left shows its refused class", testAKeyWithQuotaLeftShowsItsRefusedClass},
+		{"the loans follow the flood while the page is in use", testTheLoansFollowTheFloodWhileThePageIsInUse},
+		{"every failed sign-in says so, and keeps the form", testEveryFailedSignInSaysSoAndKeepsTheForm},
+		{"a freeze is not undone by a second one", testAFreezeIsNotUndoneByASecondOne},
+		{"a hidden tab has a current title", testAHiddenTabHasACurrentTitle},
+		{"the focus outlasts its element", testTheFocusOutlastsItsElement},
+		{"similar names are shown whole", testSimilarNamesAreShownWhole},
+		{"a stale page is legible, and in plain words", testAStalePageIsLegibleAndInPlainWords},
 		{"figures read well", testFiguresReadWell},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(t, b.blank(t)) })
@@ -76,12 +85,12 @@ func TestDashboard(t *testing.T) {
 func testTheDashboardShowsTheCluster(t *testing.T, b *browser) {
 	setUpDashboard(t, b, fiveCities(), Config{}, nil)
 	b.open()
-	b.wait(`document.querySelector('.line-demand').getAttribute('d').length > 2000`) // wait until the history is plotted
+	b.wait(`document.querySelector('.line-offered').getAttribute('d').length > 2000`) // wait until the history is plotted
 
 	for _, c := range []struct{ name, selector, want string }{
 		{"the overview comes first", "#headline", "Requests are refused in origin."},
 		{"readiness has its reason", "#node-facts", "its share is in force"},
-		{"the plot has a title", "#plot-title", "origin: shares and demand"},
+		{"the plot has a title", "#plot-title", "origin: shares and arriving traffic"},
 		{"the legend has the figures", "#plot-legend", "Limit 20,000/s"},
 		{"the axis has a unit", "#plot .axis-title", "per second"},
 		{"loans are summed", "#flow-sum", "5,696/s on loan"},
@@ -137,7 +146,7 @@ func testFiguresShowUnderThePointerAndTheCursor(t *testing.T, b *browser) {
 	backend := setUpDashboard(t, b, fiveCities(), Config{SampleEvery: 100 * time.Millisecond}, nil)
 	b.open()
 	b.do(chromedp.Focus("#plot"), chromedp.KeyEvent(kb.End), chromedp.KeyEvent(kb.ArrowLeft))
-	b.wait(`!document.querySelector('#tip').hidden && document.querySelector('#tip').innerText.includes('Sum of demand: 26,5')`)
+	b.wait(`!document.querySelector('#tip').hidden && document.querySelector('#tip').innerText.includes('Arriving: 26,5')`)
 	b.do(chromedp.KeyEvent(kb.Escape))
 	b.wait(`document.querySelector('#tip').hidden`)
 
@@ -159,7 +168,7 @@ func testTheHeatMapSwitchesItsFigure(t *testing.T, b *browser) {
 	setUpDashboard(t, b, fiveCities(), Config{}, nil)
 	b.open()
 	cell := `#heat .cell[aria-label^="lon / uncleared"]`
-	for _, c := range []struct{ metric, want string }{{"demand", "18.0k"}, {"target", "11.2k"}} {
+	for _, c := range []struct{ metric, want string }{{"offered", "18.0k"}, {"target", "11.2k"}} {
 		b.do(chromedp.Click(`#heat-metric [data-value="` + c.metric + `"]`))
 		b.wait(`document.querySelector('#heat').dataset.metric === '` + c.metric + `'`)
 		if got := b.text(cell); got != c.want {
@@ -192,7 +201,7 @@ func testFiguresAreLegibleOnEveryColourOfTheScale(t *testing.T, b *browser) {
 			};
 			const worst = {};
 			const cell = document.querySelector('#heat .cell');
-			for (const metric of ['demand', 'target']) {
+			for (const metric of ['offered', 'target']) {
 				document.querySelector('#heat').dataset.metric = metric;
 				for (let v = 0; v <= 1.001; v += 0.02) {
 					paint(cell, v);
@@ -223,7 +232,7 @@ func testManyNodesAndBudgetsStayUsable(t *testing.T, b *browser) {
 		st.Members[9].Agrees = false
 	})
 	b.open()
-	b.wait(`document.querySelector('.line-demand').getAttribute('d').length > 2000`)
+	b.wait(`document.querySelector('.line-offered').getAttribute('d').length > 2000`)
 	if n := evaluate[int](b, `document.querySelectorAll('#heat .cell').length`); n != 400 {
 		t.Errorf("%d cells, want 400", n)
 	}
@@ -232,12 +241,12 @@ func testManyNodesAndBudgetsStayUsable(t *testing.T, b *browser) {
 	}
 	b.screenshot("web-crowd")
 	b.do(chromedp.Click(`#budgets button:nth-child(6)`))
-	b.wait(`document.querySelector('#plot-title').innerText === 'egress-05: shares and demand' && document.querySelector('.line-demand').getAttribute('d').length > 2000`)
+	b.wait(`document.querySelector('#plot-title').innerText === 'egress-05: shares and arriving traffic' && document.querySelector('.line-offered').getAttribute('d').length > 2000`)
 	if hash := evaluate[string](b, `location.hash`); hash != "#budget=egress-05" {
 		t.Errorf("the address ends in %q", hash)
 	}
 	b.do(chromedp.Reload())
-	b.wait(`document.querySelector('#plot-title')?.innerText === 'egress-05: shares and demand'`)
+	b.wait(`document.querySelector('#plot-title')?.innerText === 'egress-05: shares and arriving traffic'`)
 	b.size(360, 740, true)
 	b.wait(`document.querySelector('#flow svg').getBoundingClientRect().width < 360`)
 	b.expectNoOverflow()
@@ -273,7 +282,7 @@ func testFiguresReadWell(t *testing.T, b *browser) {
 		{`short(999600)`, "1.00M"}, {`short(-1500)`, "\u22121.50k"}, {`short(NaN)`, "?"},
 		{`trim(20000)`, "20k"}, {`trim(2500)`, "2.5k"}, {`trim(100)`, "100"},
 		{`span(240)`, "240\u00a0ms"}, {`span(3200)`, "3.2\u00a0s"}, {`span(61000)`, "1\u00a0min"}, {`span(-1)`, "?"}, {`span(12000000)`, "3\u00a0h 20\u00a0min"},
-		{`name('a\u202eb\u0000c')`, "a\u25a1b\u25a1c"}, {`name('')`, "(no name)"}, {`name('x'.repeat(200)).length + ''`, "80"},
+		{`name('a\u202eb\u0000c')`, "a\u25a1b\u25a1c"}, {`name('')`, "(no name)"}, {`name('edge-europe-1', 8)`, "edge…e-1"}, {`name('x'.repeat(200)).length + ''`, "80"},
 		{`ticks(26500, 4).join()`, "0,10000,20000,30000"}, {`ticks(0, 4).join()`, "0,1"}, {`ticks(0.3, 4).join()`, "0,0.1,0.2,0.3"},
 		{`names(['a', 'b', 'c', 'd', 'e', 'f'])`, "a, b, c, d and 2 more"},
 	} {

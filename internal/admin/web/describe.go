@@ -59,9 +59,9 @@ func descriptions() map[string]Operation {
 		api.AccessPath: {ID: "getAccess", Summary: "What the request's token allows: read, keys or admin", Response: reflect.TypeFor[api.Access]()},
 		"/v1/shares":   {ID: "getShares", Summary: "The shares that this node enforces", Response: reflect.TypeFor[api.Shares]()},
 		"/v1/steering": {ID: "getSteering", Summary: "Backends, prices and every node's routes", Response: reflect.TypeFor[api.Steering]()},
-		"/v1/history":  {ID: "getHistory", Summary: "A budget's limit, shares and demand over the last minutes", Response: reflect.TypeFor[api.History](), Query: []Parameter{budget}},
+		"/v1/history":  {ID: "getHistory", Summary: "A budget's limit, shares, demand and traffic over the last minutes", Response: reflect.TypeFor[api.History](), Query: []Parameter{budget}},
 		"/v1/events": {
-			ID: "streamEvents", Summary: "Server-sent events: history (a History) once, then status (a Status) twice a second",
+			ID: "streamEvents", Summary: "Server-sent events: history (a History) once, then status (a Status) twice a second, and stopping when the node stops",
 			Text: "text/event-stream", Query: page,
 		},
 		"/v1/explain": {ID: "explain", Summary: "How a class's share at a node was computed", Response: reflect.TypeFor[api.Explanation](), Query: []Parameter{

@@ -67,7 +67,7 @@ func testTheFirstScreenIsFullAndHasTheNodesAndTheirLoans(t *testing.T, b *browse
 func testEmptyChartsAreHidden(t *testing.T, b *browser) {
 	cfg, set := charting()
 	set(api.Chart{Admitted: steady(0), Refused: steady(0)})
-	idle := func(s *api.Status) { s.Budgets[0].SumDemand, s.Budgets[0].Loans = 0, nil }
+	idle := func(s *api.Status) { s.Budgets[0].SumOffered, s.Budgets[0].Loans = 0, nil }
 	b.url = "http://" + serve(t, cfg, &scripted{scene: fiveCities(), paused: true, ready: true, edit: idle}).Addr() + "/" // without a history
 	b.open()
 	for _, panel := range []string{"#chart-panel", ".flow-panel", ".plot-panel"} {
@@ -83,7 +83,7 @@ func testEmptyChartsAreHidden(t *testing.T, b *browser) {
 func testNoSpikeFlattensTheOtherLines(t *testing.T, b *browser) {
 	cfg, set := charting()
 	set(api.Chart{Admitted: steady(20000), Refused: append(steady(0)[1:], 5e6)})
-	setUpDashboard(t, b, fiveCities(), cfg, func(s *api.Status) { s.Budgets[0].SumDemand = 5e6 })
+	setUpDashboard(t, b, fiveCities(), cfg, func(s *api.Status) { s.Budgets[0].SumOffered = 5e6 })
 	b.open()
 	for plot, area := range map[string]string{"#chart": ".area-admitted", "#plot": ".area-share"} {
 		b.wait(`document.querySelector('` + plot + ` ` + area + `').getAttribute('d').length > 200`)
@@ -107,15 +107,26 @@ func testThePastStaysOrIsMarkedAsUnknown(t *testing.T, b *browser) {
 		b.do(chromedp.Focus("#chart"), chromedp.KeyEvent(kb.Home))
 		return b.text("#tip")
 	}
-	set(api.Chart{Title: "After the crash", Admitted: steady(3000), Refused: steady(0), Gap: &api.ChartGap{Age: 1, Words: "Unknown: lacks syd"}})
+	set(api.Chart{Title: "After the crash", Admitted: steady(3000), Refused: steady(0), Gap: &api.ChartGap{Age: 1, Words: "Partial: lacks syd"}})
 	b.waitForText("#chart-title", "After the crash")
 	if got := oldest(); !strings.Contains(got, "Admitted: 15,000/s") {
 		t.Errorf("a page that has seen the past shows %q", got)
 	}
 	b.open()
-	b.waitForText("#chart", "Unknown: lacks syd")
+	b.waitForText("#chart", "Partial: lacks syd")
 	if got := oldest(); !strings.Contains(got, "Admitted: at least 3,000/s") {
 		t.Errorf("a new page shows %q", got)
+	}
+	// If only the crashed node had traffic, the past is what this node has recorded from gossip, and no line at zero.
+	set(api.Chart{Title: "Only syd", Admitted: steady(0), Refused: steady(0), Gap: &api.ChartGap{Words: "Partial: lacks syd"}})
+	b.waitForText("#chart-title", "Only syd")
+	b.open()
+	b.waitForText("#chart", "Partial: lacks syd")
+	if got := oldest(); !strings.Contains(got, "Arriving: at least 2") {
+		t.Errorf("a new page shows %q", got)
+	}
+	if line := evaluate[string](b, `document.querySelector('#chart .line-admitted').getAttribute('d')`); line != "" {
+		t.Errorf("an unknown past is drawn as %s", line)
 	}
 	b.expectNoErrors()
 }

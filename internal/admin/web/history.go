@@ -13,7 +13,7 @@ import (
 const historyPoints = 600
 
 // history keeps the latest samples of every budget for the dashboard's plot. It stores a budget's
-// figures only when they change, so an idle budget takes about 100 bytes, and a busy one up to 28 kB.
+// figures only when they change, so an idle budget takes about 100 bytes, and a busy one up to 35 kB.
 // Create it with newHistory. It is safe for concurrent use.
 type history struct {
 	mu     sync.Mutex // guards the fields below
@@ -31,9 +31,11 @@ type series struct {
 
 // change holds the figures of a budget from one sample on.
 type change struct {
-	sample               int64
-	limit, share, demand float64
+	sample int64
+	figures
 }
+
+type figures struct{ limit, share, demand, offered float64 }
 
 func newHistory() *history { return &history{series: map[string]*series{}} }
 
@@ -49,7 +51,7 @@ func (h *history) record(millis int64, sums []api.Sum) {
 			h.series[b.Budget] = s
 		}
 		s.unit, s.last = b.Unit, h.taken
-		s.add(change{h.taken, b.Limit, b.Share, b.Demand})
+		s.add(change{h.taken, figures{b.Limit, b.Share, b.Demand, b.Offered}})
 	}
 	maps.DeleteFunc(h.series, func(_ string, s *series) bool { return s.last != h.taken })
 	h.taken++
@@ -59,7 +61,7 @@ func (s *series) add(c change) {
 	if oldest := c.sample + 1 - historyPoints; len(s.changes) > 1 && s.changes[1].sample <= oldest {
 		s.changes = slices.Delete(s.changes, 0, 1)
 	}
-	if n := len(s.changes); n == 0 || c != (change{c.sample, s.changes[n-1].limit, s.changes[n-1].share, s.changes[n-1].demand}) {
+	if n := len(s.changes); n == 0 || c.figures != s.changes[n-1].figures {
 		s.changes = append(s.changes, c)
 	}
 }
@@ -81,6 +83,7 @@ func (h *history) of(budget string) (_ api.History, ok bool) {
 		if c := changes[0]; c.sample <= sample {
 			out.Millis, out.Limit = append(out.Millis, millis), append(out.Limit, c.limit)
 			out.Share, out.Demand = append(out.Share, c.share), append(out.Demand, c.demand)
+			out.Offered = append(out.Offered, c.offered)
 		}
 	}
 	return out, true

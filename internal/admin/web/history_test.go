@@ -31,6 +31,7 @@ func (m historyModel) of(budget string) api.History {
 		out.Limit = append(out.Limit, p.limit)
 		out.Share = append(out.Share, p.share)
 		out.Demand = append(out.Demand, p.demand)
+		out.Offered = append(out.Offered, 2*p.demand)
 	}
 	return out
 }
@@ -48,7 +49,7 @@ func TestTheHistoryIsTheNewestPointsOfTheBudgetsThatExist(t *testing.T) {
 				next := historyModel{}
 				for i, name := range budgets {
 					p := point{millis, float64(i), float64(millis/steady) / 2, float64(millis/steady) * 3}
-					st.Budgets = append(st.Budgets, api.Budget{Name: name, Unit: "/s", Limit: p.limit, SumShare: p.share, SumDemand: p.demand})
+					st.Budgets = append(st.Budgets, api.Budget{Name: name, Unit: "/s", Limit: p.limit, SumShare: p.share, SumDemand: p.demand, SumOffered: 2 * p.demand})
 					next[name] = append(model[name], p)
 				}
 				h.record(millis, st.Sums())

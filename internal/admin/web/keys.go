@@ -64,6 +64,9 @@ func (s *Server) serveKey(action api.KeyAction) http.HandlerFunc {
 		}
 		if action == api.KeyShow {
 			key, err := s.cfg.Keys.Show(r.Context(), request)
+			if err == nil && s.cfg.KeyRefusals != nil {
+				key.Refusals = s.cfg.KeyRefusals(r.Context(), key.Name, key.Fingerprint)
+			}
 			writeResult(w, key, err, http.StatusServiceUnavailable)
 			return
 		}

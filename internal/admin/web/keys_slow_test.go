@@ -11,7 +11,7 @@ import (
 func testRefusedKeysAreListed(t *testing.T, b *browser) {
 	backend := setUpDashboard(t, b, fiveCities(), Config{Keys: someKeys{}}, func(s *api.Status) { s.Keys = &api.KeyCounter{} })
 	b.open()
-	for _, want := range []string{"100/min per header <b>X-Key", "refused 12,345 requests", "7 requests had to wait", api.Fingerprint("per-key", 1<<60), "blocked", "no key", "would have refused 1 request", "2001:db8:aaaa:bbbb::/64", "No answer from syd, old"} {
+	for _, want := range []string{"100/min per header <b>X-Key", "refused 12,345 requests", "7 requests had to wait", api.Fingerprint("per-key", 1<<60), "blocked", "no key", "would have refused 1 request", "2001:db8:aaaa:bbbb::/64", "No answer from syd, old", "Partial: lacks syd, old"} {
 		b.waitForText("#keys-panel", want)
 	}
 	b.screenshot("keys")

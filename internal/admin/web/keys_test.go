@@ -35,11 +35,11 @@ func (someKeys) Usage(_ context.Context, r api.KeyUsageRequest) (api.KeyUsage, e
 
 func (someKeys) MostRefused(context.Context, string, int) (api.RefusedKeys, error) {
 	return api.RefusedKeys{Minutes: 5, Nodes: 4, Missing: []string{"syd"}, Limits: []api.LimitRefused{
-		{Name: "per-key", Per: "header <b>X-Key", Limit: "100/min", Refusals: 12345, Keys: []api.RefusedKey{
+		{Name: "per-key", Per: "header <b>X-Key", Limit: "100/min", Terms: "100/min per header <b>X-Key", Refusals: 12345, Keys: []api.RefusedKey{
 			{Fingerprint: api.Fingerprint("per-key", 1<<60), Refusals: 12000, Nodes: 4, Limit: "blocked"},
 			{Fingerprint: api.Fingerprint("per-key", 2), Empty: true, Refusals: 345, Nodes: 1},
 		}},
-		{Name: "login", Per: "client", Limit: "5/min", Shadow: true, Refusals: 1, Keys: []api.RefusedKey{{Fingerprint: "fp:", Address: "2001:db8:aaaa:bbbb::/64", Refusals: 1, Nodes: 1}}},
+		{Name: "login", Per: "client", Limit: "5/min", Terms: "5/min per client", Shadow: true, Refusals: 1, Keys: []api.RefusedKey{{Fingerprint: "fp:", Address: "2001:db8:aaaa:bbbb::/64", Refusals: 1, Nodes: 1}}},
 	}}, nil
 }
 

@@ -20,7 +20,7 @@ func (s *Server) serveOverview(w http.ResponseWriter, r *http.Request) {
 	o := s.cfg.Overview(r.Context(), q)
 	if c := o.Chart; c != nil && c.Kind == api.OfBudget {
 		if past, ok := s.hub.history.of(c.Name); ok {
-			c.Limit = limitsOf(past, len(c.Admitted), c.StepSeconds)
+			addHistory(c, past)
 		}
 	}
 	reply(w, http.StatusOK, o)
@@ -37,13 +37,19 @@ func (s *Server) serveMatches(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// limitsOf returns a budget's limit in each step of a chart, newest first. Steps from before the
-// history get its oldest limit.
-func limitsOf(past api.History, steps, stepSeconds int) []float64 {
-	limits := make([]float64, steps)
-	for age := range limits {
-		at, _ := slices.BinarySearch(past.Millis, past.Millis[len(past.Millis)-1]-int64(1000*age*stepSeconds))
-		limits[age] = past.Limit[at]
+// addHistory adds what this node has recorded of a budget to its chart. Steps from before the history get its oldest limit.
+func addHistory(c *api.Chart, past api.History) {
+	for age := range c.Admitted {
+		millis := past.Millis[len(past.Millis)-1] - int64(1000*age*c.StepSeconds)
+		at, _ := slices.BinarySearch(past.Millis, millis)
+		c.Limit = append(c.Limit, past.Limit[at])
+		if c.Gap == nil {
+			continue
+		}
+		offered := c.Admitted[age] + c.Refused[age]
+		if age >= c.Gap.Age && millis >= past.Millis[0] {
+			offered = max(offered, past.Offered[at])
+		}
+		c.Offered = append(c.Offered, overview.Round(offered))
 	}
-	return limits
 }

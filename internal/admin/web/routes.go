@@ -208,6 +208,8 @@ func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request) {
 	for {
 		select {
 		case <-r.Context().Done():
+			// Only the server's end leaves a client to receive this. A stop can be over between two samples.
+			send(frame("stopping", s.hub.millis(), struct{}{}))
 			return
 		case data, ok := <-sub.frames:
 			if !ok || s.guard.check(r, private) != nil || !send(data) { // check again, because the client's token may have been revoked

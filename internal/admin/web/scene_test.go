@@ -97,9 +97,11 @@ func (s scene) budget(name string, index int, sec float64) api.Budget {
 				needy = d - own
 			}
 			loc.Demand = append(loc.Demand, d)
+			loc.Offered = append(loc.Offered, d)
 			loc.Target = append(loc.Target, math.Min(d, own))
 			loc.Refused = append(loc.Refused, 0)
 			b.SumDemand += d
+			b.SumOffered += d
 			if d < own {
 				spare[i] += own - d
 			}
@@ -120,7 +122,8 @@ func (s scene) budget(name string, index int, sec float64) api.Budget {
 	b.Lent = own.Ceiling - own.Share
 	for k, c := range s.classes {
 		b.Classes = append(b.Classes, api.Class{Name: c, Reservation: s.limit / float64(len(s.classes)), Demand: own.Demand[k], Target: own.Target[k],
-			Share: own.Target[k] * 1.1, Offered: uint64(sec * own.Demand[k]), Admitted: uint64(sec*own.Demand[k]) - 3, Refused: 3 + uint64(k)*1841, RefusedRate: float64(k) * 14.5})
+			Share: own.Target[k] * 1.1, Offered: uint64(sec * own.Demand[k]), Admitted: uint64(sec*own.Demand[k]) - 3, Refused: 3 + uint64(k)*1841, RefusedRate: float64(k) * 14.5,
+			AdmittedRate: own.Offered[k] - float64(k)*14.5})
 	}
 	return b
 }

@@ -150,16 +150,18 @@ func testALostConnectionIsShown(t *testing.T, b *browser) {
 	if got := b.text("#lost"); !strings.Contains(got, "last data") || !strings.Contains(got, "s ago") {
 		t.Errorf("the banner reads %q, want the age of the last data", got)
 	}
-	if got := b.text("#headline"); !strings.HasPrefix(got, "Last known: ") {
-		t.Errorf("the headline reads %q, as if it were fresh", got)
+	if got := b.text("#headline"); got != "Last known: ams is stopping." {
+		t.Errorf("the headline reads %q", got)
 	}
-	b.screenshot("web-lost")
+	b.waitForText("#lost", "ams is stopping")
+	b.look("web-lost")
 
 	again := serve(t, Config{Listen: s.Addr()}, backend)
 	if again.Addr() != s.Addr() {
 		t.Fatalf("the second server listens on %s, want %s", again.Addr(), s.Addr())
 	}
 	b.wait(`document.querySelector('#link').innerText === 'Live' && document.querySelector('#lost').hidden`)
+	b.wait(`!/Last known|stopping/.test(document.querySelector('#headline').innerText)`)
 	b.expectNoErrors("ERR_CONNECTION_REFUSED", "ERR_INCOMPLETE_CHUNKED_ENCODING", "ERR_CONNECTION_RESET", "ERR_EMPTY_RESPONSE")
 }
 
@@ -204,7 +206,7 @@ func testAPhoneNeedsNoSidewaysScrolling(t *testing.T, b *browser) {
 	})
 	b.size(360, 740, true)
 	b.open()
-	b.wait(`document.querySelector('#flow svg') && document.querySelector('.line-demand').getAttribute('d').length > 100`)
+	b.wait(`document.querySelector('#flow svg') && document.querySelector('.line-offered').getAttribute('d').length > 100`)
 	b.expectNoOverflow()
 	b.expectNoErrors()
 }

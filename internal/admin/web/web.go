@@ -135,6 +135,8 @@ type Config struct {
 	Overload func(ctx context.Context, budget string) api.Overload
 	// Overview returns the overview of the cluster. If it is nil, the overview is made from the status alone.
 	Overview func(context.Context, api.OverviewQuery) api.Overview
+	// KeyRefusals describes the recent refusals of one key of a key limit. It may be nil.
+	KeyRefusals func(ctx context.Context, limit, fingerprint string) []string
 	// Matches returns a page of what the limits and rules have matched. If it is nil, that page is empty.
 	Matches func(ctx context.Context, after overview.Position) api.Matches
 	// Usage returns the bill for a month, or for the current month if month is "". It is nil if the

@@ -152,7 +152,12 @@ func (l *List) entries() iter.Seq2[place, entry] {
 }
 
 // Len returns the number of keys, including aliases.
-func (l *List) Len() int { return l.count - l.dangling }
+func (l *List) Len() int {
+	if l == nil {
+		return 0
+	}
+	return l.count - l.dangling
+}
 
 // Report explains the first few bad lines, and counts the others.
 func (l *List) Report() (lines []string) {

@@ -2,6 +2,8 @@ package policy
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -97,6 +99,24 @@ func (l *Limit) DescribeDefault() string {
 		return fmt.Sprintf("%d concurrent", l.Concurrent)
 	}
 	return fmt.Sprintf("%s and %d concurrent", l.Default.Format(l.Unit), l.Concurrent)
+}
+
+// DescribeTerms returns text such as "5/s per host; plan pro 50/s; keys with their own limits: 3".
+// byDefault describes the default amounts, and inFile is the number of keys in the limit's file.
+func (l *Limit) DescribeTerms(byDefault string, inFile int) string {
+	const plansDescribed = 4
+	words := []string{byDefault + " per " + l.DescribeKey()}
+	for i, name := range slices.Sorted(maps.Keys(l.Plans)) {
+		if i == plansDescribed {
+			words = append(words, fmt.Sprintf("%d plans in all", len(l.Plans)))
+			break
+		}
+		words = append(words, "plan "+name+" "+l.Plans[name].Format(l.Unit))
+	}
+	if listed := len(l.Keys) + inFile; listed > 0 {
+		words = append(words, "keys with their own limits: "+strconv.Itoa(listed))
+	}
+	return strings.Join(words, "; ")
 }
 
 // DescribeStatuses returns text such as "401 or 403", and "" if all statuses count.

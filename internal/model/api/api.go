@@ -102,10 +102,11 @@ type Status struct {
 // SetReadiness sets Readiness and Reason.
 func (s *Status) SetReadiness(f fault.Fault) { s.Readiness, s.Reason = f, f.String() }
 
-// The IDs of the Readiness of a node that waits for the end of its quarantine.
+// The IDs of the Readiness of a node that waits for the end of its quarantine, or is shutting down.
 const (
 	InQuarantine        = "quarantine"
 	InQuarantineUnsaved = "quarantine, unsaved"
+	Stopping            = "stopping"
 )
 
 // Budget returns the budget with the given name or title, or nil.
@@ -210,6 +211,8 @@ type Budget struct {
 	// the backend too.
 	SumAdmitted float64 `json:"sum_admitted"`
 	SumRefused  float64 `json:"sum_refused"`
+	// SumOffered is what arrives at the live nodes. Unlike SumDemand, it includes all repeats of refused requests.
+	SumOffered float64 `json:"sum_offered"`
 	// RefusesMore marks SumRefused as a lower bound, because a peer refuses more early retries than
 	// its gossip can report.
 	RefusesMore bool `json:"refuses_more,omitempty"`
@@ -255,6 +258,7 @@ type Location struct {
 	Ceiling float64   `json:"ceiling"`
 	Share   float64   `json:"share"` // ceiling - lent + borrowed, according to the latest gossip
 	Demand  []float64 `json:"demand"`
+	Offered []float64 `json:"offered"` // what arrives, whether it is admitted or refused
 	Target  []float64 `json:"target"`
 	Refused []float64 `json:"refused"` // measured, or for peers that do not report it, demand plus early retries minus share
 }

@@ -11,12 +11,14 @@ type History struct {
 	Limit  []float64 `json:"limit"`
 	Share  []float64 `json:"sum_share"`
 	Demand []float64 `json:"sum_demand"`
+	// Offered is what arrives, whether it is admitted or refused.
+	Offered []float64 `json:"sum_offered"`
 }
 
 // Sum is one point of a budget's history: totals over the live nodes.
 type Sum struct {
-	Budget, Unit         string
-	Limit, Share, Demand float64
+	Budget, Unit                  string
+	Limit, Share, Demand, Offered float64
 }
 
 // Sums returns the sums of every budget.
@@ -24,7 +26,7 @@ func (s *Status) Sums() []Sum {
 	sums := make([]Sum, len(s.Budgets))
 	for i := range s.Budgets {
 		b := &s.Budgets[i]
-		sums[i] = Sum{b.Name, b.Unit, b.Limit, b.SumShare, b.SumDemand}
+		sums[i] = Sum{b.Name, b.Unit, b.Limit, b.SumShare, b.SumDemand, b.SumOffered}
 	}
 	return sums
 }

@@ -31,6 +31,7 @@ type Cause string
 const (
 	CauseDown     Cause = "down"     // the node went silent: dead or partitioned
 	CauseStopped  Cause = "stopped"  // the node shut down cleanly
+	CauseStopping Cause = "stopping" // the node is shutting down, and has given up its part
 	CauseUnheard  Cause = "unheard"  // no message from the node has arrived since the responding node started
 	CauseOneWay   Cause = "one_way"  // the peer's messages arrive, but it does not receive this node's
 	CauseRefused  Cause = "refused"  // this node rejects the peer
@@ -71,6 +72,8 @@ func (c Cause) phrases() (state string, fix Remedy) {
 		return DownWords, Remedy{Advice: "Start NODE, or check the network: a node that is only cut off still serves its own part, and must not be forgotten"}
 	case CauseStopped:
 		return "stopped", Remedy{Advice: "Start NODE again; if it runs, subak status there says why it cannot join"}
+	case CauseStopping:
+		return "stopping", Remedy{Advice: "Start NODE again once it has stopped"}
 	case CauseUnheard:
 		return "missing", Remedy{Advice: "Start NODE, or run subak doctor there: no data has come since this node started"}
 	case CauseOneWay:

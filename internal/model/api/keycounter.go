@@ -71,7 +71,8 @@ type IdleParts struct {
 // KeyLimitCount holds one key limit's decisions at this node since it started.
 type KeyLimitCount struct {
 	Name      string `json:"name"`
-	Default   string `json:"default"` // what a key without a plan may use
+	Default   string `json:"default"`         // what a key without a plan may use
+	Terms     string `json:"terms,omitempty"` // the key, and the amounts of all plans and keys
 	Strict    bool   `json:"strict,omitempty"`
 	Conserved bool   `json:"conserved,omitempty"`
 	Shadow    bool   `json:"shadow,omitempty"`

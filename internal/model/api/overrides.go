@@ -80,6 +80,10 @@ type Key struct {
 	Overrides []Override  `json:"overrides,omitempty"`
 	// Classes lists the classes that share the key's token bucket, in order of priority.
 	Classes []KeyClass `json:"classes,omitempty"`
+	// Refusals describes what the nodes have refused of the key in the last 10 s, by class. Quota can be left
+	// meanwhile, such as the reserve of another class. Only the action show sets it, and only for the keys that
+	// some node refuses most.
+	Refusals []string `json:"refusals,omitempty"`
 	// Slots is set if the limit bounds the key's concurrent requests.
 	Slots *KeySlots `json:"slots,omitempty"`
 	// BannedSeconds is set if the key is banned. It is the time until the ban has ended and one of
@@ -179,6 +183,7 @@ type LimitRefused struct {
 	Name  string `json:"name"`
 	Per   string `json:"per"`   // describes what the limit uses as its key
 	Limit string `json:"limit"` // the default limit per key
+	Terms string `json:"terms"` // Limit and Per, with the plans and the number of listed keys
 	// Hidden is true if the keys of this ratelimit limit are hidden because usage.names is off.
 	Hidden bool `json:"hidden,omitempty"`
 	// Shadow is true if the limit is in shadow mode, so the counted requests were actually

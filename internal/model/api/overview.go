@@ -25,6 +25,8 @@ type Overview struct {
 	Missing Some `json:"missing,omitzero"`
 	// Totals describes Requests, Seconds, Nodes and Missing.
 	Totals string `json:"totals"`
+	// Limits lists the budgets and the key limits. If there are too many, the last entry of a kind counts the rest.
+	Limits []NamedLimit `json:"limits,omitempty"`
 	// Problems lists the worst first. If there are too many, the last entry counts the rest.
 	Problems []Problem `json:"problems"`
 	// Refusals lists the limits that refuse most first. Omitted says what the list leaves out, if anything.
@@ -34,6 +36,12 @@ type Overview struct {
 	Change *RecentChange `json:"change,omitempty"`
 	// Chart is absent unless it was requested.
 	Chart *Chart `json:"chart,omitempty"`
+}
+
+// NamedLimit is a limit in words, such as "budget api" and "limit 30/s".
+type NamedLimit struct {
+	Name  string `json:"name"`
+	Value string `json:"value"`
 }
 
 // Level says how urgently an operator is needed.
@@ -143,6 +151,9 @@ type Chart struct {
 	Refused       []float64 `json:"refused"` // in shadow mode, what would have been refused
 	// Limit is the configured limit of a budget in each interval.
 	Limit []float64 `json:"limit,omitempty"`
+	// Offered is what has arrived, and is set only for a budget with a Gap. Within the gap it includes the
+	// lacking nodes, as far as the responding node has recorded their traffic from gossip.
+	Offered []float64 `json:"offered,omitempty"`
 	// Gap is absent while the chart has the past of all nodes.
 	Gap *ChartGap `json:"gap,omitempty"`
 }

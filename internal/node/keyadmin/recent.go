@@ -53,6 +53,8 @@ func (mgr *Manager) FactsOf(limit string) (facts LimitFacts, ok bool) {
 		facts.Allowed = "by plan"
 	case e.Default.Blocked:
 		facts.Allowed = "only for listed keys"
+	case len(e.Keys)+e.File.Len() > 0:
+		facts.Allowed += ", unless listed"
 	}
 	return facts, true
 }

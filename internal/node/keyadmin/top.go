@@ -178,7 +178,7 @@ func (mgr *Manager) MostRefused(ctx context.Context, name string, top int) (api.
 		l := sumUp(rule.Entry, all, top)
 		l.Hidden = !rule.Public()
 		if rule.IsDomain() {
-			l.Limit = ownLimit
+			l.Limit, l.Terms = ownLimit, ownLimit
 		}
 		out.Limits = append(out.Limits, l)
 	}
@@ -214,6 +214,7 @@ func rulesToList(limits *catalog, name string, parts []part) (rules []*ratelimit
 // keys, at most top of them.
 func sumUp(e *keylimit.Entry, parts []part, top int) api.LimitRefused {
 	l := api.LimitRefused{Name: e.Name, Per: e.DescribeKey(), Limit: e.DescribeDefault(), Shadow: e.Shadow, Keys: []api.RefusedKey{}}
+	l.Terms = e.DescribeTerms(l.Limit, e.File.Len())
 	sums := map[uint64]RefusedKey{}
 	nodes := map[uint64]int{}
 	scope := e.Scope()

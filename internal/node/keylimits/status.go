@@ -90,6 +90,7 @@ func (k *Keys) report() *report {
 		c.UnknownPlans, c.UnknownPlanNames = k.registry.UnknownPlans(l.Name).Read()
 		c.Queued = k.registry.Queued(l.Name).Load()
 		c.File = k.fileStatusLocked(&l)
+		c.Terms = l.DescribeTerms(l.DescribeDefault(), k.fileOfLocked(&l).Len())
 		r.Limits = append(r.Limits, c)
 	}
 	for _, e := range k.service.StatedForMetrics() {

@@ -62,7 +62,7 @@ func (d *Deps) decidesOutside() bool { return d.Embedded || d.Frontends.AssignsQ
 type Collector struct {
 	deps     Deps
 	recorder *recorder
-	query    peer.Query[overview.Subject, overview.Report]
+	query    peer.Query[question, overview.Report]
 	silent   sync.Map // see askAll
 	matches  matchReader
 	pages    matchPages
@@ -71,8 +71,15 @@ type Collector struct {
 	lastRefusal atomic.Pointer[refusalStep]
 
 	mu      sync.Mutex // held during a collection; guards the fields below
-	cache   map[overview.Subject]collection
+	cache   map[question]collection
 	charted overview.Subject // the last chart that no operator chose
+}
+
+// question selects the details of a report. Nodes exchange its JSON.
+type question struct {
+	overview.Subject
+	// ManyKeys asks for more keys of that limit than an overview needs.
+	ManyKeys bool `json:"many_keys,omitempty"`
 }
 
 type collection struct {
@@ -82,14 +89,14 @@ type collection struct {
 
 // New registers the RPC handlers.
 func New(deps Deps) *Collector {
-	c := &Collector{deps: deps, cache: map[overview.Subject]collection{}}
+	c := &Collector{deps: deps, cache: map[question]collection{}}
 	c.recorder = newRecorder(time.Now(), c.deps.read)
 	c.matches = matchReader{keyLimits: deps.Keys.Entries, ruleSets: deps.Frontends.RuleSets, began: time.Now()}
 	c.pages.cache = map[overview.Position]matchPage{}
 	c.pages.query = peer.NewQuery(deps.RPC, deps.Name, matchesMethod, callTimeout, func(after overview.Position) (overview.MatchReport, error) {
 		return c.matches.report(time.Now(), after), nil
 	})
-	c.query = peer.NewQuery(deps.RPC, deps.Name, method, callTimeout, func(focus overview.Subject) (overview.Report, error) {
+	c.query = peer.NewQuery(deps.RPC, deps.Name, method, callTimeout, func(focus question) (overview.Report, error) {
 		r := c.report(focus)
 		r.Health = deps.Health().Shortened()
 		return r, nil
@@ -120,12 +127,12 @@ func (c *Collector) Overview(ctx context.Context, q api.OverviewQuery) api.Overv
 	if chosen != nil {
 		focus = overview.Subject{Kind: api.OfBudget, Name: chosen.Name}
 	}
-	in := c.inputLocked(ctx, &status, focus)
+	in := c.inputLocked(ctx, &status, question{Subject: focus})
 	if q.Chart && chosen == nil {
 		// Only the reports tell which limit refuses most. While that stays the same, one round suffices.
 		c.charted = overview.Focus(in, c.charted)
 		if c.charted != focus {
-			focus, in = c.charted, c.inputLocked(ctx, &status, c.charted)
+			focus, in = c.charted, c.inputLocked(ctx, &status, question{Subject: c.charted})
 		}
 	}
 	in.History = history
@@ -142,12 +149,20 @@ func (c *Collector) Elsewhere(ctx context.Context, budget, class, node string) s
 	status := c.deps.Status()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return overview.Elsewhere(c.inputLocked(ctx, &status, overview.Subject{Kind: api.OfBudget, Name: budget}), budget, class, node)
+	return overview.Elsewhere(c.inputLocked(ctx, &status, question{Subject: overview.Subject{Kind: api.OfBudget, Name: budget}}), budget, class, node)
+}
+
+// OfKey describes the recent refusals of a key. All keys of a limit share one collection.
+func (c *Collector) OfKey(ctx context.Context, limit, fingerprint string) []string {
+	status := c.deps.Status()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return overview.OfKey(c.inputLocked(ctx, &status, question{overview.Subject{Kind: api.OfKeyLimit, Name: limit}, true}), fingerprint)
 }
 
 // inputLocked returns an input without the history.
-func (c *Collector) inputLocked(ctx context.Context, status *api.Status, focus overview.Subject) overview.Input {
-	maps.DeleteFunc(c.cache, func(_ overview.Subject, cached collection) bool { return time.Since(cached.at) >= cacheTTL })
+func (c *Collector) inputLocked(ctx context.Context, status *api.Status, focus question) overview.Input {
+	maps.DeleteFunc(c.cache, func(_ question, cached collection) bool { return time.Since(cached.at) >= cacheTTL })
 	cached, ok := c.cache[focus]
 	if !ok {
 		// The result is shared, so one caller's cancellation must not truncate it.
@@ -160,7 +175,7 @@ func (c *Collector) inputLocked(ctx context.Context, status *api.Status, focus o
 	return in
 }
 
-func (c *Collector) collect(ctx context.Context, status *api.Status, focus overview.Subject) overview.Input {
+func (c *Collector) collect(ctx context.Context, status *api.Status, focus question) overview.Input {
 	own := c.report(focus)
 	own.Node = c.deps.Name
 	peers := c.deps.Peers()
@@ -176,7 +191,7 @@ func (c *Collector) collect(ctx context.Context, status *api.Status, focus overv
 	return in
 }
 
-func (c *Collector) ask(ctx context.Context, node string, focus overview.Subject) (overview.Report, error) {
+func (c *Collector) ask(ctx context.Context, node string, focus question) (overview.Report, error) {
 	r, err := c.query.Ask(ctx, node, focus)
 	r.Node = node
 	return r, err

@@ -49,6 +49,7 @@ func TestAnOverviewChartsTheChosenBudgetOrElseTheOneThatRefuses(t *testing.T) {
 func TestViewersCauseOneCollectionASecondHoweverManyTheyAre(t *testing.T) {
 	for name, view := range map[string]func(*testing.T, *Collector){
 		"overview": func(t *testing.T, c *Collector) { c.Overview(t.Context(), api.OverviewQuery{}) },
+		"keys":     func(t *testing.T, c *Collector) { c.OfKey(t.Context(), "each", time.Now().String()) },
 		"matches":  func(t *testing.T, c *Collector) { c.Matches(t.Context(), overview.Position{}) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -76,7 +77,7 @@ func TestTheLastNotableRefusalsAreNamedForFiveMinutesWhileTheirLimitExists(t *te
 				s.pass(overview.Step, traffic)
 				c.step(s.now)
 			}
-			if r := c.report(overview.Subject{}); r.Latest.Name != limit || r.LatestSeconds != seconds {
+			if r := c.report(question{}); r.Latest.Name != limit || r.LatestSeconds != seconds {
 				t.Errorf("got %q %d s ago, want %q %d s ago", r.Latest.Name, r.LatestSeconds, limit, seconds)
 			}
 		}
@@ -90,5 +91,22 @@ func TestTheLastNotableRefusalsAreNamedForFiveMinutesWhileTheirLimitExists(t *te
 		budgets, doc := c.deps.InForce()
 		c.deps.InForce = func() (gate.Budgets, *epoch.Document) { return budgets[1:], doc }
 		expectAfter(0, nil, "", 0)
+	})
+}
+
+func TestAKeyShowsItsRefusalsAlthoughTheOverviewOmitsIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		traffic := counts{refusalsOf("each"): 5000}
+		for key := range uint64(api.RefusedKeysMax) {
+			traffic[refusalsOfKey("each", key+1)] = 100
+		}
+		c := collectorOf(t, true, traffic)
+		c.deps.Peers, c.deps.Status = func() []string { return nil }, func() api.Status { return api.Status{} }
+		if got := c.OfKey(t.Context(), "each", api.Fingerprint("each", api.RefusedKeysMax)); len(got) != 1 || got[0] != "100/s, at a" {
+			t.Errorf("got %q", got)
+		}
+		if cells := c.report(question{Subject: overview.Subject{Kind: api.OfKeyLimit, Name: "each"}}).Cells; len(cells) != keysReported+1 {
+			t.Errorf("the report for a chart has %d cells", len(cells))
+		}
 	})
 }

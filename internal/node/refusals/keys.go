@@ -93,7 +93,11 @@ func (t *tally) addKeyCells(name string, facts keyadmin.LimitFacts, l *keyTraffi
 	}
 	hashes := slices.SortedFunc(maps.Keys(l.keys), func(a, b uint64) int { return cmp.Or(cmp.Compare(l.keys[b], l.keys[a]), cmp.Compare(a, b)) })
 	var blocked float64
-	for _, hash := range hashes[:min(len(hashes), keysReported)] {
+	reported := keysReported
+	if t.focus == (question{rest.Subject, true}) {
+		reported = api.RefusedKeysMax
+	}
+	for _, hash := range hashes[:min(len(hashes), reported)] {
 		key, cell := facts.OfKey(hash, overview.Span), rest
 		cell.Key = overview.Key{Fingerprint: key.Fingerprint, Text: key.Text, Empty: key.Empty, Listed: key.Listed}
 		cell.Allowed, cell.Refused, cell.Cause = key.Allowed, l.keys[hash], l.mainCause(l.results[keylimit.Blocked.String()])

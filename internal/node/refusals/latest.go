@@ -25,7 +25,7 @@ func (c *Collector) step(now time.Time) {
 	if len(refusing) == 0 { // spare a node without refusals the work of a tally
 		return
 	}
-	cells := slices.DeleteFunc(c.tally(now).cells, func(cell overview.Cell) bool { return cell.Shadow || !refusing[cell.Subject] })
+	cells := slices.DeleteFunc(c.tally(now, question{}).cells, func(cell overview.Cell) bool { return cell.Shadow || !refusing[cell.Subject] })
 	if len(cells) == 0 {
 		return
 	}

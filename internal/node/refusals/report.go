@@ -21,6 +21,7 @@ const requestsUnit = "/s"
 type tally struct {
 	deps  *Deps
 	rates map[counter]float64
+	focus question
 
 	cells   []overview.Cell
 	arrived float64
@@ -30,8 +31,8 @@ type tally struct {
 	callsRefused bool
 }
 
-func (c *Collector) tally(now time.Time) *tally {
-	t := &tally{deps: &c.deps, rates: c.recorder.rates(now)}
+func (c *Collector) tally(now time.Time, focus question) *tally {
+	t := &tally{deps: &c.deps, rates: c.recorder.rates(now), focus: focus}
 	t.addFrontends()
 	t.addBudgets()
 	t.addKeyLimits()
@@ -39,12 +40,12 @@ func (c *Collector) tally(now time.Time) *tally {
 }
 
 // report returns this node's part of an overview, without its health. It includes all cells and the series of focus.
-func (c *Collector) report(focus overview.Subject) overview.Report {
-	t := c.tally(time.Now())
+func (c *Collector) report(focus question) overview.Report {
+	t := c.tally(time.Now(), focus)
 	requests := overview.CountOnce(t.arrived, t.limits)
 	r := overview.Report{
 		Requests: api.Rates{Admitted: overview.Round(requests.Admitted), Refused: overview.Round(requests.Refused)},
-		Cells:    worthSending(t.cells, focus), Series: c.recorder.seriesOf(focus),
+		Cells:    worthSending(t.cells, focus.Subject), Series: c.recorder.seriesOf(focus.Subject),
 	}
 	r.SeriesSeconds = int(time.Since(c.recorder.began)/time.Second) + 1 // never 0
 	r.EmptyKeys, r.Proxies = c.matches.emptyKeys(time.Now()), c.proxies()

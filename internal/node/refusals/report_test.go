@@ -163,7 +163,7 @@ func TestAReportCountsEachRequestOnceAndNamesTheLimitThatRefusedIt(t *testing.T)
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := collectorOf(t, tc.embedded, tc.traffic).report(overview.Subject{})
+				r := collectorOf(t, tc.embedded, tc.traffic).report(question{})
 				if want := (api.Rates{Admitted: tc.admitted, Refused: tc.refused}); r.Requests != want {
 					t.Errorf("requests: got %+v, want %+v", r.Requests, want)
 				}

@@ -1,6 +1,6 @@
 // The dashboard: keeps one event stream open and redraws on every event.
 
-import { byId, segments, text, attr } from './dom.js';
+import { byId, keepFocus, segments, text, attr } from './dom.js';
 import { name, rate, shownUnit, span } from './format.js';
 import { Stream, Refused, get, post, token } from './stream.js';
 import * as overview from './overview.js';
@@ -23,18 +23,18 @@ const state = {
   status: null,
   budget: '', // name of the selected budget
   chosen: false, // whether the operator has chosen it, which also keeps it in the chart
-  inUse: false, // whether the operator has begun to work with its details
   lastData: 0, // performance.now() of the newest data
   problem: '', // why the stream is down
+  stopping: false, // whether the node has ended the stream because it is stopping
   lost: false, // whether the page shows that the connection is lost
 };
 
 const plot = new Plot(byId('plot'), byId('plot-legend'));
 const explain = new Explain(() => { heat.chosen = null; render(); });
 const heat = new Heat(byId('heat'), (where, cls) => {
-  heat.chosen = `${where}\0${cls}`;
+  heat.chosen = `${state.budget}\0${where}\0${cls}`;
   render();
-  explain.open(state.budget, cls, where, current()?.unit ?? '/s');
+  explain.open(current(), cls, where);
 });
 
 const stream = new Stream({
@@ -42,14 +42,16 @@ const stream = new Stream({
     keep(status);
     state.lastData = performance.now();
     state.problem = '';
+    state.stopping = false;
     const b = current();
-    if (b) plot.samples.add({ t: millis, limit: b.limit, share: b.sum_share, demand: b.sum_demand });
+    if (b) plot.samples.add({ t: millis, limit: b.limit, share: b.sum_share, offered: b.sum_offered });
     render();
-    if (!document.hidden && overview.isDue()) refreshOverview();
+    if (overview.isDue()) refreshOverview();
   },
   history(h) {
     if (h.budget === state.budget) plot.samples.load(h);
   },
+  stopping: () => { state.stopping = true; },
   down(error) {
     state.problem = error.message;
     showLink();
@@ -69,28 +71,26 @@ const current = () => state.status?.budgets?.find((b) => b.name === state.budget
 function choose(budget) {
   state.chosen = true;
   history.replaceState(null, '', `#${new URLSearchParams({ budget })}`);
+  explain.close();
   select(budget);
   refreshOverview();
 }
 
 function select(budget) {
-  if (budget !== state.budget) {
-    plot.samples.points = [];
-    explain.close();
-  }
+  if (budget !== state.budget) plot.samples.points = [];
   state.budget = budget;
   follow();
 }
 
 const follow = () => stream.open({ ...budgets.page, budget: state.budget });
 
-// refreshOverview turns the details to the budget in the chart, unless the operator works with them.
+// refreshOverview turns the loans and the details to the budget in the chart. An open explanation stays.
 async function refreshOverview() {
   await overview.load(state.chosen ? state.budget : '');
   if (!state.status) return;
   showOverview();
   const charted = overview.charted();
-  if (charted && charted !== state.budget && !state.chosen && !state.inUse) select(charted);
+  if (charted && charted !== state.budget && !state.chosen) select(charted);
 }
 
 // start fetches the status once, to find out which budget to show and whether a token is
@@ -105,10 +105,8 @@ async function start() {
     await overview.load(state.chosen ? wanted : '');
     first = state.chosen ? wanted : overview.charted() || (state.status.budgets?.[0]?.name ?? '');
   } catch (error) {
-    if (error instanceof Refused && error.status === 401) {
-      askToken(token.get() ? 'This token is not accepted.' : '');
-      return;
-    }
+    if (error instanceof Refused && error.status === 401) return askToken(token.get() ? 'This token is not accepted.' : '');
+    if (!byId('login').hidden) return askToken(`Cannot sign in: ${error.message}.`);
     state.problem = error.message;
     showLink();
     setTimeout(start, 2000);
@@ -140,6 +138,7 @@ function askToken(message) {
   token.clear();
   key.close();
   state.status = null;
+  document.title = 'Subak';
   byId('main').hidden = true;
   byId('freeze').hidden = true;
   byId('role').hidden = true;
@@ -150,11 +149,12 @@ function askToken(message) {
   showLink();
 }
 
-// render draws everything from the newest status. It skips drawing while the tab is hidden.
+// render draws everything from the newest status. A hidden tab gets only its title.
 function render() {
   const s = state.status;
-  if (!s || document.hidden) return;
+  if (!s) return;
   showLink();
+  if (document.hidden) return;
   text(byId('whoami'), `node ${name(s.node)} \u00b7 cluster ${name(s.cluster)}`);
   text(byId('foot').firstElementChild, `Subak ${name(s.version)} \u00b7 all figures as seen by ${name(s.node)}`);
   byId('links').hidden = Boolean(token.get()); // a plain link cannot carry the token
@@ -166,13 +166,13 @@ function render() {
   const b = current();
   members.show(s.members ?? [], s.term_ms || 3000, b);
   document.querySelector('.heat-panel').hidden = !s.summary.budgets;
-  document.querySelector('.plot-panel').hidden = !s.summary.budgets || plot.lacks('demand');
+  document.querySelector('.plot-panel').hidden = !s.summary.budgets || plot.lacks('offered');
   if (!s.summary.budgets) flow.draw(byId('flow'), []);
   node.show(s, b);
   steering.show(s);
   if (!b) return;
-  text(byId('plot-title'), `${name(b.title ?? b.name)}: shares and demand`);
-  text(byId('plot-note'), `${b.refills ? 'Demand is what nodes ask for to refill their buckets, not the traffic' : 'Demand leaves out most repeats of refused requests'}. Mode ${name(b.mode)}, burst ${b.burst_seconds}\u00a0s.${b.shadow ? ' Shadow: decisions are counted, nothing is refused.' : ''}`);
+  text(byId('plot-title'), `${name(b.title ?? b.name)}: shares and arriving traffic`);
+  text(byId('plot-note'), `Mode ${name(b.mode)}, burst ${b.burst_seconds}\u00a0s.${b.shadow ? ' Shadow: decisions are counted, nothing is refused.' : ''}`);
   plot.unit = b.unit;
   plot.draw();
   if (!b.cells) return; // per-node figures arrive once this budget's stream is open
@@ -184,7 +184,7 @@ function render() {
 // showOverview draws the first screen, and puts its level in the tab's title.
 function showOverview() {
   if (!state.status) return;
-  const level = overview.show(state.lost);
+  const level = overview.show(state.lost, state.stopping ? `${name(state.status.node)} is stopping.` : '');
   document.title = `${{ ok: '\u2713', idle: '?', warn: '!', bad: '\u2717' }[level]} ${name(state.status.node)} \u00b7 Subak`;
 }
 
@@ -201,7 +201,7 @@ function showLink() {
   const lost = byId('lost');
   const signedOut = !byId('login').hidden;
   const age = performance.now() - state.lastData;
-  const stale = state.lastData > 0 && age > STALE && !signedOut;
+  const stale = state.lastData > 0 && (age > STALE || state.stopping) && !signedOut;
   const level = signedOut ? 'idle' : stale || (state.problem && !state.lastData) ? 'bad' : state.lastData ? 'ok' : 'idle';
   attr(pill, 'data-level', level);
   text(pill, { idle: signedOut ? 'Signed out' : 'Connecting', ok: 'Live', bad: 'Connection lost' }[level]);
@@ -213,12 +213,14 @@ function showLink() {
   document.body.classList.toggle('stale', level === 'bad');
   if (level === 'bad') {
     const last = state.lastData ? `last data ${span(Math.floor(age / 1000) * 1000)} ago` : 'no data yet';
-    text(lost, `Connection lost, ${last}. Trying again.${state.problem ? ` (${state.problem})` : ''}`);
+    const why = state.stopping ? `${name(state.status.node)} is stopping, or has stopped` : state.problem;
+    text(lost, `Connection lost${why ? `: ${why}` : ''}; ${last}. Trying again.`);
   }
 }
 
+// confirmFreeze asks about the action that the button shows. Somebody else may change the node meanwhile.
 function confirmFreeze() {
-  const frozen = state.status?.frozen;
+  const frozen = byId('freeze').dataset.on === 'true';
   const b = current();
   byId('confirm-title').textContent = frozen ? 'Unfreeze this node?' : 'Freeze this node?';
   byId('confirm-text').textContent = frozen
@@ -227,30 +229,27 @@ function confirmFreeze() {
       `${b ? ` (${rate(b.base, b.unit)} of ${name(b.title ?? b.name)})` : ''} until unfrozen. The other nodes keep sharing. Requests above the base are refused here.`;
   byId('confirm-error').textContent = '';
   byId('confirm-yes').textContent = frozen ? 'Unfreeze' : 'Freeze';
+  byId('confirm-yes').value = frozen ? 'v1/unfreeze' : 'v1/freeze';
   byId('confirm').showModal();
   byId('confirm-no').focus();
 }
 
 async function doFreeze() {
-  const yes = byId('confirm-yes');
-  yes.disabled = true;
   try {
-    await post(state.status.frozen ? 'v1/unfreeze' : 'v1/freeze');
+    await post(byId('confirm-yes').value);
     byId('confirm').close();
     refreshOverview();
   } catch (error) {
     byId('confirm-error').textContent = `Failed: ${error.message}`;
-  } finally {
-    yes.disabled = false;
   }
 }
 
 segments(byId('plot-span'), [['60000', '1 min'], ['300000', '5 min']], '300000', (v) => { plot.span = Number(v); plot.draw(); });
-segments(byId('plot-zoom'), [['limit', 'Fit limit'], ['all', 'Fit demand']], 'limit', (v) => { plot.fitAll = v === 'all'; plot.draw(); });
+segments(byId('plot-zoom'), [['limit', 'Fit limit'], ['all', 'Fit arrivals']], 'limit', (v) => { plot.fitAll = v === 'all'; plot.draw(); });
 segments(byId('heat-metric'), METRICS, heat.metric, (v) => { heat.metric = v; render(); });
 segments(byId('heat-order'), [['roster', 'Roster order'], ['high', 'Highest first']], heat.order, (v) => { heat.order = v; render(); });
 budgets.listen(follow);
-for (const type of ['click', 'keydown']) byId('main').addEventListener(type, () => { state.inUse = true; });
+keepFocus();
 byId('freeze').addEventListener('click', confirmFreeze);
 byId('confirm-no').addEventListener('click', () => byId('confirm').close());
 byId('confirm-yes').addEventListener('click', doFreeze);

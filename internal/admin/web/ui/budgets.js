@@ -50,7 +50,7 @@ export function show({ budgets, summary }, chosen, choose) {
       const at = (v) => Math.max(0, Math.min(1, v / ((b.adapt?.rate || b.limit) * 1.25 || 1)));
       attr(button, 'aria-pressed', String(b.name === chosen));
       text(button.querySelector('.budget-name'), name(b.title ?? b.name) + (b.shadow ? ' (shadow)' : '') + (b.adapt?.factor < 1 ? ' (lowered)' : ''));
-      button.querySelector('.fill').style.width = `${100 * at(b.sum_demand)}%`;
-      text(button.querySelector('.budget-figures'), b.blocked ? 'blocked' : `demand ${shortRate(b.sum_demand, b.unit)}, limit ${shortRate(b.adapt?.rate ?? b.limit, b.unit)}`);
+      button.querySelector('.fill').style.width = `${100 * at(b.sum_offered)}%`;
+      text(button.querySelector('.budget-figures'), b.blocked ? 'blocked' : `${shortRate(b.sum_offered, b.unit)} arriving, limit ${shortRate(b.adapt?.rate ?? b.limit, b.unit)}`);
     });
 }

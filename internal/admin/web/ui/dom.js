@@ -131,3 +131,18 @@ export function tip(lines, x = 0, y = 0) {
   box.style.left = `${left}px`;
   box.style.top = `${top}px`;
 }
+
+// keepFocus keeps the keyboard's place when an update moves, removes, hides or disables the focused
+// element. The focus returns to that element or its nearest ancestor, never to another control.
+export function keepFocus() {
+  let path = [];
+  const isUsable = (node) => node.checkVisibility() && !node.matches(':disabled');
+  document.addEventListener('focusin', (event) => { path = event.composedPath().filter((node) => node instanceof HTMLElement); });
+  document.addEventListener('click', () => { if (document.activeElement === document.body) path = []; }, true);
+  new MutationObserver(() => {
+    if (document.activeElement !== document.body && isUsable(document.activeElement)) return;
+    const heir = path.find(isUsable);
+    if (heir?.tabIndex < 0) heir.tabIndex = -1; // also the value of an element that cannot take the focus
+    heir?.focus({ preventScroll: true });
+  }).observe(byId('main'), { subtree: true, childList: true, attributeFilter: ['hidden', 'disabled'] });
+}

@@ -30,12 +30,14 @@ export class Explain {
   constructor(closed) {
     this.turn = 0; // counts requests; a late response to an older request is dropped
     this.closed = closed;
+    this.again = el('button', { type: 'button', class: 'quiet' }, 'Refresh'); // the same element each time, so it keeps the focus
     byId('explain-close').addEventListener('click', () => this.close());
     document.addEventListener('keydown', (e) => { if (e.key === 'Escape' && !byId('confirm').open) this.close(); });
     this.clear();
   }
 
-  async open(budget, cls, node, unit) {
+  async open(b, cls, node) {
+    const { name: budget, unit } = b;
     const turn = ++this.turn;
     const body = byId('explain-body');
     byId('explain-title').textContent = `Why ${name(node)} / ${name(cls)}?`;
@@ -43,13 +45,12 @@ export class Explain {
     try {
       const e = await get('v1/explain', { budget, class: cls, node });
       if (turn !== this.turn) return;
-      const again = el('button', { type: 'button', class: 'quiet' }, 'Refresh');
-      again.addEventListener('click', () => this.open(budget, cls, node, unit));
+      this.again.onclick = () => this.open(b, cls, node);
       const enforced = e.share >= 0 ? el('p', {}, `Enforced here right now: ${rate(e.share, unit)}.`) : null;
       body.replaceChildren(
         el('ul', { class: 'words' }, ...(e.words ?? []).map((w) => el('li', {}, w))),
         figures(e, unit), ...(enforced ? [enforced] : []),
-        el('p', { class: 'muted row' }, `As of ${new Date().toLocaleTimeString('en-GB')}`, again));
+        el('p', { class: 'muted row' }, `Budget ${name(b.title ?? budget)}, as of ${new Date().toLocaleTimeString('en-GB')}`, this.again));
     } catch (error) {
       if (turn === this.turn) body.replaceChildren(el('p', { class: 'error' }, `No explanation: ${error.message}`));
     }

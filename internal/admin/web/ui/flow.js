@@ -8,7 +8,7 @@ const SIDES = 6; // nodes drawn on each side; the smallest are merged into one
 const BANDS = 130; // px for all loans together
 const SLOT = 34; // px a node needs for its two lines of text
 const GAP = 8;
-const LINE = 16; // px of a band's label
+const LINE = 16; // px of a line of text
 const LINGER = 30_000; // ms for which the panel stays without loans, so that brief loans do not keep moving the page
 const REST = '\0rest';
 
@@ -38,9 +38,11 @@ export function layout(loans) {
   return { lenders, borrowers, bands: [...bands].map(([k, amount]) => ({ from: JSON.parse(k)[0], to: JSON.parse(k)[1], amount })) };
 }
 
+const slot = (n, scale) => Math.max(SLOT + LINE * (n.lines.length - 1), n.amount * scale);
+
 // place sets the top coordinate of each node on one side, centring them vertically.
 function place(nodes, scale, height) {
-  const slots = nodes.map((n) => Math.max(SLOT, n.amount * scale));
+  const slots = nodes.map((n) => slot(n, scale));
   let y = (height - slots.reduce((a, b) => a + b, 0) - GAP * (nodes.length - 1)) / 2;
   nodes.forEach((n, i) => {
     n.thick = Math.max(2, n.amount * scale);
@@ -52,16 +54,18 @@ function place(nodes, scale, height) {
 
 const label = (n) => (n.key === REST ? `${n.count} others` : name(n.key));
 
-function sideLabels(nodes, x, anchor, sign, unit, column) {
+// wrap breaks a name into lines for a column, after a separator if possible. Cut names would look alike.
+function wrap(words, column) {
   const most = Math.max(4, Math.floor((column - 14) / 8.5)); // characters that fit
+  return words.match(new RegExp(`.{1,${most}}$|.{1,${most - 1}}[-._ ]|.{${most}}`, 'gu'));
+}
+
+function sideLabels(nodes, x, anchor, sign, unit) {
   return nodes.flatMap((n) => {
-    const middle = n.top + n.thick / 2;
-    const full = label(n);
-    const letters = Array.from(full);
-    const shown = letters.length > most ? `${letters.slice(0, most - 1).join('')}\u2026` : full;
+    const last = n.top + (n.thick + LINE * (n.lines.length - 1)) / 2 - 2; // y of the name's last line
     return [
-      svg('text', { class: 'flow-name', x, y: middle - 2, 'text-anchor': anchor }, svg('title', {}, full), shown),
-      svg('text', { class: 'flow-amount', x, y: middle + 13, 'text-anchor': anchor }, sign + shortRate(n.amount, unit)),
+      svg('text', { class: 'flow-name', 'text-anchor': anchor }, ...n.lines.map((line, i) => svg('tspan', { x, y: last - LINE * (n.lines.length - 1 - i) }, line))),
+      svg('text', { class: 'flow-amount', x, y: last + 15, 'text-anchor': anchor }, sign + shortRate(n.amount, unit)),
     ];
   });
 }
@@ -90,9 +94,10 @@ export function diagram(host, loans, unit, words) {
   const { lenders, borrowers, bands } = layout(loans);
   const width = Math.max(240, host.clientWidth);
   const scale = BANDS / total;
-  const need = (nodes) => nodes.reduce((h, n) => h + Math.max(SLOT, n.amount * scale) + GAP, 0);
-  const height = Math.ceil(Math.max(need(lenders), need(borrowers), 120)) + 28;
   const column = Math.min(124, width * 0.3);
+  for (const n of [...lenders, ...borrowers]) n.lines = wrap(label(n), column);
+  const need = (nodes) => nodes.reduce((h, n) => h + slot(n, scale) + GAP, 0);
+  const height = Math.ceil(Math.max(need(lenders), need(borrowers), 120)) + 28;
   const left = column;
   const right = width - column;
   place(lenders, scale, height - 28);
@@ -105,7 +110,7 @@ export function diagram(host, loans, unit, words) {
   for (const [nodes, x] of [[lenders, left - 5], [borrowers, right]]) {
     inside.append(...nodes.map((n) => svg('rect', { class: 'flow-bar', x, y: n.top, width: 5, height: n.thick, rx: 1.5 })));
   }
-  inside.append(...sideLabels(lenders, left - 12, 'end', words.signs[0], unit, column), ...sideLabels(borrowers, right + 12, 'start', words.signs[1], unit, column));
+  inside.append(...sideLabels(lenders, left - 12, 'end', words.signs[0], unit), ...sideLabels(borrowers, right + 12, 'start', words.signs[1], unit));
   host.replaceChildren(root);
 }
 

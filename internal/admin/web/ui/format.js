@@ -73,12 +73,13 @@ export function span(ms) {
 }
 
 // name makes an untrusted name safe to display: control and direction-changing
-// characters show as a box, and overlong names are cut.
+// characters show as a box, and overlong names lose their middle, because similar names mostly differ at an end.
 export function name(s, most = 80) {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: names are untrusted, and these characters are what it replaces
   const clean = String(s ?? '').replace(/[\u0000-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/g, '\u25a1');
   const parts = Array.from(clean);
-  return parts.length > most ? `${parts.slice(0, most - 1).join('')}\u2026` : clean || '(no name)';
+  if (parts.length > most) parts.splice(most >> 1, parts.length - most + 1, '\u2026');
+  return parts.join('') || '(no name)';
 }
 
 // names joins names for a sentence, the first few only.

@@ -4,10 +4,9 @@
 import { byId, el, keyed, text, attr, tip } from './dom.js';
 import { figure, name, rate, shortRate } from './format.js';
 
-export const METRICS = [['demand', 'Demand'], ['target', 'Target']];
+export const METRICS = [['offered', 'Arriving'], ['target', 'Target']];
 const NOTES = {
-  demand: 'Traffic offered to each node, including refused requests. Repeats count only up to the base.',
-  refill: 'What each node asks for: at least its base until its bucket is full, then next to nothing.',
+  offered: 'The traffic that arrives at each node, whether it is admitted or refused.',
   target: 'The rate allocated to each class on each node. Shares follow it as loans change.',
 };
 
@@ -34,9 +33,9 @@ export class Heat {
   constructor(table, choose) {
     this.table = table;
     this.choose = choose;
-    this.metric = 'demand';
+    this.metric = 'offered';
     this.order = 'roster';
-    this.chosen = null; // 'node\0class'
+    this.chosen = null; // 'budget\0node\0class'
     this.head = el('tr');
     this.body = el('tbody');
     this.foot = el('tr', { class: 'total' });
@@ -56,7 +55,7 @@ export class Heat {
       (tr, c) => this.drawRow(tr, c, b, classes, max, self));
     this.drawFoot(b, classes, cells);
     this.drawLegend(max, b.unit);
-    text(byId('heat-note'), cells.length ? NOTES[b.refills && this.metric === 'demand' ? 'refill' : this.metric] : 'No node is known yet.');
+    text(byId('heat-note'), cells.length ? NOTES[this.metric] : 'No node is known yet.');
   }
 
   drawHead(b, classes) {
@@ -100,7 +99,7 @@ export class Heat {
       const v = value(c, this.metric, k);
       text(button, figure(v, b.unit));
       paint(button, heat(v, max));
-      attr(button, 'aria-pressed', String(this.chosen === `${c.node}\0${cls}`));
+      attr(button, 'aria-pressed', String(this.chosen === `${b.name}\0${c.node}\0${cls}`));
       button.lines = this.lines(c, cls, k, b);
       attr(button, 'aria-label', button.lines.join(', '));
     });

@@ -8,6 +8,7 @@ import { post } from './stream.js';
 let subject = null; // {name, key} or {name, fingerprint}
 let version = 0; // incremented when responses in flight become outdated
 let loading = false;
+let changing = false; // a change is under way; disabling the form instead would take its focus
 let limits = [];
 let flooded = [];
 let mayChange = false;
@@ -89,6 +90,7 @@ function judge(k, plan) {
   const ignored = k.overrides?.find((o) => o.void && k.source === 'override');
   if (ignored) return ['warn', `Unknown: the override has no effect, because ${ignored.void}.`];
   if (k.slots && k.slots.used >= k.slots.most) return ['bad', `${refused}: all its slots for concurrent requests are in use.`];
+  if (k.refusals) return ['warn', `${refused} in the last seconds: ${k.refusals.map((words) => name(words, 400)).join('; ')}.`];
   const unknown = k.amounts.find((a) => a.left < 0) ?? (k.slots && k.slots.used === undefined && {});
   if (unknown) return ['warn', `Unknown: ${unknown.unknown ?? 'the node that counts this key did not answer'}.`];
   if (k.unused) return ['idle', `This key has no count. If it should be in use, check its spelling and the limit.${k.stated ? ' A library adds its prefix to a key, as in rl:alice.' : ''}`];
@@ -157,20 +159,20 @@ function outcome(done) {
 }
 
 async function change(action, fields) {
+  if (changing) return;
   const changed = subject;
   text(byId('key-error'), '');
   text(byId('key-done'), '');
-  byId('key-actions').disabled = true;
+  changing = true;
   try {
     const done = await post(`v1/keys/${action}`, { ...request(), ...fields });
     if (subject !== changed) return;
-    version++;
-    draw(done.key);
-    text(byId('key-done'), outcome(done));
+    await load();
+    if (subject === changed) text(byId('key-done'), outcome(done));
   } catch (error) {
     if (subject === changed) text(byId('key-error'), `Failed: ${error.message.replace('add --plan with', 'choose the plan:')}`);
   } finally {
-    byId('key-actions').disabled = false;
+    changing = false;
   }
 }
 

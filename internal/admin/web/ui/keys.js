@@ -31,7 +31,7 @@ export async function show(status) {
 }
 
 function draw(refused, traffic) {
-  const limits = refused.limits.map((l) => ({ ...traffic.limits.find((t) => t.name === l.name), ...l, step: traffic.step_seconds }));
+  const limits = refused.limits.map((l) => ({ ...traffic.limits.find((t) => t.name === l.name), ...l, step: traffic.step_seconds, missing: traffic.missing }));
   byId('keys-panel').hidden = limits.length === 0;
   text(byId('keys-span'), `last ${refused.minutes} minutes, ${counted(Math.min(refused.nodes, traffic.nodes), 'node')}`);
   keyed(byId('keys'), limits, (l) => l.name, createLimit, updateLimit);
@@ -57,8 +57,9 @@ function updateLimit(box, l) {
   const table = box.lastElementChild;
   text(title, name(l.name) + (l.shadow ? ' (shadow)' : ''));
   const waits = total(l, 'queued') ? ` \u00b7 ${counted(total(l, 'queued'), 'request')} had to wait` : '';
-  text(about, `${name(l.limit)} per ${name(l.per)} \u00b7 ${l.shadow ? 'would have refused' : 'refused'} ${counted(l.refusals, 'request')}${waits}`);
-  box.plot.samples.points = (l.recent ?? []).map(({ admitted = 0, refused = 0 }, age) => ({ t: -1000 * age * l.step, admitted: admitted / l.step, refused: refused / l.step })).reverse();
+  text(about, `${name(l.terms, 400)} \u00b7 ${l.shadow ? 'would have refused' : 'refused'} ${counted(l.refusals, 'request')}${waits}`);
+  box.plot.samples.points = (l.recent ?? []).map(({ admitted = 0, refused = 0 }, age) => ({ t: -1000 * age * l.step, admitted: admitted / l.step, refused: refused / l.step, partial: Boolean(l.missing) })).reverse();
+  box.plot.gapWords = `Partial: lacks ${names(l.missing ?? [])}`;
   graph.hidden = !total(l, 'admitted') && !total(l, 'refused'); // also for the limits of ratelimit, which have no such figures
   box.plot.draw();
   table.hidden = l.keys.length === 0;

@@ -68,5 +68,4 @@ function update(tr, m, staleAfter, budget) {
   text(sign.children[1], v.words);
   text(weight, String(m.weight));
   text(address, m.address ? name(m.address) : '');
-  attr(address, 'title', m.address ? name(m.address) : null);
 }

@@ -48,13 +48,13 @@ function showShare(b) {
   if (!host.firstChild) host.append(el('p', { class: 'big' }, el('strong'), el('span', { class: 'muted' })), el('p', { class: 'muted sumline' }));
   const [big, sums] = host.children;
   text(big.firstElementChild, b ? rate(b.share, b.unit) : 'no budget');
-  text(big.lastElementChild, b ? ` enforced for ${name(b.title ?? b.name)}${b.shadow ? ' (shadow: nothing is refused)' : ''}` : '');
+  text(big.lastElementChild, b ? ` is this node's share of the ${rate(b.limit, b.unit)} of ${name(b.title ?? b.name)}${b.shadow ? ' (shadow: nothing is refused)' : ''}` : '');
   text(sums, b ? `${b.shed_to ? 'lowered from ' : ''}${figure(b.ceiling, b.unit)} base in force \u2212 ${figure(b.lent, b.unit)} lent + ${figure(b.borrowed, b.unit)} borrowed` +
     (b.ceiling < b.base * 0.999 ? `; configured base ${figure(b.base, b.unit)}` : '') : '');
 }
 
 const COLUMNS = [
-  ['Class', (c) => name(c.name)], ['Demand', (c, unit) => figure(c.demand, unit)], ['Share', (c, unit) => figure(c.share, unit)],
+  ['Class', (c) => name(c.name)], ['Arriving', (c, unit) => figure(c.admitted_rate + c.refused_rate, unit)], ['Share', (c, unit) => figure(c.share, unit)],
 ];
 
 function showClasses(b) {

@@ -8,14 +8,15 @@ import { Plot, TRAFFIC } from './plot.js';
 import * as key from './key.js';
 
 const EVERY = 2000; // ms between two fetches
+const EVERY_HIDDEN = 10_000; // the same in a hidden tab, which shows only its title
 const LONGEST = 2000; // maximum characters of one text
 
-const chart = new Plot(byId('chart'), byId('chart-legend'), [{ key: 'limit', label: 'Limit' }, ...TRAFFIC]);
+const chart = new Plot(byId('chart'), byId('chart-legend'), [{ key: 'limit', label: 'Limit' }, ...TRAFFIC, { key: 'offered', label: 'Arriving', unbounded: true }]);
 chart.maxHeight = 0;
 let past = { id: '', points: [] }; // the complete samples of the chart so far, with their performance.now()
 let current; // the newest overview
 let failure = ''; // why it is old
-let due = 0; // performance.now() of the next fetch
+let fetched = -Infinity; // performance.now() of the last response, or Infinity during a fetch
 let version = 0; // incremented when a response in flight becomes outdated
 
 const words = (s) => (s ? name(s, LONGEST) : '');
@@ -27,7 +28,7 @@ export const charted = () => (current?.chart?.kind === 'budget' ? current.chart.
 // It keeps the previous figures if it fails.
 export async function load(budget) {
   const mine = ++version;
-  due = Infinity;
+  fetched = Infinity;
   try {
     const fresh = await get('v1/overview', { chart: budget });
     if (mine !== version) return;
@@ -36,23 +37,25 @@ export async function load(budget) {
   } catch (error) {
     if (mine === version) failure = error.message;
   }
-  if (mine === version) due = performance.now() + EVERY;
+  if (mine === version) fetched = performance.now();
 }
 
-export const isDue = () => performance.now() >= due;
+export const isDue = () => performance.now() >= fetched + (document.hidden ? EVERY_HIDDEN : EVERY);
 
-// show draws the newest overview, and returns its level. lost is set if the connection is lost.
-export function show(lost) {
+// show draws the newest overview, and returns its level. lost is set if the connection is lost, and
+// lastNews is then what has happened since that overview, if it is known.
+export function show(lost, lastNews) {
   const old = lost || failure;
   const level = old || !current ? 'idle' : current.level;
   const headline = byId('headline');
   setIcon(headline, level);
   attr(headline, 'data-level', level);
-  text(headline.lastElementChild, current ? (old ? 'Last known: ' : '') + words(current.headline) : `No overview: ${failure}`);
+  text(headline.lastElementChild, current ? (old ? 'Last known: ' : '') + (lastNews || words(current.headline)) : `No overview: ${failure}`);
   // A screen reader announces this, so it has no figures that keep changing.
   text(byId('say'), { ok: 'No trouble', warn: 'Warning', bad: 'Trouble', idle: 'The figures are old' }[level]);
   if (!current) return level;
   text(byId('totals'), words(current.totals));
+  keyed(byId('limits'), current.limits ?? [], (l) => l.name, (l) => el('li', {}, el('strong', {}, words(l.name)), ' ', el('span')), (li, l) => text(li.lastElementChild, words(l.value)));
   showProblems(current.problems);
   showRefusals(current);
   showChange(current.change);
@@ -126,10 +129,10 @@ function samplesOf(c) {
   const [id, now, step] = [`${c.kind} ${c.name}`, performance.now(), 1000 * c.step_seconds];
   const earlier = past.id === id ? past.points : [];
   const points = c.admitted.map((admitted, age) => {
-    const point = { t: -age * step, at: now - age * step, admitted, refused: c.refused[age], limit: c.limit?.[age] };
+    const point = { t: -age * step, at: now - age * step, admitted, refused: c.refused[age], limit: c.limit?.[age], offered: c.offered?.[age] };
     if (age < (c.gap?.age ?? Infinity)) return point;
     const seen = earlier.find((p) => Math.abs(p.at - point.at) <= step / 2);
-    return seen ? { ...seen, t: point.t } : { ...point, partial: true };
+    return seen ? { ...seen, t: point.t, offered: c.offered && seen.admitted + seen.refused } : { ...point, partial: true };
   }).reverse();
   past = { id, points: points.filter((p) => !p.partial) };
   return points;
@@ -141,7 +144,7 @@ function showChart(c, trouble) {
   if (panel.hidden) return;
   attr(panel, 'data-calm', trouble ? null : '');
   text(byId('chart-title'), words(c.title));
-  byId('chart-legend').firstElementChild.hidden = !c.limit;
+  for (const series of ['limit', 'offered']) byId('chart-legend').querySelector(`.series-${series}`).hidden = !c[series];
   chart.unit = shownUnit(c);
   chart.gapWords = words(c.gap?.words);
   chart.span = 60_000 * Math.max(1, Math.ceil((c.admitted.length * c.step_seconds) / 60));

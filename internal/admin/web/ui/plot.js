@@ -1,5 +1,5 @@
-// The plot of rates over the last minutes; by default, a budget's limit, sum of shares and sum of
-// demand. Times come from the node; "now" is its newest sample.
+// The plot of rates over the last minutes; by default, a budget's limit, sum of shares and arriving
+// traffic. Times come from the node; "now" is its newest sample.
 
 import { el, svg, text, tip } from './dom.js';
 import { axisTitle, perPeriod, rate, ticks, trim } from './format.js';
@@ -12,7 +12,7 @@ const PAD = { left: 46, right: 10, top: 28, bottom: 26 };
 const SERIES = [
   { key: 'limit', label: 'Limit', inLegend: true },
   { key: 'share', label: 'Sum of shares', filled: true, inLegend: true },
-  { key: 'demand', label: 'Sum of demand', inLegend: true, unbounded: true },
+  { key: 'offered', label: 'Arriving', inLegend: true, unbounded: true },
 ];
 
 // TRAFFIC has no figures in the legend, because the last interval's would differ from the overview's.
@@ -26,7 +26,7 @@ export class Samples {
 
   // load replaces everything by an api.History.
   load(h) {
-    this.points = h.t_ms.map((t, i) => ({ t, limit: h.limit[i], share: h.sum_share[i], demand: h.sum_demand[i] }));
+    this.points = h.t_ms.map((t, i) => ({ t, limit: h.limit[i], share: h.sum_share[i], offered: h.sum_offered[i] }));
   }
 
   // add appends a sample; one that is not newer than the last is dropped.
@@ -38,11 +38,11 @@ export class Samples {
   }
 }
 
-// line returns the path of one series, broken at gaps.
+// line returns the path of one series, broken at gaps. A lower bound of zero says nothing, so it is a gap too.
 function line(points, key, x, y) {
   let d = '';
   let before = -Infinity;
-  for (const p of points) {
+  for (const p of points.filter((p) => !p.partial || p[key] > 0)) {
     d += `${p.t - before > GAP ? 'M' : 'L'}${x(p.t).toFixed(1)} ${y(p[key]).toFixed(1)}`;
     before = p.t;
   }
@@ -168,7 +168,7 @@ export class Plot {
     this.mark();
   }
 
-  // gap fades the samples that are only lower bounds.
+  // gap shades the samples that are only lower bounds.
   gap(inner) {
     const last = this.shown.findLast((p) => p.partial);
     if (!last) return [];
@@ -181,9 +181,9 @@ export class Plot {
     ];
   }
 
-  // cutOff names the peak of a series that leaves the plot.
+  // cutOff names the peak of the last series that leaves the plot.
   cutOff(top) {
-    return this.series.filter((s) => s.unbounded && this.peak(s) > top).map((s) =>
+    return this.series.filter((s) => s.unbounded && this.peak(s) > top).slice(-1).map((s) =>
       svg('text', { x: this.size.width - PAD.right, y: 12, 'text-anchor': 'end' }, `\u2191 ${s.label}: up to ${rate(this.peak(s), this.unit)}`));
   }
 

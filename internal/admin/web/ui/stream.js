@@ -20,12 +20,21 @@ export class Refused extends Error {
   }
 }
 
+// inPlainWords replaces an error of the browser, whose text is meant for programmers.
+function inPlainWords(cause) {
+  const late = 'the node did not respond in time';
+  const words = { AbortError: late, TimeoutError: late, SyntaxError: 'the response is not from a node' };
+  throw new Error(words[cause.name] ?? 'the node cannot be reached', { cause });
+}
+
 // Paths are relative and cookies are sent: the page may be under any path of a proxy,
 // behind its login.
 async function request(path, options = {}) {
   const headers = options.body ? { 'Content-Type': 'application/json' } : {};
-  if (token.get()) headers.Authorization = `Bearer ${token.get()}`;
-  const response = await fetch(path, { ...options, headers, cache: 'no-store', credentials: 'same-origin' });
+  if (/\p{Cc}/u.test(token.get())) throw new Refused(401, 'a token has no control characters');
+  // The node compares a token's UTF-8, and fetch takes one character for each byte.
+  if (token.get()) headers.Authorization = `Bearer ${Array.from(new TextEncoder().encode(token.get()), (byte) => String.fromCharCode(byte)).join('')}`;
+  const response = await fetch(path, { ...options, headers, cache: 'no-store', credentials: 'same-origin' }).catch(inPlainWords);
   if (response.ok) return response;
   let message = `HTTP ${response.status}`;
   try {
@@ -40,12 +49,12 @@ async function request(path, options = {}) {
 export async function get(path, query = {}) {
   const search = new URLSearchParams(query).toString();
   const response = await request(search ? `${path}?${search}` : path, { signal: AbortSignal.timeout(TIMEOUT) });
-  return response.json();
+  return response.json().catch(inPlainWords);
 }
 
 // post sends a POST, with an optional JSON body, and fetches JSON.
 export async function post(path, body) {
-  return (await request(path, { method: 'POST', body: JSON.stringify(body), signal: AbortSignal.timeout(TIMEOUT) })).json();
+  return (await request(path, { method: 'POST', body: JSON.stringify(body), signal: AbortSignal.timeout(TIMEOUT) })).json().catch(inPlainWords);
 }
 
 // parser returns a function that takes pieces of an event stream and calls
@@ -70,8 +79,8 @@ const SILENCE = 5000; // ms without a byte after which a stream counts as dead
 const WAITS = [500, 1000, 2000, 4000]; // ms before a new attempt; the last value repeats
 
 // Stream keeps one event stream open and reconnects as needed. Its handlers are
-// status(status, millis), history(history), down(error) and refused(error). After
-// refused (a 401) it stops until open is called again.
+// status(status, millis), history(history), stopping(), down(error) and refused(error).
+// After refused (a 401) it stops until open is called again.
 export class Stream {
   constructor(handlers) {
     this.handlers = handlers;
@@ -117,7 +126,7 @@ export class Stream {
       const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
       const feed = parser((event) => this.emit(event));
       for (;;) {
-        const { value, done } = await reader.read();
+        const { value, done } = await reader.read().catch(inPlainWords);
         if (done) return;
         clearTimeout(watchdog);
         watchdog = setTimeout(() => abort.abort(), SILENCE);
@@ -133,5 +142,6 @@ export class Stream {
     const value = JSON.parse(data);
     if (event === 'status') this.handlers.status(value, Number(id));
     else if (event === 'history') this.handlers.history(value);
+    else if (event === 'stopping') this.handlers.stopping();
   }
 }

@@ -15,7 +15,7 @@ const amount = (n, unit) => (unit === 'B/s' ? `${short(n)}B` : grouped(n) + unit
 const rateIn = (n, c) => rate(n, shownUnit(c));
 // A tenant with a limit of its own is shown in the period of that limit.
 const periodOf = (c, t) => (t.limit ? { ...c, period_s: t.limit_period_s } : c);
-const label = (t) => name(t.name || t.id || t.tenant, 40);
+const label = (t) => name(t.name || t.id || t.tenant, 200);
 
 // show is called on every status.
 export function show(status, budget) {
