@@ -40,6 +40,9 @@ func (o *observation) rate(nodes history.Set) (least, most float64) {
 
 // judge returns the first law that an observation breaks.
 func (m *routineModel) judge(o *observation) error {
+	for machine := range m.running.Each {
+		m.sawNoKeyLimit(machine, o.reports[machine].limits)
+	}
 	for _, group := range m.groups() {
 		// A change may also finish at members that the model still takes to lack their state.
 		if 2*(group&m.members).Len() <= m.members.Len() {

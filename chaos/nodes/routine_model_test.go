@@ -33,7 +33,7 @@ type routineModel struct {
 	unaware, formerMembers history.Set
 
 	unconfirmed history.Set                  // started after a long stop, and has not met half of the members since
-	partless    history.Set                  // started after a long stop, and has not met a majority since
+	partless    history.Set                  // started after a long stop, or had no key limit, and has not met a majority since
 	unresumed   history.Set                  // started during an interrupted change, after a long stop or without a hard part
 	emptyDisk   history.Set                  // started without state, and has not met all members since
 	handedOver  history.Set                  // stopped gracefully within a majority, and has not met one since
@@ -75,6 +75,25 @@ func (m *routineModel) isHalf(group history.Set) bool {
 	return 2*m.voters(group).Len() >= m.members.Len()
 }
 
+// isMajorityWithoutForgotten leaves out the members that have started again while subak forget was removing them.
+// Their peers take them for dead, so they confirm no restart.
+func (m *routineModel) isMajorityWithoutForgotten(group history.Set) bool {
+	staying := m.members &^ (m.optional &^ m.wanted)
+	return 2*m.voters(group&staying).Len() > staying.Len()
+}
+
+// sawNoKeyLimit records that nodes count no keys. With their first key limit, they start to count as a new process does.
+func (m *routineModel) sawNoKeyLimit(machine int, limits limitValues) {
+	for kind, value := range limits {
+		if isKeyLimit(kind) && value != 0 {
+			return
+		}
+	}
+	if !m.isMajority(m.groupOf(machine)) {
+		m.partless |= history.One(machine)
+	}
+}
+
 // communicate applies what follows from the nodes of each group exchanging messages.
 func (m *routineModel) communicate() {
 	for _, group := range m.groups() {
@@ -97,7 +116,7 @@ func (m *routineModel) communicate() {
 		m.partless &^= group
 		m.handedOver &^= group
 		m.maybeHanded &^= group
-		if m.members&^group == 0 {
+		if m.members&^group == 0 && m.isMajorityWithoutForgotten(group) {
 			m.emptyDisk &^= m.members
 		}
 		if m.auto() {

@@ -54,7 +54,8 @@ func TestOnlyARemoteProxyThatHoldsGetsNoDecisionDuringLoans(t *testing.T) {
 				} else {
 					p.ServeHTTP(w, r)
 				}
-				if status = w.Code; time.Since(began) > time.Second {
+				status = w.Code
+				if time.Since(began) > time.Second {
 					t.Errorf("%s: a check took %v", name, time.Since(began))
 				}
 			}

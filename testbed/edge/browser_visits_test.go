@@ -29,7 +29,8 @@ const (
 
 // visitedOrigin serves a download, and pages that show how the browser has come to them.
 func visitedOrigin(w http.ResponseWriter, r *http.Request) {
-	switch w.Header().Set("Cache-Control", "no-store"); {
+	w.Header().Set("Cache-Control", "no-store")
+	switch {
 	case r.URL.Path == "/":
 		fmt.Fprint(w, guestOriginText)
 	case strings.HasSuffix(r.URL.Path, ".zip"):

@@ -134,7 +134,8 @@ func isAbsentMember(p *peer) bool { return p.member && !p.live }
 // at most doubles it, because requests wait meanwhile.
 func (c *Core) ExpectPeers(now int64, running []string) (starting bool) {
 	n := c.cluster
-	if n.now = now; n.metAll() {
+	n.now = now
+	if n.metAll() {
 		return false
 	}
 	if slices.ContainsFunc(n.peers, func(p *peer) bool { return isAbsentMember(p) && slices.Contains(running, p.name) }) {
