@@ -29,7 +29,7 @@ build: ## build the static binary bin/subak
 	@GOGC=400 $(GO) build -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/subak
 	@echo "build: ok, $$(du -h $(BIN) | cut -f1) $(BIN)"
 
-demo: build ## run five nodes under a flood for a minute, and check that the budget holds and pages arrive whole
+demo: build ## drill five nodes with floods, partitions, a crash and a deploy, and check that the budget holds
 	@$(BIN) demo
 
 # Tests and the compiler have small heaps, so that by default collections would take a quarter of their time.

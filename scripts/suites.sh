@@ -190,6 +190,10 @@ suite_demos() { ## each form of subak demo
     done
 }
 
+suite_drill() { ## subak drill on the file of every job of subak init, and beside real processes on the emulated WAN; as root
+    tagged -parallel 3 -timeout 30m
+}
+
 suite_recovery() { ## accidents: nothing is lost, and service returns
     build_release
     slice 'TestCampaignOnRealProcesses|TestAMonthOfDeploys'

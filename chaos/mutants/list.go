@@ -177,6 +177,7 @@ func Mutants() []Mutant {
 		{"retire-after-handover/quick", "a restart after a handover can be a quick one", Adversary{Tests: "allocator/ledger"}},
 		{"retire-after-handover/returned", "a handover covers an incarnation that only peers have seen", Adversary{Tests: "allocator/ledger"}},
 		{"membership-lease", "fewer than half of the roster renew a lease", churn},
+		{"membership-lease/alone", "a node that is cut off renews its own lease", Adversary{Tests: "internal/sim/drill"}},
 		{"membership-lease/arrival", "a lease starts when an acknowledgement is read", churn},
 		{"lease-expires", "only the control loop ends a lease", churn},
 		{"lease-expires/watchdog", "the watchdog ignores the lease", churn},

@@ -25,3 +25,6 @@ func defaultDataDir(node string, files, env []string) string {
 // DataDirMayVanish reports whether a stopping node must assume that its files end with it. Nobody has chosen a default
 // directory, so it may be inside a container.
 func (c *Config) DataDirMayVanish() bool { return c.defaultDataDir || c.Usage.HandOver }
+
+// HasDataDir reports whether a node with this configuration has a data directory, whatever its name.
+func (c *Config) HasDataDir() bool { return c.defaultDataDir || c.Cluster.DataDir != "" }

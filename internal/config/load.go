@@ -47,8 +47,23 @@ func LoadToCheck(files, env []string, flags *pflag.FlagSet) (*Config, error) {
 	return load(files, env, flags, false, true)
 }
 
+// LoadToDrill is [LoadToCheck], but does not resolve the references in the headers for backends, so it works
+// where their credentials do not exist.
+func LoadToDrill(files, env []string, flags *pflag.FlagSet) (*Config, error) {
+	sources := localSources(env)
+	sources.Needed = func(path string) bool { return !credentialField.MatchString(path) }
+	r, c := readFrom(sources, files, env, flags)
+	return validated(r, c, files, env, false, true)
+}
+
+var credentialField = regexp.MustCompile(`\.(set_headers|probe\.headers)\b`)
+
 func load(files, env []string, flags *pflag.FlagSet, self, opensPorts bool) (*Config, error) {
 	r, c := read(files, env, flags)
+	return validated(r, c, files, env, self, opensPorts)
+}
+
+func validated(r *yamlfile.Report, c *Config, files, env []string, self, opensPorts bool) (*Config, error) {
 	c.defaultDataDir = c.standalone && !r.Given(dataDirField)
 	_, err := checked(r, c, self)
 	if opensPorts && !r.Bad("") { // reported together with the other errors, so that one run names every step
@@ -68,11 +83,15 @@ func load(files, env []string, flags *pflag.FlagSet, self, opensPorts bool) (*Co
 
 // read decodes all sources, without cross-field validation.
 func read(files, env []string, flags *pflag.FlagSet) (*yamlfile.Report, *Config) {
+	return readFrom(localSources(env), files, env, flags)
+}
+
+func readFrom(sources yamlfile.Sources, files, env []string, flags *pflag.FlagSet) (*yamlfile.Report, *Config) {
 	c, r := Default(), newReport("")
 	if len(files) > 0 {
 		r = newReport(files[0])
 	}
-	r.Sources = localSources(env)
+	r.Sources = sources
 	for _, file := range files {
 		data, err := textfile.ReadFile(file, yamlfile.MaxBytes)
 		if err != nil {

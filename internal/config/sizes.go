@@ -30,6 +30,9 @@ func (c *Config) Sizes() epoch.Sizes {
 	return sizes
 }
 
+// AssumeCostsOf makes c size its token buckets for the requests of other's frontends too.
+func (c *Config) AssumeCostsOf(other *Config) { c.droppedCosts = other.frontendCosts() }
+
 // frontendCosts returns the costs named by rules and charges, by budget, or nil if the file has no
 // frontends. It also works on unvalidated listeners.
 func (c *Config) frontendCosts() epoch.Sizes {
@@ -37,6 +40,7 @@ func (c *Config) frontendCosts() epoch.Sizes {
 		return c.droppedCosts
 	}
 	costs := epoch.Sizes{}
+	maps.Copy(costs, c.droppedCosts)
 	note := func(budget string, least epoch.Size) { costs[budget] = costs[budget].Raised(least) }
 	charge := func(own string, charges []Charge) {
 		shared := slices.ContainsFunc(charges, Charge.usesSharedBucket)

@@ -70,7 +70,7 @@ type Config struct {
 	digest   uint32
 	// noTakeover names the budgets that mention no takeover.
 	noTakeover   []string
-	droppedCosts epoch.Sizes          // costs named by the frontends that ParseChange dropped
+	droppedCosts epoch.Sizes          // costs named by the frontends that ParseChange dropped, or see AssumeCostsOf
 	references   *yamlfile.References // ${env:} and ${file:} references in the loaded files; nil if none
 	// The configuration was loaded with flags, so the node runs in the subak command and is not
 	// embedded in a Go program.

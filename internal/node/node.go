@@ -126,7 +126,7 @@ type Options struct {
 	// Replica, if set, runs the node as one of several independent replicas that share only key
 	// counts.
 	Replica *Replica
-	// Host is the zero value except in tests.
+	// Host is the zero value except in tests and in subak drill.
 	Host Host
 	// Started, if set, is called once all listeners accept connections.
 	Started func(*Node)

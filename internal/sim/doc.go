@@ -18,7 +18,8 @@
 //   - contention generates the demand scenarios S1 to S8 and runs them on the engine.
 //   - routing (subak sim steer) compares methods of splitting traffic over backends.
 //   - audit (subak audit) measures what an abusive client gains under a configuration.
-//   - demo (subak demo) starts real nodes on loopback, loads them and checks the result.
+//   - drill (subak drill) runs a configuration through floods and faults, on complete nodes.
+//   - demo (subak demo) has a file to drill, and the demos that start real nodes on loopback.
 //
 // Tools for runs with real processes, which the demo and the testbed share:
 //

@@ -63,6 +63,7 @@ var removed = []string{
 	`.cluster.data_dir=""`, ".key_limits[].conserved=false", ".listeners[].trusted_hops=0", // as defaults
 	".definitions.Admin.properties.insecure", ".admin.insecure", ".admin.insecure=false", ".admin.insecure=true", "subak-run --admin-insecure",
 	"subak-config-check --admin-insecure", "subak-config-print --admin-insecure", "subak-doctor --admin-insecure", "subak-snippet --admin-insecure",
+	"subak-sim-run --without",
 	`.gossip.listen="0.0.0.0:7946"`, // as the default of a single node
 }
 

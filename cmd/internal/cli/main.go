@@ -196,6 +196,7 @@ Subak can also
 ` + exitCodes,
 		Example: `  subak init                       write a first configuration, and print the next commands
   subak demo                       watch five nodes share a budget
+  subak drill -c subak.yaml        run your file through floods and partitions
   subak run --config subak.yaml    run a node
   subak status                     show the node's state
   subak limit api 60/s             change one limit at run time
@@ -209,7 +210,7 @@ Subak can also
 	addGroup(root, "Start", p.initCommand(), p.runCommand(), rateLimitCommand(p), p.configCommand(), p.snippetCommand(), p.keygenCommand(), p.demoCommand())
 	addGroup(root, "Inspect", p.statusCommand(), p.healthCommand(), p.doctorCommand(), p.membersCommand(), p.topCommand(), usageCommand(p), p.explainCommand())
 	addGroup(root, "Change", p.limitCommand(), p.applyCommand(), p.changeCommand(), p.forgetCommand(), p.keyCommand(), p.correctCommand(), snapshotCommand(p), p.lossCommand(), p.freezeCommand(), p.unfreezeCommand())
-	addGroup(root, "Simulate", p.simCommand(), p.auditCommand(), p.traceCommand())
+	addGroup(root, "Simulate", p.drillCommand(), p.simCommand(), p.auditCommand(), p.traceCommand())
 	root.AddCommand(p.openAPICommand(), p.versionCommand(), p.manCommand(), p.chartHookCommand(), p.systemdReloadCommand(), p.originCommand())
 	shortenHelp(root)
 	acceptFileSpellings(root)

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"slices"
@@ -115,15 +116,18 @@ name), class and demand (units per second). The optional column legit is the leg
 part of the demand. The --config file needs only nodes and budgets; a node's full
 configuration works too. The output has one line per class; --tables compares all methods.
 
---against, --set-limit, --set-reserve, --set-weight and --without compare the budget
-with a modified one. --without moves a node's demand to the other nodes, by weight.`,
+--against, --set-limit, --set-reserve and --set-weight compare the budget with a
+modified one. To see what a lost node or a partition costs, run subak drill.`,
 		Example: `  subak sim run all
   subak sim run S3 S5 --method paper,pool-first,revocable --lag 1
   subak sim run mine.yaml --seeds 1
   subak sim run --trace my.csv --config subak.yaml
-  subak sim run --trace my.csv --config subak.yaml --without fra --set-limit 15000/s
+  subak sim run --trace my.csv --config subak.yaml --set-limit 15000/s
   subak sim run all --json > figures.json`,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("without") {
+				return &failure{exitUsage, errors.New("--without is gone, because it ignored that a lost node's capacity stays unused"), "run subak drill -c FILE --trace FILE.csv --phases crash"}
+			}
 			// These flags affect only the detailed tables, so any of them implies --tables.
 			s.tables = s.tables || slices.ContainsFunc([]string{"method", "lag", "json", "csv", "markdown", "report"}, cmd.Flags().Changed)
 			if err := s.findBudget(); err != nil {
@@ -149,7 +153,8 @@ with a modified one. --without moves a node's demand to the other nodes, by weig
 	f.StringVar(&s.change.Limit, "set-limit", "", "what if the limit were this, such as 12000/s")
 	f.StringToStringVar(&s.change.Reserve, "set-reserve", nil, "what if classes had these `RESERVES`, such as high=70%,low=30%")
 	f.StringToStringVar(&s.change.Weights, "set-weight", nil, "what if nodes had these `WEIGHTS`, such as ams=80")
-	f.StringSliceVar(&s.change.Without, "without", nil, "what if these `NODES` were lost")
+	f.String("without", "", "removed")
+	_ = f.MarkHidden("without")
 	f.BoolVar(&s.protocol, "protocol", true, "with \"all\", also simulate complete nodes that gossip; this takes most of the run time")
 	f.BoolVar(&s.csv, "csv", false, "print CSV instead of tables")
 	f.StringVar(&s.report, "report", "", "write an HTML page with plots to this file")
@@ -311,7 +316,7 @@ func (s *simRun) plan(args []string) (plan *evaluation.Plan, checkable bool, err
 		return plan, false, err
 	}
 	if !s.change.Zero() || s.against != "" {
-		return nil, false, simUsageError("--against, --set-limit, --set-reserve, --set-weight and --without change the budget of a --trace")
+		return nil, false, simUsageError("--against, --set-limit, --set-reserve and --set-weight change the budget of a --trace")
 	}
 	if s.seeds < 1 || s.seeds > 1000 || s.cycles < 3 || s.cycles > 1_000_000 {
 		return nil, false, simUsageError("%d seeds of %d cycles: write 1 to 1000 seeds, and 3 to 1000000 cycles", s.seeds, s.cycles)

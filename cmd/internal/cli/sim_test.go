@@ -131,11 +131,11 @@ func TestInvalidSimInputIsReportedWithItsLocationAndFix(t *testing.T) {
 		{"bad scenario", []string{in("bad.yaml")}, exitBroken, "bad.yaml:2: high.demand"},
 		{"trace alone", []string{"--trace", in("my.csv")}, exitUsage, "with --config FILE.yaml"},
 		{"trace and scenario", []string{"S1", "--trace", in("my.csv"), "--budget", in("my.yaml")}, exitUsage, "and without scenarios"},
-		{"what if without a trace", []string{"S1", "--without", "fra"}, exitUsage, "change the budget of a --trace"},
+		{"what if without a trace", []string{"S1", "--set-limit", "5/s"}, exitUsage, "change the budget of a --trace"},
 		{"bad trace", []string{"--trace", in("bad.csv"), "--budget", in("my.yaml")}, exitBroken, `bad.csv: line 10, column 2: location "lhr" is not in the budget file; fix: write one of ams, fra`},
 		{"short trace", []string{"--trace", in("short.csv"), "--budget", in("my.yaml")}, exitBroken, "only 1 time step; fix: give at least 3"},
 		{"bad budget", []string{"--trace", in("my.csv"), "--budget", in("bad-budget.yaml")}, exitBroken, "bad-budget.yaml:5: budgets[0].classes: the reservations add up to 110%"},
-		{"no such node", []string{"--trace", in("my.csv"), "--budget", in("my.yaml"), "--without", "sin"}, exitBroken, `--without: no node "sin"; fix`},
+		{"a lost node", []string{"--trace", in("my.csv"), "--budget", in("my.yaml"), "--without", "ams"}, exitUsage, "run subak drill"},
 		{"no file", []string{"--trace", in("none.csv"), "--budget", in("my.yaml")}, exitBroken, "none.csv: no such file"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

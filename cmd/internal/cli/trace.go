@@ -50,7 +50,7 @@ func (p *program) traceRecordCommand() *cobra.Command {
 subak sim run --trace. Recording ends after --for, or at Ctrl-C, and only then does the
 file appear. A location has no rows for times at which it was not live.`,
 		Example: `  subak trace record --for 1h --out monday.csv
-  subak sim run --trace monday.csv --budget subak.yaml --without fra`,
+  subak drill -c subak.yaml --trace monday.csv`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {

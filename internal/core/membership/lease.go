@@ -203,6 +203,7 @@ func (m *Manager) leaseEnd(granted func(ledger.NodeID) int64) int64 {
 	//mutant:every-roster/lease tail
 	for _, r := range m.rosters {
 		//mutant:membership-lease add -1
+		//mutant:membership-lease/alone set 1
 		needed := (len(r.members) + 1) / 2
 		times := make([]int64, 0, len(r.members))
 		for _, id := range r.members {

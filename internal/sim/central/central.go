@@ -1,4 +1,4 @@
-// Package central is the "one central limiter" with which the demo, the simulators and the testbed
+// Package central is the "one central limiter" with which the drill, the simulators and the testbed
 // compare a cluster. It has the whole budget, and gets all requests. It is written from
 // docs/reference/guarantees.md and docs/start/how-it-works.md, and shares no code with the product:
 //

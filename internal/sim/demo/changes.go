@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -204,7 +205,7 @@ func (c *cluster) step(ctx context.Context, s *step, began time.Time, end time.T
 	if err := c.origin.Enter(ctx, s.name+", settled"); err != nil {
 		return r, err
 	}
-	return r, c.until(ctx, end, func() {})
+	return r, c.until(ctx, end)
 }
 
 // applyStep submits a change and waits until it is in force. end is the deadline.
@@ -350,4 +351,20 @@ func lastWindow(all []WindowResult) string {
 		return "-"
 	}
 	return all[len(all)-1].peakOverBound()
+}
+
+// prepare returns the load generator for a plan, and resets the origin's recorded arrivals.
+func (c *cluster) prepare(ctx context.Context, p plan, windows []time.Duration) (*load.Generator, error) {
+	g, err := load.New(load.Config{Seed: c.opt.Seed, Phases: p.loadPhases(), Streams: p.streams(c.proxies(), c.opt.Seed), Late: lateAfter, Bin: seriesBin})
+	return g, cmp.Or(err, c.origin.Reset(ctx, origin.Config{Classes: p.classNames(), Windows: windows}))
+}
+
+// until waits for the time end. It fails if a process crashes or ctx ends.
+func (c *cluster) until(ctx context.Context, end time.Time) error {
+	for time.Until(end) > 0 {
+		if err := cmp.Or(rig.Sleep(ctx, min(250*time.Millisecond, time.Until(end))), c.crashed()); err != nil {
+			return err
+		}
+	}
+	return nil
 }

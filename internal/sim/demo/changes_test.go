@@ -1,6 +1,10 @@
 package demo
 
 import (
+	"flag"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -127,5 +131,33 @@ func TestTheEmptiestHalfSecondIsFoundInItsStepAlone(t *testing.T) {
 		if got := minHalfSecondRate(r, c.from, c.to); got != c.want {
 			t.Errorf("%v to %v: %v, want %v", c.from, c.to, got, c.want)
 		}
+	}
+}
+
+func TestTheSeriesIsAddedUpByHalfSeconds(t *testing.T) {
+	r := origin.Report{Bin: 100 * time.Millisecond, Elapsed: 1290 * time.Millisecond, Series: [][]uint32{
+		{1, 1, 1, 1, 1, 2, 2}, {10, 0, 0, 0, 0, 0, 0, 0, 0, 0, 99},
+	}}
+	got := halfSeconds(r)
+	if len(got) != 2 || got[0] != 30 || got[1] != 8 {
+		t.Errorf("half seconds %v, want 30/s and 8/s", got)
+	}
+}
+
+// golden compares got with testdata/name, which "go test . -args update" rewrites.
+func golden(t *testing.T, name, got string) {
+	t.Helper()
+	file := filepath.Join("testdata", name)
+	if slices.Contains(flag.Args(), "update") {
+		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got != string(want) {
+		t.Errorf("%s differs; got:\n%s", file, got)
 	}
 }

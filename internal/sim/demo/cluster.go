@@ -12,8 +12,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// cluster is the demo's running nodes and origin. Only Run's goroutine starts, kills and closes
-// them; watchers only read.
+// cluster is the demo's running nodes and origin. Only one goroutine starts, kills and closes them.
 type cluster struct {
 	opt           Options
 	plan          plan
@@ -87,9 +86,6 @@ func (p *plan) setup(origin string) rig.ClusterConfig {
 	cfg := rig.ClusterConfig{
 		Name: "demo", Origin: origin, Limit: p.limit, Burst: p.burst,
 		Tick: p.tick, Term: p.term, Profile: "local",
-	}
-	if p.adapts() {
-		cfg.Adapt = adaptSetting
 	}
 	for _, k := range p.classes {
 		cfg.Classes = append(cfg.Classes, rig.Class{Name: k.name, Reserve: 10_000 * k.percent})

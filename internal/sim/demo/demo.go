@@ -38,15 +38,14 @@ type Options struct {
 	// (inconclusive) if the machine cannot keep up. By default the limit is scaled to the machine,
 	// and a void run is repeated.
 	Limit int64
-	// Scale multiplies the script's length of 76 s (0.25 to 60, default 1). Below 0.25, the killed
-	// node's loans (capacity leases) would not expire within the kill phase.
+	// Scale multiplies the length of each phase (0.25 to 60, default 1).
 	Scale float64
 	// Seed determines all arrivals (default: the current time). The demo reports it.
 	Seed uint64
-	// Keep leaves the cluster running under a repeating load from the time the verdict is printed
-	// until the context ends.
+	// Keep leaves the gateways of [RunTokens] running from the time the verdict is printed until the
+	// context ends.
 	Keep bool
-	// JSON prints the Result as JSON in place of the table.
+	// JSON prints the result as JSON in place of the table.
 	JSON bool
 	// NoTTY prints plain progress lines even on a terminal.
 	NoTTY bool
@@ -82,38 +81,23 @@ func (o *Options) print(result any, table, verdict string) error {
 	return err
 }
 
-// Run starts the cluster, runs the script, prints the result and cleans up. It fails without a
-// result if a process does not start or crashes, or if ctx ends early. Ending ctx during
-// [Options.Keep] is not an error.
-func Run(ctx context.Context, opt Options) (Result, error) {
+// Keep starts the cluster, and keeps it under load until ctx ends, which is then no error. It fails if a
+// process does not start or crashes.
+func Keep(ctx context.Context, opt Options) error {
 	if err := opt.validate(); err != nil {
-		return Result{}, err
+		return err
 	}
 	ui := report.NewScreen(opt.progress(), opt.NoTTY)
 	defer ui.End()
-	var r Result
-	c, err := runSized(ctx, opt, ui, fullScript, func(c *cluster) (void []string, err error) {
-		e, err := c.runScript(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if r = conclude(&c.plan, e); len(r.Broken) > 0 {
-			return nil, nil // do not retry: a violated bound is a failure even on a busy machine
-		}
-		return r.Void, nil
-	})
+	c, err := runSized(ctx, opt, ui, script, func(*cluster) ([]string, error) { return nil, nil })
 	if err != nil {
-		return Result{}, err
+		return err
 	}
 	defer c.close()
-	ui.End()
-	if err := opt.print(r, table(&r), r.Verdict); err != nil || !opt.Keep {
-		return r, err
-	}
-	return r, c.keep(ctx)
+	return c.keep(ctx)
 }
 
-// keep repeats the load of the first three phases until ctx ends.
+// keep repeats the script until ctx ends.
 func (c *cluster) keep(ctx context.Context) error {
 	c.ui.Say("\nThe cluster stays up under load until Ctrl-C. Dashboards:")
 	for _, n := range c.nodes.Nodes {
@@ -133,11 +117,7 @@ func (c *cluster) keep(ctx context.Context) error {
 }
 
 func (c *cluster) loadForEver(ctx context.Context) error {
-	if err := c.origin.Throttle(ctx, 0); err != nil && ctx.Err() == nil {
-		return err
-	}
 	p := c.plan
-	p.phases = p.phases[:3]
 	for seed := c.opt.Seed + 1; ctx.Err() == nil; seed++ {
 		g, err := load.New(load.Config{Seed: seed, Phases: p.loadPhases(), Streams: p.streams(c.proxies(), seed)})
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// asBinary returns options with which Run starts this test binary as its child processes. role
+// asBinary returns options with which Keep starts this test binary as its child processes. role
 // selects how the fake nodes behave; the origin process is the real one.
 func asBinary(t *testing.T, role string) (opt Options, out *bytes.Buffer, tmp string) {
 	t.Helper()
@@ -31,9 +31,9 @@ func checkEmpty(t *testing.T, dir string) {
 
 func TestANodeThatFailsEndsTheDemoWithItsLastLinesAndLeavesNothing(t *testing.T) {
 	opt, _, tmp := asBinary(t, "subak-fails")
-	v, err := Run(t.Context(), opt)
-	if err == nil || !strings.Contains(err.Error(), "the reason") || !strings.Contains(err.Error(), "exit status 3") || v.OK() {
-		t.Errorf("verdict %+v, error %v", v, err)
+	err := Keep(t.Context(), opt)
+	if err == nil || !strings.Contains(err.Error(), "the reason") || !strings.Contains(err.Error(), "exit status 3") {
+		t.Errorf("error %v", err)
 	}
 	checkEmpty(t, tmp)
 }
@@ -55,7 +55,7 @@ func TestCancellingWhileNodesStartLeavesNothing(t *testing.T) {
 	opt, _, tmp := asBinary(t, "subak-hangs")
 	ctx, cancel := context.WithCancel(t.Context())
 	opt.Out = cancelOn{"0 of 5 nodes ready", cancel}
-	if _, err := Run(ctx, opt); !errors.Is(err, context.Canceled) {
+	if err := Keep(ctx, opt); !errors.Is(err, context.Canceled) {
 		t.Errorf("error %v, want cancelled", err)
 	}
 	checkEmpty(t, tmp)
@@ -64,14 +64,14 @@ func TestCancellingWhileNodesStartLeavesNothing(t *testing.T) {
 func TestABinaryThatIsMissingIsAnError(t *testing.T) {
 	opt, _, tmp := asBinary(t, "")
 	opt.Exe = tmp + "/nothing"
-	if _, err := Run(t.Context(), opt); err == nil || !strings.Contains(err.Error(), "origin") {
+	if err := Keep(t.Context(), opt); err == nil || !strings.Contains(err.Error(), "origin") {
 		t.Errorf("error %v", err)
 	}
 	checkEmpty(t, tmp)
 }
 
 func TestOptionsOutOfRangeAreAllNamed(t *testing.T) {
-	_, err := Run(t.Context(), Options{Scale: 0.1, Limit: 5})
+	err := Keep(t.Context(), Options{Scale: 0.1, Limit: 5})
 	for _, want := range []string{"Exe and Out", "scale 0.1", "limit 5"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("no word of %s in %v", want, err)

@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 		goleak.VerifyTestMain(m)
 		return
 	}
-	// When Run starts the test binary as subak, the arguments select between a node and the origin.
+	// When Keep starts the test binary as subak, the arguments select between a node and the origin.
 	if role == "subak-fails" || role == "subak-hangs" {
 		if len(os.Args) > 1 && os.Args[1] == "demo-origin" {
 			role = "origin"

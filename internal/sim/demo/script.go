@@ -2,6 +2,7 @@ package demo
 
 import (
 	"cmp"
+	"fmt"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
@@ -28,15 +29,9 @@ type nodePlan struct {
 }
 
 type phasePlan struct {
-	name          string
-	title         string
-	length        time.Duration
-	rates         [][]float64 // offered requests/s [class][node]
-	kill          int         // node to kill -9 when the phase begins; -1 none
-	start         int         // node to start again when the phase begins; -1 none
-	down          bool        // a node is down or restarting
-	flood         bool        // the offered load exceeds the limit
-	throttleAbove int64       // requests/s above which the origin throttles; 0 for no throttling
+	name   string
+	length time.Duration
+	rates  [][]float64 // offered requests/s [class][node]
 }
 
 // plan describes the cluster and the phases of a run. It contains no network ports.
@@ -53,22 +48,33 @@ type plan struct {
 }
 
 // seriesBin is the bin width of the time series of offered requests. Every phase lasts a whole
-// number of bins, so that the reference limiters never count an arrival in the wrong phase.
+// number of bins.
 const seriesBin = 100 * time.Millisecond
 
-// Indexes of the node that is flooded, the node that gets the flash crowd, and the node that is
-// killed.
+// Indexes of the node that is flooded, and of the node that gets the flash crowd.
 const (
 	floodAt = 0 // ams
 	crowdAt = 4 // sin
-	deadAt  = 1 // fra, a quarter of the weight
 )
+
+// File returns the configuration that subak demo drills: the nodes and classes of [script], with a limit in requests/s.
+func File(limit int64) []byte {
+	p := script(limit, 1)
+	text := fmt.Appendf(nil, "cluster: {name: demo, data_dir: data}\ngossip: {seeds: [\"127.0.0.1:7946\"]}\nnodes:\n")
+	for _, n := range p.nodes {
+		text = fmt.Appendf(text, "  - {name: %s, weight: %d}\n", n.name, n.weight)
+	}
+	text = fmt.Appendf(text, "budgets:\n  - name: origin\n    limit: %d/s\n    classes:\n", limit)
+	for _, c := range p.classes {
+		text = fmt.Appendf(text, "      - {name: %s, reserve: %d%%}\n", c.name, c.percent)
+	}
+	return text
+}
 
 // script returns the demo's plan. Visitors load pages in the high class (confirmed) at 15 % of the
 // limit, and the low class (uncleared) offers 20 % in single requests. Both are split over the nodes
 // by weight. The flood adds 150 % of the limit in the low class at one node, and the flash crowd
-// doubles the visitors, with all new ones at another node. Then the second largest node is killed for
-// one phase and restarted. scale multiplies the length of every phase.
+// doubles the visitors, with all new ones at another node. scale multiplies the length of every phase.
 //
 // The budget has the default settings.
 func script(limit int64, scale float64) plan {
@@ -81,23 +87,16 @@ func script(limit int64, scale float64) plan {
 		},
 	}
 	const visitors, others, flood, crowd = 0.15, 0.2, 1.5, 0.15
-	add := func(name, title string, seconds, flood, crowd float64) *phasePlan {
+	add := func(name string, seconds, flood, crowd float64) {
 		length := time.Duration(seconds * scale * float64(time.Second)).Round(seriesBin)
-		ph := phasePlan{name: name, title: title, length: length, kill: -1, start: -1, flood: flood > 0}
-		ph.rates = p.byWeight(visitors, others)
+		ph := phasePlan{name: name, length: length, rates: p.byWeight(visitors, others)}
 		ph.rates[uncleared][floodAt] += flood * float64(limit)
 		ph.rates[confirmed][crowdAt] += crowd * float64(limit)
 		p.phases = append(p.phases, ph)
-		return &p.phases[len(p.phases)-1]
 	}
-	add("calm", "visitors load pages, in the class confirmed", 8, 0, 0)
-	add("flood", "a flood of uncleared at "+p.nodes[floodAt].name, 14, flood, 0)
-	add("crowd", "and a flash crowd of visitors at "+p.nodes[crowdAt].name, 14, flood, crowd)
-	dead := p.nodes[deadAt].name
-	kill := add("kill", "kill -9 of "+dead+", flood and crowd go on", 10, flood, crowd)
-	kill.kill, kill.down = deadAt, true
-	back := add("back", dead+" starts again", 14, flood, crowd)
-	back.start, back.down = deadAt, true
+	add("calm", 8, 0, 0)
+	add("flood", 14, flood, 0)
+	add("crowd", 14, flood, crowd)
 	return p
 }
 
@@ -128,18 +127,6 @@ func (p *plan) weights() (sum int64) {
 		sum += n.weight
 	}
 	return sum
-}
-
-func (p *plan) length() (sum time.Duration) {
-	for _, ph := range p.phases {
-		sum += ph.length
-	}
-	return sum
-}
-
-// base returns the share of class k at node i without loans, in requests/s.
-func (p *plan) base(k, i int) float64 {
-	return float64(p.limit) * float64(p.classes[k].percent) / 100 * float64(p.nodes[i].weight) / float64(p.weights())
 }
 
 // extra returns the number of requests that the rate bound allows in addition to rate and burst. It

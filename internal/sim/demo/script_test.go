@@ -15,35 +15,15 @@ func sum(rates []float64) (s float64) {
 	return s
 }
 
-func TestTheScriptHasTheExpectedPhasesAndLength(t *testing.T) {
+func TestTheScriptOffersAFloodAndACrowd(t *testing.T) {
 	p := script(1000, 1)
-	if p.length() != time.Minute {
-		t.Errorf("length %v, want a minute", p.length())
-	}
-	want := []struct {
+	for i, want := range []struct {
 		name                 string
 		confirmed, uncleared float64
-		kill, start          int
-	}{
-		{"calm", 150, 200, -1, -1},
-		{"flood", 150, 1700, -1, -1},
-		{"crowd", 300, 1700, -1, -1},
-		{"kill", 300, 1700, 1, -1},
-		{"back", 300, 1700, -1, 1},
-	}
-	for i, w := range want {
+	}{{"calm", 150, 200}, {"flood", 150, 1700}, {"crowd", 300, 1700}} {
 		ph := p.phases[i]
-		if ph.name != w.name || ph.kill != w.kill || ph.start != w.start ||
-			math.Abs(sum(ph.rates[confirmed])-w.confirmed) > 1e-6 || math.Abs(sum(ph.rates[uncleared])-w.uncleared) > 1e-6 {
-			t.Errorf("phase %d is %+v, want %+v", i, ph, w)
-		}
-	}
-	// In the calm phase, every class at every node must offer less than its base share.
-	for k := range p.classes {
-		for i := range p.nodes {
-			if d, b := p.phases[0].rates[k][i], p.base(k, i); d > 0.9*b {
-				t.Errorf("calm: %s at %s offers %.0f of its base of %.0f", p.classes[k].name, p.nodes[i].name, d, b)
-			}
+		if ph.name != want.name || math.Abs(sum(ph.rates[confirmed])-want.confirmed) > 1e-6 || math.Abs(sum(ph.rates[uncleared])-want.uncleared) > 1e-6 {
+			t.Errorf("phase %d is %+v, want %+v", i, ph, want)
 		}
 	}
 }
@@ -62,19 +42,6 @@ func TestTheVisitorsOfferTheRatesOfTheScript(t *testing.T) {
 		if math.Abs(got/want-1) > 0.15 {
 			t.Errorf("%s: got %.0f requests, want about %.0f", n.name, got, want)
 		}
-	}
-}
-
-func TestTheBasesAddUpToTheLimit(t *testing.T) {
-	p := script(1234, 1)
-	total := 0.0
-	for k := range p.classes {
-		for i := range p.nodes {
-			total += p.base(k, i)
-		}
-	}
-	if math.Abs(total-1234) > 1e-6 {
-		t.Errorf("bases add up to %g", total)
 	}
 }
 

@@ -41,12 +41,11 @@ func sumOf(rates []allocator.Rate) (sum allocator.Rate) {
 	return sum
 }
 
-// addTo adds more to dst, element by element, and returns dst.
-func addTo(dst, more []allocator.Rate) []allocator.Rate {
+// addTo adds more to dst, element by element.
+func addTo(dst, more []allocator.Rate) {
 	for i, r := range more {
 		dst[i] += r
 	}
-	return dst
 }
 
 // Total is a sum of rates over cycles, exact for any number of them.

@@ -2,7 +2,6 @@ package evaluation
 
 import (
 	"iter"
-	"slices"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/sim/contention"
@@ -34,34 +33,6 @@ func Cycles(t *contention.Trace, first, cycles int) Trace {
 			}
 		}
 	}
-}
-
-// Without returns the trace t without the nodes whose indexes are in lost. The demand of those
-// nodes moves to the remaining nodes by weight, as it does when an anycast address is withdrawn. At
-// least one node must remain. weights covers all nodes, including the lost ones.
-func Without(t Trace, lost []int, weights []int64) Trace {
-	// move redistributes the demand of each class.
-	move := func(demand []allocator.Rate) (moved []allocator.Rate) {
-		for class := range slices.Chunk(demand, len(weights)) {
-			kept := remaining(class, lost)
-			more := make([]allocator.Rate, len(kept))
-			apportion(more, remaining(weights, lost), sumOf(class)-sumOf(kept))
-			moved = append(moved, addTo(kept, more)...)
-		}
-		return moved
-	}
-	return func(yield func(demand, legit []allocator.Rate) bool) {
-		t(func(demand, legit []allocator.Rate) bool { return yield(move(demand), move(legit)) })
-	}
-}
-
-func remaining[T any](byNode []T, lost []int) (rest []T) {
-	for i, x := range byNode {
-		if !slices.Contains(lost, i) {
-			rest = append(rest, x)
-		}
-	}
-	return rest
 }
 
 // ContendedSpec returns the budget that the contention scenarios are designed for. The high class

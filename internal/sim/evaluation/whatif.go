@@ -77,8 +77,8 @@ func (b *WhatIfBudget) Names() (names Names) {
 	return names
 }
 
-// WhatIfChange describes a hypothetical change to a budget: another limit, reservation or weight,
-// or a lost node. The zero value changes nothing.
+// WhatIfChange describes a hypothetical change to a budget: another limit, reservation or weight.
+// The zero value changes nothing.
 type WhatIfChange struct {
 	// A budget with the same nodes and classes that replaces the original; the other fields then
 	// modify the replacement.
@@ -86,12 +86,11 @@ type WhatIfChange struct {
 	Limit   string            // for example 12000/s
 	Reserve map[string]string // by class, for example 70%
 	Weights map[string]string // by node, for example 80
-	Without []string          // nodes that are lost
 }
 
 // Zero reports whether nothing is changed.
 func (c *WhatIfChange) Zero() bool {
-	return c.Against == nil && c.Limit == "" && len(c.Reserve) == 0 && len(c.Weights) == 0 && len(c.Without) == 0
+	return c.Against == nil && c.Limit == "" && len(c.Reserve) == 0 && len(c.Weights) == 0
 }
 
 // Description describes the change in one line.
@@ -109,9 +108,6 @@ func (c *WhatIfChange) Description() string {
 	for _, name := range slices.Sorted(maps.Keys(c.Weights)) {
 		text = append(text, "weight "+name+"="+c.Weights[name])
 	}
-	for _, name := range c.Without {
-		text = append(text, "without "+name)
-	}
 	return strings.Join(text, ", ")
 }
 
@@ -120,7 +116,7 @@ func (b *WhatIfBudget) With(c *WhatIfChange) (*WhatIfBudget, error) {
 	if o := c.Against; o != nil {
 		was, is := b.Names(), o.Names()
 		if !slices.Equal(was.Nodes, is.Nodes) || !slices.Equal(was.Classes, is.Classes) {
-			return nil, fmt.Errorf("--against: it has other nodes or classes (%s; %s) than the budget (%s; %s); fix: compare budgets of the same, and use --without for a lost node",
+			return nil, fmt.Errorf("--against: it has other nodes or classes (%s; %s) than the budget (%s; %s); fix: compare budgets of the same",
 				strings.Join(is.Nodes, ", "), strings.Join(is.Classes, ", "), strings.Join(was.Nodes, ", "), strings.Join(was.Classes, ", "))
 		}
 		b = o
@@ -129,7 +125,7 @@ func (b *WhatIfBudget) With(c *WhatIfChange) (*WhatIfBudget, error) {
 	cfg.Nodes, cfg.Budgets = slices.Clone(cfg.Nodes), slices.Clone(cfg.Budgets)
 	changed := &WhatIfBudget{&cfg, b.at}
 	own := changed.budget()
-	own.Classes, own.Cells = slices.Clone(own.Classes), slices.Clone(own.Cells)
+	own.Classes = slices.Clone(own.Classes)
 	if c.Limit != "" {
 		if err := own.Limit.UnmarshalText([]byte(c.Limit)); err != nil {
 			return nil, fmt.Errorf("--set-limit: %w", err)
@@ -173,16 +169,6 @@ func (b *WhatIfBudget) changeNodes(c *WhatIfChange) error {
 		}
 		b.cfg.Nodes[i].Weight = weight
 	}
-	for _, name := range c.Without {
-		if !slices.Contains(names, name) {
-			return noSuch("without", "node", name, names)
-		}
-		b.cfg.Nodes = slices.DeleteFunc(b.cfg.Nodes, func(n config.Node) bool { return n.Name == name })
-		b.budget().Cells = slices.DeleteFunc(b.budget().Cells, func(x config.Cell) bool { return x.Node == name })
-	}
-	if len(b.cfg.Nodes) == 0 {
-		return fmt.Errorf("--without leaves no node; fix: leave at least one of %s", strings.Join(names, ", "))
-	}
 	return nil
 }
 
@@ -204,17 +190,6 @@ func WhatIfCases(trace *Recorded, b *WhatIfBudget, c *WhatIfChange) ([]Case, err
 	if err != nil {
 		return nil, err
 	}
-	var lost []int
-	for i, name := range b.Names().Nodes {
-		if slices.Contains(c.Without, name) {
-			lost = append(lost, i)
-		}
-	}
 	then := Case{Name: "what-if", Title: c.Description(), Spec: changed.Spec(), Open: now.Open}
-	if len(lost) > 0 {
-		then.Open = func(uint64) (Trace, error) {
-			return Without(trace.Replay, lost, now.Spec.Weights), nil
-		}
-	}
 	return []Case{now, then}, nil
 }

@@ -32,39 +32,16 @@ func budget(t *testing.T) *WhatIfBudget {
 
 func TestWhatIfChangesTheBudgetAndLeavesTheOldOneAlone(t *testing.T) {
 	b := budget(t)
-	n, err := b.With(&WhatIfChange{Limit: "800/s", Reserve: map[string]string{"high": "75%", "low": "25%"}, Weights: map[string]string{"sin": "7"}, Without: []string{"fra"}})
+	n, err := b.With(&WhatIfChange{Limit: "800/s", Reserve: map[string]string{"high": "75%", "low": "25%"}, Weights: map[string]string{"sin": "7"}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	s := n.Spec()
-	if s.Budget != 800*allocator.Unit || s.Classes[0].Reservation != 600*allocator.Unit || len(s.Weights) != 2 || s.Weights[1] != 7 {
+	if s.Budget != 800*allocator.Unit || s.Classes[0].Reservation != 600*allocator.Unit || len(s.Weights) != 3 || s.Weights[2] != 7 {
 		t.Errorf("changed to %+v", s)
 	}
 	if old := b.Spec(); old.Budget != 400*allocator.Unit || len(old.Weights) != 3 || old.Weights[2] != 1 || old.Caps[0][1] != 100*allocator.Unit || old.Classes[0].Reservation != 240*allocator.Unit {
 		t.Errorf("the old budget became %+v", old)
-	}
-}
-
-func TestTheClientsOfALostNodeGoToTheOthersByWeight(t *testing.T) {
-	b := budget(t)
-	trace, err := ReadCSV(strings.NewReader("time,location,class,demand\n0,ams,high,10\n0,fra,high,90\n0,fra,low,7\n1,sin,low,5\n2,ams,low,1\n"), b.Names(), 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cases, err := WhatIfCases(trace, b, &WhatIfChange{Without: []string{"fra"}, Weights: map[string]string{"sin": "2"}})
-	if err != nil || len(cases) != 2 {
-		t.Fatalf("%d cases, %v, want as-is and what-if", len(cases), err)
-	}
-	then, err := cases[1].Open(0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var demand []allocator.Rate
-	for demand = range then {
-		break
-	}
-	if want := [4]allocator.Rate{55_000_000, 45_000_000, 3_500_000, 3_500_000}; [4]allocator.Rate(demand) != want {
-		t.Errorf("demand %v, want %v", demand, want)
 	}
 }
 
@@ -79,8 +56,6 @@ func TestAChangeThatMakesNoSenseNamesItsFlagAndAFix(t *testing.T) {
 		{WhatIfChange{Reserve: map[string]string{"high": "70%"}}, "add up to 110%; fix: change them by -10%"},
 		{WhatIfChange{Weights: map[string]string{"ams": "0"}}, "--set-weight ams=0: no weight; fix: write a whole number"},
 		{WhatIfChange{Weights: map[string]string{"amz": "1"}}, `no node "amz"; fix: did you mean ams?`},
-		{WhatIfChange{Without: []string{"lhr"}}, `--without: no node "lhr"`},
-		{WhatIfChange{Without: []string{"ams", "fra", "sin"}}, "--without leaves no node"},
 	} {
 		if _, err := budget(t).With(&c.change); err == nil || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%+v: %v, want %q", c.change, err, c.says)

@@ -34,11 +34,6 @@ func (c *Client) Enter(ctx context.Context, name string) error {
 	return c.call(ctx, http.MethodPost, "/phase?name="+url.QueryEscape(name), nil, nil)
 }
 
-// Throttle is [Origin.Throttle].
-func (c *Client) Throttle(ctx context.Context, rate int64) error {
-	return c.call(ctx, http.MethodPost, "/throttle", rate, nil)
-}
-
 // Reset discards all arrivals and applies cfg.
 func (c *Client) Reset(ctx context.Context, cfg Config) error {
 	return c.call(ctx, http.MethodPost, "/reset", cfg, nil)

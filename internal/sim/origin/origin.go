@@ -1,7 +1,6 @@
 // Package origin is a test backend that responds to every request immediately and records its
 // arrival. The demo and the testbed use it to check independently that the nodes enforce the limit,
-// so it shares no code with the limiters. It enforces nothing itself, unless throttling is turned
-// on.
+// so it shares no code with the limiters. It enforces nothing itself.
 //
 // An arrival has a time (CLOCK_MONOTONIC, ns), a class (the first path segment), a phase and a
 // transit time. The transit time is measured from the generator's [load.StampHeader], so it is an
@@ -82,23 +81,21 @@ type entry struct {
 
 // Origin is an HTTP handler that records arrivals. Create it with [New].
 type Origin struct {
-	mu       sync.Mutex // guards all below
-	cfg      Config
-	start    int64
-	log      []entry
-	dropped  uint64 // arrivals that did not fit in the log
-	live     *peaks
-	phases   []phase
-	series   [][]uint32 // [class][bin]
-	transit  load.Histogram
-	throttle throttle
+	mu      sync.Mutex // guards all below
+	cfg     Config
+	start   int64
+	log     []entry
+	dropped uint64 // arrivals that did not fit in the log
+	live    *peaks
+	phases  []phase
+	series  [][]uint32 // [class][bin]
+	transit load.Histogram
 }
 
 type phase struct {
-	name      string
-	arrivals  []uint64 // by class
-	throttled uint64
-	transit   load.Histogram
+	name     string
+	arrivals []uint64 // by class
+	transit  load.Histogram
 }
 
 // New returns an origin. It starts in an initial phase whose name is empty.
@@ -124,7 +121,6 @@ func (o *Origin) Reset(cfg Config) error {
 	o.log = nil
 	o.dropped = 0
 	o.phases = nil
-	o.throttle = throttle{}
 	o.live = newPeaks(cfg.Windows)
 	o.series = make([][]uint32, len(cfg.Classes))
 	o.transit = load.Histogram{}
@@ -157,12 +153,9 @@ const endlessEvery = 250 * time.Millisecond
 // BytesParameter is the query parameter that sets the length of the response's body, for downloads.
 const BytesParameter = "bytes"
 
-// ServeHTTP records the arrival and responds with 200, or with 429 if the request is throttled.
+// ServeHTTP records the arrival and responds with 200.
 func (o *Origin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if admitted := o.record(r); !admitted {
-		w.WriteHeader(http.StatusTooManyRequests)
-		return
-	}
+	o.record(r)
 	w.Header().Set("Content-Type", "text/plain")
 	if strings.HasSuffix(r.URL.Path, EndlessSuffix) {
 		endless(w, r)
@@ -192,7 +185,7 @@ func endless(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-func (o *Origin) record(r *http.Request) (admitted bool) {
+func (o *Origin) record(r *http.Request) {
 	segment, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	sent, err := strconv.ParseInt(r.Header.Get(load.StampHeader), 10, 64)
 	if err != nil {
@@ -202,10 +195,6 @@ func (o *Origin) record(r *http.Request) (admitted bool) {
 	defer o.mu.Unlock()
 	at := load.Monotonic() // read under the lock, so that the log's timestamps are in order
 	o.recordLocked(at, segment, sent)
-	if admitted = o.throttle.admits(at); !admitted {
-		o.phases[len(o.phases)-1].throttled++
-	}
-	return admitted
 }
 
 func (o *Origin) recordLocked(at int64, segment string, sent int64) {

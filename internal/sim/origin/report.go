@@ -44,8 +44,6 @@ type PhaseReport struct {
 	Arrivals []uint64     `json:"arrivals"` // by class
 	Peaks    []int        `json:"peaks"`
 	Transit  load.Latency `json:"transit"`
-	// Throttled counts the arrivals that got a 429 response.
-	Throttled uint64 `json:"throttled,omitempty"`
 }
 
 // Report returns a copy of the state.
@@ -62,7 +60,7 @@ func (o *Origin) Report() Report {
 	}
 	for i, p := range o.phases {
 		r.Phases = append(r.Phases, PhaseReport{
-			Name: p.name, Arrivals: slices.Clone(p.arrivals), Throttled: p.throttled,
+			Name: p.name, Arrivals: slices.Clone(p.arrivals),
 			Peaks: peaksOf(o.live, i, len(o.cfg.Windows)), Transit: p.transit.Latency(),
 		})
 	}

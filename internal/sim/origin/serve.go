@@ -19,7 +19,7 @@ type Addresses struct {
 }
 
 // Control returns the handler of the JSON control API: GET /report, POST /phase?name=, POST /reset
-// with a [Config], POST /judge with an [Expectation], and POST /throttle with a rate. Serve it on a
+// with a [Config], and POST /judge with an [Expectation]. Serve it on a
 // different listener from the traffic.
 func (o *Origin) Control() http.Handler {
 	mux := http.NewServeMux()
@@ -27,7 +27,6 @@ func (o *Origin) Control() http.Handler {
 	mux.Handle("POST /phase", control(func(r *http.Request) (any, error) { return nil, o.Enter(r.FormValue("name")) }))
 	mux.Handle("POST /judge", withBody(func(c Expectation) (any, error) { return o.Check(c) }))
 	mux.Handle("POST /reset", withBody(func(cfg Config) (any, error) { return nil, o.Reset(cfg) }))
-	mux.Handle("POST /throttle", withBody(func(rate int64) (any, error) { return nil, o.Throttle(rate) }))
 	return mux
 }
 

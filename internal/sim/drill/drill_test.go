@@ -1,0 +1,222 @@
+package drill
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/config"
+)
+
+const (
+	head    = "cluster: {name: shop, data_dir: data}\ngossip: {seeds: [\"127.0.0.1:7946\"]}\n"
+	three   = "nodes: [{name: ams, weight: 2}, {name: fra, weight: 4}, {name: sin, weight: 4}]\n"
+	auto    = "nodes: auto\n"
+	classes = "budgets: [{name: api, limit: 30/s, classes: [{name: paid, reserve: 70%}, {name: free, reserve: 30%}]}]\n"
+	perKey  = "key_limits: [{name: per-key, per: {header: X-Api-Key}, limit: 60/min}]\n"
+)
+
+func newPlan(t *testing.T, text string, phases ...string) *Plan {
+	t.Helper()
+	cfg, err := config.Parse("subak.yaml", []byte(head+text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if cfg.Nodes.Auto() {
+		cfg.Membership.MaxNodes = 3 // faster than five
+	}
+	p, err := NewPlan(cfg, Options{Phases: phases, Seed: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+func runDrill(t *testing.T, text string, phases ...string) (r *Report, printed string) {
+	t.Helper()
+	r, err := newPlan(t, text, phases...).Run(t.Context(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out bytes.Buffer
+	if err := r.Text(&out); err != nil {
+		t.Fatal(err)
+	}
+	return r, out.String()
+}
+
+func TestACrashIdlesTheNodesPartAndLeavesNoFile(t *testing.T) {
+	tmp := t.TempDir()
+	t.Setenv("TMPDIR", tmp)
+	r, printed := runDrill(t, three+classes+perKey, crash)
+	budget, key := r.Limits[0].Results[0], r.Limits[1].Results[0]
+	if !r.OK || budget.Rate < 16 || budget.Rate > 19 || budget.CentralRate < 29 || budget.FirstClass.Guaranteed < 200 {
+		t.Errorf("want 60 %% of 30/s, and a guarantee for the first class: %+v", budget)
+	}
+	if key.Fullest.Units != 36 || key.CentralFullest.Units != 60 {
+		t.Errorf("want 60 %% of 60 requests: %+v", key)
+	}
+	for _, want := range []string{"a crash of fra idles", "Setting: takeover.", "Setting: conserved.", "Passed"} {
+		if !strings.Contains(printed, want) {
+			t.Errorf("no %q in\n%s", want, printed)
+		}
+	}
+	if left, err := os.ReadDir(tmp); err != nil || len(left) > 0 {
+		t.Errorf("left behind: %v (%v)", left, err)
+	}
+}
+
+func TestRegroupFailsAndIsNamed(t *testing.T) {
+	r, printed := runDrill(t, auto+classes+perKey+"membership: {without_majority: regroup}\n", halves)
+	if r.OK || len(r.Findings) != 2 || !strings.Contains(printed, "FAILED") {
+		t.Fatal(printed)
+	}
+	for _, f := range r.Findings {
+		if !f.Broken || f.Setting != "membership.without_majority" {
+			t.Errorf("got %+v", f)
+		}
+	}
+}
+
+func TestWithSeedsByNameOnlyTheLargerSideTakesTheLimit(t *testing.T) {
+	p := newPlan(t, auto+classes+"membership: {without_majority: regroup}\n", halves)
+	p.cfg.Gossip.Seeds = []string{"subak.internal:7946"}
+	r, err := p.Run(t.Context(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := r.Limits[0].Results[0].settledRate; r.OK || got < 35 || got > 45 {
+		t.Errorf("got %.1f/s, want 30/s and one node's 10/s", got)
+	}
+}
+
+// The mutant membership-lease/alone of chaos/mutants must fail this drill.
+func TestRuleMembershipLease_ADrillKeepsTheLimitBesideARemovedNode(t *testing.T) {
+	r, printed := runDrill(t, auto+classes, halves)
+	got := r.Limits[0].Results[0]
+	if !r.OK {
+		t.Fatalf("checker \"drill\" objects at a peak of %.0f ppm: the origin got more than the bound\n%s", 1e6*got.Fullest.used(), printed)
+	}
+	if got.settledRate < 27 || !strings.Contains(printed, "Setting: membership.remove_after.") {
+		t.Errorf("the majority should have taken the whole limit, and has %.1f/s\n%s", got.settledRate, printed)
+	}
+}
+
+func TestTheJudgeObjectsToTooManyAndTooFewArrivals(t *testing.T) {
+	p := newPlan(t, three+classes+perKey, flood)
+	for _, c := range []struct {
+		name                  string
+		arrives               func(*request) bool
+		exceeded, underserved bool
+	}{
+		{"all", func(*request) bool { return true }, true, false},
+		{"visitors", func(q *request) bool { return q.visitor }, false, false},
+		{"visitors at two nodes", func(q *request) bool { return q.visitor && q.node != 1 }, false, true},
+	} {
+		requests := p.draw(&p.Phases[0])
+		for _, q := range requests {
+			q.arrived, q.arrivedAt = c.arrives(q), q.at
+		}
+		results := p.judge(&p.Phases[0], requests)
+		for i, r := range results {
+			if r.Exceeded != c.exceeded || r.Underserved != c.underserved {
+				t.Errorf("%s, limit %d: got %+v", c.name, i, r)
+			}
+		}
+		if got := p.report([][]Result{results}).OK; got == (c.exceeded || c.underserved) {
+			t.Errorf("%s: OK is %v", c.name, got)
+		}
+	}
+}
+
+func TestALargeFileIsScaledDownWithNotes(t *testing.T) {
+	var text strings.Builder
+	text.WriteString("key_limits: [{name: quota, per: {header: K}, limit: 5M/month}]\nnodes:\n")
+	for i := range 100 {
+		fmt.Fprintf(&text, "  - {name: n%03d}\n", i)
+	}
+	text.WriteString("budgets:\n")
+	for i := range 300 {
+		fmt.Fprintf(&text, "  - {name: b%d, limit: 100000/s, cells: [{node: n099, class: default, cap: 5/s}]}\n", i)
+	}
+	p := newPlan(t, text.String())
+	notes := strings.Join(p.Notes, "\n")
+	for _, want := range []string{"first 12 of 100 nodes", "first 6 of 300 budgets", "Budget b0 is scaled down", "quota is scaled down from 5000000/month"} {
+		if !strings.Contains(notes, want) {
+			t.Errorf("no %q in\n%s", want, notes)
+		}
+	}
+	if n := len(p.draw(&p.Phases[2])); n > 6*admittedMax {
+		t.Errorf("a phase has %d requests", n)
+	}
+	nodeConfig(t, p)
+}
+
+func nodeConfig(t *testing.T, p *Plan) *config.Config {
+	t.Helper()
+	m := Machine{Proxy: address(0, 80), Admin: address(0, 81), Origin: "http://127.0.1.1", DataDir: "own", First: true}
+	for i := range p.nodes {
+		m.Gossip = append(m.Gossip, address(i, 7946))
+	}
+	text, err := p.File(0, m)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg, err := config.Parse("node.yaml", text)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, text)
+	}
+	return cfg
+}
+
+func TestTheNodesGetTheFilesSettings(t *testing.T) {
+	p := newPlan(t, three+`protocol: {guard: 40ms}
+budgets: [{name: api, limit: 600/min, takeover: 50%, shadow: true, tenants: {fair: true}, classes: [{name: a, reserve: 60%, borrow: 10%}, {name: b, reserve: 40%}]}]
+key_limits:
+  - {name: sliding, per: {client: true}, limit: [5/s, 100/hour], window: sliding, strict: true}
+  - {name: bucket, limit: 2.5/s, burst: 7, conserved: false}
+  - {name: slots, per: {client: true}, concurrent: 3}
+`)
+	got := nodeConfig(t, p)
+	b, keys := got.Budgets[0], got.KeyPolicy()
+	if b.Limit.String() != "600/min" || b.Takeover != config.Whole/2 || b.Shadow || !b.Classes[1].Tenants.Fair || b.Classes[0].Borrow != config.Whole/10 {
+		t.Errorf("budget %+v", b)
+	}
+	if len(keys) != 2 || !keys[1].Sliding || !keys[1].Strict || keys[1].Default.String() != "5/s" || keys[0].Burst != 7 || !keys[0].Unconserved {
+		t.Errorf("key limits %+v", keys)
+	}
+	if got.Protocol.Guard != 40*time.Millisecond || got.Cluster.DataDir != "own" || !slices.Equal(got.Nodes, p.cfg.Nodes) {
+		t.Errorf("got %+v", got)
+	}
+	for _, want := range []string{"Budget api is drilled without shadow.", "Key limit sliding is drilled without longer amounts.", "Key limit slots is left out, because its limit is not an amount."} {
+		if !slices.Contains(p.Notes, want) {
+			t.Errorf("no %q in %q", want, p.Notes)
+		}
+	}
+}
+
+func TestAnInterruptedDrillEnds(t *testing.T) {
+	p := newPlan(t, three+classes, deploy)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := p.runVirtual(ctx, &p.Phases[0]); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestNamesStayTextInTheReport(t *testing.T) {
+	const name = "<script>x</script>"
+	p := newPlan(t, three+classes, flood)
+	r := p.report([][]Result{p.judge(&p.Phases[0], p.draw(&p.Phases[0]))})
+	r.Nodes[0], r.Limits[0].Name, r.Limits[0].Unit, r.Phases[0].Title, r.Findings[0].Text = name, name, name, name, name
+	var page bytes.Buffer
+	if err := r.HTML(&page); err != nil || strings.Contains(page.String(), "<script") || !strings.Contains(page.String(), "<svg") {
+		t.Errorf("%v\n%s", err, &page)
+	}
+}
