@@ -56,6 +56,9 @@ func (g *Gate) serveLogged(w http.ResponseWriter, r *http.Request, c *call) {
 }
 
 func (g *Gate) logAccess(w *recorder, r *http.Request, c *call) {
+	if c.wait.undecided { // its proxy sends it again
+		return
+	}
 	e := accesslog.Entry{Listener: g.cfg.Name, Frontend: "proxy", Status: w.status, Bytes: w.bytes, Cut: !w.ended, Backend: c.backend}
 	if g.isCheck(r) || len(g.cfg.Backends) == 0 {
 		e.Frontend = "check"

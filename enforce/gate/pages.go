@@ -61,9 +61,10 @@ func (c *call) exceedsOwnLimit() bool {
 }
 
 // withholdsPage reports whether the proxy that has sent r gets no refusal page. Unless its query has the parameter
-// page, a proxy may limit the size of a response, or reuse a browser's refusal for an API client.
+// page, a proxy may limit the size of a response, reuse a browser's refusal for an API client, or fetch
+// the page from a node that has none.
 func (g *Gate) withholdsPage(r *http.Request) bool {
-	return g.cfg.PageIsDefault && !strings.Contains(r.URL.RawQuery, "&page")
+	return g.cfg.PageIsDefault && !strings.Contains(r.URL.RawQuery, "page")
 }
 
 func (g *Gate) ttlSeconds() int64 { return int64(g.cfg.Clearance.TTL / time.Second) }
@@ -159,7 +160,7 @@ func (g *Gate) respondToCheck(w http.ResponseWriter, r *http.Request, c *call) {
 	case c.verdict == http.StatusOK:
 		g.offerGrant(w.Header(), r, c)
 	case c.verdict == http.StatusTooManyRequests:
-		c.visitor.getsNoPage = !wantsOnlyToken(r) && g.withholdsPage(r)
+		c.visitor.getsNoPage = g.withholdsPage(r)
 		if p, ok := g.pageFor(c); ok {
 			g.refuseCheckWithPage(w, r, &p)
 			return
@@ -174,15 +175,13 @@ func (g *Gate) refuseCheckWithPage(w http.ResponseWriter, r *http.Request, p *pa
 	h := w.Header()
 	h[pageField] = []string{string(p.AppendToken(make([]byte, 0, page.TokenBytes)))}
 	status := g.responder.startCheckRefusal(h, r, http.StatusTooManyRequests)
-	if !wantsOnlyToken(r) {
+	if len(r.Header["X-Original-Uri"]) == 0 {
 		g.pages.Write(w, status, p)
 		return
 	}
 	g.pages.SetHeaders(h, p)
 	w.WriteHeader(status)
 }
-
-func wantsOnlyToken(check *http.Request) bool { return len(check.Header["X-Original-Uri"]) > 0 }
 
 func (g *Gate) isPageRequest(r *http.Request) bool {
 	return g.cfg.Check.Enabled && r.URL.Path == g.cfg.Check.Path+pagePath

@@ -52,8 +52,8 @@ func TestAProxyGetsTheDefaultPageOnlyIfItSaysThatItCan(t *testing.T) {
 		wantStatus(t, k.do("/"), 200)
 		wantKind(t, k.do("/", navigation), "retry")
 		wantKind(t, k.do("/v1/check"+c.query, navigation), c.want)
-		if a := k.do("/v1/check"+c.query, navigation, "X-Original-URI: /"); a.Header.Get("X-Subak-Page") == "" {
-			t.Errorf("%+v: a check in nginx's form gets no token: %v", c, a.Header)
+		if a := k.do("/v1/check"+c.query, navigation, "X-Original-URI: /"); (a.Header.Get("X-Subak-Page") == "") != (c.want == "429") {
+			t.Errorf("%+v: a check in nginx's form gets %v", c, a.Header)
 		}
 
 		w, r := httptest.NewRecorder(), httptest.NewRequest("POST", "/v1/quota/ask"+c.query, strings.NewReader("192.0.2.1\nGET\n/\nexample.com\n"+navigation))

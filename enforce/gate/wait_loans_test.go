@@ -1,14 +1,18 @@
 package gate_test
 
 import (
+	"bytes"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/accesslog"
 )
 
 // newLenderGate returns a gate whose whole rate is lent for the next 3 s, and at which two requests may wait for that.
@@ -46,6 +50,12 @@ func TestOnlyARemoteProxyThatHoldsGetsNoDecisionDuringLoans(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := newLenderGate(t)
+			path := filepath.Join(t.TempDir(), "access.log")
+			commit, _, err := p.log.Prepare(accesslog.All, path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			commit()
 			status := http.StatusGatewayTimeout
 			for attempt := 0; status == http.StatusGatewayTimeout && attempt < 5; attempt++ {
 				r, w, began := httptest.NewRequest(http.MethodGet, "/v1/check?timeout=1500ms"+tc.query, nil), httptest.NewRecorder(), time.Now()
@@ -58,6 +68,10 @@ func TestOnlyARemoteProxyThatHoldsGetsNoDecisionDuringLoans(t *testing.T) {
 				if time.Since(began) > time.Second {
 					t.Errorf("%s: a check took %v", name, time.Since(began))
 				}
+			}
+			p.log.Close()
+			if text, _ := os.ReadFile(path); bytes.Count(text, []byte("\n")) != 1 {
+				t.Errorf("%s: want one line in the log:\n%s", name, text)
 			}
 			counts := make([]enforce.Counts, 1)
 			p.limiter.Counts(counts)

@@ -35,6 +35,7 @@ type waitingGate struct {
 	*gate.Gate
 	cfg     gate.Config
 	limiter *enforce.Limiter
+	log     *accesslog.Log // off until a test prepares it
 	began   time.Time
 	clients sync.WaitGroup
 
@@ -44,13 +45,14 @@ type waitingGate struct {
 
 func newWaitingGate(t *testing.T, limiter enforce.LimiterConfig, cfg gate.Config) *waitingGate {
 	limiter.Classes, limiter.Cores = 1, 1
-	p := &waitingGate{limiter: enforce.NewLimiter(limiter, 0), began: time.Now()}
+	p := &waitingGate{limiter: enforce.NewLimiter(limiter, 0), began: time.Now(), log: accesslog.New(accesslog.Config{})}
+	t.Cleanup(p.log.Close)
 	p.share()
 	cfg.Name = "edge"
 	cfg.Backends = to(&url.URL{Scheme: "http", Host: "backend"})
 	cfg.Default = gate.Target{Budget: "origin", Class: "all"}
 	cfg.Tenant.Header = "X-Team"
-	g, err := gate.New(cfg, gate.Deps{Limits: p.budgets(), Now: p.now, Transport: p})
+	g, err := gate.New(cfg, gate.Deps{Limits: p.budgets(), Now: p.now, Transport: p, Access: p.log})
 	if err != nil {
 		t.Fatal(err)
 	}

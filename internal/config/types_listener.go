@@ -112,8 +112,8 @@ type Listener struct {
 	// most 1h, and below the clients' timeout. Checks never queue: they wait only for tokens from
 	// peers, at most 1s. 0s refuses at once, except that a model call still waits for tokens from
 	// peers, and any request for the first share of a node that has just started. Default none: a
-	// request waits only while its node fetches tokens from peers, for at most 1s, or 200ms in a
-	// check that states no timeout.
+	// request waits only while its node fetches tokens from peers, for at most 1s, or 4s after a
+	// failover, or 200ms in a check that states no timeout.
 	Wait *time.Duration `yaml:"wait,omitempty"`
 	// Concurrency limits in-flight requests per tenant and backend. Default none.
 	Concurrency *Concurrency `yaml:"concurrency,omitempty"`

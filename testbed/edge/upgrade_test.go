@@ -37,7 +37,7 @@ func TestClearancesAndClassesThroughAnUpgradeAndARollback(t *testing.T) {
 
 func TestClearancesAndClassesOutlastACanaryAndAReload(t *testing.T) {
 	r := newRollout(t)
-	r.Config = rolloutListed + rolloutGossip + r.listener(rolloutClears) + rolloutClasses()
+	r.Config = rolloutListed + rolloutGossip + r.listener(rolloutClears+", refusal_page: false") + rolloutClasses()
 	nodes := r.startFlooded(fleet.Options{Disk: true, Flags: []string{"--bootstrap"}})
 	ams, version := nodes[0], nodes[0].Status().Epoch.Version
 
@@ -46,7 +46,7 @@ func TestClearancesAndClassesOutlastACanaryAndAReload(t *testing.T) {
 	version = r.awaitVersion(version)
 
 	// The reload changes both the listener and the limit.
-	reloaded := strings.NewReplacer("60%", "80%", "40%", "20%", "challenge: true}", "challenge: true}, refusal_page: true").Replace(r.Config)
+	reloaded := strings.NewReplacer("60%", "80%", "40%", "20%", "refusal_page: false", "refusal_page: true").Replace(r.Config)
 	for _, n := range nodes {
 		n.Reload(reloaded)
 	}

@@ -63,7 +63,7 @@ core.register_action("subak", { "http-req" }, function(txn, address)
 	headers["x-forwarded-proto"] = { txn.sf:ssl_fc() == "1" and "https" or "http" }
 
 	local answer = core.httpclient():get({
-		url = "http://subak/v1/check", dst = address, headers = headers,
+		url = "http://subak/v1/check?page", dst = address, headers = headers,
 	})
 	if answer == nil or not statuses[answer.status] then
 		return

@@ -140,9 +140,9 @@ func (p *checkPlan) CaddyLast() netip.AddrPort {
 // Holds reports whether the proxy repeats a check that another node has left undecided.
 func (p *checkPlan) Holds() bool { return len(p.Nodes) > 0 && !p.Pass }
 
-// Query returns the query of a check, with further parameters of its proxy.
-func (p *checkPlan) Query(further string) string {
-	query := "timeout=" + p.Timeout + further
+// Query returns the query of a check.
+func (p *checkPlan) Query() string {
+	query := "timeout=" + p.Timeout + "&page"
 	if p.Holds() {
 		query += "&" + failover.HoldsParameter
 	}

@@ -245,6 +245,9 @@ func (f *frontend) refuse(condition string) {
 	}
 	if html := strings.NewReplacer("%", "%%", waitMark, lookup+"4,:)]").Replace(f.Page(waitMark)); html != "" {
 		f.do("return status 429 content-type text/html lf-string "+haproxyQuote(html)+headers, condition+" { req.fhdr(accept) -m beg text/html,application/xhtml+xml }")
+		if last := len(f.lines) - 1; countWords(f.lines[last]) >= wordsMax { // the operator's add_headers matter more
+			f.lines = f.lines[:last]
+		}
 	}
 	f.do("return status 429"+headers, condition)
 }

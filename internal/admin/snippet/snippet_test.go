@@ -121,6 +121,7 @@ func TestSnippetsFitTheFileOrSayWhatToChange(t *testing.T) {
 		{"nginx", quota + "  rules: [{match: {path: /a}, budget: t, tenant: {client: true}}]\n", Options{}, "needs_node = true"},
 		{"haproxy", quota + "  retry_jitter: 2s\n", Options{}, "retry_jitter has no effect"},
 		{"nginx", quota + "  trusted_peers: [127.0.0.0/8]\n  rules: [{match: {header: {X_Plan: a}}}]\n", Options{}, "nginx drops the header X_Plan"},
+		{"haproxy", quota + "  add_headers: {" + strings.Join(strings.Split("abcdefghijklm", ""), ": v, ") + ": v}\n", Options{}, "hdr 'm'"},
 		{"haproxy", quota + "  add_headers: {" + strings.Join(strings.Split("abcdefghijklmnopqrst", ""), ": v, ") + ": v}\n", Options{}, "use fewer add_headers"},
 		{"caddy", plain + "  trusted_hops: 1\n  check: {refusal_status: 429, path: '/a{b}'}\n", Options{}, "would change the meaning of caddy's file"},
 		{"nginx", quota, into("frontend f\n# subak\n"), "applies only to haproxy"},

@@ -34,7 +34,12 @@ local NO_NODE = { status = 429, headers = { ["Retry-After"] = "1", ["Cache-Contr
 local kept, kept_bytes, kept_till = {}, 0, 0
 local failed_at -- when a request last got no decision because of errors; nil after a decision
 
-local function takes_page(request, own) return not own.has_error_page and is_browser((request.headers.accept or {})[1]) end
+-- A page is reused for other requests, so takes_page holds only for those that the node also takes for navigations.
+local function takes_page(request, own)
+	local h = request.headers
+	local navigates = (h["sec-fetch-mode"] or { "navigate" })[1] == "navigate" and not (h["x-requested-with"] or h.range)
+	return navigates and not own.has_error_page and is_browser((h.accept or {})[1])
+end
 
 -- identity returns a cache key, which is equal for requests with the same rate limit keys and the same form of refusal.
 local function identity(request, own)

@@ -85,4 +85,11 @@ assert(ask_for_token(bucket, now, own) == PASS and questions[1] == "timeout=1ms"
 now = now + 2 * OPEN_PERIOD
 assert(ask_for_token(bucket, now, own) == PASS and questions[2] == "timeout=1500ms", "abandoned requests stop counting")
 
+for header, value in pairs { ["sec-fetch-mode"] = "cors", ["x-requested-with"] = "XMLHttpRequest", range = "bytes=9-" } do
+	local request = { headers = { accept = { "text/html,application/xhtml+xml" } } }
+	assert(takes_page(request, own), "a navigation takes a page")
+	request.headers[header] = { value }
+	assert(not takes_page(request, own), "a request with " .. header .. " would share a navigation's refusal")
+end
+
 print "all checks passed"
