@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -51,6 +53,9 @@ A large file is scaled down, and the report says how.`,
 			if err != nil {
 				return err
 			}
+			if err := d.checkReportPath(); err != nil {
+				return err
+			}
 			if err := d.readInputs(cfg); err != nil {
 				return err
 			}
@@ -67,6 +72,18 @@ A large file is scaled down, and the report says how.`,
 	f.Uint64Var(&d.Seed, "seed", 1, "seed of the requests, the lost packets and the keys' owners")
 	f.BoolVar(&d.quiet, "quiet", false, "do not show progress")
 	return p.withJSON(cmd)
+}
+
+// checkReportPath spares the user a drill whose report cannot be saved.
+func (d *drillRun) checkReportPath() error {
+	if d.html == "" {
+		return nil
+	}
+	f, err := os.CreateTemp(filepath.Dir(d.html), ".drill")
+	if err != nil {
+		return &failure{exitUsage, fmt.Errorf("--html: cannot write to %s: %w", filepath.Dir(d.html), errors.Unwrap(err)), ""}
+	}
+	return errors.Join(f.Close(), os.Remove(f.Name()))
 }
 
 // readInputs reads the topology and the trace.
@@ -122,6 +139,9 @@ func (d *drillRun) run(ctx context.Context, cfg *config.Config) error {
 	progress, stop := d.progress("phases", d.quiet)
 	r, err := plan.Run(ctx, progress)
 	stop()
+	if ctx.Err() != nil {
+		return errors.New("interrupted, so there is no result")
+	}
 	if err != nil {
 		return err
 	}

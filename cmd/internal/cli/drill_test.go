@@ -106,7 +106,7 @@ func TestADrillOfABadFileGivesTheErrorsOfConfigCheck(t *testing.T) {
 
 func TestADrillRefusesBadFlags(t *testing.T) {
 	file := writeForDrill(t, "subak.yaml", drillFile)
-	for flag, want := range map[string]string{"--phases=halfs": "halves", "--budget=web": `no budget "web"`} {
+	for flag, want := range map[string]string{"--phases=halfs": "halves", "--budget=web": `no budget "web"`, "--html=missing/a.html": "cannot write"} {
 		if got := subak(t, nil, "drill", file, flag); got.code != exitUsage || !strings.Contains(got.err, want) {
 			t.Errorf("%s: got %+v", flag, got)
 		}

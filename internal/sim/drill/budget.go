@@ -59,6 +59,7 @@ func (p *Plan) newBudget(own config.Budget, rate float64, demand [][]float64) *b
 			for i, d := range demand[k] {
 				byNode[i%len(byNode)] += d
 			}
+			b.capDemand(byNode, c.Name)
 		}
 		b.demand, asked = append(b.demand, byNode), asked+sum(byNode)
 	}
@@ -67,8 +68,24 @@ func (p *Plan) newBudget(own config.Budget, rate float64, demand [][]float64) *b
 	if b.each = min(max(int64(math.Ceil(busiest/rate)), usual), costMax); b.each > usual {
 		p.note("Budget %s is scaled down: each request costs %s, and the limit is unchanged.", b.Name, report.Count(float64(b.each)))
 	}
+	if !(Result{requests: int(b.rate() * p.length.Seconds() / float64(b.each))}).countable() {
+		p.note("Budget %s admits too few requests in a phase to compare it with a central limiter. Only its bound is checked.", b.Name)
+	}
+	p.idle = max(p.idle, min(b.stored, idleMax))
 	b.planBound(size.SharedBucket, max(b.each, size.Largest))
 	return b
+}
+
+// capDemand lowers a class's recorded demand to a flood. More would only be refused, and would make each request cost more.
+func (b *budget) capDemand(byNode []float64, class string) {
+	times := sum(byNode) / (floodTimes * b.rate())
+	if times <= 1 {
+		return
+	}
+	for i := range byNode {
+		byNode[i] /= times
+	}
+	b.plan.note("The trace's demand of class %s is scaled down to %.0f %% of the limit.", class, 100*floodTimes)
 }
 
 // simplify removes the settings that refuse requests for reasons other than the limit, or that refuse none.
@@ -202,6 +219,8 @@ func (b *budget) advise(ph *Phase, r Result) (text, setting string) {
 	idle := 1 - r.settledRate/r.CentralRate
 	lendsFreely := !slices.ContainsFunc(b.Classes, func(c config.Class) bool { return c.Lend < config.Whole || c.Borrow != config.Unlimited })
 	switch {
+	case p.regroups() && (ph.Name == halves || ph.Name == cut): // a phase may be too short to exceed the bound
+		return "with regroup, a side of a partition takes the whole limit while the other still serves", "membership.without_majority"
 	case !r.countable():
 	case ph.Name == flood && len(b.Classes) == 1 && first.Tenants == nil:
 		return fmt.Sprintf("a flood leaves other visitors %s of their requests, because they share its class", r.served()), "classes, or tenants.fair"

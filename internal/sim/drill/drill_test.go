@@ -84,6 +84,33 @@ func TestRegroupFailsAndIsNamed(t *testing.T) {
 	}
 }
 
+func TestRegroupIsNamedBesideALargeBurstAndALowRate(t *testing.T) {
+	for limit, fails := range map[string]bool{"30/s, burst: 30s": true, "60/min": false} {
+		r, printed := runDrill(t, auto+"budgets: [{name: api, limit: "+limit+"}]\nmembership: {without_majority: regroup}\n", halves)
+		if passes := fails && r.OK; passes || !strings.Contains(printed, "Setting: membership.without_majority.") {
+			t.Errorf("%s:\n%s", limit, printed)
+		}
+	}
+}
+
+func TestAPlanSaysWhatItCannotCompare(t *testing.T) {
+	daily := newPlan(t, three+"budgets: [{name: api, limit: 1000/day}]\n")
+	if notes := strings.Join(daily.Notes, "\n"); !strings.Contains(notes, "too few requests") {
+		t.Errorf("a daily budget has the notes %q", notes)
+	}
+	attack, err := NewPlan(newPlan(t, three+classes).cfg, Options{Demand: [][]float64{{10, 0, 0}, {1e6, 0, 0}}})
+	if err != nil || attack.limits[0].cost() != 1 || !strings.Contains(strings.Join(attack.Notes, "\n"), "class free is scaled down") {
+		t.Errorf("with an attack in the trace, a request costs %d, and the notes are %q (%v)", attack.limits[0].cost(), attack.Notes, err)
+	}
+}
+
+func TestAFlappingNodeMayAtMostDoubleADailyAmount(t *testing.T) {
+	p := newPlan(t, three+"key_limits: [{name: k, per: {client: true}, limit: 100/day}]\n", flap)
+	if got := p.limits[0].fullest(&p.Phases[0], nil).Bound; got != 200 {
+		t.Errorf("the bound is %d", got)
+	}
+}
+
 func TestWithSeedsByNameOnlyTheLargerSideTakesTheLimit(t *testing.T) {
 	p := newPlan(t, auto+classes+"membership: {without_majority: regroup}\n", halves)
 	p.cfg.Gossip.Seeds = []string{"subak.internal:7946"}

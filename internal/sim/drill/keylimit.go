@@ -168,8 +168,8 @@ func (l *keyLimit) excess(ph *Phase, span time.Duration) (requests int64) {
 		requests += l.most(span)
 	case l.plan.cfg.Nodes.Auto() && (ph.Name == halves || ph.Name == cut): // the majority takes the parts of the nodes that it removes
 		requests += int64(math.Ceil(float64(l.most(0)) * (1 - l.plan.sparedPart(ph))))
-	case ph.Name == flap: // each cut is a new failure
-		requests += int64(span/(2*flapEvery)+1) * l.most(flapEvery)
+	case ph.Name == flap: // each cut is a new failure, but there are only two sides
+		requests += min(int64(span/(2*flapEvery)+1)*l.most(flapEvery), l.most(span))
 	case ph.Name == loss || ph.Name == deploy: // owners may respond late, or change
 		requests += l.most(flapEvery) + nodes
 	}

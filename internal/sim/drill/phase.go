@@ -91,7 +91,11 @@ func (p *Plan) planPhases(chosen []string) error {
 		{Name: deploy, Title: "one node after the other stops and starts", affected: one, inject: (*run).deploy},
 	}
 	if len(names) == 1 {
-		all = slices.DeleteFunc(all, func(ph Phase) bool { return slices.Contains([]string{halves, cut, loss, flap}, ph.Name) })
+		disturbs := func(name string) bool { return slices.Contains([]string{halves, cut, loss, flap}, name) }
+		if at := slices.IndexFunc(chosen, disturbs); at >= 0 {
+			return fmt.Errorf("--phases: %s needs a network, and the file has a single node", chosen[at])
+		}
+		all = slices.DeleteFunc(all, func(ph Phase) bool { return disturbs(ph.Name) })
 		p.note("A single node has no network to disturb, so those phases are left out.")
 	}
 	var known []string

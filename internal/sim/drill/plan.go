@@ -27,6 +27,7 @@ const (
 	// one of them may admit in a second.
 	admittedMax, rateMax = 12_000, 200
 	removeAfterMax       = time.Minute
+	idleMax              = time.Minute
 )
 
 // Options are the settings of a drill besides the file. The zero value selects the defaults.
@@ -51,6 +52,7 @@ type Plan struct {
 	membership config.Membership
 	limits     []limit
 	length     time.Duration // of each fault
+	idle       time.Duration // before the first request, so that the buckets are full, as the central limiter's is
 	roundTrip  time.Duration
 }
 
@@ -74,7 +76,7 @@ type limit interface {
 
 // NewPlan plans the drill of a valid configuration.
 func NewPlan(cfg *config.Config, o Options) (*Plan, error) {
-	p := &Plan{cfg: cfg, seed: o.Seed, Notes: []string{}}
+	p := &Plan{cfg: cfg, seed: o.Seed, idle: 2 * cfg.Gossip.Term, Notes: []string{}}
 	p.place(o.Topology)
 	p.planMembership()
 	if err := errors.Join(p.planPhases(o.Phases), p.planLimits(o)); err != nil {

@@ -138,7 +138,7 @@ func (r *run) start() error {
 		}
 		r.serving[node].Store(true)
 	}
-	time.Sleep(2 * r.plan.cfg.Gossip.Term)
+	time.Sleep(r.plan.idle)
 	return nil
 }
 
