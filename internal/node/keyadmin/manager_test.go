@@ -486,7 +486,8 @@ func TestTheMostRefusedKeysAreSummedOverAllNodes(t *testing.T) {
 		fingerprint := func(limit, key string) string {
 			return api.Fingerprint(limit, entryOf(a.limits, limit).Hash([]byte(key)).ID)
 		}
-		c.want(got.Limits[0], api.LimitRefused{Name: "api", Per: "header X-Key", Limit: "5/min", Refusals: 61, Keys: []api.RefusedKey{
+		const terms = "5/min per header X-Key; plan pro 50/2min; keys with their own limits: 1"
+		c.want(got.Limits[0], api.LimitRefused{Name: "api", Per: "header X-Key", Limit: "5/min", Terms: terms, Refusals: 61, Keys: []api.RefusedKey{
 			{Fingerprint: fingerprint("api", "sk-secret-spread"), Refusals: 40, Nodes: 3},
 			{Fingerprint: fingerprint("api", "sk-secret-loud"), Refusals: 20, Nodes: 1, Limit: "blocked"},
 			{Fingerprint: fingerprint("api", ""), Empty: true, Refusals: 1, Nodes: 1},
