@@ -96,7 +96,10 @@ func (w *writer) checks(l *config.Listener, at netip.AddrPort) (p *checkPlan, er
 	p = &checkPlan{
 		Name: l.Name, Zone: "subak_no", Path: l.Check.Path, Address: at, Clearance: l.Clearance != nil,
 		Timeout: checkTimeout, OwnPort: OwnPort(w.proxy), BehindCache: w.BehindCache, BehindBalancer: l.TrustedHops > 1,
-		BodyBytesMax: 2 * page.FileBytesMax, // the node appends a script to the file
+		BodyBytesMax: page.BuiltInBytesMax, // Traefik allocates that much for every check
+	}
+	if hasPages(l) {
+		p.BodyBytesMax = 2 * page.FileBytesMax // the node appends a script to the file
 	}
 	if at.Port() == p.OwnPort {
 		p.OwnPort++

@@ -257,3 +257,13 @@ func TestASnippetHasAPartOnlyIfTheFileNeedsIt(t *testing.T) {
 		t.Error("--behind-cache and --server are accepted together")
 	}
 }
+
+// A limit of 128 KiB costs Traefik half as much CPU time again.
+func TestTraefikAllowsALargeResponseOnlyIfTheFileAsksForPages(t *testing.T) {
+	for field, want := range map[string]string{"": "3600", "refusal_page: true, ": "131072"} {
+		s, err := write("traefik", "listeners: [{name: x, listen: '127.0.0.1:1', budget: b, "+field+"check: {enabled: true, refusal_status: 429}}]", Options{})
+		if err != nil || !strings.Contains(s.Text, "maxResponseBodySize: "+want+"\n") {
+			t.Errorf("%q: want %s, got %v and\n%s", field, want, err, s.Text)
+		}
+	}
+}

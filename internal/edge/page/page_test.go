@@ -96,7 +96,7 @@ func TestThePolicyAllowsOnlyThePagesOwnCode(t *testing.T) {
 		if got := h.Get("Content-Security-Policy"); got != want || h.Get("Cache-Control") != "no-store" {
 			t.Errorf("%v: got %v, want the policy %s", kind, h, want)
 		}
-		if strings.Contains(body, "//") || len(body) > 3600 { // a larger response takes a second write
+		if strings.Contains(body, "//") || len(body) > BuiltInBytesMax {
 			t.Errorf("%v has a URL or a comment, or has grown to %d bytes:\n%s", kind, len(body), body)
 		}
 	}

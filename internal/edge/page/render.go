@@ -26,6 +26,9 @@ func source(names ...string) (text string) {
 // FileBytesMax bounds an operator's own page, which a flood makes the node send many times a second.
 const FileBytesMax = 64 << 10
 
+// BuiltInBytesMax bounds the built-in pages. A larger response would take a second write.
+const BuiltInBytesMax = 3600
+
 // Set holds the pages of a listener.
 type Set struct {
 	site, visitor [kinds]template // by Page.Visitor
