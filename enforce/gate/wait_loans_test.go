@@ -15,12 +15,13 @@ import (
 	"github.com/subak-io/subak/internal/accesslog"
 )
 
-// newLenderGate returns a gate whose whole rate is lent for the next 3 s, and at which two requests may wait for that.
+// newLenderGate returns a gate whose whole rate is lent for the next 2.5 s, and at which two requests may wait for that.
+// The loans end within a check's wait, because two timers of the same instant fire in any order.
 func newLenderGate(t *testing.T) *waitingGate {
 	p := newWaitingGate(t, enforce.LimiterConfig{}, gate.Config{Check: gate.Check{Enabled: true}})
 	p.limiter.Schedule().Set(p.now(), nil)
 	p.limiter.Buckets().AwaitLoans(2)
-	time.AfterFunc(3*time.Second, func() {
+	time.AfterFunc(2500*time.Millisecond, func() {
 		p.share()
 		p.limiter.Buckets().AwaitLoans(0)
 	})
