@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,12 +43,15 @@ func TestProxiedRequestsWaitForTheEndOfLoansAndAFloodDoesNot(t *testing.T) {
 func TestOnlyARemoteProxyThatHoldsGetsNoDecisionDuringLoans(t *testing.T) {
 	for name, tc := range map[string]struct {
 		from   gate.Origin
+		asks   bool // as a Lua module does
 		query  string
 		status int
 	}{
-		"remote, holds":  {gate.RemoteProxy, "&holds", http.StatusOK},
-		"remote, passes": {gate.RemoteProxy, "", http.StatusTooManyRequests},
-		"own":            {gate.OwnProxy, "&holds", http.StatusTooManyRequests},
+		"remote, holds":  {gate.RemoteProxy, false, "&holds", http.StatusOK},
+		"remote, passes": {gate.RemoteProxy, false, "", http.StatusTooManyRequests},
+		"own":            {gate.OwnProxy, false, "&holds", http.StatusTooManyRequests},
+		"remote module":  {gate.RemoteProxy, true, "&holds", http.StatusOK},
+		"own module":     {gate.OwnProxy, true, "&holds", http.StatusTooManyRequests},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := newLenderGate(t)
@@ -57,12 +61,21 @@ func TestOnlyARemoteProxyThatHoldsGetsNoDecisionDuringLoans(t *testing.T) {
 				t.Fatal(err)
 			}
 			commit()
-			status := http.StatusGatewayTimeout
-			for attempt := 0; status == http.StatusGatewayTimeout && attempt < 5; attempt++ {
+			undecided := http.StatusGatewayTimeout
+			if tc.asks {
+				undecided = http.StatusServiceUnavailable
+			}
+			status := undecided
+			for attempt := 0; status == undecided && attempt < 5; attempt++ {
 				r, w, began := httptest.NewRequest(http.MethodGet, "/v1/check?timeout=1500ms"+tc.query, nil), httptest.NewRecorder(), time.Now()
-				if tc.from == gate.RemoteProxy {
+				switch {
+				case tc.asks:
+					r = httptest.NewRequest(http.MethodPost, "/v1/quota/ask?timeout=1500ms"+tc.query, strings.NewReader("192.0.2.1\nGET\n/\nexample.com"))
+					r.Header.Set("Content-Type", "application/octet-stream")
+					p.ServeAsk(w, r, tc.from, false)
+				case tc.from == gate.RemoteProxy:
 					p.ServeRemoteCheck(w, r)
-				} else {
+				default:
 					p.ServeHTTP(w, r)
 				}
 				status = w.Code
