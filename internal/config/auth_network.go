@@ -52,7 +52,8 @@ func (l *Listener) reachesProvider() bool {
 // is no evidence, because it may be the site's own origin.
 func isModelProvider(host string) bool {
 	host = "." + strings.ToLower(strings.TrimSuffix(host, "."))
-	isVertex, isBedrock := strings.HasSuffix(host, "aiplatform.googleapis.com"), strings.HasPrefix(host, ".bedrock-")
+	isAWS := strings.Contains(host, ".amazonaws.com") || strings.HasSuffix(host, ".api.aws")
+	isVertex, isBedrock := strings.HasSuffix(host, "aiplatform.googleapis.com"), strings.HasPrefix(host, ".bedrock-") && isAWS
 	return isVertex || isBedrock || slices.ContainsFunc([]string{
 		"openai.com", "anthropic.com", "openai.azure.com", "ai.azure.com", "cognitiveservices.azure.com", "generativelanguage.googleapis.com",
 		"mistral.ai", "cohere.com", "cohere.ai", "groq.com", "x.ai", "deepseek.com", "together.xyz", "together.ai", "fireworks.ai",
@@ -80,9 +81,9 @@ func (k frontendChecker) keyWithoutTLS(path string, b *Backend) {
 // vllm.default, may be those of a private network.
 func isPublicAPI(host string) bool {
 	labels := strings.Split(strings.ToLower(strings.TrimSuffix(host, ".")), ".")
-	if len(labels) < 3 || slices.Contains([]string{"localhost", "local", "internal", "lan", "arpa", "svc", "consul"}, labels[len(labels)-1]) {
+	if len(labels) < 2 || slices.Contains([]string{"localhost", "local", "internal", "lan", "arpa", "svc", "consul"}, labels[len(labels)-1]) {
 		return false
 	}
-	domain := strings.Join(labels[len(labels)-2:], ".")
-	return labels[0] == "api" || domain == "googleapis.com" || domain == "azure.com"
+	domain, namesAPI := strings.Join(labels[len(labels)-2:], "."), len(labels) > 2 && labels[0] == "api"
+	return namesAPI || isModelProvider(host) || domain == "googleapis.com" || domain == "azure.com"
 }
