@@ -310,8 +310,8 @@ func TestACallPaysForTheModelThatServesIt(t *testing.T) {
 		path, requested, served string
 		want                    int64
 	}{
-		"a deployment":              {"/openai/deployments/big", "wren", "lark-2031-05-06", 10_000},
-		"behind a free model":       {"/openai/deployments/big", "free", "lark", 10_000},
+		"a deployment":              {"/openai/deployments/wren", "wren", "lark-2031-05-06", 10_000},
+		"behind a free model":       {"/openai/deployments/wren", "free", "lark", 10_000},
 		"a response without a name": {"/model/lark", "free", "", 10_000},
 		"a cheaper model":           {"", "lark", "wren", 2000},
 		"an unlisted name":          {"", "wren", "behind-an-alias", 2000},
@@ -325,6 +325,16 @@ func TestACallPaysForTheModelThatServesIt(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The request's model is only a claim there, and a free one would hold nothing of a limit in dollars.
+func TestADeploymentWithoutAPriceIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newJobCluster(t, jobOptions{configure: func(cfg *gate.Config) { cfg.Backends[0].URL.Path = "/openai/deployments/prod" }})
+		for _, model := range []string{"free", "wren"} {
+			c.send(0, jobCall{route: "POST /chat/completions", body: `{"model":"` + model + `"}`, response: chatUsage}, 403)
+		}
+	})
 }
 
 func TestAnOptionOrAToolWithoutAPriceIsRefused(t *testing.T) {

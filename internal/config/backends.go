@@ -8,9 +8,19 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 func (b Backend) hasBudgets() bool { return b.Budget != "" || len(b.Charges) > 0 }
+
+// deployment returns the model that the backend's URL selects, or "".
+func (b *Backend) deployment() string {
+	u, err := url.Parse(b.URL)
+	if err != nil {
+		return ""
+	}
+	return llm.ModelInPath(u.Path)
+}
 
 // ownCharges lists the budgets and classes charged for requests sent to this backend.
 func (b *Backend) ownCharges() []Charge {

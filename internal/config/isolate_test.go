@@ -81,6 +81,25 @@ func TestAKeyThatMayNotBeAProvidersOnlyGetsAWarning(t *testing.T) {
 	}
 }
 
+func TestAKeyGoesToNoKnownProviderWithoutTLS(t *testing.T) {
+	for host, refused := range map[string]bool{"openrouter.ai": true, "bedrock-runtime.us-east-1.amazonaws.com": true, "openrouter.ai:80": false, "bedrock-proxy.default": false} {
+		_, err := Parse("f", fmt.Appendf(nil, "%slisteners: [{name: g, budget: calls, listen: 127.0.0.1:8080, backends: [{url: 'http://%s', set_headers: {X-Api-Key: 0a1b2c3d4e5f6a7b}}]}]", pricedBase, host))
+		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "without TLS") {
+			t.Errorf("%s: got %v", host, err)
+		}
+	}
+}
+
+func TestTheSummaryNamesTheStepForObjectsFromBeforeIsolation(t *testing.T) {
+	c, err := Parse("f", []byte(pricedBase+"listeners: [{name: g, budget: calls, listen: 127.0.0.1:8080, auth: {key_file: teams.txt}, backends: [{url: 'https://api.groq.com', set_headers: {X-Api-Key: 0a1b2c3d4e5f6a7b}}]}]"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := strings.Join(c.listenerDetails(&c.Listeners[0]), "\n"); !strings.Contains(got, "write isolate: false") {
+		t.Errorf("got %s", got)
+	}
+}
+
 func TestTheSpentStatusIs402Or429(t *testing.T) {
 	for field, want := range map[string]int{"": 0, ", spent_status: 402": 402, ", spent_status: 429": 429, ", spent_status: 403": -1} {
 		c, err := Parse("f", []byte(`cluster: {name: c, single: true}

@@ -157,6 +157,21 @@ func (k *checker) prices() {
 	}
 	if p.Default != nil {
 		k.price("prices.default", p.Default, list, false)
+	} else if list != nil {
+		k.deployments(list)
+	}
+}
+
+// deployments checks that each model which a backend's URL selects has a price, if the listener needs one.
+func (k *checker) deployments(list *pricing.List) {
+	for i := range k.c.Listeners {
+		l := &k.c.Listeners[i]
+		for at, b := range l.eachBackend(fmt.Sprintf("listeners[%d]", i)) {
+			if name := b.deployment(); name != "" && l.measuresTokens() && list.Lookup(name) == nil {
+				k.Fault(at+".url", fmt.Sprintf("selects the model %q, which has no price, so its calls would be refused", name),
+					fmt.Sprintf("add %s: {like: MODEL} to prices.models, with the model that it runs", name))
+			}
+		}
 	}
 }
 
@@ -223,6 +238,7 @@ func tablePrice(list *pricing.List, model string) *pricing.Price {
 
 // priceWords describes where prices come from, or returns "" if there are none.
 func (c *Config) priceWords() string {
+	const unpricedOptions = "; a call is refused if its tier or tool has no price, as a web search without searches"
 	p := c.Prices
 	if p == nil {
 		return ""
@@ -235,9 +251,9 @@ func (c *Config) priceWords() string {
 		}
 	}
 	if p.Default != nil {
-		return words + "; other models have the default"
+		return words + "; other models have the default" + unpricedOptions
 	}
-	return words + "; calls to other models are refused"
+	return words + "; calls to other models are refused" + unpricedOptions
 }
 
 // measuresTokens reports whether any of the listener's charges reads token usage from responses.

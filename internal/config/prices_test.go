@@ -55,7 +55,7 @@ func TestPricesAreExactAndSurviveBeingPrinted(t *testing.T) {
 		if s := c.Summary().KeyLimits[0]; s.Limit != "$500 in each calendar month" || strings.Contains(strings.Join(c.Warnings(), "\n"), "prices") {
 			t.Errorf("the summary is %+v, with the warnings %q", s, c.Warnings())
 		}
-		if words := c.Summary().Prices; !strings.HasSuffix(words, "first those of azure; other models have the default") {
+		if words := c.Summary().Prices; !strings.Contains(words, "first those of azure; other models have the default; a call is refused if its tier or tool has no price") {
 			t.Error(words)
 		}
 		c.KeyLimits[0].Keys = nil // they are printed redacted

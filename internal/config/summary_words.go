@@ -119,7 +119,7 @@ func (c *Config) listenerDetails(l *Listener) (lines []string) {
 	if l.Auth != nil {
 		lines = append(lines, "tenant: the team whose key is in "+l.Auth.KeyFile+"; any other request gets 401")
 		if l.Auth.Isolate {
-			lines = append(lines, "isolation: a team reaches only inference and the objects that it has created with isolation on")
+			lines = append(lines, "isolation: a team reaches only inference and the objects that it has created with isolation on; while teams need older objects, write isolate: false")
 		}
 	} else if l.Tenant == nil && c.anyClass(func(t *Tenants) bool { return t.Fair }) {
 		lines = append(lines, "tenant in fair classes: the client's address")

@@ -91,6 +91,13 @@ func TestAURLThatChoosesTheModelChargesItsPrice(t *testing.T) {
 	}
 }
 
+func TestTheFixForADeploymentWithoutAPriceLimitsItsDollars(t *testing.T) {
+	file := withDollars("{models: {m: {input: 0, output: 0}, large: {input: 2.50, output: 10}<<|, ${1}large}>>}}", "3USD/day")
+	follow(t, []followed{{
+		"Azure", strings.Replace(file, "127.0.0.1:9000", "127.0.0.1:9000/openai/deployments/prod", 1), `add (prod: \{like: )MODEL`, []visit{dollarCalls("", 3)},
+	}})
+}
+
 func TestWorkOfUnknownPricePassesOnceItsPathIsLeftOutOfTheLimit(t *testing.T) {
 	const prices = "{models: {m: {input: 2.50, output: 10}}}"
 	training := func(passes int) visit { return visit{send: 1, request: "POST /v1/fine_tuning/jobs", passes: passes} }

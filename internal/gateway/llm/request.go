@@ -50,10 +50,7 @@ type Request struct {
 	Tools Tools
 	// Region is not set by Read, because it depends on the backend; see [RegionOf].
 	Region string
-	// Deployment is not set by Read either. It is a name without a price by which a backend's URL
-	// selects the model, whatever Model says; see [ModelInPath].
-	Deployment string
-	Media      Media
+	Media  Media
 	// Forecast is not set by Read either, but by package forecast.
 	Forecast Forecast
 }

@@ -44,13 +44,16 @@ func alwaysSearches(price *pricing.Price, req *llm.Request) bool {
 }
 
 // ApplyDeployments accounts for the models that the URLs of a request's backends select. The request's own
-// model is only a claim then, so the one with the highest price replaces it.
+// model is only a claim then, so the one with the highest price replaces it. So does one without a price, which
+// [Admit] then refuses.
 func ApplyDeployments(list *pricing.List, req *llm.Request, deployments []string) {
 	for _, name := range deployments {
-		deployed := list.Lookup(name)
-		if deployed == nil {
-			req.Deployment = name
-		} else if claimed, _ := list.Find(req.Model); claimed == nil || !deployed.ByTokens || deployed.Exceeds(claimed) {
+		deployed, err := list.Find(name)
+		if err != nil {
+			req.Model = name
+			return
+		}
+		if claimed, _ := list.Find(req.Model); claimed == nil || !deployed.ByTokens || deployed.Exceeds(claimed) {
 			req.Model = name
 		}
 	}

@@ -59,9 +59,6 @@ func CallOf(list *pricing.List, price *pricing.Price, req *llm.Request, u *llm.U
 		c.addUnits(req, u)
 		c.addFees(req, u)
 	}
-	if price != nil && req.Deployment != "" && list.Lookup(u.Model) == nil { // only the caller has named this price
-		c.Unpriced = append(c.Unpriced, "model:"+cmp.Or(u.Model, req.Deployment))
-	}
 	return c
 }
 
@@ -81,11 +78,7 @@ func Estimate(price *pricing.Price, req *llm.Request) (forPrompt, forOutput int6
 	u.Geo = req.Geo
 	c := CallOf(nil, price, &inference, &u)
 	q := c.quote()
-	forPrompt = q.Costs.Of(^pricing.OutputKinds).CeilMicro()
-	if req.Deployment != "" { // even if the request names a free model, its limits must count the one that responds
-		forPrompt = max(forPrompt, 1)
-	}
-	return forPrompt, q.Costs.Of(pricing.OutputKinds).CeilMicro()
+	return q.Costs.Of(^pricing.OutputKinds).CeilMicro(), q.Costs.Of(pricing.OutputKinds).CeilMicro()
 }
 
 // heldOutput returns the output for which money is reserved. That is the call's own limit, because one
