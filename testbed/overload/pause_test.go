@@ -191,7 +191,7 @@ func TestAReloadThatTrustsAProxyLiftsItsLimits(t *testing.T) {
 	if _, responses := pipeline(second, floodedHost, 1); responses > 0 {
 		t.Fatal("a second connection was served")
 	}
-	s.edit("    refusal_page:", "    trusted_peers: [127.2.0.1/32]\n    refusal_page:")
+	s.edit("    refusal_page:", "    trusted_peers: [127.2.0.1/32]\n    trusted_hops: auto\n    refusal_page:")
 	check(t, s.nodes[0].Signal(syscall.SIGHUP))
 	s.await("the reload", func() bool { return strings.Contains(s.read("subak.log"), "listener restarted") })
 	s.await("three connections of the proxy to be served at once", func() bool {
