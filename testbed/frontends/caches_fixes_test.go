@@ -29,7 +29,8 @@ func (m *machine) generateAndFix(t *testing.T, command string) {
 		must(t, err)
 		m.Edit(t, strings.TrimPrefix(fix[1], m.Dir+"/"), func(file string) string {
 			lines := strings.Split(file, "\n")
-			lines[number-1] = strings.TrimSpace(regexp.MustCompile(`\n +`).ReplaceAllString(fix[3], "\n"))
+			indentation := strings.TrimSuffix(lines[number-1], strings.TrimLeft(lines[number-1], " "))
+			lines[number-1] = indentation + strings.TrimSpace(regexp.MustCompile(`\n +`).ReplaceAllString(fix[3], "\n"))
 			return strings.Join(lines, "\n")
 		})
 	}

@@ -160,6 +160,27 @@ func TestTrafficServersSettingsKeepTheirEffect(t *testing.T) {
 	})
 }
 
+// The site has the replacements that subak snippet has printed.
+func TestTrafficServerSpreadsMissesOverItsParentsFromItsOutgoingAddress(t *testing.T) {
+	const host = "\n  - {host: %s, protocol: [{scheme: http, port: 9080}], weight: 1}"
+	files := map[string]string{
+		"remap.config":  fmt.Sprintf("map http://%s/ http://%s:9081/\nmap http://%s/ http://%[2]s:9080/ @strategy=spread\n", hostOf("parents"), deadOrigin, hostOf("strategy")),
+		"parent.config": fmt.Sprintf(`url_regex=%s:9081 parent="%s:9080;%s:9080" round_robin=true go_direct=false`+"\n", deadOrigin, firstOrigin, otherOrigin),
+		"strategies.yaml": "strategies:\n- strategy: spread\n  policy: rr_ip\n  go_direct: false\n  parent_is_proxy: false\n  scheme: http\n  groups:\n  -" +
+			strings.ReplaceAll(fmt.Sprintf(host+host, firstOrigin, otherOrigin), "\n", "\n  ") + "\n",
+		"records.config": "CONFIG proxy.config.http.server_ports STRING 8000:ip-in=127.0.0.1:ip-out=127.0.5.6,8082:ip-in=127.0.0.1\n",
+	}
+	n := newCustomerBase(t, 5, 5)
+	f := withProxy("trafficserver", trafficServerSite{cacheSetup: n.setup(), files: files})
+	c, _ := startCDN(t, newComputer(t), n, f, 1, capsOf(n.customers, 1000)+"*.cdn.example,1000/s\n")
+	for _, site := range []string{"parents", "strategy"} {
+		t.Run(site, func(t *testing.T) { wantBothOrigins(t, c.machines[0], site) })
+	}
+	if got := c.machines[0].visitRaw(t, rawVisit{line: "GET /peer", host: hostOf("parents")}); !strings.Contains(got.body, "from 127.0.5.6") {
+		t.Errorf("want the port's outgoing address, got %s", got)
+	}
+}
+
 const varnishDeclarations = `import directors;
 probe default { .url = "/"; .interval = 100ms; .window = 2; .threshold = 1; .initial = 2; }
 backend named { .host = "` + otherOrigin + `"; .port = "9080"; .host_header = "own.example"; }
@@ -262,7 +283,7 @@ func TestVarnishsSettingsKeepTheirEffect(t *testing.T) {
 	})
 }
 
-// wantBothOrigins visits a site that chooses its origin at random.
+// wantBothOrigins visits a site that chooses its origin at random, or in turns.
 func wantBothOrigins(t *testing.T, m *machine, site string) {
 	seen := map[string]int{}
 	for range 60 {

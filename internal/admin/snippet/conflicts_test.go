@@ -69,7 +69,7 @@ func TestTrafficServersConflictsAreFoundInAllItsFiles(t *testing.T) {
 		{"a setting beside a name", "remap.config", rule + "@strategy=s @plugin=tslua.so @pparam=subak.lua @pparam=x", "move the strategy"},
 		{"a split rule", "remap.config", "map http://a/ http://127.0.0.1:8081", "give it the origin's URL"},
 		{"PROXY in a rule", "remap.config", rule + "@plugin=conf_remap.so @pparam=proxy.config.http.proxy_protocol_out=1", "PROXY header"},
-		{"PROXY", "records.config", "CONFIG proxy.config.http.proxy_protocol_out INT 2", "delete the line"},
+		{"PROXY", "records.config", "CONFIG proxy.config.http.proxy_protocol_out INT 2", "proxy_protocol_out INT -1"},
 		{"no DNS", "records.config", "CONFIG proxy.config.http.no_dns_just_forward_to_parent INT 1", "parent INT 0"},
 		{"the visitor's TLS name", "records.config", "CONFIG proxy.config.ssl.client.sni_policy STRING server_name", "STRING host"},
 		{"an outgoing address", "records.config", "CONFIG proxy.config.http.server_ports STRING 80:ip-out=192.0.2.1 8082:ip-in=127.0.0.1", "8082:ip-in=127.0.0.1:ip-out=192.0.2.1"},

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -25,31 +26,39 @@ type trafficServerFiles struct {
 	found     conflicts
 	errs      []error
 	rules     []string // the type and both URLs of each rule for the second pass
+	// secondRules has the settings of each rule for the second pass, by its host.
+	secondRules map[string][]record
+	splitRules  []remapRule         // the rules that name one of those
+	anchors     map[string][]record // of the YAML that has been read
 }
 
 func (w *writer) trafficServer(c cachePlan) (trafficServerPlan, error) {
 	t := &trafficServerFiles{cachePlan: c, directory: cmp.Or(w.From, "/etc/trafficserver")}
+	t.secondRules, t.anchors = map[string][]record{}, map[string][]record{}
 	if _, err := readSource(t.path("remap.config")); err != nil {
 		return trafficServerPlan{}, err
 	}
 	t.checkRules("remap.config", 0)
+	t.checkSplitRules()
 	for _, l := range t.lines("plugin.config") {
 		t.checkGlobalPlugin(l)
 	}
-	for _, l := range t.lines("records.config") {
-		t.checkRecord(l)
+	records := append(t.records("records.config"), t.records("records.yaml")...)
+	for _, s := range records {
+		t.checkRecord(s)
 	}
-	for _, l := range t.lines("parent.config") {
-		if regexp.MustCompile(`\b(src_ip|iport)=`).MatchString(l.text()) {
-			t.found.refuse(l, "the second pass chooses the parent, and sees neither the visitor's address nor port; select the rule by its destination")
-		}
+	file := func(name, usual string) string {
+		return cmp.Or(applying(records, "proxy.config."+name).value, usual)
 	}
-	for _, l := range t.lines("sni.yaml") {
+	t.checkParents(file("http.parent_proxy.file", "parent.config"))
+	t.checkStrategies(file("url_remap.strategies.filename", "strategies.yaml"), map[string]bool{})
+	for _, l := range t.lines(file("ssl.servername.filename", "sni.yaml")) {
 		if strings.Contains(l.text(), "client_sni_policy") {
 			t.found.refuse(l, "the second pass has no TLS name from the visitor; set proxy.config.ssl.client.sni_policy in the site's rule of remap.config instead")
 		}
 	}
 	t.checkInstallation()
+	t.checkSecondPort(applying(records, serverPorts))
 	return trafficServerPlan{c, rand.Text()}, errors.Join(append(t.errs, t.found.err())...)
 }
 
@@ -63,13 +72,30 @@ func (t *trafficServerFiles) path(name string) string {
 // configLine matches a line that is no comment, with the lines that continue it after a backslash.
 var configLine = regexp.MustCompile(`(?m)^[ \t]*([^#\s](?:.*\\\r?\n)*.*)`)
 
-// lines returns the lines of a file, which Traffic Server lets be absent.
-func (t *trafficServerFiles) lines(name string) (lines []span) {
+// filesAt returns the files of a directory that match a pattern, or else the name of a file.
+func (t *trafficServerFiles) filesAt(name, pattern string) []string {
+	inDirectory, _ := filepath.Glob(filepath.Join(t.path(name), pattern)) // a bad pattern is no directory
+	if info, err := os.Stat(t.path(name)); err != nil || !info.IsDir() {
+		return []string{name}
+	}
+	for i, path := range inDirectory {
+		inDirectory[i] = filepath.Join(name, filepath.Base(path))
+	}
+	return inDirectory
+}
+
+// read returns nil for a file that is absent, which Traffic Server allows.
+func (t *trafficServerFiles) read(name string) *File {
 	f, err := readSource(t.path(name))
-	if err != nil {
-		if !errors.Is(err, fs.ErrNotExist) {
-			t.errs = append(t.errs, err)
-		}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		t.errs = append(t.errs, err)
+	}
+	return f
+}
+
+func (t *trafficServerFiles) lines(name string) (lines []span) {
+	f := t.read(name)
+	if f == nil {
 		return nil
 	}
 	for _, at := range configLine.FindAllStringSubmatchIndex(f.Text, -1) {
@@ -82,37 +108,24 @@ func wordsOf(l span) []string {
 	return slices.DeleteFunc(strings.Fields(l.text()), func(word string) bool { return word == `\` })
 }
 
+const sniPolicy = "proxy.config.ssl.client.sni_policy"
+
 const whyNoProxyProtocol = "the PROXY header would have the node's address, so let the origin read X-Forwarded-For instead"
 
 func sendsProxyProtocol(name, value string) bool {
 	return name == "proxy.config.http.proxy_protocol_out" && value != "-1"
 }
 
-func (t *trafficServerFiles) checkRecord(l span) {
-	words := wordsOf(l)
-	if len(words) < 4 {
-		return
-	}
-	start := strings.Join(words[:3], " ")
-	switch name, value := words[1], words[3]; {
-	case sendsProxyProtocol(name, value):
-		t.found.replace(l, "", whyNoProxyProtocol)
-	case name == "proxy.config.http.no_dns_just_forward_to_parent" && value != "0":
-		t.found.replace(l, start+" 0", "this would forbid the connection to the node; go_direct=false in parent.config also keeps requests from going direct")
-	case name == "proxy.config.ssl.client.sni_policy" && value == "server_name":
-		t.found.replace(l, start+" host", "the second pass has no TLS name from the visitor")
-	case name == "proxy.config.http.server_ports":
-		t.checkPorts(l, start, words[3:])
-	}
-}
-
-// checkPorts wants an outgoing address at the port of the second pass, which connects to the origins.
-func (t *trafficServerFiles) checkPorts(l span, start string, ports []string) {
-	outgoing := regexp.MustCompile(`:ip-out=(\[[^\]]*\]|[^:, ]*)`).FindString(l.text())
-	second := fmt.Sprint(t.Origins.Port(), ":")
-	if i := slices.IndexFunc(ports, func(p string) bool { return strings.HasPrefix(p, second) }); i >= 0 && outgoing != "" && !strings.Contains(ports[i], ":ip-out=") {
-		ports[i] += outgoing
-		t.found.replace(l, start+" "+strings.Join(ports, " "), "the second pass connects to the origins, so its port needs the outgoing address")
+func (t *trafficServerFiles) checkRecord(s record) {
+	switch {
+	case sendsProxyProtocol(s.name, s.value):
+		t.found.rewrite(s, s.value, "-1", whyNoProxyProtocol)
+	case s.name == "proxy.config.http.no_dns_just_forward_to_parent" && s.value != "0":
+		t.found.rewrite(s, s.value, "0", "this would forbid the connection to the node; go_direct=false in parent.config also keeps requests from going direct")
+	case s.name == sniPolicy && s.value == "server_name":
+		t.found.rewrite(s, s.value, "host", "the second pass has no TLS name from the visitor")
+	case s.name == serverPorts:
+		t.checkOutgoingOptions(s)
 	}
 }
 
