@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"net/http"
 	"regexp"
 	"strings"
 	"testing"
@@ -49,7 +50,8 @@ func (s varnishSite) install(t *testing.T, m *machine) []string {
 	m.generateAndFix(t, strings.NewReplacer("subak.yaml", flags, "/etc/varnish", m.Dir).Replace(blockOf(t, cachesGuide, "Varnish", 1)))
 	second := strings.Replace(m.unitCommand(t, "ExecStart"), "/usr/sbin/varnishd -F", varnishd+common, 1)
 	// Both are in one process group, and the first listens last.
-	return []string{"sh", "-c", fmt.Sprintf("%s &\nuntil varnishadm -t 60 -n %s status 2>&1 | grep -q running; do kill -0 $! || exit 1; done\nexec %s", strings.TrimSpace(second), m.Path("second"), first)}
+	return []string{"sh", "-c", fmt.Sprintf("%s &\nuntil varnishadm -t 60 -n %s status 2>&1 | grep -q running; do kill -0 $! || exit 1; done\n%sexec %s",
+		strings.TrimSpace(second), m.Path("second"), m.unitCommand(t, "ExecStartPost"), first)}
 }
 
 // backends returns a backend for each origin, and the lines that choose one. Varnish has no TLS.
@@ -74,10 +76,14 @@ func (s varnishSite) backends(t *testing.T) (backends, choice string) {
 	return backends, choice + s.choice
 }
 
-// unitCommand returns a command of the guide's unit for the second varnishd, with this machine's paths.
+// unitCommand returns the commands of the guide's unit for the second varnishd, with this machine's paths.
 func (m *machine) unitCommand(t *testing.T, name string) string {
-	_, rest, _ := strings.Cut(blockOf(t, cachesGuide, "Varnish", 2), name+"=")
-	command, _, _ := strings.Cut(rest, "\n")
+	var command string
+	for line := range strings.Lines(blockOf(t, cachesGuide, "Varnish", 2)) {
+		if rest, ok := strings.CutPrefix(line, name+"="); ok {
+			command += rest
+		}
+	}
 	return strings.NewReplacer("-n origins", "-n "+m.Path("second"), "/etc/varnish", m.Dir).Replace(command)
 }
 
@@ -93,4 +99,27 @@ func TestTheGuidesUnitReloadsTheSecondVarnishd(t *testing.T) {
 	m.mustRun(t, m.unitCommand(t, "ExecReload"))
 	m.mustRun(t, "varnishadm -n $PWD/second vcl.list | grep 'active.*reload_'")
 	m.fetch(t, caller{}, "/")
+}
+
+func TestVarnishsOperatorOverridesAFailingProbe(t *testing.T) {
+	f := withProxy("varnish", varnishSite{
+		declarations: `backend doubted { .host = "127.0.0.1"; .port = "9000"; .probe = { .expected_response = 999; .initial = 0; } }`,
+		choice:       `if (req.http.Host ~ "^doubted") { set req.backend_hint = doubted; }`,
+	})
+	m := startCluster(t, newComputer(t), f, 1, policy{limit: 1000}).machines[0]
+	check := func(when string) {
+		for _, step := range []struct {
+			health string
+			want   int
+		}{{"auto", http.StatusServiceUnavailable}, {"healthy", http.StatusOK}} {
+			m.mustRun(t, "varnishadm -n $PWD/varnish backend.set_health doubted "+step.health)
+			visit := rawVisit{line: "GET " + m.cluster.origin.expect(caller{}).path, host: hostOf("doubted")}
+			if got := m.visitRaw(t, visit); got.StatusCode != step.want {
+				t.Errorf("%s, with the health %s: got %s, want %d", when, step.health, got, step.want)
+			}
+		}
+	}
+	check("after the start")
+	m.mustRun(t, m.unitCommand(t, "ExecReload"))
+	check("after a reload")
 }
