@@ -96,6 +96,8 @@ func (p *switchProcess) close() error {
 		return fmt.Errorf("wan: the switch had ended: %w", p.status)
 	default:
 	}
+	// A real-time thread that exits can spin in the kernel, waiting for an ordinary thread that it keeps from running.
+	setScheduling(p.cmd.Process.Pid, unix.SchedAttr{Policy: unix.SCHED_NORMAL})
 	_ = p.client.Close() // this makes the switch exit; the kill is in case it hangs
 	err := p.cmd.Process.Kill()
 	<-p.ended
@@ -168,13 +170,18 @@ func (s *control) Stats(_ int, stats *Stats) error {
 // kernel reserves at least 5 % of the CPU for other processes (sched_rt_runtime_us).
 func raisePriority() {
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0) // applies to this thread and the threads that it creates
-	threads, err := os.ReadDir("/proc/self/task")
+	setScheduling(os.Getpid(), unix.SchedAttr{Policy: unix.SCHED_FIFO, Priority: 10})
+}
+
+// setScheduling applies to all threads of a process, if the caller has the right to change them.
+func setScheduling(pid int, attr unix.SchedAttr) {
+	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
 	if err != nil {
 		return
 	}
 	for _, t := range threads {
 		if id, err := strconv.Atoi(t.Name()); err == nil {
-			_ = unix.SchedSetAttr(id, &unix.SchedAttr{Policy: unix.SCHED_FIFO, Priority: 10}, 0)
+			_ = unix.SchedSetAttr(id, &attr, 0)
 		}
 	}
 }
