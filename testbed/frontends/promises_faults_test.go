@@ -30,7 +30,10 @@ func restartRefusesNothing(t *testing.T, c *cluster) string {
 
 // The flood spends the stored tokens first, so any that a new process creates would exceed the bound.
 func boundSurvivesAReloadAndAKill(t *testing.T, c *cluster) string {
-	const recovered = 11 * time.Second
+	recovered := 11 * time.Second
+	if c.frontend.name == "varnish" { // two daemons compile their VCL in turn before the cache listens again
+		recovered += 9 * time.Second
+	}
 	r := &run{cluster: c, faults: []fault{
 		{2 * time.Second, newYork, (*machine).reloadFrontend},
 		{5 * time.Second, newYork, (*machine).crashFrontend},

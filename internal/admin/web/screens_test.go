@@ -117,7 +117,7 @@ func testEveryFailedSignInSaysSoAndKeepsTheForm(t *testing.T, b *browser) {
 		paste(token)
 		b.waitForText("#login-error", want)
 		if want == refused {
-			b.screenshot("web-token")
+			b.look("web-token")
 		}
 		b.do(chromedp.Reload())
 	}
@@ -142,6 +142,7 @@ func testAFreezeIsNotUndoneByASecondOne(t *testing.T, b *browser) {
 		if got := backend.Status().Frozen; got != step.frozen {
 			t.Fatalf("frozen is %v, want %v", got, step.frozen)
 		}
+		b.look("web-" + strings.ToLower(step.next))
 	}
 	b.expectNoErrors()
 }
