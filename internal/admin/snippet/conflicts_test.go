@@ -40,6 +40,7 @@ func TestVarnishsConflictsAreFoundInAllItsFiles(t *testing.T) {
 		{"a director", "sub vcl_init { new d = directors.random(); }" + start, "", "set bereq.backend = d.backend();"},
 		{"a late director", start + "sub vcl_init { new d = directors.random(); }", "", ":4: move sub vcl_init above"},
 		{"a late default backend", "include \"subak.vcl\";\nbackend a { }", "", ":2: move backend a above"},
+		{"a missing file", start + `include "absent.vcl";`, "", " absent.vcl"},
 		{"a cycle", start + `include "sites/b.vcl";`, `include "default.vcl";`, "form a cycle"},
 		{"a called return", start + "sub vcl_backend_fetch { call own; }\ninclude \"sites/b.vcl\";", "sub own {\n return(fetch);\n}", "b.vcl:2: this return would skip the node; replace the line by:\n    call subak_fetch;"},
 		{"the same return elsewhere", start + "sub vcl_miss { return (fetch); }", "", "backend subak {"},
@@ -67,6 +68,7 @@ func TestTrafficServersConflictsAreFoundInAllItsFiles(t *testing.T) {
 		{"a WebSocket", "remap.config", "map wss://a/ wss://b/ @strategy=s", "\n    map_with_recv_port ws://rule-"},
 		{"a file of header_rewrite", "remap.config", rule + "@plugin=header_rewrite.so @pparam=tls.conf", "@pparam=proxy.config.ssl.client.sni_policy=remap"},
 		{"a setting beside a name", "remap.config", rule + "@strategy=s @plugin=tslua.so @pparam=subak.lua @pparam=x", "move the strategy"},
+		{"a filter in the place of a name", "remap.config", rule + "@strategy=s @plugin=tslua.so @pparam=subak.lua @action=allow", "it needs this rule's strategy"},
 		{"a split rule", "remap.config", "map http://a/ http://127.0.0.1:8081", "give it the origin's URL"},
 		{"PROXY in a rule", "remap.config", rule + "@plugin=conf_remap.so @pparam=proxy.config.http.proxy_protocol_out=1", "PROXY header"},
 		{"PROXY", "records.config", "CONFIG proxy.config.http.proxy_protocol_out INT 2", "proxy_protocol_out INT -1"},
@@ -76,6 +78,7 @@ func TestTrafficServersConflictsAreFoundInAllItsFiles(t *testing.T) {
 		{"a parent by visitor", "parent.config", "dest_domain=. src_ip=10.0.0.1 parent=p:80", "parent.config:1"},
 		{"a policy by visitor", "sni.yaml", "sni:\n- fqdn: a\n  client_sni_policy: remap", "sni.yaml:3"},
 		{"global plugins", "plugin.config", "tslua.so subak.lua\nstats_over_http.so", accepted},
+		{"a line without words", "plugin.config", `\`, accepted},
 		{"ESI", "plugin.config", "esi.so", "@plugin=esi.so"},
 		{"an operator without conditions", "plugin.config", "header_rewrite.so tls.conf", "=8082 [NOT]\n    set-config"},
 	} {

@@ -14,6 +14,7 @@ func TestReadingNginxsConfiguration(t *testing.T) {
 		lines = "include subak-site.conf; proxy_pass http://subak_shop;"
 		site  = "server { location / { " + lines + " } }"
 	)
+	siteWith := func(line string) string { return "server { location / { " + line + lines + " } }" }
 	for _, tc := range []struct{ name, http, origins, want string }{
 		{"two lines", site, shop, ""},
 		{"Lua", site + "init_by_lua_block { local s = '}' .. \"it's\" }", shop, ""},
@@ -28,6 +29,16 @@ func TestReadingNginxsConfiguration(t *testing.T) {
 		{"a module's variable", `server { set $a ""; set_unescape_uri $a $arg_a; location / { proxy_method $a; ` + lines + " } }", shop, "+ proxy_method $subak_line_a;"},
 		{"a redirect", "server { rewrite ^/a /b?$uri permanent; error_page 404 https://a$uri; location / { " + lines + " } }", shop, ""},
 		{"a longer variable after the name", "server { location / { proxy_pass http://subak_shop$request_uri_2; } }", shop, "+ proxy_pass http://subak_shop$subak_path_"},
+		{"a variable as the path", "server { location / { proxy_pass http://subak_shop$arg_a; } }", shop, "a visitor could choose another origin with this path\n  - proxy_pass http://subak_shop$arg_a;"},
+		{"a path", "server { location /a/ { include subak-site.conf; proxy_pass http://subak_shop/b/; } }", shop, "+ proxy_redirect https://192.0.2.7/b/ /a/;"},
+		{"a setting that the origin lacks", siteWith("proxy_read_timeout 5s;"), shop, "{ proxy_pass https://192.0.2.7; proxy_read_timeout 5s; }"},
+		{"an empty value", site + `proxy_set_header X "";`, shop, `+ proxy_set_header X "";`},
+		{"two reasons at one place", site + "proxy_set_header A b; proxy_cache_use_stale error;", shop, "with an invalid header\n  + proxy_cache_use_stale invalid_header;"},
+		{"a decoded variable", siteWith("proxy_set_header A $uri;"), shop, whyLineBreak + "\n  - proxy_set_header A $uri;\n  + proxy_set_header A $subak_line_uri;"},
+		{"a decoded variable as the host", siteWith("proxy_set_header Host $uri;"), shop, "+ proxy_set_header Host $subak_line_uri;"},
+		{"a decoded variable for the second pass", siteWith("proxy_set_header " + valueHeader("uri") + " $uri;"), shop, valueHeader("uri") + " $subak_line_uri;"},
+		{"the default host", siteWith("proxy_set_header Host $proxy_host;"), shop, ""},
+		{"the default host with a port", siteWith("proxy_set_header Host $proxy_host:8443;"), shop, "+ proxy_set_header Host 192.0.2.7:8443;"},
 		{"no include", "server { location / { proxy_pass http://subak_shop; } }", shop, "+ include subak-site.conf;"},
 		{"nothing limited", "server { location / { proxy_pass http://a; } }", "", "no location is limited"},
 		{"an unknown origin", site, "", "has no location @subak_shop"},
@@ -37,6 +48,7 @@ func TestReadingNginxsConfiguration(t *testing.T) {
 		{"a shared file with different headers", "include subak-site.conf; server { proxy_set_header Host a; include shared.conf; } server { include shared.conf; }", "", "its own copy"},
 		{"a shared file that is limited only once", "server { include subak-site.conf; include shared.conf; } server { include shared.conf; }", "", "its own copy"},
 		{"the former recipe", "server { location / { proxy_set_header Subak-Site $server_name; } }", "", "a second server of its own"},
+		{"its header in another directive", site + "proxy_hide_header Subak-Site;", shop, ""},
 		{"a missing file", "include missing.conf;", "", "missing.conf"},
 		{"a cycle", "include nginx.conf;", "", "includes itself"},
 		{"a syntax error", "server {", "", "nginx.conf:1"},

@@ -50,6 +50,24 @@ func TestASecondRunReplacesItsOwnLinesAndNoOthers(t *testing.T) {
 	}
 }
 
+func TestACachesSnippetReplacesOnlyAnEarlierOne(t *testing.T) {
+	const cache = "listeners: [{name: x, listen: '127.0.0.1:1', budget: b, behind_cache: true, backends: [{url: 'http://127.0.0.1:2'}]}]"
+	for proxy, o := range map[string]Options{"varnish": {From: "testdata/cache/default.vcl", Threads: 100}, "nginx": {From: "testdata/cache/nginx.conf"}} {
+		first, err := write(proxy, cache, o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		o.Into = File{"old", first.Text}
+		if _, err := write(proxy, cache, o); err != nil {
+			t.Errorf("%s, into its own file: %v", proxy, err)
+		}
+		o.Into.Text = "# The shop.\n"
+		if _, err := write(proxy, cache, o); err == nil || !strings.Contains(err.Error(), "would replace all of old") {
+			t.Errorf("%s, into the user's file: got %v", proxy, err)
+		}
+	}
+}
+
 // This test checks only the generated text. The tests with a real proxy cannot cover
 // tune.max-rules-at-once, because they run an HAProxy older than 3.2, which rejects that setting.
 func TestHAProxyFrom32OnNeverPausesAmongTheRules(t *testing.T) {
