@@ -5,12 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/memnet"
 	"github.com/subak-io/subak/internal/config"
 )
 
@@ -108,6 +112,105 @@ func TestAFlappingNodeMayAtMostDoubleADailyAmount(t *testing.T) {
 	p := newPlan(t, three+"key_limits: [{name: k, per: {client: true}, limit: 100/day}]\n", flap)
 	if got := p.limits[0].fullest(&p.Phases[0], nil).Bound; got != 200 {
 		t.Errorf("the bound is %d", got)
+	}
+}
+
+func TestAKeyMayExceedItsAmountOnlyByTheDocumentedExceptions(t *testing.T) {
+	const classes = "classes: [{name: a, reserve: 50%, match: {path: /a}}, {name: b, reserve: 50%}]"
+	for _, c := range []struct {
+		fields, phase string
+		want          int64
+	}{
+		{"limit: 100/day", halves, 0},
+		{"limit: 100/day, conserved: false", halves, 100},
+		{"limit: 100/day, conserved: false", flood, 0},
+		{"limit: 2/s", flood, 2 + 3},
+		{"limit: 2/s, " + classes, flood, 3*2 + 3},
+	} {
+		p := newPlan(t, three+"key_limits: [{name: k, per: {client: true}, "+c.fields+"}]\n", c.phase)
+		l := p.limits[0].(*keyLimit)
+		if got := l.fullest(&p.Phases[0], nil).Bound - l.most(p.length-agreement); got != c.want {
+			t.Errorf("%s in %s: the excess is %d, want %d", c.fields, c.phase, got, c.want)
+		}
+	}
+}
+
+func TestVisitorsUseMuchOfADailyAmountAndAreGuaranteedNoMoreThanIt(t *testing.T) {
+	p := newPlan(t, three+"key_limits: [{name: k, per: {client: true}, limit: 100/day}]\n", calm)
+	if got := len(p.draw(&p.Phases[0])); got < 20 || got > 100 {
+		t.Errorf("the visitors send %d requests", got)
+	}
+	guaranteed := p.limits[0].guaranteed(&p.Phases[0])
+	for i := range 101 {
+		if got := guaranteed(&request{stream: &stream{sender: visitors}}); got != (i < 100) {
+			t.Errorf("request %d is guaranteed: %t", i+1, got)
+		}
+	}
+}
+
+func TestOnlyANoticeableExcessOfAKeyIsAFinding(t *testing.T) {
+	p := newPlan(t, three+perKey, flood)
+	for _, c := range []struct {
+		units, central int64
+		want           string
+	}{{104, 100, ""}, {106, 100, "strict"}, {11, 10, ""}, {12, 10, "strict"}} {
+		r := Result{Fullest: Window{Units: c.units}, CentralFullest: Window{Units: c.central}}
+		if text, setting := p.limits[0].advise(&p.Phases[0], r); setting != c.want {
+			t.Errorf("%d instead of %d: got %q, %q", c.units, c.central, text, setting)
+		}
+	}
+}
+
+func TestASingleNodeIsAFindingOnlyWhenItCrashes(t *testing.T) {
+	cfg, err := config.Parse("subak.yaml", []byte("cluster: {name: shop, single: true}\nnodes: [{name: ams}]\n"+classes))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, err := NewPlan(cfg, Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, ph := range p.Phases {
+		if text, setting := p.limits[0].advise(&ph, Result{requests: 1000}); (setting == "nodes") != (ph.Name == crash) {
+			t.Errorf("%s: got %q, %q", ph.Name, text, setting)
+		}
+	}
+}
+
+// slowRestarts records the stops and starts of nodes that take some time to stop.
+type slowRestarts struct {
+	Cluster
+	takes  time.Duration
+	events []string
+}
+
+func (c *slowRestarts) Ready(int) bool { return true }
+
+func (c *slowRestarts) Stop(node int) error {
+	time.Sleep(c.takes)
+	c.events = append(c.events, fmt.Sprint("stop ", node))
+	return nil
+}
+
+func (c *slowRestarts) Start(node int, _ bool) error {
+	c.events = append(c.events, fmt.Sprint("start ", node))
+	return nil
+}
+
+func TestADeployRestartsEachNodeInTurnWhileThePhaseLasts(t *testing.T) {
+	p := newPlan(t, three+classes, deploy)
+	for takes, want := range map[time.Duration]string{
+		time.Second:  "stop 1, start 1, stop 2, start 2, stop 0, start 0",
+		p.length / 2: "stop 1, start 1, stop 2, start 2",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := &slowRestarts{takes: takes}
+			r := &run{ctx: t.Context(), plan: p, phase: &p.Phases[0], cluster: c, faultAt: time.Now(), serving: make([]atomic.Bool, len(p.nodes))}
+			err := r.phase.inject(r)
+			if got := strings.Join(c.events, ", "); got != want || err != nil {
+				t.Errorf("with stops of %v: got %q, %v, want %q", takes, got, err, want)
+			}
+		})
 	}
 }
 
@@ -224,6 +327,25 @@ key_limits:
 	for _, want := range []string{"Budget api is drilled without shadow.", "Key limit sliding is drilled without longer amounts.", "Key limit slots is left out, because its limit is not an amount."} {
 		if !slices.Contains(p.Notes, want) {
 			t.Errorf("no %q in %q", want, p.Notes)
+		}
+	}
+}
+
+func TestAKilledNodeSendsNothingToTheOrigin(t *testing.T) {
+	for _, killed := range []bool{false, true} {
+		var q request
+		p := &process{Endpoint: memnet.New(1).Attach(address(0, 7946)), origin: &Origin{requests: []*request{&q}}}
+		if killed {
+			p.Kill()
+		}
+		r := &http.Request{Header: http.Header{}}
+		r.Header.Set(idHeader, "0")
+		res, err := p.RoundTrip(r)
+		if err == nil {
+			res.Body.Close()
+		}
+		if q.arrived == killed || errors.Is(err, memnet.ErrKilled) != killed {
+			t.Errorf("killed: %t, arrived: %t, %v", killed, q.arrived, err)
 		}
 	}
 }
