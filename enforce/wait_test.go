@@ -134,6 +134,20 @@ func TestAWaitInVainDoesNotForgiveItsClientsEarlyRetries(t *testing.T) {
 	}
 }
 
+// Its proxy would send it again, and it would count twice.
+func TestARequestThatHadItsLastAttemptIsNeverUndecided(t *testing.T) {
+	f := newFetching(time.Second)
+	f.limiter.Buckets().AwaitLoans(1)
+	f.wait.Resent = true
+	if _, done := f.decide(0); done || !f.wait.StaysUndecided() {
+		t.Fatal("a request that waits for loans is decided")
+	}
+	f.wait.GiveUp()
+	if admitted, done := f.decide(time.Millisecond); admitted || !done || f.demand() != 1 || f.wait.StaysUndecided() {
+		t.Errorf("admitted %t, done %t, counted %d times, undecided %t", admitted, done, f.demand(), f.wait.StaysUndecided())
+	}
+}
+
 func TestAnAbandonedRequestIsCountedOnce(t *testing.T) {
 	f := newFetching(time.Second)
 	f.decide(0)

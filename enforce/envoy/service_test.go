@@ -43,6 +43,24 @@ func TestDescriptorsAreChargedToTheClassOfTheFirstRuleThatMatches(t *testing.T) 
 	}
 }
 
+func TestOnlyAPathThatBeginsWithASlashIsReadAsOriginsDo(t *testing.T) {
+	for _, tc := range []struct {
+		path, want string
+		high, low  int64 // charged
+	}{
+		{"/%70ay?a", "+ +", 5, 1},        // origins may or may not decode it
+		{"/pay/..%2Fother", "- -", 0, 0}, // ambiguous
+		{"/100%", "- -", 0, 0},
+		{"100%", "+ +", 0, 1},
+	} {
+		t.Run(tc.path, func(t *testing.T) {
+			w := newFixture(t, 100, 100)
+			wantCodes(t, ask(t, w.service(rules()), edge(describe(entry("path", tc.path)))), tc.want)
+			w.wantLeft(100-tc.high, 100-tc.low)
+		})
+	}
+}
+
 func TestACallIsChargedForAllOfItsDescriptorsOrNone(t *testing.T) {
 	w := newFixture(t, 7, 2)
 	s := w.service(rules())

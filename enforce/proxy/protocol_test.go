@@ -157,3 +157,17 @@ func TestOccasionalPostsReuseAnEncryptedConnection(t *testing.T) {
 		}
 	})
 }
+
+func TestABackendWithoutAPortHasThatOfItsScheme(t *testing.T) {
+	for key, want := range map[linkKey]string{
+		{scheme: "https", host: "a.example"}:      "a.example:443",
+		{scheme: "https", host: "[2001:db8::1]"}:  "[2001:db8::1]:443",
+		{scheme: "https", host: "a.example:8443"}: "a.example:8443",
+		{scheme: "http", host: "a.example"}:       "a.example:80",
+		{scheme: "h2c", host: "a.example"}:        "a.example:80",
+	} {
+		if got := (&link{linkKey: key}).hostPort(); got != want {
+			t.Errorf("%s://%s: got %s, want %s", key.scheme, key.host, got, want)
+		}
+	}
+}

@@ -39,10 +39,12 @@ func TestKeysAreNotExposedToANetwork(t *testing.T) {
 		return "listen: 127.0.0.1:8080, backends: [{url: '" + url + "', " + headers + "}]"
 	}
 	for fields, want := range map[string]string{
-		"listen: 0.0.0.0:8080, " + secure:                                                            "add auth",
-		"listen: '[::]:8080', tls: {" + cert + "}, " + secure:                                        "add auth",
-		"listen: 0.0.0.0:8080, tls: {client_ca_file: ca.crt, " + cert + "}, " + secure:               "",
-		"listen: 0.0.0.0:8080, backends: [{url: 'http://origin', set_headers: {Authorization: ''}}]": "",
+		"listen: 0.0.0.0:8080, " + secure:                                                                                              "add auth",
+		"listen: '[::]:8080', tls: {" + cert + "}, " + secure:                                                                          "add auth",
+		"listen: 0.0.0.0:8080, tls: {client_ca_file: ca.crt, " + cert + "}, " + secure:                                                 "",
+		"listen: 0.0.0.0:8080, backends: [{url: 'http://origin', set_headers: {Authorization: ''}}]":                                   "",
+		"listen: 0.0.0.0:8080, backends: [{url: 'https://origin', set_headers: {X-Api-Key: 0a1b2c3d4e5f6a7b, X-Site: sk-bratislava}}]": "",
+
 		teams:                                    "add tls",
 		teams + ", tls: {" + cert + "}":          "",
 		teams + ", trusted_peers: [10.0.0.1/32]": "",
@@ -50,6 +52,7 @@ func TestKeysAreNotExposedToANetwork(t *testing.T) {
 		local("http://api.example.com/v1", key):                            "write https://api.example.com/v1;",
 		local("http://shop.openai.azure.com", "set_headers: {api-key: k}"): "write https://shop.openai.azure.com;",
 		local("http://api.example.com:80", key):                            "",
+		local("http://api.example.com", "set_headers: {X-Region: eu}"):     "",
 		local("http://api.models.svc", key):                                "",
 		local("http://api.example.com", "set_headers: {Forwarded: ''}"):    "",
 	} {

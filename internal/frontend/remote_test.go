@@ -14,11 +14,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/base/authority"
 	"github.com/subak-io/subak/internal/base/failover"
 )
@@ -124,6 +126,18 @@ func TestAProxysCertificateOpensOnlyTheChecksAndQuotasOfItsListener(t *testing.T
 	}
 	if n.forwarded.Load() > 0 {
 		t.Error("a request has reached the backend")
+	}
+}
+
+func TestADeclinedProxyLosesItsConnectionBeforeItsFirstRequest(t *testing.T) {
+	conn, err := tls.Dial("tcp", openRemote(t).address, proxyTLS(oldKey, "plain"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	conn.SetReadDeadline(time.Now().Add(gate.DefaultHeaderTimeout / 2)) // before the server would close a silent connection
+	if got, err := io.ReadAll(conn); len(got) > 0 || err != nil {
+		t.Errorf("got %q, %v, want the end of the connection", got, err)
 	}
 }
 

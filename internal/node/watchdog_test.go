@@ -21,3 +21,23 @@ func TestAPauseOfTheWholeProcessIsAStallToo(t *testing.T) {
 		t.Errorf("%d stalls counted, want 2: what the watchdog saw counts once", dog.stalls.Load())
 	}
 }
+
+func TestANodeIsRecoveringDuringAStallAndShortlyAfterIt(t *testing.T) {
+	const second = int64(time.Second)
+	dog := &watchdog{stallMax: time.Second}
+	want := func(when string, now int64, want bool) {
+		t.Helper()
+		if got := dog.isRecovering(now); got != want {
+			t.Errorf("%s: got %t, want %t", when, got, want)
+		}
+	}
+	dog.beat(100 * second)
+	want("between two turns", 101*second-1, false)
+	want("during the stall", 101*second, true)
+	end := 105*second + int64(recoveryTime)
+	for now := 105 * second; now < end; now += second / 2 {
+		dog.beat(now)
+		want("after the stall", now, true)
+	}
+	want("after the recovery", end, false)
+}

@@ -149,6 +149,17 @@ func TestABodyOfAnotherLengthSmugglesNothing(t *testing.T) {
 	})
 }
 
+func TestTheNameOfATrailerAddsNoHeader(t *testing.T) {
+	for name, valid := range map[string]bool{"Sum": true, "Sum\r\nAdmin: 1": false, "": false} {
+		r := request(t.Context(), "POST", "http://backend/")
+		r.Body, r.ContentLength, r.Trailer = arrived{strings.NewReader("a")}, -1, http.Header{name: {"1"}}
+		var head requestHead
+		if err := head.encode(r); (err == nil) != valid {
+			t.Errorf("%q: got %v and %q", name, err, head.bytes)
+		}
+	}
+}
+
 func TestAnEarlyResponseArrivesAndEndsItsConnection(t *testing.T) {
 	for name, f := range framings {
 		if f.method == "HEAD" {

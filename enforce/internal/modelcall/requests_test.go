@@ -155,6 +155,13 @@ func TestWorkWithoutAnEstimateIsRefused(t *testing.T) {
 	}
 }
 
+func TestTheRefusalOfAnAllowedCallNamesTheModelThatLacksAPrice(t *testing.T) {
+	x := &exchange{route: chat, body: `{"model":"wren","max_tokens":10}`, exempt: true}
+	if got := newGateway(t).admit(x); got != http.StatusForbidden || !strings.Contains(x.in.Problem.Detail, `"wren" has no price`) {
+		t.Errorf("got %d, %+v", got, x.in.Problem)
+	}
+}
+
 func TestAnAllowedCallWithoutStatedUsageIsBilledForItsText(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, text := newGateway(t), strings.Repeat("word ", 100)

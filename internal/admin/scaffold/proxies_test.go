@@ -42,6 +42,18 @@ func TestTheStepsSayHowToOverwriteAHeaderThatClientsMustNotChoose(t *testing.T) 
 	})
 }
 
+func TestTheFileListsTrustedPeersOnlyIfOtherMachinesCanSendChecks(t *testing.T) {
+	for listen, want := range map[string]bool{"127.0.0.1:8081": false, "10.0.0.1:8081": true} {
+		setup, err := New(Options{Answers{Proxy: "caddy", Listen: listen}, false, allFree})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Contains(fmt.Sprint(setup.Files), "trusted_peers:"); got != want {
+			t.Errorf("%s: the files are %v", listen, setup.Files)
+		}
+	}
+}
+
 func TestAProxyAsTheJobMeansTheDefaultJobAtThatProxy(t *testing.T) {
 	for _, proxy := range snippet.Proxies() {
 		got, err := New(Options{Answers{JobName: proxy, Classes: "a,b", ClassHeader: "X-Plan"}, false, allFree})

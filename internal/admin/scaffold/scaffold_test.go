@@ -134,7 +134,7 @@ func TestAWrongAnswerIsNamedByItsQuestion(t *testing.T) {
 		Each:         {{JobName: "per-client", Each: "many"}, {JobName: "fair", Each: "5/s"}, {Each: "many"}, {JobName: "per-key", Each: "5 tokens/s"}},
 		Header:       {{JobName: "fair", Header: "X Tenant"}, {JobName: "fair", Proxy: "envoy", Header: "X Tenant"}},
 		Backend:      {{Backend: "ftp://x"}, {JobName: gatewayJob, Provider: "azure"}, {Backend: ""}, {JobName: "nginx", Backend: "x:1"}},
-		Listen:       {{Listen: "here"}, {Listen: "0"}, {Listen: "9000"}, {Proxy: "traefik", Listen: "8084"}},
+		Listen:       {{Listen: "here"}, {Listen: "0"}, {Listen: "9000"}, {Proxy: "traefik", Listen: "8084"}, {JobName: gatewayJob, Listen: "0.0.0.0:8000"}},
 		Provider:     {{JobName: gatewayJob, Provider: "opneai"}, {Provider: "openai"}},
 		Tokens:       {{JobName: gatewayJob, Tokens: "many"}, {JobName: gatewayJob, Tokens: "200k"}},
 		OutputTokens: {{JobName: gatewayJob, OutputTokens: "9k/min"}, {JobName: gatewayJob, Provider: "anthropic", OutputTokens: "many"}, {OutputTokens: "9k/min"}},
@@ -193,7 +193,7 @@ func TestTheStepsOfAClusterNameItsSecretFiles(t *testing.T) {
 
 func TestAGatewayHasAtMostFifteenLinesAndTheDefaultsOfAProvider(t *testing.T) {
 	for _, a := range []Answers{
-		{}, {Admin: "7000"}, {Nodes: "3", Provider: "Anthropic", Tokens: "1M per minute"}, {Provider: "azure", Backend: "shop.openai.azure.com"},
+		{}, {Admin: "7000"}, {Listen: "127.0.0.1:8000"}, {Nodes: "3", Provider: "Anthropic", Tokens: "1M per minute"}, {Provider: "azure", Backend: "shop.openai.azure.com"},
 		{Nodes: "a.example,b.example", Admin: "0.0.0.0:7000", Gossip: "7001", Provider: "gemini"},
 	} {
 		a[JobName] = gatewayJob

@@ -2,9 +2,11 @@ package web
 
 import (
 	"bufio"
+	"context"
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -59,6 +61,19 @@ func TestProbesAnswerHoweverManyClientsKeepAConnection(t *testing.T) {
 				t.Errorf("want the stream to last until its token is removed, and to end in order: %v", err)
 			}
 		})
+	}
+}
+
+func TestWithoutTokensAnotherUserOnlyReadsAndIsToldWhoMayChange(t *testing.T) {
+	g := newGuard(&Config{}, address{host: "127.0.0.1"})
+	for _, isOwner := range []bool{true, false} {
+		ctx := context.WithValue(t.Context(), connKey{}, &callerConn{isOwner: func() bool { return isOwner }})
+		for s, changes := range map[scope]bool{private: false, changesKey: true, privileged: true} {
+			got := g.check(httptest.NewRequestWithContext(ctx, http.MethodPost, "http://127.0.0.1/", nil), s)
+			if refused := changes && !isOwner; (got != nil) != refused || refused && !strings.Contains(got.text, "only the node's user and root") {
+				t.Errorf("scope %d, for the node's user: %t: got %+v", s, isOwner, got)
+			}
+		}
 	}
 }
 

@@ -1,8 +1,10 @@
 package localuser
 
 import (
+	"net"
 	"net/netip"
 	"os"
+	"syscall"
 	"testing"
 )
 
@@ -22,5 +24,29 @@ func TestOnlyAnOpenSocketWithBothAddressesHasAUser(t *testing.T) {
 				t.Errorf("%s, %s: a closed socket has user %d", name, host, uid)
 			}
 		}
+	}
+}
+
+func TestANodeThatIsNotRootTrustsOnlyItsOwnUserAndRoot(t *testing.T) {
+	const root, node, other = 0, 65534, 65533
+	as := func(uid int, do func()) {
+		if os.Geteuid() != root || syscall.Seteuid(uid) != nil {
+			t.Skip("only root can act as several users")
+		}
+		defer func() {
+			if err := syscall.Seteuid(root); err != nil {
+				t.Fatal(err)
+			}
+		}()
+		do()
+	}
+	for caller, want := range map[int]bool{root: true, node: true, other: false} {
+		var server net.Conn
+		as(caller, func() { _, server = connect(t, "tcp", "127.0.0.1:0", "127.0.0.1") })
+		as(node, func() {
+			if got := IsSelfOrRoot(server); got != want {
+				t.Errorf("user %d: got %t, want %t", caller, got, want)
+			}
+		})
 	}
 }

@@ -132,6 +132,20 @@ func TestEachKindOfTokenHasThePriceOfItsTierAndLength(t *testing.T) {
 	}
 }
 
+func TestOwnRatesForInputAndOutputPriceAModelOfImagesByTokens(t *testing.T) {
+	table, err := ReadTable([]byte(`{"painter": {"mode": "image_generation", "output_cost_per_image": 0.04}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for want, rates := range map[bool]map[Kind]Rate{true: {Input: 1e6, Output: 2e6}, false: {Input: 1e6}} {
+		list := &List{Table: table, Own: map[string]*Price{"painter": NewPrice("painter", rates)}}
+		list.MergeOwn()
+		if p, err := list.Find("painter"); err != nil || p.ByTokens != want {
+			t.Errorf("%v: got %+v, %v", rates, p, err)
+		}
+	}
+}
+
 func TestAnInvalidTableIsRejectedWithTheCause(t *testing.T) {
 	for text, want := range map[string]string{
 		someTable[:len(someTable)/2]: "cut off",
