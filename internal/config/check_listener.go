@@ -129,7 +129,11 @@ func (k frontendChecker) forwardAuth(path string, l *Listener) {
 	if len(l.Backends) == 0 && !k.Given(path+".check.enabled") {
 		l.Check.Enabled = true
 	}
-	if len(l.Backends) == 0 && !l.Check.Enabled && !k.Bad(path+".backends") {
+	switch {
+	case len(l.Backends) > 0 || l.Check.Enabled || k.Bad(path+".backends"):
+	case l.Quota.Enabled:
+		k.Fault(path+".check.enabled", "is false, but a listener for quotas always has the check", "remove it")
+	default:
 		k.Fault(path+".check.enabled", "is false and there are no backends: the listener would do nothing", "list backends, or enable the check")
 	}
 	if !strings.HasPrefix(l.Check.Path, "/") || strings.ContainsAny(l.Check.Path, "*?# ") {

@@ -44,3 +44,14 @@ listeners: [{name: edge, listen: "127.0.0.1:0", %s}]
 		}
 	}
 }
+
+func TestAListenerForQuotasCannotDisableItsCheck(t *testing.T) {
+	const listener = "listeners: [{name: x, listen: '127.0.0.1:1', budget: calls, quota: {enabled: true}%s}]\n"
+	_, err := Parse("f", fmt.Appendf([]byte(pricedBase), listener, ", check: {enabled: false}"))
+	if err == nil || !strings.Contains(err.Error(), "always has the check") {
+		t.Errorf("got %v", err)
+	}
+	if _, err := Parse("f", fmt.Appendf([]byte(pricedBase), listener, "")); err != nil {
+		t.Errorf("after the fix: %v", err)
+	}
+}

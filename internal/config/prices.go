@@ -167,7 +167,7 @@ func (k *checker) deployments(list *pricing.List) {
 	for i := range k.c.Listeners {
 		l := &k.c.Listeners[i]
 		for at, b := range l.eachBackend(fmt.Sprintf("listeners[%d]", i)) {
-			if name := b.deployment(); name != "" && l.measuresTokens() && list.Lookup(name) == nil {
+			if name := b.deployment(); name != "" && l.measuresTokensAt(b) && list.Lookup(name) == nil {
 				k.Fault(at+".url", fmt.Sprintf("selects the model %q, which has no price, so its calls would be refused", name),
 					fmt.Sprintf("add %s: {like: MODEL} to prices.models, with the model that it runs", name))
 			}
@@ -263,6 +263,15 @@ func (l *Listener) measuresTokens() bool {
 		all = append(all, r.Charges...)
 	}
 	return countTokens(all)
+}
+
+// measuresTokensAt reports whether the listener measures some calls to a backend. A team's calls are billed under any rule.
+func (l *Listener) measuresTokensAt(b *Backend) bool {
+	measuresThere := func(c resolvedRule) bool {
+		return countTokens(c.charges) && slices.ContainsFunc(c.backends, func(other Backend) bool { return other.URL == b.URL })
+	}
+	billsTeams := l.Auth != nil && l.measuresTokens()
+	return billsTeams || countTokens(b.ownCharges()) || slices.ContainsFunc(l.resolvedRules(""), measuresThere)
 }
 
 func countTokens(charges []Charge) bool {

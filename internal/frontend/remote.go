@@ -67,7 +67,7 @@ func newRemoteProxies(deps *Deps, onArrival func()) *remoteProxies {
 func (p *remoteProxies) offer(listeners []*frontend[*listener], envoys []*frontend[*envoyFrontend]) {
 	byTag := map[string]remoteFrontend{}
 	for _, d := range listeners {
-		if l := &d.kind.cfg; l.Check.Enabled || l.Quota.Enabled || l.BehindCache {
+		if l := &d.kind.cfg; l.Check.Enabled || l.BehindCache {
 			byTag[authority.Tag(d.name)] = remoteFrontend{name: d.name, listener: d.kind, behindCache: l.BehindCache}
 		}
 	}
