@@ -351,13 +351,29 @@ func TestAFloodAtAFlappingNodeAndItsPeersGetsAtMostTheCap(t *testing.T) {
 }
 
 // A node whose membership lease has expired has no parts.
-func TestANodeWithoutPartsOwnsNoKeys(t *testing.T) {
+func TestRulePartlessOwnsNothing_ItsPeersRefuseNoRequest(t *testing.T) {
 	t.Parallel()
-	w := conserving(1, 1, 1, 1)
-	w.Nodes[3].SetParts(replication.Parts{LongestFill: second})
-	w.Run(second / 10)
-	if harmed := w.sendCalm(w.Nodes[:3], demotedFor+5*second); harmed > 0 {
-		t.Errorf("%d calm requests at the other nodes were refused or slow", harmed)
+	for _, c := range []struct{ nodes, fenced int }{{4, 1}, {2, 1}, {3, 2}} {
+		w := conserving(slices.Repeat([]int64{1}, c.nodes)...)
+		for _, n := range w.Nodes[:c.fenced] {
+			n.SetParts(replication.Parts{LongestFill: second})
+		}
+		if harmed := w.sendCalm(w.Nodes[c.fenced:], demotedFor+5*second); harmed > 0 {
+			t.Errorf("%+v: %d calm requests at the other nodes were refused or slow", c, harmed)
+		}
+	}
+}
+
+func TestNodesThatAllLackTheirPartsGoOnOwningKeys(t *testing.T) {
+	t.Parallel()
+	w := conserving(1, 1, 1)
+	for _, n := range w.Nodes {
+		n.SetParts(replication.Parts{LongestFill: second})
+		w.Run(second)
+	}
+	for range 20 {
+		w.Run(second / 10)
+		w.wantDemoted(t)
 	}
 }
 

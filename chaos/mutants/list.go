@@ -283,6 +283,7 @@ func Mutants() []Mutant {
 		{"unreliable-owns-nothing", "a node that keeps failing takes its keys back each time", keys},
 		{"unreliable-owns-nothing/majority", "a node demotes peers without a live majority", Adversary{Tests: "internal/keylimit/replication"}},
 		{"unreliable-owns-nothing/minority", "any number of members can be demoted at once", keys},
+		{"partless-owns-nothing", "a fenced node goes on owning keys", keys},
 		{"demoted-still-stores", "a demoted node gets no copies of the counts", keys},
 		{"stopped-part-needs-majority", "every side uses a stopped member's part", keys},
 		{"stopped-part-needs-majority/claim", "a starting member uses its part at once", keys},

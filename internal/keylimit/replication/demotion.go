@@ -31,6 +31,8 @@ import (
 // A demotion moves slots exactly as the owner's death would: each goes to its replica. But the demoted node knows of it, so it
 // stops counting, and sends its counts and its write rights to the slots' new nodes. No two nodes count a key for
 // longer than a hello takes to arrive. The node returns through the state Joining, like one that starts.
+//
+// A fenced node has no parts, and demotes itself for as long as that lasts (rule "partless-owns-nothing").
 
 // demotion is this node's knowledge of who is unreliable.
 type demotion struct {
@@ -55,6 +57,16 @@ func (d *demotion) isDemoted() bool { return d.now < d.demotedUntil }
 // lacksParts reports whether this node would refuse all requests for the conserved keys that it owns.
 func (d *demotion) lacksParts() bool { return d.parts.Of == nil && d.parts.LongestFill > 0 }
 
+// stepsDown reports whether this node leaves its slots to a member that can admit their requests. It does not wait to be
+// demoted, since it would refuse every request until then. Nodes that all lack their parts go on counting together.
+func (d *demotion) stepsDown() bool {
+	canAdmit := func(p *peer) bool {
+		return p != d.self && p.live && p.hello.State != wire.Guest && !p.reliability.LacksParts
+	}
+	//mutant:partless-owns-nothing set false at 1
+	return d.lacksParts() && slices.ContainsFunc(d.roll, canAdmit)
+}
+
 // handleReliability records what a peer's latest hello has reported, and reports whether that demotes this node.
 func (d *demotion) handleReliability(p *peer, r *wire.Reliability) (demotes bool) {
 	if p.hello.Roster != d.roster {
@@ -74,7 +86,7 @@ func (d *demotion) handleReliability(p *peer, r *wire.Reliability) (demotes bool
 
 // updateDemotions brings this node's report and its decisions up to date.
 func (d *demotion) updateDemotions() {
-	own := wire.Reliability{LacksParts: d.self.serves() && d.lacksParts()}
+	own := wire.Reliability{LacksParts: d.lacksParts()}
 	for i, p := range d.roll {
 		if d.hasFailed(p) {
 			own.Late.Add(i)

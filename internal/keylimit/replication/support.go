@@ -117,7 +117,7 @@ func (c *Core) SetParts(now int64, p Parts) {
 	c.cluster.now = now
 	c.cluster.parts, c.cluster.hasParts = p, true
 	c.cluster.assignParts()
-	c.cluster.updateSupport()
+	c.advanceState() // which also updates the slots. With outdated ones, this node could own a key and give its part to another.
 }
 
 func (su *support) assignParts() {

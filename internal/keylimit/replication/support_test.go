@@ -78,6 +78,22 @@ func TestANodeHasThePartsOfTheMembersThatPreferIt(t *testing.T) {
 	equal(t, "a request without any parts", n.request(own, 1).Verdict, replication.Unanswered())
 }
 
+func TestNewPartsJustAfterAnOwnersHelloRefuseNoRequest(t *testing.T) {
+	n, b, _ := weighted(t)
+	k := n.conservedKey("b", "a")
+	b.become(wire.Joining)
+	b.hello.State = wire.Serving
+	b.beat()
+	for _, receive := range n.transit { // without the turn that follows
+		receive()
+	}
+	n.transit = nil
+	n.divideEvenly()
+	got := n.request(k, 1)
+	b.respond(wire.TokenResponse{Tokens: 1, ValidFor: time.Second})
+	equal(t, "admitted", got.OK, true)
+}
+
 func TestANodeWithoutAPartOfAKeyGrantsNoTokens(t *testing.T) {
 	n, b, _ := trio(t)
 	n.SetParts(n.now, replication.Parts{Of: map[string]int64{"b": count.Whole}})

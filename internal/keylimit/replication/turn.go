@@ -198,7 +198,7 @@ func (c *Core) nextState() wire.State {
 	cl := c.cluster
 	wanted := cl.self.member && !c.leaving
 	switch state := cl.state(); {
-	case wanted && cl.isDemoted():
+	case wanted && (cl.isDemoted() || cl.stepsDown()):
 		return wire.Demoted
 	case (state == wire.Guest || state == wire.Demoted) && wanted:
 		return wire.Joining

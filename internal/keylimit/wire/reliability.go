@@ -5,7 +5,7 @@ package wire
 type Reliability struct {
 	// Late lists the members whose link to the sender has recently failed, by their index in the hello's roster.
 	Late Set
-	// LacksParts is set if the sender owns keys of conserved limits, but may admit none of their requests.
+	// LacksParts is set if the sender may admit no request under a conserved limit.
 	LacksParts bool
 	// Demotes tells the receiver to stop owning keys.
 	Demotes bool
