@@ -82,6 +82,7 @@ func TestNewPartsJustAfterAnOwnersHelloRefuseNoRequest(t *testing.T) {
 	n, b, _ := weighted(t)
 	k := n.conservedKey("b", "a")
 	b.become(wire.Joining)
+	n.run(3 * time.Second) // until the node is sure that b has leased out no tokens
 	b.hello.State = wire.Serving
 	b.beat()
 	for _, receive := range n.transit { // without the turn that follows
