@@ -268,10 +268,11 @@ func (l *Listener) measuresTokens() bool {
 // measuresTokensAt reports whether the listener measures some calls to a backend. A team's calls are billed under any rule.
 func (l *Listener) measuresTokensAt(b *Backend) bool {
 	measuresThere := func(c resolvedRule) bool {
-		return countTokens(c.charges) && slices.ContainsFunc(c.backends, func(other Backend) bool { return other.URL == b.URL })
+		isThere := slices.ContainsFunc(c.backends, func(other Backend) bool { return other.URL == b.URL })
+		return isThere && countTokens(withBackendCharges(c.charges, c.backends))
 	}
 	billsTeams := l.Auth != nil && l.measuresTokens()
-	return billsTeams || countTokens(b.ownCharges()) || slices.ContainsFunc(l.resolvedRules(""), measuresThere)
+	return billsTeams || slices.ContainsFunc(l.resolvedRules(""), measuresThere)
 }
 
 func countTokens(charges []Charge) bool {

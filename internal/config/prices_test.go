@@ -169,6 +169,7 @@ func TestADeploymentNeedsAPriceOnlyWhereItsCallsAreMeasured(t *testing.T) {
 		"backends: [{" + prod + ", " + measure + "}]":                                                                           true,
 		"backends: [{" + prod + "}], rules: [{match: {path: /chat}, " + measure + "}]":                                          true,
 		"backends: [{" + prod + "}], rules: [{match: {path: /chat}, backends: [{url: 'http://127.0.0.1:2'}], " + measure + "}]": false,
+		"backends: [{" + prod + ", budget: calls}, {url: 'http://127.0.0.1:2', " + measure + "}]":                               true,
 	} {
 		_, err := Parse("f", []byte(pricedBase+pricedModels+"listeners: [{name: g, listen: 127.0.0.1:8080, budget: calls, "+listener+"}]\n"))
 		if (err != nil) != needsPrice || needsPrice && !strings.Contains(err.Error(), `selects the model "prod"`) {

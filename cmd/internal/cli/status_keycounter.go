@@ -24,7 +24,7 @@ func (q statusQuery) fetchWithKeyTraffic(ctx context.Context, c *api.Client) (ap
 	return s, nil
 }
 
-const demotedWords = "demoted: this node owns no keys until it has been reliable for a minute"
+const demotedWords = "demoted: this node owns no keys while it is fenced, or until it has been reliable for a minute"
 
 func keyCounterWords(c *api.KeyCounter) string {
 	return fmt.Sprintf("%s, %d of %d nodes answer", c.State, c.Live, c.Members)

@@ -32,7 +32,7 @@ import (
 // stops counting, and sends its counts and its write rights to the slots' new nodes. No two nodes count a key for
 // longer than a hello takes to arrive. The node returns through the state Joining, like one that starts.
 //
-// A fenced node has no parts, and demotes itself for as long as that lasts (rule "partless-owns-nothing").
+// The exception is a fenced node. It has no parts, and demotes itself for as long as that lasts (rule "partless-owns-nothing").
 
 // demotion is this node's knowledge of who is unreliable.
 type demotion struct {
@@ -61,7 +61,8 @@ func (d *demotion) lacksParts() bool { return d.parts.Of == nil && d.parts.Longe
 // demoted, since it would refuse every request until then. Nodes that all lack their parts go on counting together.
 func (d *demotion) stepsDown() bool {
 	canAdmit := func(p *peer) bool {
-		return p != d.self && p.live && p.hello.State != wire.Guest && !p.reliability.LacksParts
+		returnsAsOwner := p.isDemoted() && p.lastSupport.HasPart // as opposed to one that hides its stop
+		return p != d.self && p.live && (p.staysOwner() || returnsAsOwner) && !p.reliability.LacksParts
 	}
 	//mutant:partless-owns-nothing set false at 1
 	return d.lacksParts() && slices.ContainsFunc(d.roll, canAdmit)

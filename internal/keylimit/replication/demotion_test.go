@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/internal/keylimit/replication"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
@@ -175,4 +176,26 @@ func TestADemotedNodeCanLeave(t *testing.T) {
 	n.Leave()
 	n.run(time.Second)
 	equal(t, "has left", n.Left(), true)
+}
+
+func TestANodeWithoutPartsStepsDownOnlyForAMemberThatCanAdmit(t *testing.T) {
+	for name, c := range map[string]struct {
+		change    func(*peer)
+		stepsDown bool
+	}{
+		"serves":             {func(*peer) {}, true},
+		"joins":              {func(p *peer) { p.hello.State = wire.Joining }, true},
+		"is demoted":         {func(p *peer) { p.hello.State = wire.Demoted }, true},
+		"hands over":         {func(p *peer) { p.hello.State = wire.Leaving }, false},
+		"hides its stop":     {func(p *peer) { p.hello.State, p.support.HasPart = wire.Demoted, false }, false},
+		"lacks its part too": {func(p *peer) { p.reliability.LacksParts = true }, false},
+		"is dead":            {(*peer).die, false},
+	} {
+		n, b, other := weighted(t)
+		other.die()
+		c.change(b)
+		b.announce()
+		n.SetParts(n.now, replication.Parts{LongestFill: time.Second})
+		equal(t, "beside a member that "+name, n.Stats().State == wire.Demoted, c.stepsDown)
+	}
 }

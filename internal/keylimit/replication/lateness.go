@@ -22,7 +22,7 @@ const (
 // outlasts the peer's restarts.
 type lateness struct {
 	first, last int64 // 0 if there is none
-	// lost is set if the peer has been dead during the series.
+	// lost is set if the peer has been dead during the series, or has owned keys without parts.
 	lost bool
 
 	// For operators: the number of separate lapses, when the latest began, and since when the peer has been both live and late.
@@ -55,7 +55,7 @@ func (n *network) checkLate(p *peer) {
 	if p == n.self || !p.hasHello || p.hello.State == wire.Guest {
 		return
 	}
-	lost := p.wasLost()
+	lost := p.wasLost() || p.reliability.LacksParts && p.serves()
 	if !lost && !n.isLate(p) {
 		p.lateness.inLapse = false
 		return

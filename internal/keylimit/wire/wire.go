@@ -92,7 +92,7 @@ const (
 	Joining              // is receiving the counts of its future slots
 	Serving
 	Leaving // still serves, and is handing its counts over
-	// Demoted is a member that owns no slots, because its peers cannot rely on it.
+	// Demoted is a member that owns no slots, because it has no parts, or because its peers cannot rely on it.
 	Demoted
 	states
 )

@@ -22,7 +22,7 @@ type KeyCounter struct {
 	// State is joining while the node fetches its counts, serving, leaving while it hands them
 	// over, or guest if it owns no keys.
 	State string `json:"state"`
-	// Demoted is true if the node is serving, but the other nodes count its keys because they cannot rely on it.
+	// Demoted is true if the node is serving, but the other nodes count its keys because it is fenced, or because they cannot rely on it.
 	Demoted bool `json:"demoted,omitempty"`
 	// Live is how many of the Members respond, including this node.
 	Live    int `json:"live"`
