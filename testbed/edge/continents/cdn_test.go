@@ -100,9 +100,10 @@ func start(t *testing.T, l layout) *cdn {
 	return c
 }
 
-// newClient returns a client without cookies.
+// newClient returns a client without cookies. It has one address and a pool for each domain, so it must close idle
+// connections before it reaches the limits.connections_per_client of init's file.
 func (c *cdn) newClient(t *testing.T, node int) *http.Client {
-	transport := &http.Transport{MaxIdleConnsPerHost: 128, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+	transport := &http.Transport{MaxIdleConns: 512, MaxIdleConnsPerHost: 128, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return c.net.Hosts()[node].DialContext(ctx, "tcp", listenerAddress)
 	}}
 	t.Cleanup(transport.CloseIdleConnections)
