@@ -22,6 +22,18 @@ func (c *cluster) applyBudget(node int, settings string) string {
 	return c.run(node, "apply", "--revert", "-f", c.write("changed.yaml", changed))
 }
 
+// awaitChangeOf waits until a node has the epoch of the one at which a change was made. Its number is not fixed, because
+// the nodes also record in an epoch which file they have deployed.
+func (c *cluster) awaitChangeOf(changed, node int) {
+	c.t.Helper()
+	status := c.run(changed, "status")
+	epoch := regexp.MustCompile(`config +epoch \d+ \w+`).FindString(status)
+	if epoch == "" {
+		c.t.Fatalf("no epoch in\n%s", status)
+	}
+	c.awaitStatus(node, epoch)
+}
+
 // expectRate offers each of the nodes 30 requests/s, and checks the rate that they admit together once
 // their buckets are empty.
 func (c *cluster) expectRate(want float64, nodes ...int) {
@@ -53,7 +65,7 @@ func (c *cluster) expectCounted(want float64, admitted *atomic.Int64) {
 func TestALimitFallsReturnsAndRisesWhileANodeIsCutOff(t *testing.T) {
 	c := newCluster(t)
 	c.applyBudget(ams, "limit: 50/s")
-	c.awaitStatus(sin, "epoch 2")
+	c.awaitChangeOf(ams, sin)
 	c.cut(sin)
 	time.Sleep(8 * time.Second)
 	for _, limit := range []float64{10, 50, 75} {
@@ -69,7 +81,7 @@ func TestALimitFallsReturnsAndRisesWhileANodeIsCutOff(t *testing.T) {
 func TestHealingKeepsAnEmergencyLimitAndNamesWhatWasDropped(t *testing.T) {
 	c := newCluster(t)
 	c.applyBudget(ams, "limit: 50/s")
-	c.awaitStatus(sin, "epoch 2")
+	c.awaitChangeOf(ams, sin)
 	c.cut(gru, sin)
 	time.Sleep(8 * time.Second)
 	c.applyBudget(sin, "limit: 50/s, burst: 2s")

@@ -112,7 +112,7 @@ func TestANodeWithAnEmptyDiskIsNotCalledFrozen(t *testing.T) {
 	c.nodes[gru].Kill()
 	changed := c.write("changed.yaml", strings.Replace(c.files.Read(t, "subak.yaml"), "{name: ams}", "{name: ams, weight: 2}", 1))
 	c.t.Log(c.run(ams, "apply", "-f", changed))
-	c.awaitStatus(sin, "epoch 2")
+	c.awaitChangeOf(ams, sin)
 	c.nodes[sin].Kill()
 	c.loseDisk(sin)
 	c.start(sin)
