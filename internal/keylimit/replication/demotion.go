@@ -61,8 +61,8 @@ func (d *demotion) lacksParts() bool { return d.parts.Of == nil && d.parts.Longe
 // demoted, since it would refuse every request until then. Nodes that all lack their parts go on counting together.
 func (d *demotion) stepsDown() bool {
 	canAdmit := func(p *peer) bool {
-		returnsAsOwner := p.isDemoted() && p.lastSupport.HasPart // as opposed to one that hides its stop
-		return p != d.self && p.live && (p.staysOwner() || returnsAsOwner) && !p.reliability.LacksParts
+		mayOwn := p.staysOwner() || p.isDemoted() && p.lastSupport.HasPart // one that only hides its stop claims no part
+		return p != d.self && p.live && mayOwn && !p.reliability.LacksParts
 	}
 	//mutant:partless-owns-nothing set false at 1
 	return d.lacksParts() && slices.ContainsFunc(d.roll, canAdmit)
