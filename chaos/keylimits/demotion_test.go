@@ -359,7 +359,7 @@ func TestRulePartlessOwnsNothing_ItsPeersRefuseNoRequest(t *testing.T) {
 			n.SetParts(replication.Parts{LongestFill: second})
 		}
 		if harmed := w.sendCalm(w.Nodes[c.fenced:], demotedFor+5*second); harmed > 0 {
-			t.Errorf("%+v: %d calm requests at the other nodes were refused or slow", c, harmed)
+			failChecker(t, harmed, 1, "%+v: %d calm requests at the other nodes were refused or slow", c, harmed)
 		}
 	}
 }
