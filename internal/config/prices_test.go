@@ -164,12 +164,14 @@ func TestDollarsThatNothingCanCountAreRefusedWithTheCause(t *testing.T) {
 
 func TestADeploymentNeedsAPriceOnlyWhereItsCallsAreMeasured(t *testing.T) {
 	const measure, prod = "charges: [{budget: tokens, measure: llm-tokens}]", "url: 'http://127.0.0.1:1/openai/deployments/prod'"
+	const measuredElsewhere = "backends: [{" + prod + "}], rules: [{match: {path: /chat}, backends: [{url: 'http://127.0.0.1:2'}], " + measure + "}]"
 	for listener, needsPrice := range map[string]bool{
-		"backends: [{" + prod + "}], " + measure:                                                                                true,
-		"backends: [{" + prod + ", " + measure + "}]":                                                                           true,
-		"backends: [{" + prod + "}], rules: [{match: {path: /chat}, " + measure + "}]":                                          true,
-		"backends: [{" + prod + "}], rules: [{match: {path: /chat}, backends: [{url: 'http://127.0.0.1:2'}], " + measure + "}]": false,
-		"backends: [{" + prod + ", budget: calls}, {url: 'http://127.0.0.1:2', " + measure + "}]":                               true,
+		"backends: [{" + prod + "}], " + measure:                                       true,
+		"backends: [{" + prod + ", " + measure + "}]":                                  true,
+		"backends: [{" + prod + "}], rules: [{match: {path: /chat}, " + measure + "}]": true,
+		measuredElsewhere: false,
+		measuredElsewhere + ", auth: {key_file: teams.txt}":                                       true,
+		"backends: [{" + prod + ", budget: calls}, {url: 'http://127.0.0.1:2', " + measure + "}]": true,
 	} {
 		_, err := Parse("f", []byte(pricedBase+pricedModels+"listeners: [{name: g, listen: 127.0.0.1:8080, budget: calls, "+listener+"}]\n"))
 		if (err != nil) != needsPrice || needsPrice && !strings.Contains(err.Error(), `selects the model "prod"`) {

@@ -1,6 +1,7 @@
 package replication_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -197,5 +198,16 @@ func TestANodeWithoutPartsStepsDownOnlyForAMemberThatCanAdmit(t *testing.T) {
 		b.announce()
 		n.SetParts(n.now, replication.Parts{LongestFill: time.Second})
 		equal(t, "beside a member that "+name, n.Stats().State == wire.Demoted, c.stepsDown)
+	}
+}
+
+// A node of the last release does not step down by itself, so its peers must report it.
+func TestAPeerWithoutPartsIsReportedOnlyWhileItOwnsKeys(t *testing.T) {
+	for state, want := range map[wire.State]wire.Reliability{wire.Serving: {Late: members(2)}, wire.Demoted: {}} {
+		n, b, c := trio(t)
+		c.reliability.LacksParts = true
+		c.become(state)
+		n.run(heartbeat)
+		equal(t, fmt.Sprint("the report about a peer in state ", state), b.heardReliability, want)
 	}
 }
