@@ -4,7 +4,6 @@ package edge
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -27,7 +26,8 @@ import (
 	"github.com/subak-io/subak/testbed/internal/browser"
 )
 
-var pageShots = flag.String("page-shots", "", "a directory for screenshots of the challenge and the refusal pages")
+// screenshots is the directory in which tests save pictures of pages, or empty.
+var screenshots = os.Getenv("SUBAK_SCREENSHOTS")
 
 // pageServer responds to every request with a page, as a node does that never admits the visitor.
 type pageServer struct {
@@ -135,10 +135,10 @@ func TestThePagesFitAPhoneInBothColorSchemes(t *testing.T) {
 			if want := fmt.Sprint(v.width, " ", v.text, " center"); got != want {
 				t.Errorf("%v, %s: got %q, want %q", p.Kind, v.scheme, got, want)
 			}
-			if *pageShots != "" {
+			if screenshots != "" {
 				shot, err := chromedp.Run(tab, chromedp.CaptureScreenshot())
 				must(t, err)
-				must(t, os.WriteFile(filepath.Join(*pageShots, fmt.Sprintf("page-%v-%d-%s.png", p.Kind, v.width, v.scheme)), shot, 0o644))
+				must(t, os.WriteFile(filepath.Join(screenshots, fmt.Sprintf("page-%v-%d-%s.png", p.Kind, v.width, v.scheme)), shot, 0o644))
 			}
 		}
 	}

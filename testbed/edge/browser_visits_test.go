@@ -60,14 +60,14 @@ func startVisitedSite(t *testing.T, frontend, listener, limits string) (*fleet.F
 
 func atHost(url, host string) string { return strings.Replace(url, "127.0.0.1", host, 1) }
 
-// browserShot saves the tab at a desktop's and a phone's width, if -page-shots is set.
+// browserShot saves the tab at a desktop's and a phone's width, if $SUBAK_SCREENSHOTS is set.
 func browserShot(t *testing.T, tab context.Context, name string) {
 	for _, width := range []int64{1100, 320} {
-		if *pageShots != "" {
+		if screenshots != "" {
 			must(t, chromedp.Do(tab, chromedp.EmulateViewport(width, 600)))
 			shot, err := chromedp.Run(tab, chromedp.CaptureScreenshot())
 			must(t, err)
-			must(t, os.WriteFile(filepath.Join(*pageShots, fmt.Sprintf("%s-%s-%d.png", filepath.Base(t.Name()), name, width)), shot, 0o644))
+			must(t, os.WriteFile(filepath.Join(screenshots, fmt.Sprintf("%s-%s-%d.png", filepath.Base(t.Name()), name, width)), shot, 0o644))
 		}
 	}
 }

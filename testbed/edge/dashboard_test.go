@@ -90,10 +90,10 @@ func (d dashboardTab) look(name string) {
 		must(d.t, chromedp.Do(d.ctx, chromedp.EmulateViewport(width, 900)))
 		_, err := chromedp.Run(d.ctx, chromedp.Poll[bool]("document.documentElement.scrollWidth <= innerWidth", chromedp.WithPollingTimeout(time.Minute)))
 		must(d.t, err)
-		if dir := os.Getenv("SUBAK_SCREENSHOTS"); dir != "" {
+		if screenshots != "" {
 			png, err := chromedp.Run(d.ctx, chromedp.FullScreenshot(100))
 			must(d.t, err)
-			must(d.t, os.WriteFile(filepath.Join(dir, fmt.Sprint(name, "-", width, ".png")), png, 0o644))
+			must(d.t, os.WriteFile(filepath.Join(screenshots, fmt.Sprint(name, "-", width, ".png")), png, 0o644))
 		}
 	}
 }

@@ -116,11 +116,10 @@ func firstFault(page, status string, patterns []string) string {
 
 // save writes pictures of the first screen, and the status, to $SUBAK_SCREENSHOTS if that is set.
 func (c *onCall) save(name, status string) {
-	dir := os.Getenv("SUBAK_SCREENSHOTS")
-	if dir == "" {
+	if screenshots == "" {
 		return
 	}
-	must(c.T, os.WriteFile(filepath.Join(dir, name+".txt"), []byte(status), 0o644))
+	must(c.T, os.WriteFile(filepath.Join(screenshots, name+".txt"), []byte(status), 0o644))
 	for _, scheme := range []string{"dark", "light"} {
 		must(c.T, chromedp.Do(c.page.ctx, chromedp.Func(func(ctx context.Context, t *chromedp.Target) error {
 			_, err := cdp.Call(ctx, t, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}})
@@ -128,7 +127,7 @@ func (c *onCall) save(name, status string) {
 		})))
 		png, err := chromedp.Run(c.page.ctx, chromedp.CaptureScreenshot())
 		must(c.T, err)
-		must(c.T, os.WriteFile(filepath.Join(dir, name+"-"+scheme+".png"), png, 0o644))
+		must(c.T, os.WriteFile(filepath.Join(screenshots, name+"-"+scheme+".png"), png, 0o644))
 	}
 }
 
