@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/prometheus/procfs"
 )
 
 const loginAmount = 5
@@ -111,6 +113,38 @@ func TestFailoverFromAHungNodeCountsARequestOnce(t *testing.T) {
 			t.Errorf("want %d logins: %s", loginAmount, logins)
 		}
 	})
+}
+
+// A busy HAProxy that made a TLS handshake for each question never caught up with a flood again.
+func TestFailoverOfHAProxyNeedsFewConnections(t *testing.T) {
+	eachRecipe(t, 3, []string{"haproxy-4"}, func(t *testing.T, c *cluster) {
+		const questions = 200
+		others := c.machines[1:]
+		r := &run{cluster: c, faults: []fault{{0, amsterdam, killNode}}}
+		logins := r.atOnce(caller{machine: amsterdam, class: "paid", url: "/login"}, questions, 4*time.Second)
+		before := acceptedConnections(t, others)
+		r.play(t)
+		opened := acceptedConnections(t, others) - before
+		t.Logf("%s: %d connections", t.Name(), opened)
+		if opened > questions/5 {
+			t.Errorf("%d questions took %d connections", questions, opened)
+		}
+		if logins.served() > loginAmount || logins.served() == 0 {
+			t.Errorf("want up to %d logins: %s", loginAmount, logins)
+		}
+	})
+}
+
+// acceptedConnections returns the number of TCP connections that machines have accepted so far.
+func acceptedConnections(t *testing.T, at []*machine) (total int) {
+	for _, m := range at {
+		node, err := procfs.NewProc(m.node.PID())
+		must(t, err)
+		counters, err := node.Snmp()
+		must(t, err)
+		total += int(*counters.PassiveOpens)
+	}
+	return total
 }
 
 // The steps are those of docs/operate/security.md. The node dies at the end, when only the new files can help.
