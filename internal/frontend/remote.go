@@ -21,7 +21,7 @@ import (
 //
 // A proxy's certificate names a frontend. The proxy gets that frontend's checks and quotas, or with
 // behind_cache its forwarding, as if it ran on this machine, and nothing else.
-// The node declines by closing the connection, because every
+// The node declines by closing the connection or the HTTP/2 stream, because every
 // proxy then tries its next node, whereas some would take any status for a decision.
 type remoteProxies struct {
 	deps      *Deps

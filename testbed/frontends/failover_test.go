@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-const loginAmount = 5
+const loginAmount, searchAmount = 5, 24
 
 func realProxies() []string {
 	return []string{"nginx-4", "auth-request", "haproxy-4", "caddy", "traefik"}
@@ -31,7 +31,10 @@ func eachRecipe(t *testing.T, size int, names []string, test func(*testing.T, *c
 				if edit != nil {
 					file = edit(t, file)
 				}
-				return file + "key_limits: [{name: login, match: {path: /login}, per: {client: true}, limit: 5/hour}]\n"
+				return file + `key_limits:
+- {name: login, match: {path: /login}, per: {client: true}, limit: 5/hour}
+- {name: search, match: {path: /search}, per: {client: true}, limit: 24/hour}
+`
 			}
 			c := startCluster(t, shared, f, size, policy{limit: 15, classes: paidAndFree})
 			defer func() {
@@ -111,6 +114,26 @@ func TestFailoverFromAHungNodeCountsARequestOnce(t *testing.T) {
 		r.play(t)
 		if logins.served() != loginAmount {
 			t.Errorf("want %d logins: %s", loginAmount, logins)
+		}
+	})
+}
+
+// The same holds for another node, to which the proxy has a connection before it hangs.
+func TestFailoverFromAHungPeerCountsARequestOnce(t *testing.T) {
+	eachRecipe(t, machines, realProxies(), func(t *testing.T, c *cluster) {
+		r := &run{cluster: c, faults: []fault{
+			{0, amsterdam, stopNode},
+			{6 * time.Second, frankfurt, hangNode}, {9 * time.Second, frankfurt, wakeNode},
+			{11 * time.Second, amsterdam, (*machine).startNode},
+		}}
+		guest := caller{machine: amsterdam, class: "paid", url: "/search"}
+		searches := slices.Concat(r.atOnce(guest, 8, 5*time.Second), r.atOnce(guest, 6, 6100*time.Millisecond))
+		for i := range searchAmount {
+			searches = append(searches, r.atOnce(guest, 1, 17*time.Second+time.Duration(i)*200*time.Millisecond)...)
+		}
+		r.play(t)
+		if searches.served() != searchAmount {
+			t.Errorf("want %d searches: %s", searchAmount, searches)
 		}
 	})
 }

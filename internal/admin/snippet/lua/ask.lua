@@ -85,7 +85,7 @@ local function ask_on(socket, own, request, holds)
 	return decision.keep and decision or unexpected(status, body)
 end
 
--- ask_once lets only a few requests a second try a node that has failed. Each attempt at another node takes a TLS
+-- ask_once lets only a few requests a second try a node that has failed. An attempt at another node can take a TLS
 -- handshake, and hundreds of held requests would keep a slow node from recovering.
 local function ask_once(node, request, holds, own)
 	if node.ask_problem then node.silent_till = own.clock() + AGAIN end
