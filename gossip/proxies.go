@@ -3,6 +3,7 @@ package gossip
 import (
 	"context"
 	"crypto/tls"
+	"net"
 	"sync/atomic"
 )
 
@@ -16,14 +17,15 @@ type proxyPort struct {
 }
 
 type proxyHandler struct {
-	config *tls.Config
-	serve  func(*tls.Conn)
+	handshake func(context.Context, net.Conn) (*tls.Conn, error)
+	serve     func(*tls.Conn)
 }
 
-// OnTLS passes each connection that completes a TLS handshake to serve, which must not block and must
-// close it. config must authenticate the client. Close also closes these connections.
-func (p *proxyPort) OnTLS(config *tls.Config, serve func(*tls.Conn)) {
-	p.handler.Store(&proxyHandler{config, serve})
+// OnTLS passes each connection that begins with TLS to handshake, which must authenticate the client.
+// If that succeeds, serve gets the result. It must not block, and must close the connection.
+// Close also closes these connections.
+func (p *proxyPort) OnTLS(handshake func(context.Context, net.Conn) (*tls.Conn, error), serve func(*tls.Conn)) {
+	p.handler.Store(&proxyHandler{handshake, serve})
 }
 
 // serveTLS handles an untrusted connection whose first byte, tlsMark, has been read.
@@ -34,10 +36,10 @@ func (p *proxyPort) serveTLS(c *trackedConn) {
 		return
 	}
 	c.unread = []byte{tlsMark}
-	conn := tls.Server(c, h.config)
 	ctx, cancel := context.WithTimeout(c.t.ctx, handshakeTimeout)
 	defer cancel()
-	if conn.HandshakeContext(ctx) != nil {
+	conn, err := h.handshake(ctx, c)
+	if err != nil {
 		_ = c.Close()
 		return
 	}

@@ -343,6 +343,9 @@ func (c *trackedConn) Write(b []byte) (int, error) {
 	return n, err
 }
 
+// NetConn returns the socket, which shows whether a proxy has hung up.
+func (c *trackedConn) NetConn() net.Conn { return c.Conn }
+
 // Close may be called more than once.
 func (c *trackedConn) Close() error {
 	c.t.mu.Lock()

@@ -233,7 +233,7 @@ suite_frontends() { ## wishes, recipes, caches and released files at every front
         tagged -parallel 4 -run 'WishesCover|Wishes$/./^subak$|Wishes$/^(browsers|higher-route|remaining)$'
     fi
     # These need little CPU, measure no rate, and wait for no distant node.
-    slice 'Promises/near/(nginx-4|haproxy-4|caddy|traefik|envoy)/pages|RealSite/one/(nginx-4|haproxy-4|caddy)/visitors|FailoverFromAHungNode|FailoverOfHAProxy|Stranger$/limit-on-three-machines/nginx-1|Stranger$/^gateway$|NginxNeedsOnly|CachedSites/passwords|ACacheRespondsAs/./(pages|streams|shared|other|no-way)'
+    slice 'Promises/near/(nginx-4|haproxy-4|caddy|traefik|envoy)/pages|RealSite/one/(nginx-4|haproxy-4|caddy)/visitors|FailoverFromAHung|FailoverOfHAProxy|Stranger$/limit-on-three-machines/nginx-1|Stranger$/^gateway$|NginxNeedsOnly|CachedSites/passwords|ACacheRespondsAs/./(pages|streams|shared|other|no-way)'
     [[ -n $run ]] || flags+=(-skip TestPromises) # a suite of its own, so that make ci-full can resume between the two
     tagged -parallel 4
 }

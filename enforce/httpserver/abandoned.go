@@ -31,14 +31,18 @@ const (
 )
 
 // Abandoned reports whether the client of a request is gone. Call it before responding. It may wait,
-// unless the client uses HTTP/1 and is still connected.
+// unless the client uses HTTP/1 at a Server's own port and is still connected.
 func Abandoned(request context.Context) bool {
 	canceled := func() bool { return errors.Is(request.Err(), context.Canceled) } // a deadline is this process's own
 	if c := http1Of(request); c != nil {
 		return canceled() || c.hungUp() && c.awaitWriteError() != nil
 	}
-	if c, ok := request.Value(connKey{}).(net.Conn); ok && connOf(c) != nil {
+	switch c, _ := request.Value(connKey{}).(net.Conn); {
+	case connOf(c) == nil:
+	case !isAdoptedHTTP1(c):
 		connOf(c).awaitReader(request)
+	case socket.HungUp(connOf(c).raw()):
+		return true
 	}
 	if done := request.Done(); done != nil {
 		select {
@@ -99,7 +103,7 @@ func (c *guarded) rejectedWrite() bool {
 	return isTCP && c.hungUp() && errors.Is(c.awaitWriteError(), syscall.EPIPE)
 }
 
-// http1Of returns the connection of a request, or nil unless it is an HTTP/1 request of a Server.
+// http1Of returns the connection of a request, or nil unless it is an HTTP/1 request at a Server's own port.
 func http1Of(request context.Context) *guarded {
 	if c, ok := request.Value(connKey{}).(interface{ http1() *guarded }); ok {
 		return c.http1()

@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// This comment defines when a request ends, on any connection of a Server.
+// This comment defines when a request ends, on any connection that a Server has accepted.
 //
 // A request normally ends when its response has been sent. It ends earlier only if
 //
@@ -405,7 +405,7 @@ func (c *guardedTLS) ConnectionState() tls.ConnectionState { return c.tls.Connec
 // wrappers.
 func follow(c net.Conn, state http.ConnState) {
 	headOf(c).await(state == http.StateNew || state == http.StateIdle)
-	if g, ok := c.(interface{ follow(http.ConnState) }); ok { // HTTP/2 connections over TLS are not wrapped
+	if g, ok := c.(interface{ follow(http.ConnState) }); ok { // HTTP/2 connections over TLS and adopted ones are not wrapped
 		g.follow(state)
 	}
 }

@@ -11,7 +11,8 @@
 // memory (heads.go). A load balancer may supply the client's address (proxyprotocol.go).
 // A client's connections may be limited (clients.go), and paused after too many refusals (pause.go,
 // turns.go).
-// The writes of HTTP/2 are combined (batch.go). shutdown.go has the order in which connections end.
+// The writes of HTTP/2 are combined (batch.go). Another listener may supply connections (adopt.go).
+// shutdown.go has the order in which connections end.
 //
 // A Server is safe for concurrent use. Its goroutines end with Serve, except those of connections,
 // which end with Shutdown or Close.
@@ -210,8 +211,10 @@ func (s *Server) prepare(c *conn) {
 		}
 		return
 	}
-	t := s.handshake(c)
-	if t == nil {
+	ctx, cancel := context.WithTimeout(s.stopped, s.cfg.HeaderTimeout)
+	t, err := s.handshake(ctx, c, s.tls)
+	cancel()
+	if err != nil {
 		return
 	}
 	state := t.ConnectionState()
@@ -225,14 +228,12 @@ func (s *Server) prepare(c *conn) {
 	}
 }
 
-// handshake performs the TLS handshake. On failure it closes c and returns nil.
-func (s *Server) handshake(c *conn) *tls.Conn {
-	ctx, cancel := context.WithTimeout(s.stopped, s.cfg.HeaderTimeout)
-	defer cancel()
-	t := tls.Server(newBatched(c), s.tls)
+// handshake performs the TLS handshake. On failure it closes c.
+func (s *Server) handshake(ctx context.Context, c *conn, config *tls.Config) (*tls.Conn, error) {
+	t := tls.Server(newBatched(c), config)
 	err := t.HandshakeContext(ctx)
 	if err == nil {
-		return t
+		return t, nil
 	}
 	s.handshakes.Add(1)
 	s.log.Debug("TLS handshake failed", "peer", c.RemoteAddr().String(), "err", err)
@@ -241,7 +242,7 @@ func (s *Server) handshake(c *conn) *tls.Conn {
 		_, _ = io.WriteString(c, "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
 	}
 	_ = c.Close()
-	return nil
+	return nil, err
 }
 
 // handOver passes a connection to net/http, or closes it if the server is closed.

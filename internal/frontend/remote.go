@@ -1,10 +1,11 @@
 package frontend
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"log/slog"
+	"net"
 	"net/http"
 	"net/netip"
 	"sync/atomic"
@@ -25,7 +26,7 @@ import (
 // proxy then tries its next node, whereas some would take any status for a decision.
 type remoteProxies struct {
 	deps      *Deps
-	http      *http.Server
+	http      *httpserver.Server
 	frontends atomic.Pointer[map[string]remoteFrontend] // by [authority.Tag]
 	onArrival func()                                    // is called for the first request after quietMin without any
 
@@ -55,10 +56,9 @@ var (
 
 func newRemoteProxies(deps *Deps, onArrival func()) *remoteProxies {
 	p := &remoteProxies{deps: deps, onArrival: onArrival}
-	p.http = &http.Server{
-		Handler: p, ReadHeaderTimeout: gate.DefaultHeaderTimeout, IdleTimeout: 5 * time.Minute,
-		ErrorLog: slog.NewLogLogger(deps.Log.Handler(), slog.LevelDebug),
-	}
+	p.http, _ = httpserver.New(httpserver.Config{ // fails only for TLS files
+		HeaderBytes: http.DefaultMaxHeaderBytes, HeaderTimeout: gate.DefaultHeaderTimeout, IdleTimeout: 5 * time.Minute,
+	}, p, deps.Log)
 	p.offer(nil, nil)
 	return p
 }
@@ -79,9 +79,9 @@ func (p *remoteProxies) offer(listeners []*frontend[*listener], envoys []*fronte
 	p.frontends.Store(&byTag)
 }
 
-// RemoteProxies returns the TLS settings for the proxies of other nodes, and the function that serves a
-// connection after its handshake.
-func (m *Manager) RemoteProxies() (*tls.Config, func(*tls.Conn)) {
+// RemoteProxies returns the TLS handshake for the proxies of other nodes, and the function that serves a
+// connection after it.
+func (m *Manager) RemoteProxies() (handshake func(context.Context, net.Conn) (*tls.Conn, error), serve func(*tls.Conn)) {
 	ring := m.deps.credentials.ring
 	forClient := func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		if !m.remote.canDecide() { // before the handshake, whose CPU time such a node may lack
@@ -93,7 +93,8 @@ func (m *Manager) RemoteProxies() (*tls.Config, func(*tls.Conn)) {
 			MinVersion: tls.VersionTLS12, // Envoy's highest, unless its file says otherwise
 		}, nil
 	}
-	return &tls.Config{GetConfigForClient: forClient}, m.remote.serve
+	config := &tls.Config{GetConfigForClient: forClient}
+	return func(ctx context.Context, c net.Conn) (*tls.Conn, error) { return m.remote.http.Adopt(ctx, c, config) }, m.remote.serve
 }
 
 func (p *remoteProxies) canDecide() bool {
@@ -109,7 +110,7 @@ func (p *remoteProxies) serve(conn *tls.Conn) {
 	case f.envoy != nil:
 		httpserver.ServeConn(f.envoy.ServeOthers, &remoteEnvoy{conn, p, chain})
 	default:
-		httpserver.ServeConn(p.http.Serve, conn)
+		p.http.ServeAdopted(conn)
 	}
 }
 

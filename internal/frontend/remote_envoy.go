@@ -39,7 +39,7 @@ func (c *remoteEnvoy) LocalAddr() net.Addr { return remoteEnvoyAddr{c.Conn.Local
 
 var errRecovering = status.Error(codes.Unavailable, "this node was stalled a moment ago")
 
-// screenEnvoy does for gRPC what [listener.ServeHTTP] and [remoteProxies.ServeHTTP] do for HTTP. A node that
+// screenEnvoy does for gRPC what [listener.ServeHTTP] and the gate's test for stale checks do for HTTP. A node that
 // resumes finds calls in its sockets that other nodes have decided meanwhile, and must not count them again.
 func (d *Deps) screenEnvoy(ctx context.Context, method string) error {
 	if d.Recovering != nil && d.Recovering() && len(metadata.ValueFromIncomingContext(ctx, failover.OtherNodesMetadata)) > 0 {

@@ -54,18 +54,16 @@ envoy: [{name: envoys, listen: '127.0.0.4:0', trusted_peers: [10.0.0.0/8], defau
 		d.RecentlyReady = func() (bool, string) { return !n.unready.Load(), "" }
 	})
 	n.remote.onArrival = func() { n.arrivals <- struct{}{} }
-	config, serve := n.RemoteProxies()
-	port, err := tls.Listen("tcp", "127.0.0.1:0", config)
+	handshake, serve := n.RemoteProxies()
+	port, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	var accepting sync.WaitGroup
 	accepting.Go(func() {
 		for c, err := port.Accept(); err == nil; c, err = port.Accept() {
-			if conn := c.(*tls.Conn); conn.Handshake() == nil {
+			if conn, err := handshake(t.Context(), c); err == nil {
 				serve(conn)
-			} else {
-				c.Close()
 			}
 		}
 	})

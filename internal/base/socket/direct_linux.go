@@ -70,7 +70,8 @@ func (c *directConn) Write(b []byte) (int, error) { return c.run("write", &c.out
 // CloseWrite half-closes the connection.
 func (c *directConn) CloseWrite() error { return c.Conn.(interface{ CloseWrite() error }).CloseWrite() }
 
-func (c *directConn) plain() net.Conn { return c.Conn }
+// NetConn returns the socket.
+func (c *directConn) NetConn() net.Conn { return c.Conn }
 
 // run retries a read or write each time the socket becomes ready, until it completes.
 func (c *directConn) run(op string, call *call, whenReady func(func(uintptr) bool) error, b []byte) (int, error) {

@@ -52,8 +52,9 @@ func poll(c net.Conn, event int16) bool {
 
 // control calls f with the connection's file descriptor, if it has one.
 func control(c net.Conn, f func(fd uintptr)) {
-	if direct, ok := c.(interface{ plain() net.Conn }); ok {
-		c = direct.plain()
+	if wrapper, ok := c.(interface{ NetConn() net.Conn }); ok {
+		control(wrapper.NetConn(), f)
+		return
 	}
 	if socket, ok := c.(syscall.Conn); ok {
 		if raw, err := socket.SyscallConn(); err == nil {
