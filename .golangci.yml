@@ -73,7 +73,7 @@ linters:
         gossip:
           files: ["**/gossip/*.go", "**/gossip/wire/*.go"]
           list-mode: lax
-          allow: [github.com/subak-io/subak/internal/base/hostaddr, github.com/subak-io/subak/internal/base/protocol, github.com/subak-io/subak/internal/base/memnet, github.com/subak-io/subak/internal/base/tier] # the last two for tests
+          allow: [github.com/subak-io/subak/internal/base/hostaddr, github.com/subak-io/subak/internal/base/protocol, github.com/subak-io/subak/internal/base/memnet, github.com/subak-io/subak/internal/base/socket, github.com/subak-io/subak/internal/base/tier] # the last three for tests
           deny:
             - {pkg: github.com/subak-io/subak/enforce, desc: "gossip does not know enforce"}
             - {pkg: github.com/subak-io/subak/internal, desc: "imports point inward"}
