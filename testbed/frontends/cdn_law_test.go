@@ -160,7 +160,8 @@ func (m *machine) visitRaw(t *testing.T, v rawVisit) page {
 func lawVisits(hasTLS bool) (visits []rawVisit) {
 	for i := range int(originKinds) {
 		for _, host := range []string{domainName(i), "www." + domainName(i)} {
-			visits = append(visits, rawVisit{line: "GET /page?a=1&b=%2f+;c", host: host, headers: "Cookie: a=1\r\nAccept: */*\r\n", status: 200})
+			visits = append(visits, rawVisit{line: "GET /page?a=1&b=%2f+;c", host: host, headers: "Cookie: a=1\r\nAccept: */*\r\n", status: 200},
+				rawVisit{line: "GET /handshake", host: host, headers: upgradeHeaders, status: 200})
 			if hasTLS {
 				visits = append(visits, rawVisit{secure: true, line: "GET /page", host: host, status: 200})
 			}
@@ -260,11 +261,14 @@ func wantSameRawResponses(t *testing.T, before, after *machine, visits []rawVisi
 
 func wantStreams(t *testing.T, m *machine) {
 	host := domainName(int(byAddress))
-	socket := m.connect(t, false, host)
-	res, err := socket.start(rawVisit{line: "GET /socket", host: host, headers: upgradeHeaders})
-	must(t, err)
-	if res.StatusCode != http.StatusSwitchingProtocols {
-		t.Fatalf("a WebSocket got %s", res.Status)
+	var socket *connection
+	for range 8 { // more than the cache has idle connections to the origin, so that it must open some
+		socket = m.connect(t, false, host)
+		res, err := socket.start(rawVisit{line: "GET /socket", host: host, headers: upgradeHeaders})
+		must(t, err)
+		if res.StatusCode != http.StatusSwitchingProtocols {
+			t.Fatalf("a WebSocket got %s", res.Status)
+		}
 	}
 	for i := range 100 {
 		sent := fmt.Sprintln(strings.Repeat("message ", 100*i), i)
@@ -274,7 +278,7 @@ func wantStreams(t *testing.T, m *machine) {
 		}
 	}
 
-	res, err = m.connect(t, false, host).start(rawVisit{line: "GET /events", host: host})
+	res, err := m.connect(t, false, host).start(rawVisit{line: "GET /events", host: host})
 	must(t, err)
 	if got, err := bufio.NewReader(res.Body).ReadString('\n'); got != "data: first\n" {
 		t.Errorf("the first event of an open stream: got %q, %v", got, err)

@@ -101,6 +101,9 @@ map http://purge.SITE/ http://FIRST:9080/purge/ @action=allow @method=GET @metho
 map http://denied-origin.SITE/ http://127.0.2.3:9081/
 map http://range.SITE/ http://FIRST:9080/range/
 map http://outgoing-address.SITE/ http://FIRST:9080/
+map ws://socket.SITE/ ws://FIRST:9080/ SET http.insert_request_via_str=0
+map ws://socket-host.SITE/ ws://FIRST:9080/ SET url_remap.pristine_host_hdr=1
+map ws://socket-tls-name.SITE/ wss://FIRST:9443/ SET ssl.client.sni_policy=@socket.cdn.example
 `,
 		"cache.config": `dest_host=FIRST prefix=account action=never-cache
 url_regex=FIRST:9080/basket/ action=never-cache
@@ -142,6 +145,7 @@ func TestTrafficServersSettingsKeepTheirEffect(t *testing.T) {
 		oneVisit("strategy", "GET /", "", 200, "origin 4"),
 		oneVisit("tls-refused", "GET /", "", 502, ""), // before other rules leave a connection that it could use
 		oneVisit("tls-name", "GET /", "", 200, "SNI: own.cdn.example"),
+		oneVisit("socket-tls-name", "GET /", upgradeHeaders, 200, "SNI: socket.cdn.example"),
 		oneVisit("tls-file", "GET /", "", 200, "SNI:"),
 		oneVisit("sni-yaml", "GET /", "", 200, "SNI:"),
 		oneVisit("timeout", "GET /", delayHeader+": 8s\r\n", 504, ""),
@@ -157,6 +161,8 @@ func TestTrafficServersSettingsKeepTheirEffect(t *testing.T) {
 		oneVisit("denied-origin", "GET /", "", 403, ""),
 		oneVisit("range", "GET /download", "Range: bytes=0-7\r\n", 206, "00000000"),
 		oneVisit("outgoing-address", "GET /peer", "", 200, "from 127.0.5.5"),
+		oneVisit("socket", "GET /", upgradeHeaders, 200, "at "+firstOrigin),
+		oneVisit("socket-host", "GET /", upgradeHeaders, 200, "at "+hostOf("socket-host")),
 	})
 }
 
