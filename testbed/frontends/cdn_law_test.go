@@ -135,7 +135,12 @@ func (c *connection) start(v rawVisit) (*http.Response, error) {
 		return nil, err
 	}
 	method, _, _ := strings.Cut(v.line, " ")
-	return http.ReadResponse(c.reader, &http.Request{Method: method})
+	for {
+		res, err := http.ReadResponse(c.reader, &http.Request{Method: method})
+		if err != nil || res.StatusCode != http.StatusContinue {
+			return res, err
+		}
+	}
 }
 
 func (c *connection) visit(v rawVisit) page {
@@ -192,6 +197,7 @@ func lawVisits(hasTLS bool) (visits []rawVisit) {
 		rawVisit{line: "GET /elsewhere", host: telling, status: 200},
 		rawVisit{line: "HEAD /", host: telling, status: 200},
 		rawVisit{line: "PUT /", host: telling, body: "a", status: 200},
+		rawVisit{line: "POST /", host: telling, headers: "Expect: 100-continue\r\n", body: "a", status: 200},
 		rawVisit{line: "GET /", host: telling, headers: statusHeader + ": 503\r\n", status: 503},
 		rawVisit{line: "GET /retried", host: telling, headers: statusHeader + ": 503\r\n"},
 		rawVisit{line: "GET /restarted", host: telling, headers: statusHeader + ": 503\r\n"},

@@ -229,7 +229,7 @@ func (o *tellingOrigin) tell(w io.Writer, r *http.Request) {
 	for _, name := range slices.Sorted(maps.Keys(r.Header)) {
 		value := strings.Join(r.Header[name], ", ")
 		switch name {
-		case "Connection":
+		case "Connection", "Expect": // each hop may handle these itself
 		case "Via", "X-Varnish": // they identify a process or a request
 			fmt.Fprintf(w, "%s: %d entries\n", name, strings.Count(value, ",")+1)
 		default:

@@ -4,6 +4,7 @@ package frontends
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 )
@@ -164,6 +165,27 @@ func TestTrafficServersSettingsKeepTheirEffect(t *testing.T) {
 		oneVisit("socket", "GET /", upgradeHeaders, 200, "at "+firstOrigin),
 		oneVisit("socket-host", "GET /", upgradeHeaders, 200, "at "+hostOf("socket-host")),
 	})
+}
+
+// Traffic Server 10 also ignores the node's address, if it has resolved the origin's name before the lookup.
+func TestTrafficServerSendsNothingToAnotherAddressThanTheNodes(t *testing.T) {
+	const plugin = `local function turn() ts.server_request.server_addr.set_addr('%s', 9080, TS_LUA_AF_INET) end
+function do_remap()
+  ts.hook(TS_LUA_HOOK_POST_REMAP, function() ts.hook(TS_LUA_HOOK_CACHE_LOOKUP_COMPLETE, turn) end)
+  return 0
+end`
+	files := map[string]string{
+		"remap.config": fmt.Sprintf("map http://%s/ http://%s:9080/ @plugin=tslua.so @pparam=own.lua\n", hostOf("turned"), firstOrigin),
+		"own.lua":      fmt.Sprintf(plugin, otherOrigin),
+	}
+	n := newCustomerBase(t, 5, 5)
+	f := withProxy("trafficserver", trafficServerSite{cacheSetup: n.setup(), files: files})
+	c, _ := startCDN(t, newComputer(t), n, f, 1, capsOf(n.customers, 1000)+"*.cdn.example,1000/s\n")
+	req := c.origin.expect(caller{})
+	got := c.machines[0].visitRaw(t, rawVisit{line: "GET /", host: hostOf("turned"), headers: requestHeader + ": " + req.path + "\r\n"})
+	if len(c.origin.arrivalsOf(req)) > 0 || got.StatusCode < http.StatusInternalServerError {
+		t.Errorf("want an error, and no request at the origin; got %s", got)
+	}
 }
 
 // The site has the replacements that subak snippet has printed.
