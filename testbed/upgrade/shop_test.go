@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -120,7 +121,11 @@ gossip: {profile: lan, tick: 100ms, term: %v, listen: %q, seeds: ["%s"], keys: [
 		return text
 	}
 	for _, name := range budgets {
-		rules = append(rules, fmt.Sprintf("{match: {header: {X-Budget: %s}}, budget: %[1]s}", name))
+		cost := ""
+		if hasUnit := regexp.MustCompile(name + `=\d+[ A-Z]`).MatchString(m.limits); hasUnit {
+			cost = ", cost: 10" // a file must say how many tokens or bytes a request takes
+		}
+		rules = append(rules, fmt.Sprintf("{match: {header: {X-Budget: %s}}, budget: %[1]s%s}", name, cost))
 	}
 	return text + fmt.Sprintf("listeners: [{name: door, listen: %q, trusted_peers: [127.0.0.0/8], check: {enabled: true, path: /check}, on_unknown: allow, rules: [%s]}]\n",
 		m.Listener, strings.Join(rules, ", "))
