@@ -33,7 +33,7 @@ func TestBaselineStaticKeepsToItsBaseWhateverIsAsked(t *testing.T) {
 	w.run(5 * time.Second)
 	busy := w.hosts[2]
 	own := make([]allocator.Rate, 2)
-	busy.Core.Budgets()[0].Limiter.Share(w.Now, own)
+	busy.Core.Budgets()[0].Limiter.Schedule().Share(w.Now, own)
 	if got := w.sums["origin"]; got != w.limit {
 		t.Errorf("the bases add up to %d, want the budget %d", got, w.limit)
 	}
