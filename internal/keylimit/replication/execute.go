@@ -192,7 +192,7 @@ func (o *owner) check(p *wire.Part) (state wire.PartResult) {
 	case o.fitsWithoutHolds(p.ID, k.Remaining, need):
 		state.Cause, state.Retry = wire.Held, HeldRetry
 	default:
-		state.Retry = max(k.WaitFor(need), time.Millisecond)
+		state.Cause, state.Retry = o.causeOfShortage(p.ID, &p.Rule, p.Cost), max(k.WaitFor(need), time.Millisecond)
 	}
 	return state
 }

@@ -95,7 +95,7 @@ func (o *owner) take(r *Request, substitute bool) (v Verdict, decided bool) {
 		if r.Cost > 0 && o.mayRecover(&k, &r.Rule, need, need) {
 			return v, false
 		}
-		v.Retry = max(k.WaitFor(need), time.Millisecond)
+		v.Cause, v.Retry = o.causeOfShortage(r.ID, &r.Rule, r.Cost), max(k.WaitFor(need), time.Millisecond)
 		if r.Cost > 0 && o.fitsWithoutHolds(r.ID, k.Remaining, need) {
 			v.Cause, v.Retry = wire.Held, HeldRetry
 		}
@@ -192,6 +192,7 @@ func (o *owner) grant(k *count.Key, a *pendingRequest) {
 	response := responseFor(a, k, n+spare, got)
 	response.Monthly, response.Counted = monthly, counted
 	response.Leased = o.leasedOut(a.ID, &a.Rule, a.from)
+	response.Cause = o.causeOfShortage(a.ID, &a.Rule, a.Need-n)
 	//mutant:held-not-spent/cache drop
 	o.noteHolds(a, k, &response)
 	if n == 0 && a.Need > 0 && k.Remaining >= max(a.Minimum, 1) { // a holder has not confirmed, and may at any time

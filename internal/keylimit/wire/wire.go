@@ -206,7 +206,7 @@ type Cause uint8
 const (
 	Spent       Cause = iota // the key has used its limit
 	TooLarge                 // the request costs more than the whole limit
-	Unreachable              // a strict limit could not be confirmed by a majority, or a hold by the owner
+	Unreachable              // no majority confirmed a strict limit, or the owner did not respond or has no part of the limit
 	Full                     // the table has no space for a new strict count, or for a hold
 	Held                     // the request would fit if the open holds were freed
 	Banned                   // the key is banned, or blocked for a time
