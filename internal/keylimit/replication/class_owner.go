@@ -38,14 +38,6 @@ type classView struct {
 	overloaded bool
 }
 
-// causeOfShortage is sides.causeOfShortage for a class.
-func (v *classView) causeOfShortage(units int64) wire.Cause {
-	if units > 0 && v.closed {
-		return wire.Unreachable
-	}
-	return wire.Spent
-}
-
 // openIn opens the key's bucket or the class's reserve bucket.
 func (o *owner) openIn(v *classView, k *count.Key, id uint64, r *count.Rule) {
 	k.Open(o.counts, o.now, id, r)
@@ -121,7 +113,7 @@ func (o *owner) takeClass(r *Request, class *count.Class, n int64, substitute bo
 	if need > v.available {
 		o.markOverloaded(class.Toggle(r.ID), 0)
 		o.stats.AtOwner++
-		return Verdict{Cause: v.causeOfShortage(r.Cost), Remaining: v.available, Reset: v.reset, Retry: max(v.retry, time.Millisecond)}
+		return Verdict{Remaining: v.available, Reset: v.reset, Retry: max(v.retry, time.Millisecond)}
 	}
 	if n > 0 {
 		o.chargeClass(&v, n, substitute)
@@ -152,7 +144,7 @@ func (o *owner) grantClass(a *pendingRequest) {
 	o.sendStateBeforeResponse(a, &after)
 	o.respond(a, &wire.TokenResponse{
 		Tokens: n, Remaining: after.available, ValidFor: time.Duration(requestTimeout),
-		Reset: after.reset, Retry: after.retry, Cause: after.causeOfShortage(a.Need - n),
+		Reset: after.reset, Retry: after.retry,
 	})
 }
 

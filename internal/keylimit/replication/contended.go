@@ -140,7 +140,7 @@ func (rq *requester) finishContended(rk *remoteKey, w *Waiter, result *wire.Resu
 	state := &result.Parts[0]
 	rk.remaining = state.Remaining
 	rk.optimistic = rk.debt + rk.request.debt
-	rk.final, rk.ownerLacksPart = !state.OK && state.Cause == wire.Spent, false
+	rk.final = !state.OK && state.Cause == wire.Spent
 	rk.respondedAt = now
 	rk.resetAt = now + int64(state.Reset)
 	rk.retryAt = now + int64(state.Retry)

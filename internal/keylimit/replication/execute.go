@@ -159,7 +159,7 @@ func (o *owner) decide(m *wire.Command) *wire.Result {
 
 // check returns whether a part fits.
 func (o *owner) check(p *wire.Part) (state wire.PartResult) {
-	if p.Cost > 0 && o.cannotCount(&p.Rule) {
+	if p.Cost > 0 && (len(o.members) == 0 || o.sideHasNoPart(&p.Rule)) {
 		return wire.PartResult{Cause: wire.Unreachable, Retry: count.SideRetry}
 	}
 	if p.Concurrent {
@@ -192,7 +192,7 @@ func (o *owner) check(p *wire.Part) (state wire.PartResult) {
 	case o.fitsWithoutHolds(p.ID, k.Remaining, need):
 		state.Cause, state.Retry = wire.Held, HeldRetry
 	default:
-		state.Cause, state.Retry = o.causeOfShortage(p.ID, &p.Rule, p.Cost), max(k.WaitFor(need), time.Millisecond)
+		state.Retry = max(k.WaitFor(need), time.Millisecond)
 	}
 	return state
 }

@@ -95,9 +95,11 @@ func (o *owner) take(r *Request, substitute bool) (v Verdict, decided bool) {
 		if r.Cost > 0 && o.mayRecover(&k, &r.Rule, need, need) {
 			return v, false
 		}
-		v.Cause, v.Retry = o.causeOfShortage(r.ID, &r.Rule, r.Cost), max(k.WaitFor(need), time.Millisecond)
+		v.Retry = max(k.WaitFor(need), time.Millisecond)
 		if r.Cost > 0 && o.fitsWithoutHolds(r.ID, k.Remaining, need) {
 			v.Cause, v.Retry = wire.Held, HeldRetry
+		} else if r.Cost > 0 && o.sideHasNoPart(&r.Rule) {
+			v.Cause = wire.Unreachable
 		}
 	} else {
 		v.OK = true
@@ -192,7 +194,9 @@ func (o *owner) grant(k *count.Key, a *pendingRequest) {
 	response := responseFor(a, k, n+spare, got)
 	response.Monthly, response.Counted = monthly, counted
 	response.Leased = o.leasedOut(a.ID, &a.Rule, a.from)
-	response.Cause = o.causeOfShortage(a.ID, &a.Rule, a.Need-n)
+	if n == 0 && o.sideHasNoPart(&a.Rule) { // the requester may have a part, since views differ while the members change
+		response.Cause = wire.Unreachable
+	}
 	//mutant:held-not-spent/cache drop
 	o.noteHolds(a, k, &response)
 	if n == 0 && a.Need > 0 && k.Remaining >= max(a.Minimum, 1) { // a holder has not confirmed, and may at any time

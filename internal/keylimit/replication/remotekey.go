@@ -101,7 +101,6 @@ type remoteKey struct {
 	admittedOptimistically bool // a client request was admitted without tokens since the last token request
 	recalled               bool // a recall may have overtaken the response to the token request in flight
 	awaitsRefund           bool // see requester.awaitRefund
-	ownerLacksPart         bool // the refusal that final caches is no sign of the key's usage
 
 	overlapUntil int64 // leasing is enabled until this time, because two client requests waited for the owner at once
 
@@ -195,9 +194,6 @@ func (rk *remoteKey) refuse(now int64, cause wire.Cause) Verdict {
 		v.Retry = max(time.Duration(rk.retryAt-now), time.Millisecond)
 		rk.refusedUntil = now + recheckAfter
 		rk.noteContention(now)
-		if rk.final && rk.ownerLacksPart {
-			v.Cause = wire.Unreachable
-		}
 	case wire.Held:
 		v.Retry = HeldRetry
 	}

@@ -289,12 +289,7 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 	rk.request.to, rk.request.debt = nil, 0
 	rk.remaining = in.Remaining
 	rk.optimistic = rk.debt
-	cause := in.Cause
-	rk.ownerLacksPart = cause == wire.Unreachable && !rk.rule.Strict
-	if rk.ownerLacksPart { // cached like any shortage, or a flood would wait for the owner
-		cause = wire.Spent
-	}
-	rk.final = cause == wire.Spent && (short || !in.Leased)
+	rk.final = in.Cause == wire.Spent && (short || !in.Leased)
 	rk.respondedAt = now
 	rk.resetAt = now + int64(in.Reset)
 	rk.retryAt = now + int64(in.Retry)
@@ -318,7 +313,7 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 		if in.Tokens > 0 { // shrink the requested validity again, so that one late response does not affect all later requests
 			rk.request.validFor = min(rk.request.validFor, 2*time.Duration(now-rk.request.sent))
 		}
-		rq.serve(rk, cause)
+		rq.serve(rk, in.Cause)
 	}
 	rk.final, rk.refunded = rk.final && !rk.refunded, false // do not cache a refusal if a refund was sent after the token request
 	// Leftover tokens go back if the key is nearly exhausted, if they belong to a class (which never leases),

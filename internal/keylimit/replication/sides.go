@@ -198,19 +198,13 @@ func hasNoPart(side count.Side, r *count.Rule) bool {
 	return side.Part == 0 || !keepsRate && side.Of(r.Capacity()) == 0
 }
 
-// causeOfShortage returns why this node cannot give units of a key that it counts. Without a part, that says nothing about
-// the key's usage. The node that asked may well have a part, since views differ while the members change.
-func (s *sides) causeOfShortage(id uint64, r *count.Rule, units int64) wire.Cause {
-	if units > 0 && r.Conserved() && hasNoPart(s.sideOf(id, r), r) {
-		return wire.Unreachable
-	}
-	return wire.Spent
-}
+// sideHasNoPart reports whether this node's side has no part of a limit. A refusal then says nothing about the key's usage.
+func (s *sides) sideHasNoPart(r *count.Rule) bool { return hasNoPart(s.ownSide(), r) }
 
 // cannotCount reports whether no node on this side could admit a request: this node has not joined a cluster,
 // or the side has no part of the limit. A starting node first tries to meet its peers.
 func (s *sides) cannotCount(r *count.Rule) bool {
-	return len(s.members) == 0 || hasNoPart(s.ownSide(), r) && s.knowsItsSide()
+	return len(s.members) == 0 || s.sideHasNoPart(r) && s.knowsItsSide()
 }
 
 // cannotCountClass is cannotCount for a bucket with classes, of which every part holds a token.

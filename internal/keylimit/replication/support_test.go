@@ -104,36 +104,20 @@ func TestANodeWithoutAPartOfAKeyGrantsNoTokens(t *testing.T) {
 	got := b.ask(k.needing(1, 0))
 	equal(t, "tokens", got.Tokens, 0)
 	equal(t, "the retry delay", got.Retry, time.Second)
-	equal(t, "the cause", got.Cause, wire.Unreachable)
 }
 
-func TestAnOwnerWithoutAPartDoesNotCallAKeySpent(t *testing.T) {
-	n, b, c := weighted(t, far, withoutProtocol)
-	k := n.conservedKey("b", "a")
-	b.die()
-	b.reconnect()
-	b.die() // the side has parts, but they are still held for b
-	equal(t, "a peer's request", c.ask(k.needing(1, 0)).Cause, wire.Unreachable)
-	equal(t, "one of a class", c.ask(in(low, k.needing(1, 0))).Cause, wire.Unreachable)
+func TestASideWithoutAPartDoesNotCallAKeySpent(t *testing.T) {
+	n, b, c := trio(t)
+	k := n.conservedKey("a", "b")
+	n.SetParts(n.now, replication.Parts{Of: map[string]int64{"c": count.Whole}})
+	c.die()
+	equal(t, "a peer's request", b.ask(k.needing(1, 0)).Cause, wire.Unreachable)
+	equal(t, "a peer's report", b.ask(k.needing(0, 0)).Cause, wire.Unreachable)
+
+	n.setMembers("a", "b", "c", "d") // the node does not know its side yet, so it routes its requests as usual
 	equal(t, "a local request", n.request(k, 1).Cause, wire.Unreachable)
-	equal(t, "one of a class", n.requestIn(k, low, 1, mayQueue).Cause, wire.Unreachable)
 	command := n.submit(wire.Command{Op: wire.Take, Key: k.ID, Parts: []wire.Part{{ID: k.ID, Rule: k.Rule, Cost: 1}}})
 	equal(t, "a command", command.Parts[0].Cause, wire.Unreachable)
-}
-
-func TestARefusalByAnOwnerWithoutAPartIsCachedWithItsCause(t *testing.T) {
-	n, b, _ := weighted(t)
-	k := n.conservedKey("b", "a")
-	for _, cause := range []wire.Cause{wire.Unreachable, wire.Spent} {
-		first := n.request(k, 1)
-		b.respond(wire.TokenResponse{Retry: time.Second, Cause: cause})
-		is(t, "the first request", first, refused)
-		equal(t, "its cause", first.Cause, cause)
-		second := n.request(k, 1)
-		equal(t, "the second waits", second.waited, false)
-		equal(t, "its cause", second.Cause, cause)
-		n.run(1100 * time.Millisecond)
-	}
 }
 
 func TestAMembersSupportOutlastsAChangeOfTheRosterOnlyBriefly(t *testing.T) {
