@@ -29,6 +29,7 @@ type trafficServerFiles struct {
 	// secondRules has the settings of each rule for the second pass, by its host.
 	secondRules map[string][]record
 	splitRules  []remapRule         // the rules that name one of those
+	siteRules   []remapRule         // all rules for the first pass
 	anchors     map[string][]record // of the YAML that has been read
 }
 
@@ -43,14 +44,19 @@ func (w *writer) trafficServer(c cachePlan) (trafficServerPlan, error) {
 	for _, l := range t.lines("plugin.config") {
 		t.checkGlobalPlugin(l)
 	}
-	records := append(t.records("records.config"), t.records("records.yaml")...)
+	ofVersion10 := t.records("records.yaml")
+	records := append(t.records("records.config"), ofVersion10...)
 	for _, s := range records {
 		t.checkRecord(s)
 	}
 	file := func(name, usual string) string {
 		return cmp.Or(applying(records, "proxy.config."+name).value, usual)
 	}
-	t.checkParents(file("http.parent_proxy.file", "parent.config"))
+	parentFile := file("http.parent_proxy.file", "parent.config")
+	t.checkParents(parentFile)
+	if len(ofVersion10) > 0 {
+		t.checkEarlyLookups(ofVersion10, file("cache.control.filename", "cache.config"), parentFile)
+	}
 	t.checkStrategies(file("url_remap.strategies.filename", "strategies.yaml"), map[string]bool{})
 	for _, l := range t.lines(file("ssl.servername.filename", "sni.yaml")) {
 		if strings.Contains(l.text(), "client_sni_policy") {

@@ -40,17 +40,19 @@ func (t *trafficServerFiles) checkRules(name string, depth int) {
 
 // remapRule is a rule of remap.config, divided between the passes.
 type remapRule struct {
-	line       span
-	kept       []string // the words that remain
-	strategy   []string
-	settings   []record // for the second pass
-	second     string   // the host of the second rule, if this one already names it
-	sendsProxy bool
+	line        span
+	kept        []string // the words that remain
+	strategy    []string
+	settings    []record // for the second pass
+	second      string   // the host of the second rule, if this one already names it
+	sendsProxy  bool
+	retriesRead bool // see retriesCacheRead
 }
 
 func (t *trafficServerFiles) checkRule(l span, words []string) {
 	r := t.divide(words)
 	r.line = l
+	t.siteRules = append(t.siteRules, r)
 	switch {
 	case r.sendsProxy:
 		t.found.refuse(l, whyNoProxyProtocol+", and remove proxy.config.http.proxy_protocol_out")
@@ -130,6 +132,7 @@ func (r *remapRule) takeFrom(lines []span) {
 // take notes a setting, and reports whether it belongs to the second rule.
 func (r *remapRule) take(name, value string) bool {
 	r.sendsProxy = r.sendsProxy || sendsProxyProtocol(name, value)
+	r.retriesRead = r.retriesRead || retriesCacheRead(name, value)
 	moves := strings.HasPrefix(name, "proxy.config.ssl.client.") || name == "proxy.config.hostdb.ip_resolve"
 	if moves {
 		r.settings = append(r.settings, record{name: name, value: value})

@@ -36,6 +36,9 @@ func TestTrafficServersReplacementsAreAcceptedWhenTyped(t *testing.T) {
 		{"PROXY", []string{"records.yaml", http + "proxy_protocol_out: 1\n"}, http + "proxy_protocol_out: -1\n"},
 		{"a later document", []string{"records.yaml", "records: {}\n---\n" + http + "proxy_protocol_out: !!int '2'\r\n"}, "!!int '-1'"},
 		{"no DNS", []string{"records.yaml", "ts: {http: {a: 1, no_dns_just_forward_to_parent: 1, b: 1}}"}, "{a: 1, no_dns_just_forward_to_parent: 0, b: 1}"},
+		{"an early lookup", []string{"records.yaml", http + "doc_in_cache_skip_dns: 0\n"}, "doc_in_cache_skip_dns: 1\n"},
+		{"no cache", []string{"records.yaml", http + "cache: {http: 0}"}, "cache: {http: 1}"},
+		{"a repeated read", []string{"records.yaml", http + "cache:\n      open_write_fail_action: 5"}, "open_write_fail_action: 2"},
 		{"the visitor's TLS name", []string{"records.yaml", "records:\n  ssl:\n    client:\n      sni_policy: server_name"}, "      sni_policy: host"},
 		{"an outgoing address", []string{"records.yaml", http + "server_ports: 80:ip-out=192.0.2.1 " + second}, second + ":ip-out=192.0.2.1"},
 		{"folded ports", []string{"records.yaml", http + "server_ports: >-\n      80:ip-out=192.0.2.1\n      " + second + "\n    a: 1"}, "      " + second + ":ip-out=192.0.2.1\n"},
@@ -70,6 +73,7 @@ func TestTrafficServersReplacementsAreAcceptedWhenTyped(t *testing.T) {
 
 func TestTrafficServersOtherConflictsNameTheirFix(t *testing.T) {
 	const ports, rule = "CONFIG proxy.config.http.server_ports STRING 8082:ip-in=127.0.0.1 ", "map http://a/ https://b/ @plugin=conf_remap.so @pparam=own.yaml"
+	const version10, numeric = "records: {diags: {debug: {enabled: 0}}}", "map http://a/ http://[2001:db8::1]:81/"
 	const named = rule + " @plugin=tslua.so @pparam=subak.lua @pparam=x\nmap_with_recv_port http://x.subak:8082/ http://origins.subak/ @strategy=s"
 	for _, tc := range []struct {
 		name  string
@@ -79,6 +83,13 @@ func TestTrafficServersOtherConflictsNameTheirFix(t *testing.T) {
 		{"other policies", []string{"parent.config", "dest_domain=. round_robin=strict go_direct=true", "strategies.yaml", "# policy: rr_ip\nstrategies: [{strategy: rr_ip, policy: latched}]"}, "-- Written by"},
 		{"a parent by visitor", []string{"parent.config", "dest_domain=. SRC_IP=10.0.0.1 parent=p:80"}, "select the rule by its destination"},
 		{"a parent for plugins", []string{"parent.config", "dest_domain=. internal=true parent=p:80"}, "select the rule by its destination"},
+		{"a rule by address", []string{"records.yaml", version10, "cache.config", "dest_ip=192.0.2.1 action=never-cache"}, "with dest_host or dest_domain"},
+		{"a parent by address", []string{"records.yaml", version10, "parent.config", "DEST_IP=192.0.2.1 parent=p:80"}, "with dest_host or dest_domain"},
+		{"a numeric origin", []string{"records.yaml", version10, "parent.config", "dest_host=b parent=p:80", "remap.config", numeric}, "give the origin a name"},
+		{"one without parents", []string{"records.yaml", version10, "remap.config", numeric}, "-- Written by"},
+		{"a rule's repeated read", []string{"records.yaml", version10, "remap.config", rule, "own.yaml", "records: {http: {cache: {open_write_fail_action: 6}}}"}, "write 2 for"},
+		{"these in version 9", []string{"records.config", "CONFIG proxy.config.http.cache.http INT 0\n", "cache.config", "dest_ip=192.0.2.1 action=never-cache",
+			"parent.config", "dest_host=b parent=p:80", "remap.config", numeric}, "-- Written by"},
 		{"ports that differ", []string{"records.config", ports + "80:ip-out=192.0.2.1 443:ssl"}, "give all ports the same"},
 		{"a transparent port", []string{"records.config", ports + "80:tr-full"}, "X-Forwarded-For"},
 		{"an alias of a value", []string{"records.yaml", "a: &a 2\nrecords:\n  http:\n    proxy_protocol_out: *a\n    b: 2"}, "write -1 for 2"},
