@@ -349,10 +349,13 @@ func (rq *requester) handleLateResponse(from *peer, rk *remoteKey, in *wire.Toke
 // serve completes the waiting client requests that the owner's response decides, and pays off debt
 // with any tokens that are left.
 func (rq *requester) serve(rk *remoteKey, cause wire.Cause) {
+	ownerLacksPart := cause == wire.Unreachable && !rk.rule.Strict
 	rk.waiters = slices.DeleteFunc(rk.waiters, func(w *Waiter) bool {
 		switch {
 		case w.probe:
 			w.Done(rk.probeVerdict(rq.now, w.cost))
+		case ownerLacksPart && w.cost == 0: // a mere look gets the count, as it does at the owner
+			w.Done(rk.refuse(rq.now, wire.Spent))
 		case cause != wire.Spent:
 			w.Done(rk.refuse(rq.now, cause))
 		case rk.class != nil:

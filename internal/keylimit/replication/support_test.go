@@ -120,6 +120,17 @@ func TestASideWithoutAPartDoesNotCallAKeySpent(t *testing.T) {
 	equal(t, "a command", command.Parts[0].Cause, wire.Unreachable)
 }
 
+func TestALookGetsTheCountFromAnOwnerWithoutAPart(t *testing.T) {
+	n, b, _ := trio(t)
+	k := n.conservedKey("b", "a")
+	for cost, cause := range []wire.Cause{wire.Spent, wire.Unreachable} {
+		o := n.request(k, int64(cost))
+		b.respond(wire.TokenResponse{Cause: wire.Unreachable})
+		is(t, "the request", o, refused)
+		equal(t, "its cause", o.Cause, cause)
+	}
+}
+
 func TestAMembersSupportOutlastsAChangeOfTheRosterOnlyBriefly(t *testing.T) {
 	n, b, _ := weighted(t)
 	k := n.conservedKey("a", "b")
