@@ -12,7 +12,7 @@ import (
 
 const whyNoEarlyLookup = "version 10 would resolve the origin's name before it looks into the cache, and then not turn to the node"
 
-const whyNoReadRetry = "version 10 would choose the server before the snippet turns to the node"
+const whyNoReadRetry = "from version 10.2, this would choose the server before the snippet turns to the node"
 
 func retriesCacheRead(name, value string) bool {
 	return name == "proxy.config.http.cache.open_write_fail_action" && (value == "5" || value == "6")
@@ -41,8 +41,9 @@ func (t *trafficServerFiles) checkEarlyLookups(records []record, cacheFile, pare
 	for _, r := range t.siteRules {
 		if r.retriesRead {
 			t.found.refuse(r.line, whyNoReadRetry+"; write 2 for this rule's open_write_fail_action")
-		} else if hasParentsByName && hasNumericHost(r.kept[2]) {
-			t.found.refuse(r.line, "because "+parentFile+" has rules for hosts, "+whyNoEarlyLookup+"; give the origin a name, in DNS or /etc/hosts")
+		} else if hasParentsByName && hasNumericHost(wordsOf(r.line)[2]) {
+			t.found.refuse(r.line, "because "+parentFile+" has rules for hosts, "+whyNoEarlyLookup+"; give the origin a name, in DNS or /etc/hosts, and check which rule of "+
+				parentFile+" applies to that name")
 		}
 	}
 }

@@ -86,6 +86,7 @@ func TestTrafficServersOtherConflictsNameTheirFix(t *testing.T) {
 		{"a rule by address", []string{"records.yaml", version10, "cache.config", "dest_ip=192.0.2.1 action=never-cache"}, "with dest_host or dest_domain"},
 		{"a parent by address", []string{"records.yaml", version10, "parent.config", "DEST_IP=192.0.2.1 parent=p:80"}, "with dest_host or dest_domain"},
 		{"a numeric origin", []string{"records.yaml", version10, "parent.config", "dest_host=b parent=p:80", "remap.config", numeric}, "give the origin a name"},
+		{"a rule without an origin", []string{"records.yaml", version10, "parent.config", "dest_host=b parent=p:80", "remap.config", "map http://a/ @strategy=s"}, "refused remap.config"},
 		{"one without parents", []string{"records.yaml", version10, "remap.config", numeric}, "-- Written by"},
 		{"a rule's repeated read", []string{"records.yaml", version10, "remap.config", rule, "own.yaml", "records: {http: {cache: {open_write_fail_action: 6}}}"}, "write 2 for"},
 		{"these in version 9", []string{"records.config", "CONFIG proxy.config.http.cache.http INT 0\n", "cache.config", "dest_ip=192.0.2.1 action=never-cache",
