@@ -38,7 +38,7 @@ func TestRuleRefuseOutdated_APeerWithoutANumberIsRefusedOnceItShowsThatItIsOutda
 		n.Meta = x.meta
 		check := func(when string, want bool) {
 			if got := g.Members()[0].Refused == RefusedOutdated; got != want || g.HasOutdated() != want {
-				t.Errorf("%s, %s: refused %v, want %v", name, when, got, want)
+				t.Errorf(`checker "peers" objects at a peak of 0 ppm: %s, %s: refused %v, want %v`, name, when, got, want)
 			}
 		}
 		delegate{g}.NotifyJoin(n)

@@ -195,7 +195,10 @@ func TestRuleRestoredByMajority_ARemovedBudgetReturnsWithItsSmallestFraction(t *
 		restored.Scales = true
 		f.adopt(restored)
 		f.confirmedBy(peers.NewSupport(nil), b)
-		f.wantEnforced(0) // c, d and e may have activated the removal, and then added the budget with other bases
+		// c, d and e may have activated the removal, and then added the budget with other bases.
+		if got := f.enforced(); got != 0 {
+			t.Errorf(`checker "ceiling" objects at a peak of 0 ppm: a minority enforces %d`, got)
+		}
 		f.confirmedBy(peers.NewSupport(nil), c)
 		f.wantEnforced(10)
 	}

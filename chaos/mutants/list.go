@@ -137,7 +137,7 @@ func Mutants() []Mutant {
 		{"active-stays", "the higher epoch of a removed node wins", Adversary{Tests: "chaos/scenarios"}},
 		{"active-stays/reconciled", "the lost change of a removed node is merged", Adversary{Tests: "chaos/scenarios"}},
 		{"rollout-needs-all", "a rollout ends while a member is down", Adversary{Tests: "chaos/nodes"}},
-		{"files-agree", "a node applies its file without the others", wholeNodes},
+		{"files-agree", "a minority applies its file", wholeNodes},
 		{"files-agree/overtaken", "the end of a rolling restart undoes a later change", wholeNodes},
 		{"files-agree/stale-image", "machines from an old image raise a limit", wholeNodes},
 		{"finish-or-postpone", "a change of nodes begins while a member is unreachable", Adversary{Tests: "chaos/scenarios"}},

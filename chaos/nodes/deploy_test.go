@@ -20,6 +20,8 @@ type deployment struct{ apiCluster }
 const (
 	allThree   history.Set = 7
 	autoRoster             = "nodes: auto\nmembership: {without_majority: regroup}\n"
+	// objection begins a failure in the form that chaos/mutants reads.
+	objection = `checker "deployment" objects at a peak of 0 ppm: `
 )
 
 func withDeployment(t *testing.T, roster string, test func(deployment)) {
@@ -77,7 +79,7 @@ func (d deployment) expectRateOf(nodes history.Set, want int, isAdmitted func(ma
 		}
 	}
 	if admitted < counted*want*9/10 || admitted > counted*want+3 {
-		d.t.Errorf("the nodes admit %.1f/s, want %d/s", float64(admitted)/counted, want)
+		d.t.Errorf(objection+"the nodes admit %.1f/s, want %d/s", float64(admitted)/counted, want)
 	}
 }
 
@@ -92,7 +94,7 @@ func (d deployment) expectProblem(machine int, want string) {
 func (d deployment) expectReason(machine int, ready bool, want string) {
 	d.t.Helper()
 	if s := d.status(machine); s.Ready != ready || !strings.Contains(s.Reason, want) {
-		d.t.Errorf("%s is ready: %v, because %q; want %v and %q", s.Node, s.Ready, s.Reason, ready, want)
+		d.t.Errorf(objection+"%s is ready: %v, because %q; want %v and %q", s.Node, s.Ready, s.Reason, ready, want)
 	}
 }
 

@@ -43,6 +43,16 @@ func TestNoSeedBreaksTheBudgetAndEveryFaultOccurs(t *testing.T) {
 	}
 }
 
+// In these seeds, one node activates the removal of a budget, while the others restore it and then raise its limit.
+func TestARestoredBudgetMayUseARaisedLimit(t *testing.T) {
+	r := New(Options{Profile: "outage"})
+	for _, seed := range []uint64{1280, 2274} {
+		if res := r.Run(seed, chaos.Plain, 1000); res.Violation != nil {
+			t.Error(r.Explain(seed, chaos.Plain, 1000))
+		}
+	}
+}
+
 func TestRuleDeterministic_TheSameSeedGivesTheSameTrace(t *testing.T) {
 	used, fresh := New(Options{}), New(Options{})
 	used.Run(77, chaos.MixedVersions, steps)

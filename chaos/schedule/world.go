@@ -154,28 +154,43 @@ func chooseSetup(rng *sim.Rand, p *Profile, mode chaos.Mode) setup {
 
 // limit sets the world's limits to the budgets of the greatest activated epoch. A later epoch that
 // scales raises the bound of those budgets once a member has adopted it. Any other budget is bounded
-// by the later epochs that a majority of their members has adopted.
+// by the later epochs that a majority of their members has adopted. If those restore a budget of their
+// parent, it scales again (rule "restored-by-majority").
 func (w *world) limit() {
 	w.limits = [maxBudgets]allocator.Rate{}
 	for b := range w.greatest.Budgets {
 		w.limits[budgetOf(w.greatest, b)] = sumOf(w.greatest.Budgets[b].Base)
 	}
 	w.bounds = w.limits
-	for _, x := range w.list {
-		if !w.greatest.ID.Less(x.epoch.ID) {
-			continue
+	w.raiseBounds(func(x madeEpoch, u int) bool {
+		return w.limits[u] == 0 && 2*bits.OnesCount64(x.adopters) > len(x.epoch.Roster)
+	})
+	w.raiseBounds(func(x madeEpoch, u int) bool {
+		if !x.epoch.Scales || x.adopters == 0 || w.bounds[u] == 0 {
+			return false
 		}
-		byMajority := 2*bits.OnesCount64(x.adopters) > len(x.epoch.Roster)
-		scaled := x.epoch.Scales && x.adopters != 0
+		return w.limits[u] > 0 || hasBudget(w.list.epochOf(x.epoch.Parent), u)
+	})
+}
+
+// raiseBounds raises each bound to the budget's limit in the pending epochs that apply to it.
+func (w *world) raiseBounds(applies func(x madeEpoch, budget int) bool) {
+	for _, x := range w.list {
 		for b := range x.epoch.Budgets {
-			u := budgetOf(x.epoch, b)
-			addsBudget := w.limits[u] == 0 && byMajority
-			scalesBudget := w.limits[u] > 0 && scaled
-			if addsBudget || scalesBudget {
+			if u := budgetOf(x.epoch, b); w.greatest.ID.Less(x.epoch.ID) && applies(x, u) {
 				w.bounds[u] = max(w.bounds[u], sumOf(x.epoch.Budgets[b].Base))
 			}
 		}
 	}
+}
+
+func hasBudget(e *ledger.Epoch, budget int) bool {
+	for b := range e.Budgets {
+		if budgetOf(e, b) == budget {
+			return true
+		}
+	}
+	return false
 }
 
 // pass advances simulated time by d ns.

@@ -151,6 +151,7 @@ func (m *Manager) canHelpRemove(now int64, id ledger.NodeID) bool {
 	n, ok := m.stateOf(now, id)
 	//mutant:ignore-unsaved/receives set true
 	receives := m.node.Ledger.Live(now, id)
+	//mutant:ignore-unsaved/receives set true at 4
 	return ok && receives && !n.has(unsaved) && m.isSteady(now, id, n) && m.HasState(id)
 }
 

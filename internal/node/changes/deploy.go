@@ -56,7 +56,6 @@ func (r *Rollout) deployFile(t loop.Turn) {
 	}
 	files := membersFiles(t, file.digest)
 	holders := files.agreeing(file.digest, file.doc)
-	//mutant:files-agree set false
 	if !files.isMajority(holders) || !files.shareEpoch {
 		return
 	}

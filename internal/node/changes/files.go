@@ -76,7 +76,10 @@ func (f rosterFiles) agreeing(digest uint32, file *epoch.Document) (members []st
 	return members
 }
 
-func (f rosterFiles) isMajority(members []string) bool { return 2*len(members) > f.members }
+func (f rosterFiles) isMajority(members []string) bool {
+	//mutant:files-agree set 0 at 2
+	return 2*len(members) > f.members
+}
 
 // digests returns the files that the running members state.
 func (f rosterFiles) digests() (all []uint32) {
