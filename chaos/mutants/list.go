@@ -105,7 +105,7 @@ func Mutants() []Mutant {
 		{"witness-has-state/none-needed", "nodes without persisted state resume without any witness", search("all", "", 500)},
 		{"no-carry-over", "an unconfirmed incarnation keeps its ceiling in a new epoch", search("plain", "plots", 1000)},
 		{"no-carry-over/stored", "the stored ceiling counts under an inactive epoch", search("plain", "outside-word", 500)},
-		{"no-carry-over/pair", "a member of a pair keeps its ceiling although a larger roster may replace the pair", outage(5000)},
+		{"no-carry-over/pair", "a member of a pair keeps its ceiling although a larger roster may replace the pair", outage(10000)},
 		{"lost-witness", "an unconfirmed node acknowledges a forced removal", search("forced-removal", "", 500)},
 		{"lost-witness/unforced", "an unconfirmed node acknowledges any other change", search("forced-removal", "lost-witnesses", 5000)},
 		{"replaced-witness", "a witness still counts after it has restarted", search("forced-removal", "", 2000)},
