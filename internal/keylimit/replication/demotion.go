@@ -37,7 +37,6 @@ import (
 // demotion is this node's knowledge of who is unreliable.
 type demotion struct {
 	*support
-	reported wire.Reliability // what this node's hellos say, except for Demotes
 	// outdated is set if a report, a peer's state or the roster has changed since the last call of judge.
 	outdated     bool
 	demotedUntil int64
@@ -47,7 +46,7 @@ type demotion struct {
 type suspect struct {
 	lateness       lateness
 	helloArrivedAt int64
-	reliability    wire.Reliability // from the peer's latest hello
+	reliability    wire.Reliability // from the peer's latest hello; for this node, what its hellos say except for Demotes
 	unreliable     bool
 	demote         bool // this node's hellos tell the peer to stop owning keys
 }
@@ -93,8 +92,8 @@ func (d *demotion) updateDemotions() {
 			own.Late.Add(i)
 		}
 	}
-	if own != d.reported {
-		d.reported, d.self.reliability = own, own
+	if own != d.self.reliability {
+		d.self.reliability = own
 		d.announce()
 		d.outdated = true
 	}
@@ -184,7 +183,7 @@ func (p *peer) staysOwner() bool {
 
 // writeReliability adds this node's report to the hello for a peer, unless there is nothing to report.
 func (d *demotion) writeReliability(p *peer) {
-	r := d.reported
+	r := d.self.reliability
 	r.Demotes = p.demote
 	if r != (wire.Reliability{}) {
 		r.Code(d.begin(wire.KindReliability))

@@ -53,6 +53,22 @@ func TestAPeersOwnReportCanDemoteOnlyItself(t *testing.T) {
 	equal(t, "it is demoted for a report under another roster", c.heardReliability.Demotes, false)
 }
 
+// Otherwise two such nodes would each demote the other, give way, and begin again with every hello.
+func TestANodeWithFailedLinksDemotesNobodyAfterAChangeOfTheRoster(t *testing.T) {
+	n := settled(t, []string{"a", "b", "c", "d"})
+	b, c := n.peer("b"), n.peer("c")
+	for _, p := range []*peer{b, c} {
+		p.die()
+		p.reconnect()
+	}
+	n.setMembers("a", "b", "c")
+	b.adopt("a", "b", "c")
+	c.adopt("a", "b", "c")
+	c.report(0, 1)
+	n.run(heartbeat)
+	equal(t, "the report", c.heardReliability, wire.Reliability{Late: members(1, 2)})
+}
+
 func TestRuleUnreliableOwnsNothing_OnlyALiveMajorityDemotes(t *testing.T) {
 	n := quintet(t)
 	n.peer("b").become(wire.Guest)
