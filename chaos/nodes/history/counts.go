@@ -351,8 +351,12 @@ func (k *counter) checkFraction(r Request, most int, said string) {
 	if e == nil || monthOf(e.begin) != monthOf(r.Sent) {
 		return
 	}
-	before := k.atMost(e.begin, nil)
-	if part := (k.limit.Amount() - before) / max(e.steps[0].members.Len(), e.until(r.Done).members.Len()); most-before < part-1 {
+	before, d := k.atMost(e.begin, nil), e.until(r.Done)
+	left := k.limit.Amount() - before
+	if mayLackBothHolders := d.mostAway >= 2 || d.cut && d.separated.Has(r.Node); mayLackBothHolders {
+		left = min(left, k.limit.Amount()/2) // rule "missing-count-is-half"
+	}
+	if part := left / max(e.steps[0].members.Len(), d.members.Len()); most-before < part-1 {
 		k.fail(k.violation("a minority gets its fraction", r.Done), "%s; it had %d when the faults began, so it may have %d more", said, before, part)
 	}
 }

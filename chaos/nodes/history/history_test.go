@@ -224,6 +224,16 @@ func TestTheCheckerAcceptsWhatIsDocumentedAndNothingElse(t *testing.T) {
 			h.event(Killed, b, c)
 			h.refuse(a, Plain, "key-limit", time.Second)
 		}, "a minority gets its fraction (plain)"},
+		{"a node alone may take a key for half used", Refuse, func(h *script) {
+			h.event(Killed, b, c)
+			h.admit(a, Plain, 3)
+			h.refuse(a, Plain, "key-limit", time.Second)
+		}, ""},
+		{"one of two may not", Refuse, func(h *script) {
+			h.event(Killed, c)
+			h.admit(a, Plain, 3)
+			h.refuse(a, Plain, "key-limit", time.Second)
+		}, "a minority gets its fraction (plain)"},
 		{"both sides of a partition serve", Refuse, func(h *script) { h.event(Separated, c); h.admit(a, Plain, 18); h.admit(c, Plain, 6) }, ""},
 		{"both sides serve a strict key", Refuse, func(h *script) { h.event(Separated, c); h.admit(a, Strict, 10); h.admit(c, Strict, 1) }, "no excess (strict)"},
 		{"regroup does so in silence", Regroup, func(h *script) { h.event(Separated, c); h.admit(a, Strict, 10); h.admit(c, Strict, 1) }, "loss is reported (strict)"},
