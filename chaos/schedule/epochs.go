@@ -3,6 +3,7 @@ package schedule
 import (
 	"cmp"
 	"maps"
+	"math/bits"
 	"slices"
 
 	"github.com/subak-io/subak/allocator"
@@ -97,6 +98,8 @@ type madeEpoch struct {
 	epoch    *ledger.Epoch
 	adopters uint64 // the members that have ever adopted the epoch
 }
+
+func (x madeEpoch) hasMajority() bool { return 2*bits.OnesCount64(x.adopters) > len(x.epoch.Roster) }
 
 // last returns the newest entry for which fits returns true, or the zero value.
 func (list *madeEpochs) last(fits func(madeEpoch) bool) madeEpoch {

@@ -2,7 +2,7 @@ package schedule
 
 import (
 	"fmt"
-	"math/bits"
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
@@ -162,26 +162,27 @@ func (w *world) limit() {
 		w.limits[budgetOf(w.greatest, b)] = sumOf(w.greatest.Budgets[b].Base)
 	}
 	w.bounds = w.limits
-	w.raiseBounds(func(x madeEpoch, u int) bool {
-		return w.limits[u] == 0 && 2*bits.OnesCount64(x.adopters) > len(x.epoch.Roster)
-	})
-	w.raiseBounds(func(x madeEpoch, u int) bool {
-		if !x.epoch.Scales || x.adopters == 0 || w.bounds[u] == 0 {
-			return false
-		}
-		return w.limits[u] > 0 || hasBudget(w.list.epochOf(x.epoch.Parent), u)
-	})
-}
-
-// raiseBounds raises each bound to the budget's limit in the pending epochs that apply to it.
-func (w *world) raiseBounds(applies func(x madeEpoch, budget int) bool) {
 	for _, x := range w.list {
+		if !w.greatest.ID.Less(x.epoch.ID) {
+			continue
+		}
+		scaled := x.epoch.Scales && x.adopters != 0
 		for b := range x.epoch.Budgets {
-			if u := budgetOf(x.epoch, b); w.greatest.ID.Less(x.epoch.ID) && applies(x, u) {
+			u := budgetOf(x.epoch, b)
+			addsBudget := w.limits[u] == 0 && x.hasMajority()
+			scalesBudget := scaled && (w.limits[u] > 0 || w.isRestored(x.epoch.Parent, u))
+			if addsBudget || scalesBudget {
 				w.bounds[u] = max(w.bounds[u], sumOf(x.epoch.Budgets[b].Base))
 			}
 		}
 	}
+}
+
+// isRestored reports whether a majority has adopted a pending child of parent that has one of parent's budgets.
+func (w *world) isRestored(parent ledger.EpochID, budget int) bool {
+	return hasBudget(w.list.epochOf(parent), budget) && slices.ContainsFunc(w.list, func(x madeEpoch) bool {
+		return x.epoch.Parent == parent && w.greatest.ID.Less(x.epoch.ID) && x.hasMajority() && hasBudget(x.epoch, budget)
+	})
 }
 
 func hasBudget(e *ledger.Epoch, budget int) bool {
